@@ -177,6 +177,7 @@ const oneShardFiles = {
   'cluster/production': 'runs the configuration of a guide, which has one shard',
   'cluster/spread': 'sets its own shards and tenants',
   'cluster/spread-faults': 'sets its own shards',
+  'cluster/steps': 'sets its own shards',
   'cluster/shards': 'says itself how many shards there are, and which tenant is in which',
   'cluster/tokens': 'sets its own shards, and reads the audit log of the default tenant',
   'cluster/transaction-batches': 'sets its own shards and tenants',

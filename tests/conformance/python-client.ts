@@ -25,9 +25,13 @@ export const schemathesis = () => pythonWith(['schemathesis==4.32.5', 'hypothesi
 export const pythonForGuides = () =>
   pythonWith(['standardwebhooks==1.1.0', 'psycopg[binary]==3.3.9'], 'standardwebhooks, psycopg');
 
+/** The dependencies of the Python SDK, for a test that runs it from its sources. */
+export const pythonForSdk = () =>
+  pythonWith(['pydantic~=2.11', 'aiohttp~=3.12', 'httptools'], 'pydantic, aiohttp, httptools');
+
 /** The interpreter that has the packages, or why there is none. */
 async function pythonWith(packages: readonly string[], modules: string): Promise<PythonClient> {
-  const folder = join(tmpdir(), `lanemq-conformance-${packages[0].replace('==', '-')}`);
+  const folder = join(tmpdir(), `lanemq-conformance-${packages[0].replace(/[=~]=/, '-')}`);
   const python = join(folder, 'bin', 'python');
   const isInstalled = join(folder, 'bin', 'activate');
   try {
