@@ -4,11 +4,17 @@ import asyncio
 
 import pytest
 from servers import beside, until
+from typing_extensions import TypedDict
 
-from lanemq import ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker, _children
+from lanemq import ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker, _children, _parents
 from lanemq._log import log_route
 from lanemq._parents import Parents
 from lanemq._transport import Transport
+
+
+class Groups(TypedDict):
+    a: set[int]
+    b: list[int]
 
 
 def checkpoints(ref):
@@ -28,6 +34,13 @@ def declare_parent(app, prepare, **options):
         return [each.result if each.succeeded else each.outcome for each in outcomes]
 
     return parent
+
+
+@pytest.fixture(autouse=True)
+def _without_timers(monkeypatch):
+    """On a slow machine, they would wake a parent early, or drop its children's events."""
+    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 300)
+    monkeypatch.setattr(_parents, "_EVENTS_SECONDS", 60)
 
 
 @pytest.fixture
@@ -165,8 +178,7 @@ def test_a_job_cannot_wait_for_its_own_lane_or_an_ancestors(lanemq, app):
 
 
 @pytest.mark.parametrize("fails", [False, True])
-def test_many_children_wake_their_parent_once(lanemq, app, monkeypatch, fails):
-    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 300)
+def test_many_children_wake_their_parent_once(lanemq, app, fails):
     runs = []
 
     @app.queue("jobs").task
@@ -233,17 +245,48 @@ def test_a_parent_that_fails_halfway_enqueues_each_child_once(lanemq, app, monke
     ]
 
 
-@pytest.mark.parametrize("later", [[[12]], [[21], [21]], [], [[3, 21]]])
-def test_other_children_in_a_later_run_are_refused(lanemq, app, later):
-    runs = [later, [[21, 3]]]
+@pytest.mark.parametrize(
+    ("first", "later", "is_same"),
+    [
+        ([[21, 3]], [[12]], False),
+        ([[21, 3]], [[21], [21]], False),
+        ([[21, 3]], [], False),
+        ([[21, 3]], [[3, 21]], False),
+        (["a,b,c,d"], ["a,c,b,d"], False),
+        ([{"x": 1, "y": 2}], [{"y": 2, "x": 1}], True),
+        # The members of a set come in another order in each process. Here 0 and 8 share a slot.
+        ([{"a": {*range(0, 9, 8)}, "b": [1, 2]}], [{"a": {*range(8, -1, -8)}, "b": [1, 2]}], True),
+        ([{"a": {0, 8}, "b": [1, 2]}], [{"a": {0, 8}, "b": [2, 1]}], False),
+    ],
+)
+def test_other_children_in_a_later_run_are_refused(lanemq, app, first, later, is_same):
+    runs = [later, first]
 
     @app.queue("jobs").task
-    def child(pages: list[int]) -> None: ...
+    def child(pages: list[int] | str | dict[str, int] | Groups) -> None: ...
 
     declare_parent(app, lambda: map(child.prepare, runs.pop())).enqueue()
     errors = lanemq.drain(app).errors
-    # The members of a set come in another order in each process.
-    assert errors == [] if later == [[3, 21]] else "other children" in errors[0]
+    assert errors == [] if is_same else "other children" in errors[0]
+
+
+def test_drain_waits_for_the_event_of_a_dead_child(lanemq, app, monkeypatch):
+    send, seen = Parents._send, []
+
+    async def late(*arguments):
+        await asyncio.sleep(0.2)
+        seen.append("event")
+        await send(*arguments)
+
+    monkeypatch.setattr(Parents, "_send", late)
+
+    @app.queue("jobs").task
+    def child() -> None:
+        raise DeadLetter
+
+    ref = declare_parent(app, lambda: seen.append("run") or [child.prepare()]).enqueue()
+    lanemq.drain(app)
+    assert (seen, ref.result(0)) == (["run", "event", "run"], ["failed"])
 
 
 @pytest.mark.parametrize("how", ["cancel", "erase"])

@@ -268,13 +268,13 @@ def test_a_child_outlasts_what_its_earlier_jobs_left_behind(lanemq, program, tmp
 def test_hooks_and_retry_on_see_every_failure_of_a_process(lanemq, program, tmp_path):
     tasks = program("children")
     for how in ("key", "value", "hang", "crash"):
-        tasks.fail.enqueue(how)
+        tasks.hang.enqueue() if how == "hang" else tasks.fail.enqueue(how)
     drained = lanemq.drain(tasks.app)
     assert (drained.completed, drained.retried, drained.dead) == (0, 1, 4)
     assert (tmp_path / "events").read_text().splitlines() == [
         *["fail KeyError('key')"] * 2,
         "fail ValueError('value')",
-        "fail TimeoutError('the job ran for more than 0.5 s')",
+        "hang TimeoutError('the job ran for more than 0.5 s')",
         'fail ChildProcessError("the task\'s process exited with code 7")',
     ]
     tasks.crash_once.enqueue(str(tmp_path / "marker"))

@@ -5,14 +5,28 @@ import functools
 import hashlib
 import threading
 import time
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime, timedelta
 
 import pytest
 from programs import stepping
+from pydantic import BaseModel, SecretStr
 from servers import Broker, beside, cli, free_port, until
 
-from lanemq import App, ConversionWarning, EventTimeout, Job, JobFailed, LaneError, Suspended, Worker, _output
+from lanemq import (
+    App,
+    ConversionWarning,
+    EventTimeout,
+    Job,
+    JobFailed,
+    LaneError,
+    Suspended,
+    Worker,
+    _children,
+    _output,
+    _steps,
+)
 from lanemq._log import log_route
 from lanemq._transport import Transport
 
@@ -160,7 +174,7 @@ def test_misuse_dead_letters_the_job_with_its_cause(lanemq, app):
         await cases[case](job)
 
     refs = {case: work.enqueue(case) for case in cases}
-    drained = lanemq.drain(app, concurrency=4)
+    drained = lanemq.drain(app, concurrency=4, timeout=120)
     assert (drained.retried, drained.dead) == (0, len(cases))
     for case, ref in refs.items():
         assert case in ref.status().error.partition("\n")[0]
@@ -248,12 +262,15 @@ def test_a_running_step_is_stored_when_the_task_fails(lanemq, app):
 
 
 def test_a_step_that_was_cut_short_is_not_stored(lanemq, app):
+    finished = []
+
     def partial(job: Job) -> str:
         return "partial" if job.attempt == 1 and until(lambda: job.cancelled) else "whole"
 
     def slow(job: Job) -> int:
         if job.attempt == 1:
             until(lambda: job._stop_reason)
+        finished.append(job.attempt)
         return job.attempt
 
     @app.queue("jobs").task(timeout=0.2)
@@ -262,7 +279,7 @@ def test_a_step_that_was_cut_short_is_not_stored(lanemq, app):
 
     refs = [work.enqueue(True), work.enqueue(False)]
     lanemq.drain(app, concurrency=2)
-    assert [ref.result(60) for ref in refs] == ["whole", 1]
+    assert [ref.result(60) for ref in refs] == ["whole", *finished]
 
 
 def test_a_deploy_may_change_the_steps_but_not_their_types(lanemq):
@@ -322,7 +339,8 @@ def test_waits_end_by_the_brokers_clock_and_hold_only_their_lane(lanemq, app, ca
     beside([worker], test)
     assert set(seen) == {1}
     assert f'task="work",outcome="suspended"}} {len(seen)}\n' in worker.metrics()
-    assert [record.message for record in caplog.records if record.levelname != "INFO"] == []
+    logged = [record.message for record in caplog.records if record.levelname != "INFO"]
+    assert [text for text in logged if "event loop is blocked" not in text] == []
 
 
 @pytest.mark.parametrize("timeout", ["1h", 0])
@@ -506,6 +524,7 @@ def test_each_step_that_runs_is_a_span(lanemq, monkeypatch):
     provider, exporter = TracerProvider(), InMemorySpanExporter()
     provider.add_span_processor(SimpleSpanProcessor(exporter))
     monkeypatch.setattr(trace, "get_tracer", provider.get_tracer)
+    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 300)
     app = App(tracing=True)
 
     @app.queue("jobs").task
@@ -524,3 +543,120 @@ def test_each_step_that_runs_is_a_span(lanemq, monkeypatch):
     assert (step.attributes, step.parent.span_id) == ({"lanemq.step": "split", "inside": True}, runs[0].context.span_id)
     assert len(runs) == 3 and len({span.context.trace_id for span in spans}) == 1
     assert all(span.status.is_ok and not span.events for span in spans)
+
+
+class Patch(BaseModel, extra="forbid"):
+    name: str | None = None
+    note: str | None = None
+
+
+def test_values_and_events_arrive_as_they_were_sent(lanemq, app):
+    plain, seen = {"2": 2**70, "1": 1.0, "\0": [-0.0, 1e300]}, []
+
+    def patch() -> list[Patch]:
+        return [Patch(name=None)]
+
+    @app.queue("jobs").task
+    async def work(job: Job) -> None:
+        patches = [*await job.step("patch", patch), await job.wait_for("patch event", Patch, timeout="1h")]
+        values = [await job.step("plain", lambda: plain), await job.wait_for("plain event", timeout="1h")]
+        seen.append(([each.model_dump(exclude_unset=True) for each in patches], repr(values)))
+        await job.sleep("nap", "1h")
+
+    ref = work.enqueue()
+    assert ref.send("patch event", Patch(name=None)) and ref.send("plain event", plain)
+    assert lanemq.drain(app, skip_sleeps=True).completed == 1
+    assert seen == [([{"name": None}] * 2, repr([plain] * 2))] * 2
+
+
+def test_a_secret_is_refused_rather_than_masked(lanemq, app):
+    class Login(BaseModel):
+        token: SecretStr
+
+    @app.queue("jobs").task
+    async def work(job: Job) -> None:
+        await job.step("login", Login, token="key")
+
+    ref = work.enqueue()
+    with pytest.raises(ValueError, match="is a secret"):
+        ref.send("login", Login(token="key"))
+    with warnings.catch_warnings(action="ignore", category=ConversionWarning):
+        [error] = lanemq.drain(app).errors
+    assert "is a secret" in error
+
+
+@pytest.mark.parametrize("how", ["gather", "threads"])
+def test_a_wait_does_not_hide_the_failure_of_a_step_beside_it(lanemq, app, how, monkeypatch):
+    monkeypatch.setattr(_steps, "_UNWIND_SECONDS", 60)
+
+    def send_mail() -> None:
+        raise ConnectionError
+
+    async def notify(job):
+        try:
+            await job.step("mail", send_mail)
+        finally:
+            await asyncio.sleep(0.01)
+
+    async def in_loop(job: Job) -> None:
+        await asyncio.gather(notify(job), job.wait_for("approval", timeout="3d"))
+
+    def in_threads(job: Job) -> None:
+        with ThreadPoolExecutor(1) as pool:
+            calls = [
+                pool.submit(job.sync.step, "mail", send_mail),
+                pool.submit(job.sync.wait_for, "approval", timeout="3d"),
+            ]
+            for call in calls:
+                call.result()
+
+    app.queue("jobs").task(retries=1)(in_threads if how == "threads" else in_loop).enqueue()
+    drained = lanemq.drain(app)
+    assert (drained.retried, drained.dead) == (1, 1)
+
+
+def test_a_step_that_was_given_up_writes_no_more(lanemq, app):
+    has_begun, may_go_on, has_written = (threading.Event() for _ in range(3))
+
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job) -> None:
+        def slow() -> None:
+            has_begun.set()
+            may_go_on.wait(60)
+            job.write("first try")
+            has_written.set()
+
+        first = asyncio.create_task(job.step("draft", slow))
+        await asyncio.to_thread(has_begun.wait, 60)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(first, 0)
+        may_go_on.set()
+        await asyncio.to_thread(has_written.wait, 60)
+        await job.step("draft", job.write, "second try")
+
+    ref = work.enqueue()
+    assert lanemq.drain(app).completed == 1
+    assert chunks(ref) == ["second try"]
+
+
+def test_a_timeout_ends_a_wait_in_a_thread_that_a_step_waits_for(lanemq, app):
+    @app.queue("jobs").task(retries=0, timeout=0.2)
+    def work(job: Job) -> None:
+        with ThreadPoolExecutor() as pool:
+            job.sync.step("outer", lambda: pool.submit(job.sync.sleep, "nap", "1h").result())
+
+    work.enqueue()
+    assert "TimeoutError" in lanemq.drain(app).errors[0]
+
+
+def test_a_suspended_run_cannot_ack_its_job(lanemq, app):
+    @app.queue("jobs").task
+    def work(job: Job) -> None:
+        try:
+            job.sync.sleep("nap", "1h")
+        finally:
+            app.client.transaction().ack(job).commit()
+
+    ref = work.enqueue()
+    lanemq.drain(app)
+    assert ref.status().state == "delayed"

@@ -6,11 +6,13 @@ import asyncio
 import functools
 import hashlib
 import json
-import re
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+import pydantic_core
+from pydantic import RootModel
 
 from ._clock import monotonic
 from ._drivers import driver
@@ -20,6 +22,7 @@ from ._message import RESULT_ERROR, Message, Wait
 from ._parents import ANCESTORS_HEADER, EVENT_HEADER, PARENT_HEADER, blocked_lanes, lane_digest
 from ._push import EncodedJson, Push, push_all
 from ._transport import Request
+from ._unset import parts_of
 from ._values import to_json
 
 if TYPE_CHECKING:
@@ -38,7 +41,6 @@ _OUTCOMES_BYTES = 500_000
 _POLL_SECONDS_MIN = 2.0
 _POLL_SECONDS_PER_CHILD = 0.0005
 _POLL_SECONDS_MAX = 300.0
-_JSON_PUNCTUATION = re.compile(rb"[][{},]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,9 +105,9 @@ class Gather:
     def _digest(self) -> str:
         digest = hashlib.sha256()
         for job in self._jobs:
-            # The order within the arguments does not count, because that of a set differs between processes.
-            parts = sorted(_JSON_PUNCTUATION.split(job._payload))
-            digest.update(b"%a,%s\n" % (job._as_child("")[:3], b",".join(parts)))
+            payload = pydantic_core.from_json(job._payload)
+            arguments = _canonical(job._arguments, payload["args"])
+            digest.update(b"%a\n" % ((job._as_child("")[:3], payload["task"], arguments),))
         return digest.hexdigest()[:32]
 
     def _check_lanes(self) -> None:
@@ -231,6 +233,21 @@ class Gather:
             if value is None:
                 return ChildOutcome(job_id, False, outcome, error="its result was not stored or has expired")
             raise DeadLetter(f"a result of gather {self._name!r} does not fit its task's type: {error}") from None
+
+
+def _canonical(value: Any, data: Any, *, is_in_set: bool = False) -> Any:
+    """The JSON of a value with its keys and sets sorted, because the order of a set differs between processes."""
+    if not isinstance(data, dict | list):
+        return data
+    if isinstance(value, RootModel):
+        return _canonical(value.root, data)
+    is_in_set |= isinstance(value, Set)
+    parts = dict(parts_of(value, data))
+    if isinstance(data, dict):
+        return {key: _canonical(parts.get(key), data[key], is_in_set=is_in_set) for key in sorted(data)}
+    items = [_canonical(parts.get(index), item, is_in_set=is_in_set) for index, item in enumerate(data)]
+    # A member of a set cannot be matched with its JSON, so any list in it may be a set too.
+    return sorted(items, key=ascii) if is_in_set else items
 
 
 def _batches(items: list[T], size: int) -> Iterable[list[T]]:

@@ -34,7 +34,8 @@ class Converter:
         self._unchanged = tuple(each for each in _SCALARS if kind in (Any, each))
         """The types whose values need no conversion and no check."""
 
-    def encode(self, value: Any, owner: str, *, bytes_max: int, must_decode: bool = False) -> bytes:
+    def encode(self, value: Any, owner: str, *, bytes_max: int, is_result: bool = True) -> bytes:
+        """A result is for others to read. Any other value is for the job itself, which needs all of it."""
         if type(value) in self._unchanged and len(text := pydantic_core.to_json(value)) < DIGITS_MAX:
             return text
         value = self.adapter.validate_python(value)
@@ -42,16 +43,16 @@ class Converter:
         try:
             received = decode_json(self.adapter, text)
         except Exception:
-            if must_decode:
+            if not is_result:
                 raise
             return text  # A typed reference raises this error too, and others can still read the JSON.
         found = list(differences(value, received, "result"))
         if any(each.kind == "unset" for each in found):
-            marked = _with_unset_fields(value, received, text)
+            marked = _with_unset_fields(value, received, text, is_result=is_result)
             if len(marked) <= bytes_max:
                 text, found = marked, list(differences(value, received, "result"))
         # A secret or an excluded field is how a model keeps a value from those who read it.
-        report(owner, found, refused=("changed",))
+        report(owner, found, refused=("changed",) if is_result else ("changed", "hidden"))
         return text
 
     def decode(self, data: Any) -> Any:
@@ -101,6 +102,17 @@ def converter_for(annotation: Any, function: Callable[..., Any] | None = None) -
     return converter
 
 
+def encode_event(name: str, value: Any) -> bytes:
+    """The sender does not know the type that the job expects, so each model is checked by its own."""
+    data = json.loads(text := to_json(value))
+    models = list(_unset.models_in(value, data))
+    for model, fields, _ in models:
+        converter_for(type(model)).encode(model, f"event {name!r}", bytes_max=sys.maxsize, is_result=False)
+        if names := sorted(type(model).model_fields.keys() - model.model_fields_set):
+            fields[_unset.RESULT_KEY] = names
+    return pydantic_core.to_json(data) if models else text
+
+
 def report(owner: str, found: Iterable[Difference], refused: tuple[str, ...]) -> None:
     for each in sorted(set(found), key=lambda each: (each.kind not in refused, each.place)):
         if each.kind in refused:
@@ -136,12 +148,12 @@ def _convert_fields(row: BaseModel, data: dict[str, Any]) -> None:
             setattr(row, name, getattr(converted, name))
 
 
-def _with_unset_fields(sent: Any, received: Any, text: bytes) -> bytes:
+def _with_unset_fields(sent: Any, received: Any, text: bytes, *, is_result: bool) -> bytes:
     """Returns the JSON of a result with the names of its unset fields, and unsets those in `received`."""
     data = json.loads(text)
     for located, names in list(_unset.find(sent, received, data)):
         # Release 0.6 would refuse the key in such a model.
-        if located.model.model_config.get("extra") != "forbid":
+        if not is_result or located.model.model_config.get("extra") != "forbid":
             located.data[_unset.RESULT_KEY] = names
             _unset.restore(located.model, names)
     return pydantic_core.to_json(data)

@@ -14,6 +14,7 @@ from urllib.parse import unquote
 
 from ._client import Client, Status
 from ._clock import monotonic
+from ._conversion import encode_event
 from ._drivers import blocking, driver, run_blocking
 from ._errors import DeadLetter, JobFailed, LaneError
 from ._log import encode_entry, log_route
@@ -23,7 +24,7 @@ from ._runtime import log
 from ._step_calls import StepCalls
 from ._steps import check_name
 from ._transport import Request
-from ._values import Duration, seconds, to_json
+from ._values import Duration, seconds
 
 T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
@@ -213,7 +214,7 @@ class JobRef(Generic[R_co]):
         False if the name already has an event, the wait has timed out, or the job has ended.
         """
         check_name(name, ValueError)
-        body = b'{"entries":[%s]}' % encode_entry("event", name, to_json(value))
+        body = b'{"entries":[%s]}' % encode_entry("event", name, encode_event(name, value))
         deadline = monotonic() + _RELAY_SECONDS
         while True:
             try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -10,10 +11,13 @@ from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any, TypeAlias, TypeVar
 
+from ._errors import DeadLetter
 from ._runtime import log
 
 T = TypeVar("T")
 Scope: TypeAlias = Callable[[], AbstractContextManager[object]]
+
+_WRITE = re.compile(r"\s*(insert|update|delete|select lanemq\.push)\b", re.IGNORECASE)
 
 test_scope: ContextVar[Scope | None] = ContextVar("test_scope", default=None)
 """Set by the pytest plugin, to give a job's threads the connections of the test."""
@@ -49,6 +53,25 @@ def _close_stale() -> None:
         close_old_connections()
     except Exception as error:
         log.warning("a database connection could not be closed: %s", error)
+
+
+@contextlib.contextmanager
+def refusing_uncommitted_writes(step: str) -> Iterator[None]:
+    """A wait or an error would roll back a transaction around the step, which would still count as done."""
+
+    def check(execute: Callable[..., Any], sql: Any, *rest: Any) -> Any:
+        if isinstance(sql, str) and _WRITE.match(sql):
+            raise DeadLetter(
+                f"step {step!r} writes in a transaction that could be rolled back after the step is stored: "
+                "move transaction.atomic into the step"
+            )
+        return execute(sql, *rest)
+
+    with contextlib.ExitStack() as stack:
+        for connection in sys.modules["django.db"].connections.all(initialized_only=True) if is_in_use() else ():
+            if not all(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks):
+                stack.enter_context(connection.execute_wrapper(check))
+        yield
 
 
 class _JobThread(ThreadPoolExecutor):

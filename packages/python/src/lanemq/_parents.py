@@ -56,6 +56,8 @@ class Parents:
         self._client = client
         self._statuses: dict[_Parent, asyncio.Task[Any]] = {}
         self._dead: list[tuple[Message, bytes | None]] = []
+        self.unsent = 0
+        """How many dead letters have not been reported to their parents yet."""
         self._requests = asyncio.Semaphore(_CONCURRENT_REQUESTS_MAX)
         self._has_warned = False
 
@@ -117,12 +119,16 @@ class Parents:
     def dead_lettered(self, job: Message) -> None:
         async def notify() -> None:
             dead, self._dead = self._dead, []
-            await self._notify(dead)
+            try:
+                await self._notify(dead)
+            finally:
+                self.unsent -= len(dead)
 
         if EVENT_HEADER in job.headers:
             if not self._dead:
                 runtime().spawn(notify())
             self._dead.append((job, None))
+            self.unsent += 1
 
     async def _notify(self, events: list[tuple[Message, bytes | None]]) -> None:
         """An event without a result only wakes the parent."""

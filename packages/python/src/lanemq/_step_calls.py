@@ -141,12 +141,12 @@ class StepCalls(Message):
         """Calls the task, and then ends its steps. For a coroutine, it returns one that does."""
         try:
             value = call()
-        except BaseException:
-            run_blocking(self._end(has_succeeded=False))
+        except BaseException as error:
+            run_blocking(self._end(error))
             raise
         if asyncio.iscoroutine(value):
             return self._await_to_end(value)
-        run_blocking(self._end(has_succeeded=True))
+        run_blocking(self._end(None))
         return value
 
     async def _await_to_end(self, work: Awaitable[T]) -> T:
@@ -154,22 +154,23 @@ class StepCalls(Message):
             value = await work
         except GeneratorExit:
             raise
-        except BaseException:
-            await self._end(has_succeeded=False)
+        except BaseException as error:
+            await self._end(error)
             raise
-        await self._end(has_succeeded=True)
+        await self._end(None)
         return value
 
-    async def _end(self, *, has_succeeded: bool) -> None:
+    async def _end(self, error: BaseException | None) -> None:
         try:
             # Even a run without a call makes the output of earlier runs void.
             if not self._has_ended and (self._started_steps is not None or self._wire.get("hasLog")):
-                await self._steps.end(has_succeeded=has_succeeded)
+                await self._steps.end(error)
         finally:
             self._has_ended = True
 
     async def _before_own_ack(self) -> None:
         if self._started_steps is not None:
+            self._started_steps.raise_if_suspended()
             await self._started_steps.flush()
         await super()._before_own_ack()
 

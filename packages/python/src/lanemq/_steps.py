@@ -20,7 +20,7 @@ from ._conversion import Converter, converter_of
 from ._drivers import BlockingDriver, driver
 from ._errors import DeadLetter, EventTimeout, Suspended
 from ._log import VALUE_BYTES_MAX, Appender, JobLog
-from ._message import Message, Wait, within
+from ._message import Message, Wait, leaves, within
 from ._output import CHUNK_BYTES_MAX, OutputWriter
 from ._values import to_json
 
@@ -31,6 +31,8 @@ _THREADS_MAX = 256
 # Before a job suspends, its other branches get this many turns of the loop, or this time, to reach their next call.
 _SETTLE_TURNS = 20
 _SETTLE_SECONDS = 0.005
+# A branch whose step has failed gets this time to clean up and raise the error.
+_UNWIND_SECONDS = 1.0
 
 
 def check_name(name: str, error: type[Exception] = DeadLetter) -> None:
@@ -46,6 +48,7 @@ class _Step:
     name: str
     outer: _Step | None
     is_running: bool = True
+    has_failed: bool = False
     inner_names: list[str] = field(default_factory=list)
 
 
@@ -65,6 +68,10 @@ class Steps:
         self._finished = 0
         self._on_idle: list[Callable[[], None]] = []
         self._waits: dict[str, Wait] = {}
+        self._errors: list[Exception] = []
+        """Those of the steps that have failed."""
+        self._unwinding: set[asyncio.Task[Any]] = set()
+        """The asyncio tasks whose last call was such a step."""
         self._is_suspended = False
         self._is_ending = False
         self._output: OutputWriter | None = None
@@ -83,8 +90,13 @@ class Steps:
                 value = await self._run(step, functools.partial(function, *args, **kwargs), converter)
                 await self.flush()
                 entry = await self.log.put(f"step:{name}", value)
-        except BaseException:
+        except BaseException as error:
+            step.has_failed = True
             self._names.difference_update([name, *step.inner_names])
+            if isinstance(error, Exception):
+                self._errors.append(error)
+                if task := _current_task():
+                    self._unwinding.add(task)
             raise
         finally:
             self._leave()
@@ -104,7 +116,7 @@ class Steps:
         token, began_at = _current_step.set(step), monotonic()
         try:
             with self.log.client._step_span(step.name):
-                value = await _call(call)
+                value = await _call(step.name, call)
         finally:
             step.is_running = False
             _current_step.reset(token)
@@ -115,14 +127,16 @@ class Steps:
         if self._job._has_ended:
             raise asyncio.CancelledError("the job's run has ended")
         try:
-            text = converter.encode(value, f"step {step.name!r}", bytes_max=VALUE_BYTES_MAX, must_decode=True)
+            text = converter.encode(value, f"step {step.name!r}", bytes_max=VALUE_BYTES_MAX, is_result=False)
             return within(b'{"value":%s,"ms":%d}' % (text, milliseconds), VALUE_BYTES_MAX)
         except Exception as error:
             cure = "Return up to 1 MiB of the type that its function declares"
             raise DeadLetter(f"the value of step {step.name!r} cannot be stored. {cure}: {error}") from error
 
     def write(self, chunk: Any) -> None:
-        if self._is_suspended:
+        # A thread or asyncio task can outlive a step that has failed or was cancelled.
+        origin = _current_step.get()
+        if self._is_suspended or (origin is not None and origin.has_failed and origin.steps is self):
             return
         try:
             text = within(to_json(chunk), CHUNK_BYTES_MAX)
@@ -205,11 +219,16 @@ class Steps:
 
     async def _suspend(self) -> NoReturn:
         while True:
-            await self._until_idle()
-            finished = self._finished
             if isinstance(driver(), BlockingDriver):
+                # It polls, so that an interruption ends it even if a running step waits for this thread.
+                finished = self._finished
                 await driver().sleep(_SETTLE_SECONDS)
             else:
+                await self._until_idle()
+                finished = self._finished
+                if unwinding := set(self._unwinding):
+                    await asyncio.wait(unwinding, timeout=_UNWIND_SECONDS)
+                    self._unwinding -= unwinding
                 for _ in range(_SETTLE_TURNS):
                     await asyncio.sleep(0)
             with self._lock:
@@ -227,11 +246,16 @@ class Steps:
             if name in self._names:
                 raise DeadLetter(f"the name {name!r} is used twice in one run: in a loop, add the index to it")
             self._names.add(name)
+            if self._unwinding and (task := _current_task()):
+                self._unwinding.discard(task)
             self._busy += 1
 
-    def _check_running(self, outer: _Step | None) -> None:
+    def raise_if_suspended(self) -> None:
         if self._is_suspended:
-            raise Suspended(list(self._waits.values()))
+            raise Suspended(list(self._waits.values())) from None
+
+    def _check_running(self, outer: _Step | None) -> None:
+        self.raise_if_suspended()
         self._job._raise_if_stopped()
         # A step that is running may finish, with the steps inside it.
         if self._job._has_ended or (self._is_ending and outer is None):
@@ -252,8 +276,9 @@ class Steps:
             self._on_idle.append(signal.set)
         await signal.wait()
 
-    async def end(self, *, has_succeeded: bool) -> None:
+    async def end(self, error: BaseException | None) -> None:
         """Stores the running steps and the output. Raises Suspended even if the task has swallowed it."""
+        has_succeeded = error is None
         self._is_ending = True
         if self._job._stop_reason is None:
             await self._until_idle()
@@ -266,13 +291,19 @@ class Steps:
                 if self.log.earlier_output.get(None):
                     self._writer().add(None, None)
             await self.flush()
-        if self._is_suspended:
-            raise Suspended(list(self._waits.values())) from None
+        # A failed step is retried now, and not after a wait that may depend on it.
+        if error is None or not any(each is failed for each in (error, *leaves(error)) for failed in self._errors):
+            self.raise_if_suspended()
 
 
-async def _call(call: functools.partial[Any]) -> Any:
+def _current_task() -> asyncio.Task[Any] | None:
+    return asyncio.current_task() if asyncio._get_running_loop() else None
+
+
+async def _call(name: str, call: functools.partial[Any]) -> Any:
     if isinstance(current := driver(), BlockingDriver):
-        value = await current.call(call)
+        with _orm.refusing_uncommitted_writes(name):
+            value = await current.call(call)
         return await current.call(lambda: asyncio.run(_awaited(value))) if inspect.isawaitable(value) else value
     if inspect.iscoroutinefunction(call.func):
         return await call()

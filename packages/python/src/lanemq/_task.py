@@ -212,6 +212,7 @@ class Task(Generic[P, R]):
 
 class PreparedJob(Push, Generic[R]):
     ref: JobRef[R]
+    _arguments: dict[str, Any]
     _random_key: str | None
     _forget_seconds: int
 
@@ -279,6 +280,7 @@ class Enqueuer(Generic[P, R]):
             headers={OUTBOX_HEADER: str(until)} if until else None,
         )
         job.ref = task._ref(address)
+        job._arguments = named
         job._random_key = key if self._key is None else None
         job._forget_seconds = task.queue._forget_seconds
         return job

@@ -34,12 +34,12 @@ def models_in(value: Any, data: Any, pointer: str = "") -> Iterator[Located]:
         return
     if isinstance(value, BaseModel) and isinstance(data, dict):
         yield Located(value, data, pointer)
-    for key, part in _parts(value, data):
+    for key, part in parts_of(value, data):
         if isinstance(data[key], dict | list):
             yield from models_in(part, data[key], f"{pointer}/{str(key).replace('~', '~0').replace('/', '~1')}")
 
 
-def _parts(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
+def parts_of(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
     """Each part of a value, with its key or index in `data`."""
     if isinstance(data, list) and isinstance(value, list | tuple | deque):
         yield from zip(range(len(data)), value, strict=False)

@@ -216,7 +216,7 @@ class _DrainingWorker(Worker):
 
     async def activity(self) -> int | None:
         """A number that changes with each job; None while there is work."""
-        return self._runs if self._is_ready and not self._leases else None
+        return self._runs if self._is_ready and not self._leases and not self._parents.unsent else None
 
 
 class LaneMQ:

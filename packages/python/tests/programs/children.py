@@ -58,9 +58,12 @@ async def use_shared_connection(exits: bool = False) -> int:
 
 
 @queue.task(run_in="process", lane="a", retries=1, retry_on=KeyError, timeout=0.5)
+def hang() -> None:
+    time.sleep(600)
+
+
+@queue.task(run_in="process", lane="a", retries=1, retry_on=KeyError)
 def fail(how: str) -> None:
-    if how == "hang":
-        time.sleep(600)
     if how == "crash":
         os._exit(7)
     raise KeyError(how) if how == "key" else ValueError(how)

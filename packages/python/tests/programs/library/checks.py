@@ -154,3 +154,10 @@ def test_a_task_with_steps_finishes_only_once(lanemq, task):
     task_finished.disconnect(receive)
     assert signalled == [TaskResultStatus.SUCCESSFUL]
     assert [update.chunks for update in task.job(result.id).output()] == [["Emma"]]
+
+
+def test_a_step_cannot_write_in_a_transaction_that_outlasts_it(lanemq):
+    inside, around = tasks.reserve.enqueue(True), tasks.reserve.enqueue(False)
+    lanemq.drain(worker_app(), skip_sleeps=True)
+    assert tasks.reserve.get_result(inside.id).return_value == 1
+    assert "step 'create' writes" in tasks.reserve.job(around.id).status().error

@@ -3,7 +3,7 @@ import contextlib
 import os
 import time
 
-from django.db import connection
+from django.db import connection, transaction
 from django.tasks import task
 
 from .models import Book
@@ -92,3 +92,18 @@ async def acatalogue(context, title):
     counts = await job.gather("count", [count.prepare(), note.prepare(1, a=2)])
     with contextlib.suppress(BaseException):
         return [*counts, await job.wait_for("shelf", int, timeout="1d")]
+
+
+@task(takes_context=True)
+def reserve(context, is_inside_step):
+    job = context.job
+
+    @transaction.atomic
+    def create() -> int:
+        return Book.objects.create(title="Emma").pk
+
+    with contextlib.nullcontext() if is_inside_step else transaction.atomic():
+        job.sync.step("read", Book.objects.count)
+        key = job.sync.step("create", create)
+        job.sync.sleep("nap", "1h")
+    return Book.objects.filter(pk=key).count()
