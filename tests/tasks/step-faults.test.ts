@@ -92,6 +92,41 @@ test('a wait that fails before it is awaited is no unhandled rejection', async (
   assert.equal(await ref.result(), true);
 });
 
+test('a wait does not hide the error of a step whose branch cleans up first', async () => {
+  const task = (await fresh()).task({ name: 'job', retries: 0 }, (_, job) => {
+    const failing = job.step('a', () => Promise.reject(new Error('down')));
+    const nap = job.sleep('nap', '1d');
+    return Promise.all([failing.finally(() => sleep(100)), nap]);
+  });
+  await task.enqueue();
+  assert.match((await drain()).errors.join(), /down/);
+});
+
+test('work that a failed step leaves behind writes no output', async () => {
+  const task = (await fresh()).task({ name: 'job' }, async (_, job) => {
+    let leftover: Promise<void> | undefined;
+    const failing = () => {
+      leftover = sleep(1).then(() => job.write('late'));
+      throw new Error('down');
+    };
+    await job.step('a', failing).catch(() => job.step('a', () => leftover.then(() => job.write('kept'))));
+  });
+  const ref = await task.enqueue();
+  await drain();
+  const written = [];
+  for await (const { chunks } of ref.output()) written.push(...chunks);
+  assert.deepEqual(written, ['kept']);
+});
+
+test('an event from Python loses the names of its unset fields', async () => {
+  const schema = v.strictObject({ n: v.number() });
+  const task = (await fresh()).task({ name: 'job' }, (_, job) => job.waitFor('go', { timeout: '1d', schema }));
+  const ref = await task.enqueue();
+  await ref.send('go', { n: 1, 'lanemq-unset': ['n'] });
+  await drain();
+  assert.deepEqual(await ref.result(), { n: 1 });
+});
+
 test('a hook that waits, or starts a step after the handler, fails its job', async () => {
   const docs = await fresh();
   const hooks = {

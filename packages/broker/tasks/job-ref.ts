@@ -76,7 +76,7 @@ function inOutbox(cause: LaneError): LaneError {
   return new LaneError({ code: cause.code, status: cause.status, message, cause });
 }
 
-function removeUnsetKeys(value: unknown): void {
+export function removeUnsetKeys(value: unknown): void {
   if (typeof value !== 'object' || value === null) return;
   Reflect.deleteProperty(value, unsetKey);
   for (const part of Object.values(value)) removeUnsetKeys(part);

@@ -6,8 +6,18 @@ import type { App } from '../../app.ts';
 import { storageKey } from '../../current-job.ts';
 import { DeadLetter, EventTimeout, Suspended } from '../../errors.ts';
 import { checkName } from '../../job-format.ts';
+import { removeUnsetKeys } from '../../job-ref.ts';
 import type { Child, GatherOptions } from '../../steps.ts';
-import { checkOptions, type Duration, isValidator, millis, sleep, validate, validateStored } from '../../values.ts';
+import {
+  checkOptions,
+  type Duration,
+  isValidator,
+  millis,
+  sleep,
+  startTimer,
+  validate,
+  validateStored,
+} from '../../values.ts';
 import type { RunningJob } from '../running-job.ts';
 import { Gather } from './gather.ts';
 import { JobLog } from './job-log.ts';
@@ -48,6 +58,8 @@ class Blocked {
 }
 
 const watchMs = 500;
+/** How long the error of a step may take to reach the handler before a wait beside it suspends the job. */
+const cleanupMs = 2000;
 const never = (): Promise<never> => new Promise(() => {});
 
 /** A retry would find the same mistake. */
@@ -94,6 +106,7 @@ export class StepRunner {
   readonly #waits = new Map<Wait, () => void>();
   #output: OutputWriter | null = null;
   #calls = 0;
+  #cleanup: ReturnType<typeof setTimeout> | undefined;
   #onIdle: (() => void) | null = null;
   #isWatching = false;
   #isEnding = false;
@@ -145,6 +158,7 @@ export class StepRunner {
       // The timeout takes the event's name, so the broker decides which of them came first.
       const { outside, value } = await this.#log.store(name, null, 'event');
       if (!outside) throw new EventTimeout(`the event ${name} did not come in time`);
+      removeUnsetKeys(value);
       const { schema } = options;
       return isValidator(schema) ? decoded(validate(schema, value, `the event ${name} has another type`)) : value;
     });
@@ -182,6 +196,7 @@ export class StepRunner {
     this.#isEnding = true;
     if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     this.#hasEnded = true;
+    clearTimeout(this.#cleanup);
     if (hasSucceeded && this.#job.message.hasLog) await this.#writer().finish();
     await this.#output?.flush();
   }
@@ -249,8 +264,18 @@ export class StepRunner {
       await this.#log.store(`step:${name}`, { value: JSON.parse(text), ms });
     } catch (error) {
       for (const [each, around] of this.#names) if (around.includes(name)) this.#names.delete(each);
+      if (steps.length === 1 && (this.#calls > 1 || this.#waits.size > 0)) this.#allowCleanup();
       throw error;
     }
+  }
+
+  /** An error that is still on its way cannot be told from one that the task has caught, so the time is limited. */
+  #allowCleanup(): void {
+    clearTimeout(this.#cleanup);
+    this.#cleanup = startTimer(() => {
+      this.#cleanup = undefined;
+      this.#suspendIfIdle();
+    }, cleanupMs);
   }
 
   #isOver(name: string, endMs: number): boolean {
@@ -280,7 +305,7 @@ export class StepRunner {
 
   #suspendIfIdle(): void {
     if (this.#calls > 0 && !this.#isWatching) void this.#watchWaits();
-    if (this.#calls > 0 || this.#isEnding || this.#waits.size === 0) return;
+    if (this.#calls > 0 || this.#isEnding || this.#waits.size === 0 || this.#cleanup !== undefined) return;
     const waits = [...this.#waits.keys()];
     const endMs = waits.reduce((first, wait) => Math.min(first, wait.endMs), Number.POSITIVE_INFINITY);
     const delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(endMs - this.#log.nowMs)));
