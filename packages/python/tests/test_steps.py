@@ -660,3 +660,79 @@ def test_a_suspended_run_cannot_ack_its_job(lanemq, app):
     ref = work.enqueue()
     lanemq.drain(app)
     assert ref.status().state == "delayed"
+
+
+@pytest.mark.parametrize("how", ["loop", "threads"])
+def test_waits_end_while_a_step_that_needs_them_is_running(lanemq, app, how):
+    jobs = app.queue("jobs")
+
+    @jobs.task
+    def child() -> str:
+        return "child"
+
+    def start_waits(calls, start):
+        return [
+            start(calls.sleep, "nap", 0.1),
+            start(calls.wait_for, "go", timeout="1d"),
+            start(calls.gather, "all", [child.prepare()]),
+        ]
+
+    async def in_loop(job: Job) -> list:
+        async def use() -> list:
+            await app.job(job.id).asend("go", "event")
+            return await asyncio.gather(*waits)
+
+        waits = start_waits(job, lambda call, *args, **kwargs: asyncio.create_task(call(*args, **kwargs)))
+        return await job.step("use", use)
+
+    def in_threads(job: Job) -> list:
+        has_begun = threading.Event()
+
+        def in_step(call, *args, **kwargs):
+            has_begun.wait(60)
+            return call(*args, **kwargs)
+
+        def use() -> list:
+            has_begun.set()
+            app.job(job.id).send("go", "event")
+            return [wait.result() for wait in waits]
+
+        with ThreadPoolExecutor(3) as pool:
+            waits = start_waits(job.sync, functools.partial(pool.submit, in_step))
+            return job.sync.step("use", use)
+
+    ref = jobs.task(retries=0, timeout=20)(in_loop if how == "loop" else in_threads).enqueue()
+    assert lanemq.drain(app, concurrency=2).errors == []
+    assert ref.result(60) == [None, "event", ["child"]]
+
+
+def test_a_hook_cannot_turn_a_suspension_into_a_failure(lanemq, app):
+    @app.hook
+    def wrap(job):
+        try:
+            yield
+        except BaseException as error:
+            raise RuntimeError("wrapped") from error
+
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job) -> None:
+        await job.sleep("nap", "1h")
+
+    ref = work.enqueue()
+    assert (lanemq.drain(app).dead, ref.status().state) == (0, "delayed")
+
+
+def test_a_step_in_a_hook_after_the_task_is_not_retried(lanemq, app):
+    @app.hook
+    def audit(job):
+        yield
+        job.sync.step("audit", lambda: None)
+
+    @app.queue("jobs").task(retries=1)
+    def work() -> None:
+        pass
+
+    work.enqueue()
+    drained = lanemq.drain(app)
+    assert (drained.retried, drained.dead) == (0, 1)
+    assert "after the task has ended" in drained.errors[0]

@@ -328,7 +328,13 @@ class Handler:
 
 def _exit_without_suppressing(manager: AbstractContextManager[object], *exception: Any) -> None:
     """A hook that reports an error and forgets to raise it again must not complete the job."""
-    manager.__exit__(*exception)
+    try:
+        manager.__exit__(*exception)
+    except Exception as error:
+        # A hook that wraps every error must not turn a wait into a failure.
+        if not isinstance(exception[1], Suspended):
+            raise
+        log.warning("a hook raised %r in place of Suspended, and the job is suspended all the same", error)
 
 
 async def _tracked(work: Coroutine[Any, Any, Any], message: Message) -> Any:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import hashlib
 import math
 import threading
@@ -134,8 +135,8 @@ class StepCalls(Message):
         jobs, milliseconds = list(jobs), _milliseconds(name, timeout)
         if not all(hasattr(job, "_as_child") for job in jobs):
             raise DeadLetter(f"gather {name!r} takes the jobs that `task.prepare(...)` returns")
-        gather = Gather(self, self._steps.log, name, jobs)
-        return self._steps.wait(name, lambda: gather.check(milliseconds, return_outcomes=return_outcomes))
+        gather = functools.partial(Gather, self, self._steps.log, name, jobs)
+        return self._steps.wait(name, lambda: gather().check(milliseconds, return_outcomes=return_outcomes))
 
     def _run_to_end(self, call: Callable[[], Any]) -> Any:
         """Calls the task, and then ends its steps. For a coroutine, it returns one that does."""

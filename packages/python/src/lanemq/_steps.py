@@ -12,7 +12,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Any, NoReturn, TypeVar
+from typing import Any, TypeVar
 
 from . import _orm
 from ._clock import monotonic
@@ -33,6 +33,8 @@ _SETTLE_TURNS = 20
 _SETTLE_SECONDS = 0.005
 # A branch whose step has failed gets this time to clean up and raise the error.
 _UNWIND_SECONDS = 1.0
+# While steps are running, a wait reads the log at this interval.
+_WATCH_SECONDS = 0.5
 
 
 def check_name(name: str, error: type[Exception] = DeadLetter) -> None:
@@ -203,28 +205,30 @@ class Steps:
         if step := self._running_step():
             raise DeadLetter(f"the wait {name!r} is inside the step {step.name!r}: move it out of the step")
         self._begin(name, None)
-        try:
-            await self.log.load()
-            outcome = await check()
-            if not isinstance(outcome, Wait):
-                return outcome
-            self._waits[name] = outcome
-        finally:
-            self._leave()
-        try:
-            await self._suspend()
-        finally:
-            if not self._is_suspended:
-                del self._waits[name]
-
-    async def _suspend(self) -> NoReturn:
         while True:
+            try:
+                await self.log.load()
+                outcome = await check()
+                if not isinstance(outcome, Wait):
+                    return outcome
+                self._waits[name] = outcome
+            finally:
+                self._leave()
+            try:
+                await self._suspend_or_resume(outcome)
+            finally:
+                if not self._is_suspended:
+                    del self._waits[name]
+
+    async def _suspend_or_resume(self, wait: Wait) -> None:
+        """Returns, with the call in progress again, if the wait ends during a step: that step may need it to finish."""
+        watch_at = monotonic() + _WATCH_SECONDS
+        while True:
+            finished = self._finished
             if isinstance(driver(), BlockingDriver):
                 # It polls, so that an interruption ends it even if a running step waits for this thread.
-                finished = self._finished
                 await driver().sleep(_SETTLE_SECONDS)
-            else:
-                await self._until_idle()
+            elif await self._is_idle_within(_WATCH_SECONDS):
                 finished = self._finished
                 if unwinding := set(self._unwinding):
                     await asyncio.wait(unwinding, timeout=_UNWIND_SECONDS)
@@ -236,6 +240,22 @@ class Steps:
                 if self._busy == 0 and self._finished == finished:
                     self._is_suspended = True
                     raise Suspended(list(self._waits.values()))
+            if self._busy > 0 and monotonic() >= watch_at:
+                await self.log.refresh()
+                watch_at = monotonic() + _WATCH_SECONDS
+                has_event = wait.until_events is not None and self.log.events >= wait.until_events
+                if has_event or monotonic() >= wait.wake_at:
+                    with self._lock:
+                        self._check_running(None)
+                        self._busy += 1
+                    return
+
+    async def _is_idle_within(self, seconds: float) -> bool:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._until_idle()
+            return True
+        return False
 
     # The calls in progress
 
@@ -257,6 +277,9 @@ class Steps:
     def _check_running(self, outer: _Step | None) -> None:
         self.raise_if_suspended()
         self._job._raise_if_stopped()
+        # In a hook, a CancelledError would count as a failure that is worth a retry.
+        if self._job._has_ended and isinstance(driver(), BlockingDriver):
+            raise DeadLetter("a step or wait cannot start after the task has ended")
         # A step that is running may finish, with the steps inside it.
         if self._job._has_ended or (self._is_ending and outer is None):
             raise asyncio.CancelledError("the job's run has ended")
