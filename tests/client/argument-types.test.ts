@@ -41,6 +41,7 @@ const receivers = {
   ConsumeOperation: (lane) => lane.queue('q').limit(0).consume(String),
   DeadLetterQueue: (lane) => lane.queue('q').dlq(),
   Ephemeral: (lane) => lane.ephemeral,
+  JobCalls: (lane) => lane.jobs,
   KeyValue: (lane) => lane.kv,
   LaneClient: (lane) => lane,
   Lock: (lane) => lane.lock('l', { ttl: '1m' }),
