@@ -127,6 +127,13 @@ test('an event from Python loses the names of its unset fields', async () => {
   assert.deepEqual(await ref.result(), { n: 1 });
 });
 
+test('a job is suspended under fake timers', async (t) => {
+  const task = (await fresh()).task({ name: 'job' }, (_, job) => job.sleep('nap', '1d'));
+  await task.enqueue();
+  t.mock.timers.enable({ apis: ['setImmediate'] });
+  assert.equal((await drain({ skipSleeps: true })).completed, 1);
+});
+
 test('a hook that waits, or starts a step after the handler, fails its job', async () => {
   const docs = await fresh();
   const hooks = {

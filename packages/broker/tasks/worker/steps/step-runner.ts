@@ -1,5 +1,6 @@
 /** The steps and waits of one run, and the decision to suspend it. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import timers from 'node:timers';
 import type { StandardSchema, TracingApi } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import type { App } from '../../app.ts';
@@ -60,6 +61,8 @@ class Blocked {
 const watchMs = 500;
 /** How long the error of a step may take to reach the handler before a wait beside it suspends the job. */
 const cleanupMs = 2000;
+/** A copy, because fake timers replace the global, and may patch the module too. */
+const { setImmediate } = timers;
 const never = (): Promise<never> => new Promise(() => {});
 
 /** A retry would find the same mistake. */
