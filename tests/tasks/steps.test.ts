@@ -312,3 +312,15 @@ test('output is never dropped silently, and its reader learns of a failure', asy
   await assert.rejects(shown(refs[0]), JobFailed);
   assert.equal(await shown(refs[1]), '0123456789'.repeat(20_000));
 });
+
+test('drain runs steps and waits under the mocked timers of node:test', async (t) => {
+  const docs = await fresh();
+  const task = docs.task({ name: 'job' }, async (_, job) => {
+    await job.step('a', () => job.write('text'));
+    await job.sleep('nap', '1d');
+  });
+  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'setImmediate', 'Date'] });
+  const ref = await task.enqueue();
+  assert.equal((await broker.drain({ skipSleeps: true })).completed, 1);
+  assert.equal(await shown(ref), 'text');
+});

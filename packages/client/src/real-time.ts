@@ -10,8 +10,9 @@ const { process: hostProcess } = ('EdgeRuntime' in globalThis ? {} : globalThis)
 /** A copy, because fake timers may patch the module too. */
 const real = { ...(hostProcess?.getBuiltinModule?.('node:timers') as Timers) };
 
-/** The fake timers of Jest, Vitest and Sinon have this field. */
-const isFaked = (): boolean => 'clock' in globalThis.setTimeout && 'setImmediate' in real;
+/** The fake timers of Jest, Vitest and Sinon have a `clock`. Those of `node:test` have no mark, so a test broker sets one. */
+const isFaked = (): boolean =>
+  ('clock' in globalThis.setTimeout || 'lanemqRealTime' in globalThis) && 'setImmediate' in real;
 
 export const setTimeout = (work: () => void, millis: number): unknown =>
   (isFaked() ? real : globalThis).setTimeout(work, millis);

@@ -49,6 +49,8 @@ async function replyOf(child: ChildProcess): Promise<Reply> {
 
 /** Starts a broker in a child process, and connects the app to it, whatever the app's own URL is. */
 export async function startTestBroker(app: App): Promise<TestBroker> {
+  // The SDK then ignores mocked timers, with which `drain` would never return.
+  Object.defineProperty(globalThis, 'lanemqRealTime', { value: true });
   const secret = randomUUID();
   const main = fileURLToPath(new URL('./test-broker.js', import.meta.url));
   const env = { ...process.env, NODE_OPTIONS: '', LANEMQ_JWT_SECRET: secret };
