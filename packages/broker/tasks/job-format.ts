@@ -1,12 +1,12 @@
 /** How a job is named as a message, and its ID. The Python SDK writes the same bytes. */
-import type { DeliveryStatus, MessageHeaders } from '@lanemq/client';
+import type { DeliveryStatus, MessageHeaders, MessageName } from '@lanemq/client';
 
 export const separator = ':';
 export const outboxHeader = 'lanemq-outbox-until';
 /** The only key of the result that stands for an unusable one. */
 export const resultErrorKey = 'lanemq-result-error';
 /** In a result of a Python task, lists the fields of a model that were not set. */
-export const unsetKey = 'lanemq-unset';
+const unsetKey = 'lanemq-unset';
 export const forgetSecondsDefault = 3600;
 
 const noAccount = '_';
@@ -76,6 +76,14 @@ export function addressOf(message: {
   const until = headers?.[outboxHeader] ?? '';
   return { queue, partition, key, outboxUntil: /^\d{1,15}$/.test(until) ? Number(until) : 0 };
 }
+
+export function removeUnsetKeys(value: unknown): void {
+  if (typeof value !== 'object' || value === null) return;
+  Reflect.deleteProperty(value, unsetKey);
+  for (const part of Object.values(value)) removeUnsetKeys(part);
+}
+
+export const messageNameOf = ({ queue, partition, key }: JobAddress): MessageName => ({ queue, partition, id: key });
 
 export function encodeId({ queue, partition, key, outboxUntil }: JobAddress): string {
   const ascii = JSON.stringify([queue, partition, key, outboxUntil]).replace(

@@ -1,5 +1,5 @@
 /** A job as the code that enqueued it sees it. */
-import { type LaneClient, LaneError, type MessageName, type StandardSchema, type StatusOptions } from '@lanemq/client';
+import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
 import type { LogPage } from '@lanemq/protocol';
 import { holdsLane, ownLaneError } from './current-job.ts';
 import { JobFailed, TimeoutError } from './errors.ts';
@@ -9,8 +9,9 @@ import {
   encodeId,
   type JobAddress,
   type JobStatus,
+  messageNameOf,
+  removeUnsetKeys,
   resultErrorKey,
-  unsetKey,
 } from './job-format.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
 import {
@@ -74,12 +75,6 @@ function failureOf({ state, succeeded, outcome, error, resultError }: JobStatus)
 function inOutbox(cause: LaneError): LaneError {
   const message = 'the job may still be in the outbox: try again once it has been relayed';
   return new LaneError({ code: cause.code, status: cause.status, message, cause });
-}
-
-export function removeUnsetKeys(value: unknown): void {
-  if (typeof value !== 'object' || value === null) return;
-  Reflect.deleteProperty(value, unsetKey);
-  for (const part of Object.values(value)) removeUnsetKeys(part);
 }
 
 /** Refers to an enqueued job. Store `id`, and get the reference back with `app.job(id)` or `task.job(id)`. */
@@ -160,7 +155,7 @@ export class JobRef<Result = unknown> {
       } as const;
       const askedAtMs = performance.now();
       const page: LogPage = await throughOutage(signal, () =>
-        this.#app.client.jobs.readLog(this.#name(), options),
+        this.#app.client.jobs.readLog(messageNameOf(this.address), options),
       ).catch((error: unknown) => Promise.reject(signal?.aborted ? signal.reason : error));
       const isForgotten = logId !== null && page.logId === null && page.final;
       // A seek has started the job again.
@@ -191,7 +186,7 @@ export class JobRef<Result = unknown> {
     const copy: unknown = JSON.parse(toJson(value, true, `invalid event ${name}`));
     for (const endMs = performance.now() + outboxWaitMs; ; await sleep(250)) {
       try {
-        return await this.#app.client.jobs.sendEvent(this.#name(), name, copy);
+        return await this.#app.client.jobs.sendEvent(messageNameOf(this.address), name, copy);
       } catch (error) {
         if (isLaneError(error) && error.code === 'conflict') return false;
         if (!this.#isInOutbox(error)) throw error;
@@ -285,10 +280,5 @@ export class JobRef<Result = unknown> {
 
   async #refuseOwnLane(): Promise<void> {
     if (!(await this.status()).final) throw ownLaneError(this.address);
-  }
-
-  #name(): MessageName {
-    const { queue, partition, key } = this.address;
-    return { queue, partition, id: key };
   }
 }

@@ -16,9 +16,8 @@ import * as signatures from './arguments/signatures.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { type MessageOptions, outgoingItem } from './producer/push.ts';
-import { sendIfSupported } from './queues/partition-calls.ts';
+import { longPollOptions, sendIfSupported } from './queues/partition-calls.ts';
 import { pathSegment, queryOf } from './transport/answers.ts';
-import { waitInQuery } from './transport/long-poll.ts';
 import { Merger } from './transport/merger.ts';
 import { jsonOf } from './transport/snapshot.ts';
 
@@ -41,8 +40,6 @@ export interface ReadLogOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Time that a response may take beyond its wait. */
-const graceMillis = 10_000;
 const entriesPerRequestMax = 1000;
 const feature = 'message logs';
 
@@ -129,9 +126,7 @@ export class JobCalls {
     const { from, logId, kind, waitMs = 0, waitIfUnknown, signal } = options;
     const query = { group: message.group, from, logId, kind, waitMs, waitIfUnknown: waitIfUnknown || null };
     const path = logPath(message) + queryOf(query);
-    const longPoll = { waitMillis: waitMs, shortened: waitInQuery(path, 'waitMs') };
-    const waiting = waitMs > 0 && { waiting: true, longPoll, timeoutMillis: waitMs + graceMillis };
-    return sendIfSupported(this.#context, feature, { method: 'GET', path, signal, ...waiting });
+    return sendIfSupported(this.#context, feature, { method: 'GET', path, signal, ...longPollOptions(path, waitMs) });
   }
 
   /**

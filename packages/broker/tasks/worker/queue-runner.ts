@@ -149,7 +149,7 @@ export class QueueRunner {
     });
   }
 
-  /** Resolves false if the child must not run now, and has been settled. */
+  /** Resolves false if the child must not run now, and has been acked. */
   async #isAwaited(message: Message, lease: HandlerContext): Promise<boolean> {
     try {
       const outcome = await this.#parents.abandonment(message);

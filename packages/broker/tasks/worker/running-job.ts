@@ -118,13 +118,12 @@ export class RunningJob implements Job {
 
   /** Stores what is left of the run's steps and output. Undefined if there is nothing. */
   end(hasSucceeded: boolean): Promise<void> | undefined {
-    this.hasEnded = this.steps === null;
-    if (this.steps === null && !(hasSucceeded && this.message.hasLog)) return undefined;
-    return this.#runner(false)
-      .end(hasSucceeded)
-      .finally(() => {
-        this.hasEnded = true;
-      });
+    const hasSteps = this.steps !== null;
+    const runner = hasSteps || (hasSucceeded && this.message.hasLog) ? this.#runner() : null;
+    this.hasEnded = !hasSteps;
+    return runner?.end(hasSucceeded).finally(() => {
+      this.hasEnded = true;
+    });
   }
 
   suspend(reason: Error): void {
@@ -132,9 +131,10 @@ export class RunningJob implements Job {
     this.#controller?.abort(reason);
   }
 
-  #runner(isNew = this.steps === null): StepRunner {
-    this.steps ??= new StepRunner(this.#app, this);
-    if (isNew && this.hasEnded) void this.steps.end(false);
+  #runner(): StepRunner {
+    if (this.steps !== null) return this.steps;
+    this.steps = new StepRunner(this.#app, this);
+    if (this.hasEnded) void this.steps.end(false);
     return this.steps;
   }
 

@@ -91,13 +91,11 @@ export class PartitionCalls {
       const askedAtMs = performance.now();
       const waitMillis = Math.min(limits.statusWaitMsMax, Math.max(0, Math.ceil(untilMs - askedAtMs)));
       const path = place + queryOf({ group, waitMs: waitMillis || null, progressAfter: onProgress ? seen : null });
-      const longPoll = { waitMillis, shortened: waitInQuery(path, 'waitMs') };
-      const waiting = waitMillis > 0 && { waiting: true, longPoll, timeoutMillis: waitMillis + graceMillis };
       const status = await sendIfSupported<DeliveryStatus>(this.#context, 'message status', {
         method: 'GET',
         path,
         signal,
-        ...waiting,
+        ...longPollOptions(path, waitMillis),
       });
       if (Number(status.progressVersion) > seen) {
         seen = Number(status.progressVersion);
@@ -129,6 +127,12 @@ export class PartitionCalls {
       return await sendIfSupported<Result>(this.#context, feature, call);
     });
   }
+}
+
+/** For a request whose `path` has `waitMs`. Without a wait, it needs no options. */
+export function longPollOptions(path: string, waitMillis: number): Partial<Call> {
+  const longPoll = { waitMillis, shortened: waitInQuery(path, 'waitMs') };
+  return waitMillis > 0 ? { waiting: true, longPoll, timeoutMillis: waitMillis + graceMillis } : {};
 }
 
 /** Sends a request to a route that older brokers lack. */

@@ -1,10 +1,10 @@
 /** A parent's side of `gather`: enqueues the children once, and collects their outcomes in the parent's log. */
 import { createHash, randomBytes } from 'node:crypto';
-import type { DeliveryStatus, MessageName, PushEntry } from '@lanemq/client';
+import type { DeliveryStatus, PushEntry } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import { ownLaneError } from '../../current-job.ts';
 import { ChildrenFailed, DeadLetter } from '../../errors.ts';
-import { encodeId, forgetSecondsDefault, type JobAddress, resultErrorKey } from '../../job-format.ts';
+import { encodeId, forgetSecondsDefault, type JobAddress, messageNameOf, resultErrorKey } from '../../job-format.ts';
 import { pushInBatches } from '../../push-in-batches.ts';
 import type { ChildOutcome } from '../../steps.ts';
 import type { Job, PreparedJob } from '../../task.ts';
@@ -31,8 +31,6 @@ const checkpointBytesMax = 500_000;
 const pollMsMin = 2000;
 const pollMsPerChild = 0.5;
 const pollMsMax = 300_000;
-
-const nameOf = ({ queue, partition, key }: JobAddress): MessageName => ({ queue, partition, id: key });
 
 function endingOf(index: number, { outcome, state, result, lastError }: DeliveryStatus): Ending {
   // Without an outcome, `completed` does not prove a success.
@@ -143,7 +141,7 @@ export class Gather {
   }
 
   #statuses(indexes: readonly number[]): Promise<DeliveryStatus[]> {
-    const names = indexes.map((index) => nameOf(this.#addresses[index]));
+    const names = indexes.map((index) => messageNameOf(this.#addresses[index]));
     return this.#log.throughOutage(() => this.#log.client.jobs.statuses(names));
   }
 

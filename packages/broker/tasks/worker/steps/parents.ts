@@ -56,8 +56,10 @@ export class Parents {
 
   /** Never rejects, since the parent also looks at the status of its children. */
   async notify({ headers }: Job['message'], kind: 'succeeded' | 'failed', result = 'null'): Promise<void> {
-    const [parent, child] = [parentOf(headers), headers?.[eventHeader]];
-    if (parent === null || child === undefined) return;
+    const child = headers?.[eventHeader];
+    if (child === undefined) return;
+    const parent = parentOf(headers);
+    if (parent === null) return;
     await this.#client.jobs.sendEvent(parent, noticeName(kind, child), JSON.parse(result)).catch(this.#warnIfDenied);
   }
 

@@ -6,8 +6,7 @@ import { limits } from '@lanemq/protocol';
 import type { App } from '../../app.ts';
 import { storageKey } from '../../current-job.ts';
 import { DeadLetter, EventTimeout, Suspended } from '../../errors.ts';
-import { checkName } from '../../job-format.ts';
-import { removeUnsetKeys } from '../../job-ref.ts';
+import { checkName, removeUnsetKeys } from '../../job-format.ts';
 import type { Child, GatherOptions } from '../../steps.ts';
 import {
   checkOptions,
