@@ -162,8 +162,8 @@ export class JobCalls {
     entries: readonly (MessageOptions & { readonly value: unknown })[],
   ): Promise<PushResult[]> {
     const items = entries.map((entry) => ({
-      ...outgoingItem(queue, entry.partition ?? 'Default', entry.value, entry),
       ignoresMaxSize: true,
+      ...outgoingItem(queue, entry.partition ?? 'Default', entry.value, entry),
     }));
     const results = await this.#context.producer.sendBatch(items, undefined);
     if (results.every(({ status }) => status !== 'error')) return results;

@@ -78,6 +78,8 @@ export interface Route {
   readonly ephemeral?: 'query' | 'path' | 'push' | 'ack' | 'configure' | 'reset' | 'delete' | 'list';
   /** True: the answer is a stream of events. */
   readonly isEndless?: boolean;
+  /** See `polled`. */
+  readonly isPolled?: boolean;
   /** Other changes refuse a narrowing parameter that they would ignore: see ignored-scope.ts. */
   readonly isAdditive?: boolean;
   /** It names each message by its ID, so other names cannot narrow it. */

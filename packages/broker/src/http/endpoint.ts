@@ -95,10 +95,11 @@ function run<In, Out, Body, Row>(declared: Endpoint<In, Out, Body, Row>, request
   const waits = admission === 'waiting' && (input as { readonly waitMs: number }).waitMs > 0;
   if (!waits && admission !== 'search') exchange.services.supervisor.handedOver(exchange);
   const cancel = exchange.invoke(operation, input, {
-    ...replyWith<Out>(exchange, (output) => respond(output, input, request)),
     rows: (rows) => {
       for (const each of rows) request.rows.push(row?.(each, request) ?? '');
     },
+    // On Node 20, a leading spread would give each of these objects a hidden class of its own.
+    ...replyWith<Out>(exchange, (output) => respond(output, input, request)),
   });
   if (admission !== 'waiting' || cancel === undefined) return;
   if (waits) exchange.cancelWith(cancel);

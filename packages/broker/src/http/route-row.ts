@@ -61,6 +61,11 @@ export function hashed(ephemeral: NonNullable<Route['ephemeral']>, row: Route): 
   return { ...row, ephemeral };
 }
 
+/** A GET that clients repeat for each message, so it is served without Node's HTTP parser, as a pop is. */
+export function polled(row: Route): Route {
+  return { ...row, isPolled: true };
+}
+
 /** The route, whose answer is a stream of events without an end. */
 export function endless(row: Route): Route {
   return { ...row, isEndless: true };

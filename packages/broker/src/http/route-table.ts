@@ -7,6 +7,7 @@ interface Row {
   readonly takesBody: boolean;
   readonly audit: string;
   readonly isEndless?: boolean;
+  readonly isPolled?: boolean;
 }
 
 export interface Pattern<Route> {
@@ -24,6 +25,8 @@ export class RouteTable<Route extends Row> {
   readonly ownedPrefixes = new Set<string>();
   /** Beginnings of the requests of producers and consumers, by method. None is that of a stream of events. */
   readonly #trafficPrefixes = new Map<string, string[]>();
+  /** Targets of the reads that clients repeat for each message. */
+  readonly #polledTargets: RegExp[] = [];
   /** Routes by their segment at `tellingSegment`; '' = the path is shorter. */
   readonly #patterns = new Map<string, Pattern<Route>[]>();
 
@@ -35,6 +38,7 @@ export class RouteTable<Route extends Row> {
       const isStream = routes.some((each) => each.isEndless && each.method === method && each.path.startsWith(prefix));
       if (method === 'POST' && takesBody && !path.includes('*')) this.fixedPosts.set(path, route);
       if (audit === 'traffic' && !isStream) append(this.#trafficPrefixes, method, prefix);
+      if (route.isPolled) this.#polledTargets.push(new RegExp(`^${path.replaceAll('*', '[^/?]+')}(?:\\?|$)`));
       append(this.#patterns, segments[tellingSegment] ?? '', { segments, route });
       this.ownedPrefixes.add(segments[0]);
     }
@@ -43,7 +47,8 @@ export class RouteTable<Route extends Row> {
   /** True for the daily requests of producers and consumers, whose answers end. */
   isTraffic(method: string, target: string): boolean {
     if (method === 'POST' && this.fixedPosts.has(target)) return true;
-    return this.#trafficPrefixes.get(method)?.some((prefix) => target.startsWith(prefix)) === true;
+    if (this.#trafficPrefixes.get(method)?.some((prefix) => target.startsWith(prefix))) return true;
+    return method === 'GET' && this.#polledTargets.some((pattern) => pattern.test(target));
   }
 
   /** The routes with this path, of any method, in the order of the table. */

@@ -37,7 +37,7 @@ export function withResult(log: Log, item: AckItem, result: unknown, settings: R
   if (result === undefined || result === null) return item;
   try {
     const resultText = textOf(result, settings.asText);
-    return resultText.trim() === 'null' ? item : { ...item, resultText, resultTtlSeconds: settings.ttlSeconds };
+    return resultText.trim() === 'null' ? item : { resultText, resultTtlSeconds: settings.ttlSeconds, ...item };
   } catch (error) {
     logDropped(log, item, errorText(error));
     return item;

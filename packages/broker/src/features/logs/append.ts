@@ -1,7 +1,7 @@
 /** Appends to the logs of messages: under a lease, or from outside. */
 
 import { limits } from '@lanemq/protocol';
-import { logEntryHeaderBytes } from '../../codec/mod.ts';
+import { logEntryHeaderBytes, utf8BytesMax, writeUtf8 } from '../../codec/mod.ts';
 import {
   defaultGroup,
   ensureSubscription,
@@ -38,6 +38,18 @@ interface Target {
   readonly message: GroupMessage;
   readonly subscription: Subscription;
   readonly originPid: number;
+}
+
+const poolBytes = 32 * 1024;
+let pool = new Uint8Array(0);
+
+/** Short texts share a buffer, because allocating one takes longer than encoding them. */
+function pooledUtf8(text: string): Uint8Array {
+  if (utf8BytesMax(text) > poolBytes / 4) return utf8(text);
+  if (utf8BytesMax(text) > pool.length) pool = new Uint8Array(poolBytes);
+  const bytes = pool.subarray(0, writeUtf8(pool, 0, text));
+  pool = pool.subarray(bytes.length);
+  return bytes;
 }
 
 function refusal(code: Refusal['code'], message: string): Refusal {
@@ -106,7 +118,7 @@ function append(
     stored.push(!names.has(key) && !added.has(key));
     if (!stored.at(-1)) continue;
     added.add(key);
-    let value = utf8(text);
+    let value = pooledUtf8(text);
     if (value.length > limits.logValueBytesMax) {
       const size = `has ${value.length} bytes, and the limit is ${limits.logValueBytesMax}`;
       return refusal('body_too_large', `the value of ${JSON.stringify(name)} ${size}: nothing was stored`);
@@ -162,7 +174,7 @@ export function decideAppends(session: Session, appends: readonly LeasedEntries[
   const notUpgraded = jobsRefusal(session);
   if (notUpgraded !== null) return notUpgraded;
   const targets = appends.map(({ leaseId, pid, offset }) => {
-    const id = utf8(leaseId);
+    const id = pooledUtf8(leaseId);
     const subscription = holderOf(context, leaseStampOf(state.identity, id, 0, id.length), { pid, offset });
     return subscription === undefined ? leaseEnded : prepare(session, subscription, pid, offset);
   });

@@ -46,7 +46,7 @@ export function logRequest(names: readonly string[], query: QueryParameters): Om
     throw new BadParameter(`kind must be one or more of ${logEntryKinds.join(', ')}, separated by commas`);
   }
   const waitIfUnknown = query.flag('waitIfUnknown');
-  return { ...groupMessageName(names, query), from, logId: query.name('logId'), kinds, waitIfUnknown };
+  return { from, logId: query.name('logId'), kinds, waitIfUnknown, ...groupMessageName(names, query) };
 }
 
 export function entryJson({ position, kind, name, stampUs, isOutside, text }: EntryView, times: Times): string {
@@ -58,10 +58,10 @@ export function entryJson({ position, kind, name, stampUs, isOutside, text }: En
 export const showLog = endpoint({
   query: 'reject',
   admission: 'waiting',
-  input: ({ names, query }) => ({ ...logRequest(names, query), waitMs: waitOf(query) }),
+  input: ({ names, query }) => ({ waitMs: waitOf(query), ...logRequest(names, query) }),
   operation: operations.showLog,
   respond: ({ entries, nowUs, message, ...page }, _, { times }) => {
-    const known = JSON.stringify({ ...page, now: times.text(nowUs) });
+    const known = JSON.stringify({ now: times.text(nowUs), ...page });
     return ok(`${known.slice(0, -1)},"entries":[${entries.map((entry) => entryJson(entry, times)).join()}]}`);
   },
 });

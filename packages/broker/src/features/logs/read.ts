@@ -29,7 +29,7 @@ export function readLog(session: Session, request: LogRequest, reply: Reply<LogV
   let plan: Plan;
   const respond = (runs: readonly LogEntry[][]): void => {
     const entries = entryViews(session, request, plan, runs);
-    if (entries !== null) reply.encode({ ...plan.view, entries });
+    if (entries !== null) reply.encode({ entries, ...plan.view });
     reply.send(entries === null ? undecryptable : null);
   };
   const failed = (error: unknown): void => {

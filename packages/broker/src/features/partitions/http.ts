@@ -26,11 +26,11 @@ function partitionName([queue, partition]: readonly string[]): PartitionName {
 
 function messageName(names: readonly string[]): MessageName {
   if (names[2] === '') throw new BadParameter('the transactionId or message ID is empty');
-  return { ...partitionName(names), id: names[2] };
+  return { id: names[2], ...partitionName(names) };
 }
 
 export function groupMessageName(names: readonly string[], query: QueryParameters): GroupMessageName {
-  return { ...messageName(names), group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup };
+  return { group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup, ...messageName(names) };
 }
 
 export function waitOf(query: QueryParameters): number {
@@ -81,8 +81,8 @@ export const messageStatus = endpoint({
   query: 'reject',
   admission: 'waiting',
   input: ({ names, query }) => ({
-    ...groupMessageName(names, query),
     waitMs: waitOf(query),
+    ...groupMessageName(names, query),
     progressAfter: query.integer('progressAfter'),
     waitIfUnknown: query.flag('waitIfUnknown'),
   }),

@@ -191,10 +191,11 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const { logs } = state.jobs;
     const logged = this.#logged();
     const row = logged === null ? -1 : state.jobs.logOf(logged);
-    const { outcome: known, ...rest } = view;
+    const { state: messageState, outcome: known, ...rest } = view;
     // An older leader may have passed the message without a record.
     const hasOutcome = final && schedule.deferredOutcomes.isEmpty && recordsJobs(context);
     const status = {
+      state: messageState,
       ...rest,
       final,
       ...(hasOutcome && { outcome: known ?? this.#outcome(view.state, logged) }),
