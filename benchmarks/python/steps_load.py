@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 URL = os.environ["BENCH_URL"]
 CALLERS = int(os.environ.get("BENCH_CALLERS", "0"))
 SECONDS = float(os.environ.get("BENCH_SECONDS", "0"))
-WARM_UP_SECONDS = min(2.0, SECONDS)
+WARM_UP_SECONDS = min(5.0, SECONDS)
 STEPS = 10
 
 

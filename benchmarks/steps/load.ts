@@ -5,7 +5,7 @@ export const stepsPerJob = 10;
 export const url = process.env['BENCH_URL'] ?? '';
 export const callers = Number(process.env['BENCH_CALLERS']);
 export const seconds = Number(process.env['BENCH_SECONDS']);
-export const warmUpSeconds = Math.min(2, seconds);
+export const warmUpSeconds = Math.min(5, seconds);
 const warmUpChildren = 2000;
 
 export function report(result: unknown): void {
