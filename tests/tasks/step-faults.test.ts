@@ -8,6 +8,7 @@ import { App, EventTimeout, type Job, TimeoutError } from 'lanemq/tasks';
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
+import { BrokerProcess } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
 import { isolated, app as isolatedApp } from './step-tasks.ts';
 
@@ -278,4 +279,43 @@ test('each step that runs is a span within that of its run', async (t) => {
     ['step a 0', 'step b 2', 'step b 0'],
   );
   assert.ok(spans.every(({ parentSpanContext }) => parentSpanContext !== undefined));
+});
+
+test('a result that does not fit its type is not taken for a failed child', async () => {
+  const docs = await fresh();
+  const child = app.queue('pages').task({ name: 'child' }, () => 'text');
+  const other = new App({ logger }).queue('pages').declare({ name: 'child', output: v.number() });
+  const parent = docs.task({ name: 'parent' }, (_, job) =>
+    job.gather('all', [child.prepare({}), other.prepare({})], { returnOutcomes: true }),
+  );
+  const ref = await parent.enqueue({});
+  await drain();
+  await assert.rejects(ref.result(), /dead-lettered.*a child of gather all.*has another type/);
+});
+
+test('output and outcomes are stored in parts that fit a low body limit', async (t) => {
+  const small = await BrokerProcess.start({ args: ['--max-body-bytes', '2KiB'] });
+  const limited = new App({ url: small.url, logger });
+  const worker = new Worker(limited, { grace: 0 });
+  t.after(async () => {
+    await worker.stop();
+    await limited.close();
+    await small.dispose();
+  });
+  const chunks = range(40).map((n) => `${n}`.repeat(100));
+  const absent = limited.queue('elsewhere').declare({ name: 'absent' });
+  const parent = limited.queue('docs').task({ name: 'parent', backoff: 1 }, async (_, job) => {
+    await job.step('draft', () => {
+      for (const chunk of chunks) job.write(chunk);
+      if (job.attempt === 1) throw new Error('down');
+    });
+    const children = range(150).map((n) => absent.prepare({ n }));
+    return (await job.gather('all', children, { timeout: 1, returnOutcomes: true })).map(({ outcome }) => outcome);
+  });
+  await worker.start();
+  const ref = await parent.enqueue({});
+  assert.deepEqual(await ref.result(), Array(150).fill('timed_out'));
+  const updates = [];
+  for await (const update of ref.output()) updates.push(...update.chunks);
+  assert.deepEqual(updates, chunks);
 });

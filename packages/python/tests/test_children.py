@@ -3,10 +3,10 @@
 import asyncio
 
 import pytest
-from servers import beside, until
+from servers import Broker, beside, until
 from typing_extensions import TypedDict
 
-from lanemq import ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker, _children, _parents
+from lanemq import App, ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker, _children, _parents
 from lanemq._log import log_route
 from lanemq._parents import Parents
 from lanemq._transport import Transport
@@ -320,3 +320,27 @@ def test_a_job_with_malformed_headers_runs(lanemq, app):
         headers = {"lanemq-parent": parent, "lanemq-parent-event": "x"}
         lanemq.client.push("jobs", {"task": "child"}, headers=headers)
     assert lanemq.drain(app).completed == 3
+
+
+def test_output_and_outcomes_are_stored_in_parts_that_fit_a_low_body_limit(tmp_path, own):
+    app = App(own(Broker(tmp_path / "data", "--max-body-bytes", "2KiB")).url)
+    chunks = [str(n) * 100 for n in range(40)]
+
+    @app.queue("elsewhere").declare
+    def absent(n: int) -> int: ...
+
+    async def draft(job):
+        for chunk in chunks:
+            job.write(chunk)
+        if job.attempt == 1:
+            raise ConnectionError
+
+    @app.queue("docs").task(backoff=0.001)
+    async def parent(job: Job) -> list[str]:
+        await job.step("draft", draft, job)
+        outcomes = await job.gather("all", map(absent.prepare, range(150)), timeout=0.001, return_outcomes=True)
+        return [each.outcome for each in outcomes]
+
+    ref = parent.enqueue()
+    assert beside([Worker(app)], lambda: ref.result(60)) == ["timed_out"] * 150
+    assert [chunk for update in ref.output() for chunk in update.chunks] == chunks

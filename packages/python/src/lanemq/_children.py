@@ -17,7 +17,7 @@ from pydantic import RootModel
 from ._clock import monotonic
 from ._drivers import driver
 from ._errors import ChildrenFailed, DeadLetter, LaneError
-from ._log import ENTRIES_MAX, JobLog
+from ._log import ENTRIES_MAX, JobLog, in_parts
 from ._message import RESULT_ERROR, Message, Wait
 from ._parents import ANCESTORS_HEADER, EVENT_HEADER, PARENT_HEADER, blocked_lanes, lane_digest
 from ._push import EncodedJson, Push, push_all
@@ -138,7 +138,11 @@ class Gather:
         indexes = self._missing()
         if not is_first_run:
             # A key alone would not do, because a queue forgets it after a while.
-            indexes = [index for index, row in (await self._statuses(indexes)).items() if row["state"] == "unknown"]
+            rows = await self._statuses(indexes)
+            # A child may have succeeded, and been forgotten, since the log was read.
+            await self._log.refresh()
+            self._read_log()
+            indexes = [index for index in self._missing() if rows[index]["state"] == "unknown"]
         headers = {
             PARENT_HEADER: json.dumps([parent.queue, parent.partition, parent._wire["id"]], separators=(",", ":")),
             ANCESTORS_HEADER: " ".join(blocked_lanes(parent)[-_ANCESTORS_MAX:]),
@@ -152,22 +156,33 @@ class Gather:
                 push.headers[EVENT_HEADER] = f"{self._id}:{index}"
             pushes.append(push)
         with client._send_span({push.queue for push in pushes}) as trace_headers:
-            for batch in _batches(pushes, _PUSHES_MAX):
+
+            async def push_part(part: list[Push]) -> None:
                 parent._raise_if_stopped()
-                send = functools.partial(push_all, client._transport, batch, trace_headers, ignore_max_size=True)
+                send = functools.partial(push_all, client._transport, part, trace_headers, ignore_max_size=True)
                 await self._log.through_outage(send)
+
+            for batch in _batches(pushes, _PUSHES_MAX):
+                await in_parts(batch, push_part)
         listed = [self._address(index)[:3] for index in range(min(len(self._jobs), _LISTED_CHILDREN))]
         await self._log.put(f"enqueued:{self._name}", to_json({"children": listed}))
 
     async def _statuses(self, indexes: list[int]) -> dict[int, dict[str, Any]]:
-        rows: list[dict[str, Any]] = []
-        while asked := indexes[len(rows) : len(rows) + _STATUSES_MAX]:
+        rows: dict[int, dict[str, Any]] = {}
+
+        async def read(asked: list[int]) -> None:
             addresses = map(self._address, asked)
             entries = [{"queue": each.queue, "partition": each.partition, "id": each.key} for each in addresses]
             request = Request("POST", "/api/v1/messages/status", to_json({"entries": entries}), is_background=True)
             send = functools.partial(self._log.client._transport.send, request)
-            rows += (await self._log.through_outage(send))["statuses"]
-        return dict(zip(indexes, rows, strict=True))
+            # The response may end early.
+            statuses = (await self._log.through_outage(send))["statuses"]
+            rows.update(zip(asked, statuses, strict=False))
+
+        for batch in _batches(indexes, _STATUSES_MAX):
+            while asked := [index for index in batch if index not in rows]:
+                await in_parts(asked, read)
+        return rows
 
     async def _poll(self) -> dict[int, tuple[str, Any]]:
         """Stores how children have ended. Dead letters are only returned, because they may be redriven."""
@@ -194,8 +209,15 @@ class Gather:
                 size = 0
             groups[-1].append(row)
             size += len(row) + 1
-        for number, group in enumerate(groups, self._checkpoints):
-            await self._log.put(f"children:{self._id}:{number}", b"[%s]" % b",".join(group))
+        number = self._checkpoints
+
+        async def put(part: list[bytes]) -> None:
+            nonlocal number
+            await self._log.put(f"children:{self._id}:{number}", b"[%s]" % b",".join(part))
+            number += 1
+
+        for group in groups:
+            await in_parts(group, put)
         self._read_log()
 
     def _poll_seconds(self, age: float) -> float:

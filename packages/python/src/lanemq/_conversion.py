@@ -9,7 +9,7 @@ import json
 import sys
 import warnings
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
-from types import NoneType
+from types import FunctionType, NoneType
 from typing import Any, get_args, get_origin
 
 import pydantic_core
@@ -70,6 +70,8 @@ _converters: dict[tuple[Any, ...], Converter] = {}
 
 def converter_of(function: Callable[..., Any]) -> Converter:
     """For what a function returns. Without an annotation, that is plain JSON."""
+    if type(function) is FunctionType and not (function.__closure__ or function.__defaults__ or function.__dict__):
+        return _converter_of_plain(function)
     function = inspect.unwrap(function)
     if isinstance(function, functools.partial):
         return converter_of(function.func)
@@ -77,6 +79,12 @@ def converter_of(function: Callable[..., Any]) -> Converter:
         return converter_for(function)
     if not inspect.isroutine(function):
         return converter_of(function.__call__)
+    return converter_for(return_annotation(function), function)
+
+
+@functools.lru_cache(maxsize=_CONVERTERS_MAX)
+def _converter_of_plain(function: FunctionType) -> Converter:
+    """Not for a function that holds values, such as a closure, since the cache would keep them alive."""
     return converter_for(return_annotation(function), function)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 from collections import deque
 from collections.abc import Awaitable, Callable
@@ -43,6 +44,21 @@ def encode_entry(kind: Kind, name: str, value: bytes) -> bytes:
     return b'{"kind":"%s","name":%s,"value":%s}' % (kind.encode(), _quote(name).encode(), value)
 
 
+def _is_too_large(error: BaseException | None) -> bool:
+    return isinstance(error, LaneError) and (error.code == "body_too_large" or error.status == 413)
+
+
+async def in_parts(items: list[T], send: Callable[[list[T]], Awaitable[object]]) -> None:
+    """Halves `items` for as long as the broker or a proxy refuses their size."""
+    try:
+        await send(items)
+    except (DeadLetter, LaneError) as error:
+        if len(items) < 2 or not (_is_too_large(error) or _is_too_large(error.__cause__)):
+            raise
+        await in_parts(items[: len(items) // 2], send)
+        await in_parts(items[len(items) // 2 :], send)
+
+
 class LogEntry(NamedTuple):
     value: Any
     at: str
@@ -64,14 +80,41 @@ class _Append:
 
 
 class Appender:
-    """Runs on the I/O thread. A lone append leaves at once, and those that come meanwhile share the next request."""
+    """A lone append leaves at once, and those that come meanwhile share a request of the I/O thread."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
         self._appends: deque[_Append] = deque()
         self._is_sending = False
+        self._is_caller_sending = False
 
-    def add(self, append: _Append) -> None:
+    async def send(self, job: Message, text: bytes, entries: int) -> dict[str, Any] | LaneError | None:
+        """Any thread may call it. A lone caller sends the request itself, which saves two thread switches."""
+        if not (self._is_sending or self._is_caller_sending):
+            self._is_caller_sending = True
+            try:
+                # After anything but a plain success, the I/O thread repeats the append and handles its outcome.
+                with contextlib.suppress(LaneError):
+                    [row] = await self._post([text])
+                    if row["success"] and not row.get("cancelled"):
+                        return row
+            except asyncio.CancelledError:
+                runtime().mailbox.post(self._add, _Append(job, text, entries, lambda: None))
+                raise
+            finally:
+                self._is_caller_sending = False
+        signal = driver().signal()
+        append = _Append(job, text, entries, signal.set)
+        runtime().mailbox.post(self._add, append)
+        await signal.wait()
+        return append.outcome
+
+    async def _post(self, texts: list[bytes]) -> list[dict[str, Any]]:
+        request = Request("POST", "/api/v1/log", b'{"appends":[%s]}' % b",".join(texts), is_background=True)
+        rows: list[dict[str, Any]] = (await self.client._transport.send(request))["results"]
+        return rows
+
+    def _add(self, append: _Append) -> None:
         self._appends.append(append)
         if not self._is_sending:
             self._is_sending = True
@@ -93,9 +136,8 @@ class Appender:
             self._is_sending = False
 
     async def _send(self, batch: list[_Append]) -> None:
-        body = b'{"appends":[%s]}' % b",".join([append.text for append in batch])
         try:
-            response = await self.client._transport.send(Request("POST", "/api/v1/log", body, is_background=True))
+            rows = await self._post([append.text for append in batch])
         except LaneError as error:
             if error.retriable:
                 runtime().loop.call_later(error.retry_after or _RETRY_SECONDS, self._retry, batch)
@@ -107,7 +149,7 @@ class Appender:
                 batch[0].outcome = error
                 batch[0].on_done()
             return
-        for append, row in zip(batch, response["results"], strict=True):
+        for append, row in zip(batch, rows, strict=True):
             if row.get("code") in _RETRIED_CODES:
                 runtime().loop.call_later(_RETRY_SECONDS, self._retry, [append])
                 continue
@@ -119,7 +161,7 @@ class Appender:
     def _retry(self, appends: list[_Append]) -> None:
         for append in appends:
             if append.job._stop_reason is None:
-                self.add(append)
+                self._add(append)
             else:
                 append.on_done()
 
@@ -200,18 +242,16 @@ class JobLog:
 
     async def append(self, entries: list[bytes]) -> dict[str, Any]:
         text = b'{%s,"entries":[%s]}' % (self._lease, b",".join(entries))
-        signal = driver().signal()
-        append = _Append(self._job, text, len(entries), signal.set)
-        runtime().mailbox.post(self._appender.add, append)
-        await signal.wait()
-        outcome = append.outcome
+        outcome = await self._appender.send(self._job, text, len(entries))
         if isinstance(outcome, dict):
             self.length, self._clock = outcome["length"], (outcome["now"], monotonic())
             return outcome
         self._job._raise_if_stopped()
         assert outcome is not None
-        if outcome.code in ("log_full", "body_too_large"):
-            raise DeadLetter(f"{outcome}. Keep large values elsewhere, and split long jobs into child jobs")
+        if outcome.code == "log_full" or _is_too_large(outcome):
+            raise DeadLetter(
+                f"{outcome}. Keep large values elsewhere, and split long jobs into child jobs"
+            ) from outcome
         raise outcome
 
     async def through_outage(self, call: Callable[[], Awaitable[T]]) -> T:

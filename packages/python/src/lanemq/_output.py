@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from ._clock import monotonic
 from ._drivers import driver, run_blocking
-from ._log import REQUEST_ENTRIES_MAX, VALUE_BYTES_MAX, JobLog, encode_entry, log_route
+from ._log import REQUEST_ENTRIES_MAX, VALUE_BYTES_MAX, JobLog, encode_entry, in_parts, log_route
 from ._runtime import runtime
 from ._transport import Request
 from ._values import from_json, with_field
@@ -27,7 +27,7 @@ CHUNK_BYTES_MAX = VALUE_BYTES_MAX - 2048
 _APPEND_BYTES = 500_000
 _UNSENT_BYTES_MAX = 16 * 1024 * 1024
 # The interval doubles as the log grows, so that a long stream does not fill it.
-_INTERVAL_SECONDS = 0.04
+_INTERVAL_SECONDS = 0.06
 _DOUBLING_ENTRIES = 10_000
 _POLL_SECONDS = 20.0
 
@@ -99,8 +99,8 @@ class OutputWriter:
                 await self._log.load()
                 with self._lock:
                     writes, self._writes = self._writes, []
-                for entries in self._appends(self._entries(writes)):
-                    await self._log.append(entries)
+                for entries in _batches(self._entries(writes)):
+                    await in_parts(entries, self._append)
                 with self._lock:
                     self._unsent_bytes -= sum(_size(chunk) for _, chunk in writes)
             except (Exception, asyncio.CancelledError) as error:
@@ -128,19 +128,36 @@ class OutputWriter:
                 last.size += _size(chunk)
         return entries
 
-    def _appends(self, entries: list[_Entry]) -> Iterator[list[bytes]]:
-        batch: list[bytes] = []
-        size = 0
-        for entry in entries:
-            fields = {"step": entry.step} if entry.keep is None else {"step": entry.step, "keep": entry.keep}
-            value = with_field(fields, "chunks", b"[%s]" % b",".join(entry.chunks))
-            if batch and (size + len(value) > _APPEND_BYTES or len(batch) == REQUEST_ENTRIES_MAX):
-                yield batch
-                batch, size = [], 0
-            batch.append(encode_entry("output", f"{self._run}:{next(self._numbers)}", value))
-            size += len(value)
-        if batch:
+    async def _append(self, entries: list[_Entry]) -> None:
+        if len(entries) > 1:
+            await self._log.append([self._encode(entry, entry.chunks) for entry in entries])
+            return
+        [entry] = entries
+
+        async def append(chunks: list[bytes]) -> None:
+            await self._log.append([self._encode(entry, chunks)])
+            # Only the first part voids earlier chunks.
+            entry.keep = None
+
+        await in_parts(entry.chunks, append)
+
+    def _encode(self, entry: _Entry, chunks: list[bytes]) -> bytes:
+        fields = {"step": entry.step} if entry.keep is None else {"step": entry.step, "keep": entry.keep}
+        value = with_field(fields, "chunks", b"[%s]" % b",".join(chunks))
+        return encode_entry("output", f"{self._run}:{next(self._numbers)}", value)
+
+
+def _batches(entries: list[_Entry]) -> Iterator[list[_Entry]]:
+    batch: list[_Entry] = []
+    size = 0
+    for entry in entries:
+        if batch and (size + entry.size > _APPEND_BYTES or len(batch) == REQUEST_ENTRIES_MAX):
             yield batch
+            batch, size = [], 0
+        batch.append(entry)
+        size += entry.size
+    if batch:
+        yield batch
 
 
 def _size(chunk: bytes | None) -> int:

@@ -38,9 +38,11 @@ _WATCH_SECONDS = 0.5
 
 
 def check_name(name: str, error: type[Exception] = DeadLetter) -> None:
-    with contextlib.suppress(UnicodeError):
+    try:
         if isinstance(name, str) and 0 < len(name.encode()) <= _NAME_BYTES_MAX and not name.startswith("lanemq:"):
             return
+    except UnicodeError:
+        pass
     raise error(f"a name must be a string of 1 to {_NAME_BYTES_MAX} bytes, not starting with 'lanemq:': {name!r:.300}")
 
 

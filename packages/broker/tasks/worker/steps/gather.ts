@@ -8,7 +8,7 @@ import { encodeId, forgetSecondsDefault, type JobAddress, messageNameOf, resultE
 import { pushInBatches } from '../../push-in-batches.ts';
 import type { ChildOutcome } from '../../steps.ts';
 import type { Job, PreparedJob } from '../../task.ts';
-import type { JobLog } from './job-log.ts';
+import { type JobLog, storeInParts } from './job-log.ts';
 import { ancestorsHeader, eventHeader, heldLanes, laneHash, noticeName, parentHeader } from './parents.ts';
 
 /** The value of the checkpoint `gather:NAME`. */
@@ -160,9 +160,9 @@ export class Gather {
     const byQueue = new Map<string, PushEntry<unknown>[]>();
     for (const index of indexes) {
       const { queue, partition, key } = this.#addresses[index];
-      const headers = this.#notifies(index) ? { ...shared, [eventHeader]: `${this.#plan.id}:${index}` } : shared;
+      const headers = this.#notifies(index) ? { [eventHeader]: `${this.#plan.id}:${index}`, ...shared } : shared;
       if (!byQueue.has(queue)) byQueue.set(queue, []);
-      byQueue.get(queue)?.push({ ...this.#jobs[index].entry, partition, transactionId: key, headers });
+      byQueue.get(queue)?.push({ headers, ...this.#jobs[index].entry, partition, transactionId: key });
     }
     const { jobs } = this.#log.client;
     for (const [queue, entries] of byQueue) {
@@ -201,7 +201,10 @@ export class Gather {
       for (let bytes = 0; end < endings.length && bytes < checkpointBytesMax; end += 1) {
         bytes += Buffer.byteLength(JSON.stringify(endings[end])) + 1;
       }
-      await this.#log.store(`children:${this.#plan.id}:${this.#checkpoints++}`, endings.slice(start, end));
+      await storeInParts(endings.slice(start, end), async (part) => {
+        await this.#log.store(`children:${this.#plan.id}:${this.#checkpoints}`, part);
+        this.#checkpoints += 1;
+      });
     }
     for (const ending of endings) this.#endings.set(ending[0], ending);
   }
@@ -217,7 +220,8 @@ export class Gather {
       return { id, outcome, succeeded: true, result: await this.#jobs[index].ref.decode(value), error: null };
     } catch (error) {
       if (Object(error).code !== 'bad_payload') throw error;
-      return failure((error as Error).message);
+      if (value === null) return failure('its result was not stored or has expired');
+      throw new DeadLetter(`a child of gather ${this.#name}: ${(error as Error).message}`, { cause: error });
     }
   }
 }

@@ -2,13 +2,14 @@
 import { randomBytes } from 'node:crypto';
 import { limits } from '@lanemq/protocol';
 import { DeadLetter } from '../../errors.ts';
+import type { OutputEntry } from '../../output.ts';
 import { startTimer, toJson } from '../../values.ts';
-import type { JobLog } from './job-log.ts';
+import { type JobLog, storeInParts } from './job-log.ts';
 
 /** A chunk as JSON, or the number of earlier chunks to keep. */
 type Part = { readonly step: string | null } & ({ readonly text: string } | { readonly keep: number });
 
-const intervalMs = 40;
+const intervalMs = 60;
 /** The interval doubles after this many entries, so that days of output do not fill the log. */
 const doublingEntries = 10_000;
 const unsentBytesMax = 16 * 1024 * 1024;
@@ -108,8 +109,12 @@ export class OutputWriter {
       await this.#log.load();
       const bytes = this.#unsentBytes;
       this.#sentAtMs = performance.now();
-      for (const value of entriesOf(this.#unsent.splice(0).flatMap((part) => this.#withoutRepeats(part)))) {
-        await this.#log.append({ kind: 'output', name: `${this.#run}:${this.#entries++}`, value });
+      const parts = this.#unsent.splice(0).flatMap((part) => this.#withoutRepeats(part));
+      for (const { step, keep, chunks: all } of entriesOf(parts)) {
+        await storeInParts(all, (chunks, start) => {
+          const value = { step, keep: start === 0 ? keep : undefined, chunks };
+          return this.#log.append({ kind: 'output', name: `${this.#run}:${this.#entries++}`, value });
+        });
       }
       this.#unsentBytes -= bytes;
     } catch (error) {
@@ -119,8 +124,8 @@ export class OutputWriter {
 }
 
 /** Concurrent steps write in turns, so their chunks are collected by step, or each would take an entry. */
-function entriesOf(parts: readonly Part[]): object[] {
-  const entries: object[] = [];
+function entriesOf(parts: readonly Part[]): OutputEntry[] {
+  const entries: OutputEntry[] = [];
   const open = new Map<string | null, { readonly chunks: unknown[]; bytes: number }>();
   for (const part of parts) {
     const { step } = part;
