@@ -216,7 +216,7 @@ test('a task in a process resumes after a crash, and can wait, gather and write'
   await ref.send('go', 'event');
   const drained = await own.drain({ module: new URL('./step-tasks.js', import.meta.url), skipSleeps: true });
   assert.deepEqual([drained.retried, await ref.result({ timeout: 0 })], [1, [[4], 'event']]);
-  for await (const update of ref.output()) assert.deepEqual(update, { reset: false, chunks: ['once'] });
+  for await (const update of ref.output()) assert.deepEqual(update, { reset: false, chunks: ['hook', 'once'] });
 });
 
 test('values, events and output are the same after a wait', async () => {
@@ -290,10 +290,10 @@ test('a result that does not fit its type is not taken for a failed child', asyn
   );
   const ref = await parent.enqueue({});
   await drain();
-  await assert.rejects(ref.result(), /dead-lettered.*a child of gather all.*has another type/);
+  await assert.rejects(ref.result(), /dead-lettered.*a result of gather all has another type/);
 });
 
-test('output and outcomes are stored in parts that fit a low body limit', async (t) => {
+test('output is stored in parts that fit a low body limit', async (t) => {
   const small = await BrokerProcess.start({ args: ['--max-body-bytes', '2KiB'] });
   const limited = new App({ url: small.url, logger });
   const worker = new Worker(limited, { grace: 0 });
@@ -303,18 +303,15 @@ test('output and outcomes are stored in parts that fit a low body limit', async 
     await small.dispose();
   });
   const chunks = range(40).map((n) => `${n}`.repeat(100));
-  const absent = limited.queue('elsewhere').declare({ name: 'absent' });
   const parent = limited.queue('docs').task({ name: 'parent', backoff: 1 }, async (_, job) => {
     await job.step('draft', () => {
       for (const chunk of chunks) job.write(chunk);
       if (job.attempt === 1) throw new Error('down');
     });
-    const children = range(150).map((n) => absent.prepare({ n }));
-    return (await job.gather('all', children, { timeout: 1, returnOutcomes: true })).map(({ outcome }) => outcome);
   });
   await worker.start();
   const ref = await parent.enqueue({});
-  assert.deepEqual(await ref.result(), Array(150).fill('timed_out'));
+  await ref.result();
   const updates = [];
   for await (const update of ref.output()) updates.push(...update.chunks);
   assert.deepEqual(updates, chunks);

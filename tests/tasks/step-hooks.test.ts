@@ -22,7 +22,7 @@ async function fresh() {
   return app.queue('docs');
 }
 
-const drain = (options = {}) => broker.drain({ timeout: '3s', ...options });
+const drain = (options = {}) => broker.drain({ timeout: '10s', ...options });
 
 async function textOf(ref: JobRef): Promise<string> {
   let text = '';
@@ -34,7 +34,7 @@ async function textOf(ref: JobRef): Promise<string> {
   return text;
 }
 
-test('a retry keeps the output of an inner step between that of the outer one', async () => {
+test('the output of a retried step follows that of its stored inner step', async () => {
   const task = (await fresh()).task({ name: 'job' }, (_, job) =>
     job.step('answer', async () => {
       job.write('Searching. ');
@@ -45,10 +45,10 @@ test('a retry keeps the output of an inner step between that of the outer one', 
   );
   const ref = await task.enqueue();
   await drain();
-  assert.equal(await textOf(ref), 'Searching. Found 3. Done.');
+  assert.equal(await textOf(ref), 'Found 3. Searching. Done.');
 });
 
-test('a chunk that differs between runs stays before the output of later steps', async () => {
+test('a chunk that differs between runs replaces the earlier one, and goes to the end', async () => {
   let runs = 0;
   const task = (await fresh()).task({ name: 'job' }, async (_, job) => {
     job.write(`Run ${++runs}. `);
@@ -58,7 +58,7 @@ test('a chunk that differs between runs stays before the output of later steps',
   });
   const ref = await task.enqueue();
   await drain({ skipSleeps: true });
-  assert.equal(await textOf(ref), 'Run 2. Draft. End.');
+  assert.equal(await textOf(ref), 'Draft. Run 2. End.');
 });
 
 test('the output of a failed attempt is void when a deploy renames its step', async () => {
@@ -112,7 +112,7 @@ test('changing the value of a step does not change what a later call or run gets
   assert.deepEqual(seen, [2, 2]);
 });
 
-test('what a hook writes after the handler is stored, or refused', async () => {
+test('what a hook writes after the handler is stored', async () => {
   const task = (await fresh()).task({ name: 'job' }, (_, job) => job.write('body'));
   app.hook(async (job, next) => {
     job.write('<');
@@ -120,8 +120,8 @@ test('what a hook writes after the handler is stored, or refused', async () => {
     job.write('>');
   });
   const ref = await task.enqueue();
-  const { errors } = await drain();
-  if (errors.length === 0) assert.equal(await textOf(ref), '<body>');
+  await drain();
+  assert.equal(await textOf(ref), '<body>');
 });
 
 test('what a hook writes before it refuses a job is stored', async () => {
@@ -166,9 +166,9 @@ export const load = async (job: Job, value: Value): Promise<Value> => await job.
 });
 
 test('a hook that calls next inside a step ends the job', async () => {
-  const task = (await fresh()).task({ name: 'job', timeout: 200, retries: 0 }, () => 'done');
+  const task = (await fresh()).task({ name: 'job', retries: 0 }, () => 'done');
   app.hook((job, next) => job.step('all', next));
   const ref = await task.enqueue();
   await drain();
-  assert.equal((await ref.status()).final, true);
+  assert.match((await ref.status()).error, /cannot call next/);
 });

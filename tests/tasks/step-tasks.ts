@@ -14,3 +14,9 @@ export const isolated = queue.task({ name: 'isolated', runIn: 'process' }, async
   await job.sleep('nap', '1d');
   return [await job.gather('all', [double.prepare({ n: 2 })]), await job.waitFor('go', { timeout: '1d' })];
 });
+
+// After a crash, it runs once more in the worker.
+app.hook((job, next) => {
+  job.write('hook');
+  return next();
+});

@@ -5,11 +5,16 @@ import { parseDuration } from '@lanemq/protocol';
 /** Milliseconds, or a string such as `250ms`, `15m` or `1h30m`. */
 export type Duration = number | string;
 
-type JsonValue<T> = T extends { toJSON(): infer Converted }
-  ? Converted
-  : T extends object
-    ? { [Key in keyof T]: JsonValue<T[Key]> }
-    : T;
+type PlainJson = string | number | boolean | null | readonly PlainJson[] | { readonly [key: string]: PlainJson };
+
+/** The first case ends the recursion of a recursive type. */
+type JsonValue<T> = T extends PlainJson
+  ? T
+  : T extends { toJSON(): infer Converted }
+    ? Converted
+    : T extends object
+      ? { [Key in keyof T]: JsonValue<T[Key]> }
+      : T;
 
 /** A result after its way through JSON: a `Date` is a string, and no result is null. */
 export type Json<T> = T extends void ? null : JsonValue<T>;

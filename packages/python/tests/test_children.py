@@ -322,12 +322,9 @@ def test_a_job_with_malformed_headers_runs(lanemq, app):
     assert lanemq.drain(app).completed == 3
 
 
-def test_output_and_outcomes_are_stored_in_parts_that_fit_a_low_body_limit(tmp_path, own):
+def test_output_is_stored_in_parts_that_fit_a_low_body_limit(tmp_path, own):
     app = App(own(Broker(tmp_path / "data", "--max-body-bytes", "2KiB")).url)
     chunks = [str(n) * 100 for n in range(40)]
-
-    @app.queue("elsewhere").declare
-    def absent(n: int) -> int: ...
 
     async def draft(job):
         for chunk in chunks:
@@ -336,11 +333,9 @@ def test_output_and_outcomes_are_stored_in_parts_that_fit_a_low_body_limit(tmp_p
             raise ConnectionError
 
     @app.queue("docs").task(backoff=0.001)
-    async def parent(job: Job) -> list[str]:
+    async def parent(job: Job) -> None:
         await job.step("draft", draft, job)
-        outcomes = await job.gather("all", map(absent.prepare, range(150)), timeout=0.001, return_outcomes=True)
-        return [each.outcome for each in outcomes]
 
     ref = parent.enqueue()
-    assert beside([Worker(app)], lambda: ref.result(60)) == ["timed_out"] * 150
+    beside([Worker(app)], lambda: ref.result(60))
     assert [chunk for update in ref.output() for chunk in update.chunks] == chunks

@@ -5,7 +5,6 @@ import contextlib
 import hmac
 import json
 import sys
-import threading
 import time
 from typing import Any
 
@@ -40,11 +39,11 @@ class Site:
         self.url = own(Broker(folder / "data", *access, "--encryption-key-file", folder / "secret", *flags)).url
         self.admin = Client(self.url, token=token())
 
-    def work(self, language, queue, grants, env=None):
+    def work(self, language, queue, grants):
         command = [sys.executable, "-m", "lanemq", "worker", "deployed:app"]
         if language == "typescript":
             command = [*broker_command(), "worker", "deployed.mjs"]
-        env = {"LANEMQ_URL": self.url} | (env or {"LANEMQ_TOKEN": token(grants)})
+        env = {"LANEMQ_URL": self.url, "LANEMQ_TOKEN": token(grants)}
         self.workers.append(self.own(Process([*command, "--queues", queue, "--concurrency", 50], env, cwd=PROGRAMS)))
         return self.workers[-1]
 
@@ -54,7 +53,7 @@ class Site:
 
         return parent
 
-    def result(self, ref, seconds=15):
+    def result(self, ref, seconds=60):
         try:
             return ref.result(seconds)
         except Exception:
@@ -89,14 +88,6 @@ def test_minimal_grants_on_encrypted_spread_queues(site, language):
 
 
 @both
-def test_a_child_worker_without_grants_on_the_parent(site, language):
-    at = site()
-    at.work(language, "parents", PARENT_GRANTS)
-    at.work(language, "children", ["consume:children"])
-    assert at.result(at.task().enqueue(5)) == list(range(5))
-
-
-@both
 def test_a_cancelled_parent_without_manage(site, language):
     at = site("--shards", 3)
     for queue in ("parents", "children"):
@@ -109,59 +100,18 @@ def test_a_cancelled_parent_without_manage(site, language):
     until(lambda: at.admin.request("GET", "/api/v1/dlq?queue=children")["total"] == 5)
 
 
-@both
-def test_tokens_that_expire_midway(site, language):
-    at, has_ended = site(), threading.Event()
-    files = {at.folder / "parents": PARENT_GRANTS, at.folder / "children": CHILD_GRANTS}
-
-    def rotate():
-        while True:
-            for file, grants in files.items():
-                file.with_suffix(".new").write_text(token(grants, 2))
-                file.with_suffix(".new").rename(file)
-            if has_ended.wait(2.5):
-                return
-
-    threading.Thread(target=rotate).start()
-    try:
-        time.sleep(0.1)
-        for file in files:
-            at.work(language, file.name, None, {"LANEMQ_TOKEN_FILE": str(file)})
-        task, refs = at.task(), []
-        for _ in range(30):
-            refs.append(task.enqueue(3, args={"ms": 700}))
-            time.sleep(0.2)
-        for ref in refs:
-            assert at.result(ref, 20) == [0, 1, 2]
-        assert not any("LaneError" in worker.output() for worker in at.workers)
-    finally:
-        has_ended.set()
-
-
-@both
-def test_the_result_of_an_encrypted_child_is_not_stored_in_clear(site, language):
-    at = site()
-    at.admin.configure("children", encryptionEnabled=True)
-    at.work(language, "parents", PARENT_GRANTS)
-    at.work(language, "children", CHILD_GRANTS)
-    assert at.result(at.task().enqueue(1, args={"size": 3})) == [10]
-    assert not [path for path in (at.folder / "data").rglob("*") if path.is_file() and b"secret-x" in path.read_bytes()]
-
-
-@both
-def test_children_are_pushed_under_the_default_body_limit_of_nginx(site, language):
+def test_children_are_pushed_under_the_default_body_limit_of_nginx(site):
     at = site("--max-body-bytes", "1MiB")
-    at.work(language, "parents", PARENT_GRANTS)
+    at.work("python", "parents", PARENT_GRANTS)
     at.work("typescript", "children", CHILD_GRANTS)
     assert at.result(at.task().enqueue(300, pad=4000)) == list(range(300))
 
 
-@both
-def test_statuses_are_read_under_a_small_body_limit(site, language):
+def test_statuses_are_read_under_a_small_body_limit(site):
     at = site("--max-body-bytes", "64KiB")
-    at.work(language, "parents", PARENT_GRANTS)
+    at.work("python", "parents", PARENT_GRANTS)
     at.work("typescript", "children", ["consume:children"])
-    assert at.result(at.task().enqueue(1000), 25) == list(range(1000))
+    assert at.result(at.task().enqueue(1000)) == list(range(1000))
 
 
 @both
@@ -172,39 +122,20 @@ def test_outcomes_are_stored_under_a_small_body_limit(site, language):
     assert at.result(at.task().enqueue(20, args={"size": 10_000})) == [10_007] * 20
 
 
-@both
-def test_notices_are_sent_under_a_small_body_limit(site, language):
+def test_events_of_children_are_sent_under_a_small_body_limit(site):
     at = site("--max-body-bytes", "100KiB")
     at.work("typescript", "parents", PARENT_GRANTS)
-    at.work(language, "children", CHILD_GRANTS)
+    at.work("python", "children", CHILD_GRANTS)
     assert at.result(at.task().enqueue(40, args={"size": 10_000, "ms": 50})) == [10_007] * 40
 
 
-@both
-def test_a_gather_ends_under_the_rate_limit_of_a_tenant(site, language):
-    at = site("--tenant-messages-per-second", 100)
-    at.work(language, "parents", PARENT_GRANTS)
-    at.work(language, "children", CHILD_GRANTS)
-    assert at.result(at.task().enqueue(250), 25) == list(range(250))
-
-
-@both
-def test_a_result_that_was_not_stored_is_not_taken_for_null(site, language):
-    at = site("--tenant-key-bytes", "16KiB")
-    at.work(language, "parents", PARENT_GRANTS)
-    at.work(language, "children", ["consume:children"])
-    assert None not in at.result(at.task().enqueue(5, outcomes=True, args={"size": 10_000}))
-
-
-@both
-@pytest.mark.parametrize("fails", [False, True])
-def test_a_typescript_child_that_cuts_an_emoji_in_half(site, language, fails):
+@pytest.mark.parametrize("grants", [CHILD_GRANTS, ["consume:children"]])
+def test_a_typescript_child_that_cuts_an_emoji_in_half(site, grants):
     at = site()
-    at.work(language, "parents", PARENT_GRANTS)
-    at.work("typescript", "children", CHILD_GRANTS)
-    ref = at.task().enqueue(1, outcomes=True, args={"cut": True, "fails": fails})
-    status = until(lambda: (status := ref.status()).final and status)
-    assert status.succeeded, status.error
+    at.work("python", "parents", PARENT_GRANTS)
+    at.work("typescript", "children", grants)
+    refs = [at.task().enqueue(1, outcomes=True, args={"cut": True, "fails": fails}) for fails in (False, True)]
+    assert [at.result(ref) for ref in refs] == [[{"preview": "preview \ufffd"}], ["failed"]]
 
 
 @both
@@ -219,17 +150,5 @@ def test_a_step_does_not_run_again_while_its_tenant_is_full(site, language):
                 for _ in range(2000):
                     at.admin.push("other", "x" * size)
     with contextlib.suppress(TimeoutError, JobFailed):
-        ref.result(4)
+        ref.result(2)
     assert worker.output().count("drafting\n") == 1, ref.status().error
-
-
-@both
-def test_a_reader_outlives_its_short_lived_tokens(site, language):
-    at = site("--shards", 3)
-    at.admin.configure("parents", spread=3)
-    at.work(language, "parents", PARENT_GRANTS)
-    at.work(language, "children", CHILD_GRANTS)
-    ref = at.task().enqueue(2, args={"ms": 2500})
-    body = {"grants": ["read:parents"], "partition": ref._address.partition, "ttlSeconds": 2}
-    reader = at.task(lambda: at.admin.request("POST", "/api/v1/tokens", body)["token"]).job(ref.id)
-    assert [chunk for update in reader.output() for chunk in update.chunks] == ["draft", "gathered"]

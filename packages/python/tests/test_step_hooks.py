@@ -1,8 +1,6 @@
 """Steps in hooks, and jobs whose code changes between two runs."""
 
 import contextlib
-import subprocess
-import sys
 
 import pytest
 from pydantic import BaseModel
@@ -18,7 +16,7 @@ def text_of(ref):
     return text
 
 
-def test_a_retry_keeps_the_output_of_an_inner_step_between_that_of_the_outer_one(lanemq, app):
+def test_the_output_of_a_retried_step_follows_that_of_its_stored_inner_step(lanemq, app):
     @app.queue("jobs").task
     def answer(job: Job) -> None:
         def outer() -> None:
@@ -32,7 +30,7 @@ def test_a_retry_keeps_the_output_of_an_inner_step_between_that_of_the_outer_one
 
     ref = answer.enqueue()
     lanemq.drain(app)
-    assert text_of(ref) == "Searching. Found 3. Done."
+    assert text_of(ref) == "Found 3. Searching. Done."
 
 
 def test_the_output_of_a_failed_attempt_is_void_when_a_deploy_renames_its_step(lanemq, app):
@@ -161,10 +159,10 @@ def test_a_call_that_a_hook_cannot_await_is_not_skipped(lanemq, app, call):
 
     ref = work.enqueue()
     lanemq.drain(app)
-    assert ref.status().state != "completed"
+    assert "a hook cannot await" in ref.status().error
 
 
-def test_what_a_hook_writes_after_the_task_is_stored_or_refused(lanemq, app):
+def test_what_a_hook_writes_after_the_task_is_stored(lanemq, app):
     @app.hook
     def framed(job):
         job.write("<")
@@ -177,7 +175,7 @@ def test_what_a_hook_writes_after_the_task_is_stored_or_refused(lanemq, app):
 
     ref = work.enqueue()
     lanemq.drain(app)
-    assert ref.status().state == "dead" or text_of(ref) == "<body>"
+    assert text_of(ref) == "<body>"
 
 
 def test_what_a_hook_writes_before_it_refuses_a_job_is_stored(lanemq, app):
@@ -195,22 +193,3 @@ def test_what_a_hook_writes_before_it_refuses_a_job_is_stored(lanemq, app):
     ref = work.enqueue()
     lanemq.drain(app)
     assert text_of(ref) == "no credit"
-
-
-def test_mypy_accepts_children_with_different_results(tmp_path):
-    (tmp_path / "mixed.py").write_text("""
-from lanemq import App, Job
-
-queue = App().queue("jobs")
-
-@queue.task
-def count() -> int: return 1
-
-@queue.task
-def title() -> str: return ""
-
-async def parent(job: Job) -> None:
-    results = await job.gather("all", [count.prepare(), title.prepare()])
-""")
-    run = subprocess.run([sys.executable, "-m", "mypy", "mixed.py"], cwd=tmp_path, capture_output=True, text=True)
-    assert run.returncode == 0, run.stdout

@@ -248,6 +248,7 @@ export class QueueRunner {
       return await (processes as ProcessPool).run(child, job);
     } catch (error) {
       const reason = job.interruption?.reason ?? error;
+      job.hasRunInChild = true;
       // The hooks in the child could not see its end.
       const hooks = reason === error || reason instanceof TimeoutError ? app.hooks : [];
       return await run(task, job, hooks, () => Promise.reject(reason));

@@ -89,6 +89,8 @@ async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Out
 }
 
 async function callHandler({ input, handler }: Runnable, job: RunningJob): Promise<unknown> {
+  // The step would wait for the handler, and the handler's end for the step.
+  if (job.steps?.isInStep) throw new DeadLetter('a hook cannot call next() inside a step');
   let { args = {} } = job.message.data as { readonly args?: unknown };
   if (typeof args !== 'object' || args === null || Array.isArray(args)) {
     throw new DeadLetter('invalid arguments: they must be an object');
@@ -152,6 +154,20 @@ function callHooks(
   return callHook(hooks[index], job, () => callHooks(hooks, index + 1, task, job, call));
 }
 
+/** Also stores the steps and output of the hooks. */
+async function callWithHooks(hooks: readonly Hook[], task: Runnable, job: RunningJob, call: Call): Promise<unknown> {
+  job.isInHooks = true;
+  const running = callHooks(hooks, 0, task, job, call).finally(() => {
+    job.isInHooks = false;
+  });
+  const value = await running.catch(async (error: unknown) => {
+    await job.end(false)?.catch(() => {});
+    throw error;
+  });
+  await job.end(false);
+  return value;
+}
+
 /** Never rejects. */
 export async function run(
   task: Runnable,
@@ -160,7 +176,7 @@ export async function run(
   call: Call = callHandler,
 ): Promise<Outcome> {
   try {
-    const value = await callHooks(hooks, 0, task, job, call);
+    const value = await (hooks.length === 0 ? call(task, job) : callWithHooks(hooks, task, job, call));
     return value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value);
   } catch (error) {
     // A hook may have wrapped the error.

@@ -29,6 +29,10 @@ export class RunningJob implements Job {
   /** Set once the handler is suspended and its output is stored. */
   suspension: Suspension | null = null;
   hasEnded = false;
+  /** Hooks may write output after the handler has ended. */
+  isInHooks = false;
+  /** A child process may have written to the log since the delivery. */
+  hasRunInChild = false;
   readonly #app: App;
   readonly #host: JobHost;
   #controller: AbortController | null = null;
@@ -120,7 +124,7 @@ export class RunningJob implements Job {
   end(hasSucceeded: boolean): Promise<void> | undefined {
     const hasSteps = this.steps !== null;
     const runner = hasSteps || (hasSucceeded && this.message.hasLog) ? this.#runner() : null;
-    this.hasEnded = !hasSteps;
+    this.hasEnded ||= !hasSteps;
     return runner?.end(hasSucceeded).finally(() => {
       this.hasEnded = true;
     });

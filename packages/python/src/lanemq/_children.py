@@ -12,9 +12,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import pydantic_core
-from pydantic import RootModel
+from pydantic import BaseModel, RootModel
 
 from ._clock import monotonic
+from ._conversion import well_formed, without_values
 from ._drivers import driver
 from ._errors import ChildrenFailed, DeadLetter, LaneError
 from ._log import ENTRIES_MAX, JobLog, in_parts
@@ -200,7 +201,7 @@ class Gather:
         return {index: each for index, each in ended.items() if each[0] == "failed"}
 
     async def _store(self, outcomes: dict[int, tuple[str, Any]]) -> None:
-        rows = [to_json([index, *outcome]) for index, outcome in outcomes.items()]
+        rows = [to_json(well_formed([index, *outcome])) for index, outcome in outcomes.items()]
         groups: list[list[bytes]] = []
         size = _OUTCOMES_BYTES
         for row in rows:
@@ -254,7 +255,8 @@ class Gather:
         except ValueError as error:
             if value is None:
                 return ChildOutcome(job_id, False, outcome, error="its result was not stored or has expired")
-            raise DeadLetter(f"a result of gather {self._name!r} does not fit its task's type: {error}") from None
+            reason = without_values(error)
+            raise DeadLetter(f"a result of gather {self._name!r} does not fit its task's type: {reason}") from None
 
 
 def _canonical(value: Any, data: Any, *, is_in_set: bool = False) -> Any:
@@ -264,6 +266,13 @@ def _canonical(value: Any, data: Any, *, is_in_set: bool = False) -> Any:
     if isinstance(value, RootModel):
         return _canonical(value.root, data)
     is_in_set |= isinstance(value, Set)
+    if isinstance(value, BaseModel) and isinstance(data, dict):
+        # A deploy may add a field with a default.
+        fields = type(value).model_fields
+        unset = {
+            key for name in fields.keys() - value.model_fields_set for key in (name, fields[name].serialization_alias)
+        }
+        data = {key: item for key, item in data.items() if key not in unset}
     parts = dict(parts_of(value, data))
     if isinstance(data, dict):
         return {key: _canonical(parts.get(key), data[key], is_in_set=is_in_set) for key in sorted(data)}

@@ -59,10 +59,30 @@ class Converter:
         if type(data) in self._unchanged:
             return data
         data = _unset.without_result_keys(data)
-        result = decode_json(self.adapter, pydantic_core.to_json(data))
+        try:
+            text = pydantic_core.to_json(data)
+        except ValueError:
+            text = pydantic_core.to_json(well_formed(data))
+        result = decode_json(self.adapter, text)
         for each in _unset.models_in(result, data):
             _unset.restore(each.model, getattr(each.data, "unset", None))
         return result
+
+
+def well_formed(data: Any) -> Any:
+    """Replaces lone surrogates, which JavaScript leaves when it cuts a string, and which Pydantic refuses."""
+    if isinstance(data, str):
+        return data.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+    if isinstance(data, dict):
+        return {well_formed(key): well_formed(item) for key, item in data.items()}
+    return [well_formed(item) for item in data] if isinstance(data, list) else data
+
+
+def without_values(error: Exception) -> str:
+    """For the error of a job, which those who read its output can read too."""
+    if not isinstance(error, ValidationError):
+        return str(error)
+    return "; ".join(f"{'.'.join(map(str, each['loc'])) or 'the value'}: {each['msg']}" for each in error.errors())
 
 
 _converters: dict[tuple[Any, ...], Converter] = {}

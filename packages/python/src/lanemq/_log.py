@@ -31,6 +31,8 @@ VALUE_BYTES_MAX = 1024 * 1024
 REQUEST_ENTRIES_MAX = 1024
 _REQUEST_BYTES_MAX = 900_000
 _RETRY_SECONDS = 0.25
+# An append waits this long for a tenant that is at its quota, since a failure makes the step run again.
+_FULL_SECONDS = 300.0
 _RETRIED_CODES = NOT_APPLIED | {"outcome_unknown", "rate_limited", "overloaded"}
 
 _quote = json.encoder.encode_basestring_ascii
@@ -179,7 +181,7 @@ class JobLog:
         self._job = job
         self._appender = appender
         self._entries: dict[tuple[Kind, str], LogEntry] = {}
-        self._is_loaded = not job._wire.get("hasLog")
+        self._is_loaded = not (job._wire.get("hasLog") or job._has_run_in_child)
         self._next = 0
         self._reading = asyncio.Lock()
         self._clock = ("", 0.0)
@@ -212,7 +214,7 @@ class JobLog:
             while True:
                 request = Request("GET", f"{route}?kind={kinds}&from={self._next}", is_background=True)
                 page = await self.client._transport.send(request)
-                if page["logId"] is None:
+                if page["logId"] is None and (self._is_loaded or job._wire.get("hasLog")):
                     raise LaneError("the job's log has been deleted", "not_found")
                 for entry in page["entries"]:
                     self._add(entry)
@@ -242,7 +244,12 @@ class JobLog:
 
     async def append(self, entries: list[bytes]) -> dict[str, Any]:
         text = b'{%s,"entries":[%s]}' % (self._lease, b",".join(entries))
+        deadline = monotonic() + _FULL_SECONDS
         outcome = await self._appender.send(self._job, text, len(entries))
+        while isinstance(outcome, LaneError) and outcome.code == "storage_quota_exceeded" and monotonic() < deadline:
+            self._job._raise_if_stopped()
+            await driver().sleep(_RETRY_SECONDS)
+            outcome = await self._appender.send(self._job, text, len(entries))
         if isinstance(outcome, dict):
             self.length, self._clock = outcome["length"], (outcome["now"], monotonic())
             return outcome

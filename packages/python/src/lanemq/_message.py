@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
 
 from . import _orm
 from ._clock import EventLoop, is_frozen, monotonic
+from ._drivers import run_blocking
 from ._errors import DeadLetter, RetryLater, Suspended
 from ._gather import current_tasks, end_leftovers, track_tasks
 from ._runtime import log
@@ -48,6 +49,8 @@ class Message:
     _is_in_transaction = False
     _is_acked_by_handler = False
     _has_ended = False
+    _is_in_hooks = False
+    _has_run_in_child = False
     _on_stop: Callable[[Message, StopReason], None] | None = None
 
     def __init__(self, queue: str, wire: dict[str, Any], on_progress: Callable[[Message, bytes], None]) -> None:
@@ -105,6 +108,9 @@ class Message:
         if self._acks is not None:
             await self._acks.flush_before(self)
         self._is_in_transaction = True
+
+    async def _after_hooks(self) -> None:
+        self._is_in_hooks = False
 
     def _after_own_ack(self, is_applied: bool) -> None:
         self._is_acked_by_handler |= is_applied
@@ -260,6 +266,8 @@ class Handler:
             ack = self._failed(error)
         else:
             ack = self._completed(message, value)
+        if self.hooks:
+            ack = run_blocking(self._end_hooks(message, ack))
         while message._has_busy_threads(ack):
             if runner is None:
                 time.sleep(THREAD_POLL_SECONDS)
@@ -280,19 +288,32 @@ class Handler:
                     raise
                 self._check_timeout(message, None)
         except BaseException as error:
-            return self._failed(error)
-        return self._completed(message, value)
+            ack = self._failed(error)
+        else:
+            ack = self._completed(message, value)
+        return await self._end_hooks(message, ack) if self.hooks else ack
+
+    async def _end_hooks(self, message: Message, ack: Ack) -> Ack:
+        """Stores the output that hooks have written."""
+        try:
+            await message._after_hooks()
+        except BaseException as error:
+            if ack.status == "completed":
+                return self._failed(error)
+        return ack
 
     def fail(self, message: Message, error: Exception) -> Ack:
         """Shows the hooks a failure that has ended the job's process, and with it their own run."""
+        message._has_run_in_child = True
+        # A traceback would show only the worker.
+        ack = Ack("failed", f"{type(error).__name__}: {error}", is_retriable=self.is_retriable(error))
         try:
             with _orm.thread_scope()(), self._hooks_around(message):
                 raise error
         except BaseException as raised:
             if raised is not error or isinstance(error, DeadLetter):
-                return self._failed(raised)
-        # A traceback would show only the worker.
-        return Ack("failed", f"{type(error).__name__}: {error}", is_retriable=self.is_retriable(error))
+                ack = self._failed(raised)
+        return run_blocking(self._end_hooks(message, ack)) if self.hooks else ack
 
     def timeout_error(self) -> TimeoutError:
         return TimeoutError(f"the job ran for more than {self.timeout:g} s")
@@ -304,6 +325,7 @@ class Handler:
     def _hooks_around(self, message: Message) -> AbstractContextManager[object, bool | None]:
         if not self.hooks:
             return _NO_HOOKS
+        message._is_in_hooks = True
         with ExitStack() as stack:
             for hook in self.hooks:
                 manager = hook(message)

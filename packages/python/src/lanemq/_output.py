@@ -22,7 +22,7 @@ from ._values import from_json, with_field
 if TYPE_CHECKING:
     from ._jobs import JobRef
 
-# The rest of an entry is mostly the name of its step, in JSON.
+# Leaves room for the other fields of an entry, such as the name of its step.
 CHUNK_BYTES_MAX = VALUE_BYTES_MAX - 2048
 _APPEND_BYTES = 500_000
 _UNSENT_BYTES_MAX = 16 * 1024 * 1024
@@ -161,7 +161,7 @@ def _batches(entries: list[_Entry]) -> Iterator[list[_Entry]]:
 
 
 def _size(chunk: bytes | None) -> int:
-    """With its comma."""
+    """Includes the comma that follows the chunk in a JSON array."""
     return len(chunk or b"") + 1
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from ._errors import LaneError
-from ._log import encode_entry, log_route
+from ._log import encode_entry, in_parts, log_route
 from ._message import Ack, Message
 from ._runtime import log, runtime
 from ._transport import Request
@@ -143,10 +143,13 @@ class Parents:
                 await asyncio.gather(*(self._send(*each) for each in entries.items()))
 
     async def _send(self, parent: _Parent, entries: list[bytes]) -> None:
-        request = Request("POST", log_route(*parent), b'{"entries":[%s]}' % b",".join(entries), is_background=True)
+        async def send(part: list[bytes]) -> None:
+            body = b'{"entries":[%s]}' % b",".join(part)
+            await self._client._transport.send(Request("POST", log_route(*parent), body, is_background=True))
+
         try:
             async with self._requests:
-                await self._client._transport.send(request)
+                await in_parts(entries, send)
         except LaneError as error:
             if error.status == 403:
                 self._warn(error)

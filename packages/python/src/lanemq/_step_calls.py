@@ -37,6 +37,8 @@ class StepCalls(Message):
 
     _appender: Appender
     _started_steps: Steps | None = None
+    _has_begun = False
+    _main_task: asyncio.Task[Any] | None = None
 
     @overload
     def step(
@@ -50,12 +52,12 @@ class StepCalls(Message):
 
         A plain function runs in a thread. It runs again if the worker dies before the value is stored: see `step_key`.
         """
-        _check_form("step", is_async=True)
+        self._check_awaitable("step")
         return self._steps.step(name, function, args, kwargs)
 
     def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> Async[None]:
         """Suspends the job, which frees its slot but not its lane. The first run fixes the end."""
-        _check_form("sleep", is_async=True)
+        self._check_awaitable("sleep")
         return self._sleep(name, duration, until)
 
     @overload
@@ -65,7 +67,7 @@ class StepCalls(Message):
 
     def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Async[Any]:
         """Suspends the job until `ref.send(name, value)`, and returns the value or raises EventTimeout."""
-        _check_form("wait_for", is_async=True)
+        self._check_awaitable("wait_for")
         return self._wait_for(name, type, timeout)
 
     @overload
@@ -94,7 +96,7 @@ class StepCalls(Message):
 
         If any did not succeed, it raises ChildrenFailed; with `return_outcomes` it returns every outcome instead.
         """
-        _check_form("gather", is_async=True)
+        self._check_awaitable("gather")
         return self._gather(name, jobs, timeout, return_outcomes)
 
     @property
@@ -109,7 +111,7 @@ class StepCalls(Message):
 
     def write(self, chunk: Any) -> None:
         """Adds a JSON value to what `ref.output()` yields. It never blocks, and raises if 16 MiB are still unsent."""
-        if not self._has_ended:
+        if self._is_in_hooks or not self._has_ended:
             self._steps.write(chunk)
 
     @property
@@ -140,7 +142,11 @@ class StepCalls(Message):
 
     def _run_to_end(self, call: Callable[[], Any]) -> Any:
         """Calls the task, and then ends its steps. For a coroutine, it returns one that does."""
+        self._has_begun = True
         try:
+            # A hook may have swallowed the suspension of its own wait.
+            if self._started_steps is not None:
+                self._started_steps.raise_if_suspended()
             value = call()
         except BaseException as error:
             run_blocking(self._end(error))
@@ -151,6 +157,7 @@ class StepCalls(Message):
         return value
 
     async def _await_to_end(self, work: Awaitable[T]) -> T:
+        self._has_begun, self._main_task = True, asyncio.current_task()
         try:
             value = await work
         except GeneratorExit:
@@ -168,6 +175,16 @@ class StepCalls(Message):
                 await self._steps.end(error)
         finally:
             self._has_ended = True
+
+    async def _after_hooks(self) -> None:
+        self._has_ended, self._is_in_hooks = True, False
+        if self._started_steps is not None:
+            await self._started_steps.flush()
+
+    def _check_awaitable(self, call: str) -> None:
+        _check_form(call, is_async=True)
+        if not self._has_begun or (self._has_ended and asyncio.current_task() is self._main_task):
+            raise DeadLetter(f"a hook cannot await job.{call}: call it in the task")
 
     async def _before_own_ack(self) -> None:
         if self._started_steps is not None:

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 from . import _orm
 from ._clock import monotonic
-from ._conversion import Converter, converter_of
+from ._conversion import Converter, converter_of, without_values
 from ._drivers import BlockingDriver, driver
 from ._errors import DeadLetter, EventTimeout, Suspended
 from ._log import VALUE_BYTES_MAX, Appender, JobLog
@@ -110,12 +110,13 @@ class Steps:
             return converter.decode(entry.value.get("value"))
         except ValueError as error:
             cure = "Restore the type, or rename the step so that it runs again"
-            raise DeadLetter(f"the stored value of step {name!r} does not fit its type. {cure}: {error}") from None
+            reason = without_values(error)
+            raise DeadLetter(f"the stored value of step {name!r} does not fit its type. {cure}: {reason}") from None
 
     async def _run(self, step: _Step, call: functools.partial[Any], converter: Converter) -> bytes:
         """Returns the value of the step's checkpoint."""
         self._job._raise_if_stopped()
-        if step.name in self._steps_with_output or self.log.earlier_output.get(step.name):
+        if self.log.earlier_output.pop(step.name, None) or step.name in self._steps_with_output:
             self._writer().add(step.name, None)
         token, began_at = _current_step.set(step), monotonic()
         try:
@@ -135,7 +136,9 @@ class Steps:
             return within(b'{"value":%s,"ms":%d}' % (text, milliseconds), VALUE_BYTES_MAX)
         except Exception as error:
             cure = "Return up to 1 MiB of the type that its function declares"
-            raise DeadLetter(f"the value of step {step.name!r} cannot be stored. {cure}: {error}") from error
+            raise DeadLetter(
+                f"the value of step {step.name!r} cannot be stored. {cure}: {without_values(error)}"
+            ) from None
 
     def write(self, chunk: Any) -> None:
         # A thread or asyncio task can outlive a step that has failed or was cancelled.
@@ -192,7 +195,9 @@ class Steps:
             try:
                 return converter.decode(event.value)
             except ValueError as error:
-                raise DeadLetter(f"the event {name!r} does not fit the type that wait_for names: {error}") from None
+                raise DeadLetter(
+                    f"the event {name!r} does not fit the type that wait_for names: {without_values(error)}"
+                ) from None
 
         return await self.wait(name, check)
 
@@ -309,12 +314,14 @@ class Steps:
             await self._until_idle()
         self._job._has_ended = True
         is_failure = not (has_succeeded or self._is_suspended)
-        # The task's own error comes first.
+        # If the task has failed, an error of the output must not replace the task's.
         with contextlib.suppress(Exception) if is_failure else contextlib.nullcontext():
             if has_succeeded and not self._is_suspended:
                 await self.log.load()
-                if self.log.earlier_output.get(None):
-                    self._writer().add(None, None)
+                # Voids what only earlier runs wrote: outside steps, or in a step that never finished.
+                for name, chunks in self.log.earlier_output.items():
+                    if chunks and (name is None or not self.log.get(f"step:{name}")):
+                        self._writer().add(name, None)
             await self.flush()
         # A failed step is retried now, and not after a wait that may depend on it.
         if error is None or not any(each is failed for each in (error, *leaves(error)) for failed in self._errors):

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
 FailureHandler = TypeVar("FailureHandler", bound=Callable[[Failure], object])
 RetryOn: TypeAlias = type[BaseException] | Sequence[type[BaseException]] | Callable[[BaseException], bool]
 
@@ -210,8 +211,8 @@ class Task(Generic[P, R]):
         return None if template is None else format_template(template, self._signature.defaults | named)
 
 
-class PreparedJob(Push, Generic[R]):
-    ref: JobRef[R]
+class PreparedJob(Push, Generic[R_co]):
+    ref: JobRef[R_co]
     _arguments: dict[str, Any]
     _random_key: str | None
     _forget_seconds: int

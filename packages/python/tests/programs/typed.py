@@ -47,6 +47,7 @@ async def with_steps(job: Job) -> None:
     assert_type(await job.wait_for("pages", list[int], timeout="1d"), list[int])
     assert_type(await job.gather("ocr", [ocr.prepare(7)]), list[str])
     assert_type(await job.gather("ocr", [ocr.prepare(7)], return_outcomes=True), list[ChildOutcome[str]])
+    await job.gather("mixed", [ocr.prepare(7), extract.prepare(customer="acme", doc=7)])
     await job.step("split", split, "seven")  # type: ignore[call-overload]
     await job.wait_for("review")  # type: ignore[call-overload]
     job.sleep("embargo", "1h")  # type: ignore[unused-coroutine]

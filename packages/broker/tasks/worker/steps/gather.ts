@@ -10,6 +10,7 @@ import type { ChildOutcome } from '../../steps.ts';
 import type { Job, PreparedJob } from '../../task.ts';
 import { type JobLog, storeInParts } from './job-log.ts';
 import { ancestorsHeader, eventHeader, heldLanes, laneHash, noticeName, parentHeader } from './parents.ts';
+import { decoded } from './stored-values.ts';
 
 /** The value of the checkpoint `gather:NAME`. */
 interface Plan {
@@ -31,6 +32,17 @@ const checkpointBytesMax = 500_000;
 const pollMsMin = 2000;
 const pollMsPerChild = 0.5;
 const pollMsMax = 300_000;
+
+/** A deploy may reorder the keys of an argument. */
+function withSortedKeys(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(withSortedKeys);
+  return {
+    fields: Object.keys(value)
+      .sort()
+      .map((key) => [key, withSortedKeys(Reflect.get(value, key))]),
+  };
+}
 
 function endingOf(index: number, { outcome, state, result, lastError }: DeliveryStatus): Ending {
   // Without an outcome, `completed` does not prove a success.
@@ -76,7 +88,7 @@ export class Gather {
       // A generated lane is nobody else's.
       if (address.partition === job.ref.address.partition && held.includes(laneHash(address)))
         throw ownLaneError(address);
-      hash.update(JSON.stringify([address, job.entry.value]));
+      hash.update(JSON.stringify([address, withSortedKeys(job.entry.value)]));
     }
     const js = hash.digest('hex').slice(0, 32);
     const notifying = Math.min(jobs.length, Math.floor((limits.logEntriesMax - log.length) / 4));
@@ -217,11 +229,11 @@ export class Gather {
     const resultError = Object(value)[resultErrorKey];
     if (resultError !== undefined) return failure(`its result was not stored: ${resultError}`);
     try {
-      return { id, outcome, succeeded: true, result: await this.#jobs[index].ref.decode(value), error: null };
+      const result = await decoded(`a result of gather ${this.#name}`, this.#jobs[index].ref.decode(value));
+      return { id, outcome, succeeded: true, result, error: null };
     } catch (error) {
-      if (Object(error).code !== 'bad_payload') throw error;
-      if (value === null) return failure('its result was not stored or has expired');
-      throw new DeadLetter(`a child of gather ${this.#name}: ${(error as Error).message}`, { cause: error });
+      if (value === null && error instanceof DeadLetter) return failure('its result was not stored or has expired');
+      throw error;
     }
   }
 }

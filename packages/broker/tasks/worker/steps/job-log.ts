@@ -9,6 +9,8 @@ import type { RunningJob } from '../running-job.ts';
 export type Entry = Pick<LogEntry, 'at' | 'outside' | 'value'>;
 
 const outagePauseMs = 500;
+/** An append waits this long for a tenant that is at its quota, since a failure makes the step run again. */
+const fullWaitMs = 300_000;
 
 /** Halves `items` for as long as the broker or a proxy refuses their size. `store` also gets the index of a part. */
 export async function storeInParts<Item>(
@@ -57,7 +59,7 @@ export class JobLog {
 
   /** Reads what earlier runs have stored, once. */
   load(): Promise<void> {
-    this.#loaded ??= this.#job.message.hasLog ? this.#read(true) : this.#reading;
+    this.#loaded ??= this.#job.message.hasLog || this.#job.hasRunInChild ? this.#read(true) : this.#reading;
     return this.#loaded;
   }
 
@@ -87,7 +89,7 @@ export class JobLog {
   /** False if the log already has an entry of this kind and name. */
   async append(entry: NewLogEntry): Promise<boolean> {
     try {
-      const appended = await this.throughOutage(() => this.client.jobs.append(this.#job.message, entry));
+      const appended = await this.throughOutage(() => this.client.jobs.append(this.#job.message, entry), fullWaitMs);
       this.#clock = { brokerTime: appended.now, localMs: performance.now() };
       this.length = Math.max(this.length, appended.length);
       if (appended.cancelled) this.#job.interrupt(new LaneError({ code: 'conflict', message: 'it was cancelled' }));
@@ -103,12 +105,13 @@ export class JobLog {
   }
 
   /** Repeats a request until the broker is back or the job is interrupted. */
-  async throughOutage<T>(request: () => Promise<T>): Promise<T> {
-    for (;;) {
+  async throughOutage<T>(request: () => Promise<T>, whileFullMs = 0): Promise<T> {
+    for (const endMs = performance.now() + whileFullMs; ; ) {
       try {
         return await request();
       } catch (error) {
-        if (!(isLaneError(error) && error.retriable)) throw error;
+        if (!isLaneError(error)) throw error;
+        if (!(error.retriable || (error.code === 'storage_quota_exceeded' && performance.now() < endMs))) throw error;
         this.#job.throwIfInterrupted();
         await sleep(outagePauseMs);
       }
@@ -119,7 +122,8 @@ export class JobLog {
     for (;;) {
       const page = await this.throughOutage(() => this.client.jobs.readLog(this.name, { from: this.#next }));
       // Running the steps again would repeat their effects.
-      if (page.logId === null && isFirst) throw new Error('the log of the job has been deleted');
+      if (page.logId === null && isFirst && this.#job.message.hasLog)
+        throw new Error('the log of the job has been deleted');
       this.#clock = { brokerTime: page.now, localMs: performance.now() };
       for (const entry of page.entries) {
         if (entry.kind !== 'output') this.#entries.set(`${entry.kind} ${entry.name}`, entry);

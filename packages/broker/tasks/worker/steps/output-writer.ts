@@ -3,8 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { limits } from '@lanemq/protocol';
 import { DeadLetter } from '../../errors.ts';
 import type { OutputEntry } from '../../output.ts';
-import { startTimer, toJson } from '../../values.ts';
+import { startTimer } from '../../values.ts';
 import { type JobLog, storeInParts } from './job-log.ts';
+import { storable } from './stored-values.ts';
 
 /** A chunk as JSON, or the number of earlier chunks to keep. */
 type Part = { readonly step: string | null } & ({ readonly text: string } | { readonly keep: number });
@@ -23,6 +24,7 @@ export class OutputWriter {
   readonly #unsent: Part[] = [];
   /** Steps that have valid output. */
   readonly #steps = new Set<string | null>();
+  readonly #startedSteps = new Set<string | null>();
   /** The chunks that earlier runs wrote outside steps, as JSON, and how many of them this run has written again. */
   #earlier: string[] | null = null;
   #repeated = 0;
@@ -49,20 +51,26 @@ export class OutputWriter {
     }
     this.#unsentBytes += bytes;
     this.#steps.add(step);
+    this.#startedSteps.add(step);
     this.#add({ step, text });
   }
 
   /** Voids the output of an earlier attempt at the step. The log must be loaded. */
   startStep(step: string): void {
     this.#readEarlier();
+    this.#startedSteps.add(step);
     if (this.#steps.delete(step)) this.#add({ step, keep: 0 });
   }
 
-  /** For a run that has succeeded: voids what only earlier runs wrote outside steps. */
+  /** For a run that has succeeded: voids what only earlier runs wrote, outside steps or in a step that never finished. */
   async finish(): Promise<void> {
     await this.#log.load();
     await this.flush();
-    if (this.#repeated < this.#readEarlier().length) this.#unsent.push({ step: null, keep: this.#repeated });
+    if (this.#readEarlier().splice(this.#repeated).length > 0) this.#unsent.push({ step: null, keep: this.#repeated });
+    for (const step of this.#steps) {
+      if (step === null || this.#startedSteps.has(step) || this.#log.get(`step:${step}`) !== undefined) continue;
+      this.#unsent.push({ step, keep: 0 });
+    }
   }
 
   /** Resolves once everything that has been written is stored. */
@@ -142,13 +150,4 @@ function entriesOf(parts: readonly Part[]): OutputEntry[] {
     entry.bytes += bytes;
   }
   return entries;
-}
-
-/** A value as JSON. A retry would produce the same kind of value, so one that JSON cannot express ends the job. */
-export function storable(value: unknown, allowsToJson: boolean, subject: string): string {
-  try {
-    return toJson(value ?? null, allowsToJson, `${subject} cannot be stored`);
-  } catch (cause) {
-    throw new DeadLetter((cause as Error).message, { cause });
-  }
 }

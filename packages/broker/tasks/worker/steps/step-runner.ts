@@ -21,7 +21,8 @@ import {
 import type { RunningJob } from '../running-job.ts';
 import { Gather } from './gather.ts';
 import { JobLog } from './job-log.ts';
-import { OutputWriter, storable } from './output-writer.ts';
+import { OutputWriter } from './output-writer.ts';
+import { decoded, storable } from './stored-values.ts';
 
 /** A wait that is not over. */
 export interface Wait {
@@ -38,13 +39,13 @@ export interface Suspension {
   readonly untilEvents: number | undefined;
 }
 
-interface Place {
+interface StepContext {
   readonly job: RunningJob;
   /** The steps that the code is in, the innermost first. */
   readonly steps: readonly string[];
 }
 
-export const current: AsyncLocalStorage<Place> = Reflect.get(globalThis, storageKey) ?? new AsyncLocalStorage();
+export const current: AsyncLocalStorage<StepContext> = Reflect.get(globalThis, storageKey) ?? new AsyncLocalStorage();
 Reflect.set(globalThis, storageKey, current);
 
 /** What a call returns in place of its value when it has to wait. */
@@ -64,20 +65,12 @@ const cleanupMs = 2000;
 const { setImmediate } = timers;
 const never = (): Promise<never> => new Promise(() => {});
 
-/** A retry would find the same mistake. */
+/** Turns an invalid argument into a `DeadLetter`, because a retry would pass the same one. */
 function checked<T>(check: () => T): T {
   try {
     return check();
   } catch (cause) {
     throw cause instanceof TypeError ? new DeadLetter(cause.message, { cause }) : cause;
-  }
-}
-
-async function decoded(decoding: Promise<unknown>): Promise<unknown> {
-  try {
-    return await decoding;
-  } catch (cause) {
-    throw Object(cause).code === 'bad_payload' ? new DeadLetter((cause as Error).message, { cause }) : cause;
   }
 }
 
@@ -132,7 +125,7 @@ export class StepRunner {
         await (tracing ? inSpan(tracing, name, run) : run());
       }
       const { value } = Object(this.#log.get(`step:${name}`)?.value);
-      return isValidator(schema) ? decoded(validateStored(schema, value, `step ${name} has another type`)) : value;
+      return isValidator(schema) ? decoded(`step ${name}`, validateStored(schema, value, name)) : value;
     });
   }
 
@@ -162,7 +155,7 @@ export class StepRunner {
       if (!outside) throw new EventTimeout(`the event ${name} did not come in time`);
       removeUnsetKeys(value);
       const { schema } = options;
-      return isValidator(schema) ? decoded(validate(schema, value, `the event ${name} has another type`)) : value;
+      return isValidator(schema) ? decoded(`the event ${name}`, validate(schema, value, name)) : value;
     });
   }
 
@@ -187,7 +180,7 @@ export class StepRunner {
   }
 
   write(chunk: unknown): void {
-    if (this.#hasEnded || this.suspension !== null) return;
+    if ((this.#hasEnded && !this.#job.isInHooks) || this.suspension !== null) return;
     // A step that has failed may have left work behind.
     const steps = this.#steps();
     if (steps.length === 0 || this.#names.get(steps[0]) === steps) this.#writer().write(steps[0] ?? null, chunk);
@@ -203,9 +196,13 @@ export class StepRunner {
     await this.#output?.flush();
   }
 
+  get isInStep(): boolean {
+    return this.#steps().length > 0;
+  }
+
   #steps(): readonly string[] {
-    const place = current.getStore();
-    return place?.job === this.#job ? place.steps : [];
+    const context = current.getStore();
+    return context?.job === this.#job ? context.steps : [];
   }
 
   #writer(): OutputWriter {
@@ -262,6 +259,7 @@ export class StepRunner {
       if (this.#job.mayHaveStopped) this.#job.throwIfInterrupted();
       const ms = Math.round(performance.now() - startMs);
       const text = storable(returned, schema === undefined || isValidator(schema), `the value of step ${name}`);
+      if (isValidator(schema)) await decoded(`step ${name}`, validateStored(schema, JSON.parse(text), name));
       if (this.#output !== null) await this.#output.flush();
       await this.#log.store(`step:${name}`, { value: JSON.parse(text), ms });
     } catch (error) {
