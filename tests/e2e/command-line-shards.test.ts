@@ -43,6 +43,22 @@ describe('the command line with three shards', { skip: isOverTls }, () => {
     assert.equal((await lanemq('configure six spread=6 retryDelay=5')).match(/warning: /g)?.length, 2);
   });
 
+  it('runs several benchmarks on one spread queue, and counts what the broker counts', async () => {
+    assert.match(await lanemq('bench --seconds 1 --messages 5', 2), /cannot be combined/);
+    const printed = await Promise.all([1, 2].map(() => lanemq('bench --seconds 1 --parallel 2 --lanes 12')));
+    const rows = (printed.join('').match(/^\{.*/gm) as string[]).map((line) => JSON.parse(line));
+    const total = (work: string) => rows.reduce((sum, row) => sum + (row.work === work ? row.messages : 0), 0);
+    assert.equal(rows.length, 4);
+    assert.ok(total('push') > 0);
+    await using client = new LaneClient({ url: broker.url });
+    const queue = client.queue('lanemq-bench');
+    assert.equal((await queue.create()).options.spread, 3);
+    const left = queue.group('bench').subscriptionMode('all').partitions(12).batch(10_000).wait(false);
+    let unread = 0;
+    for (let messages = await left.pop(); messages.length > 0; messages = await left.pop()) unread += messages.length;
+    assert.equal(total('pop and ack') + unread, total('push'));
+  });
+
   it('reads, writes and deletes partition-scoped keys', async () => {
     await lanemq('configure keyed spread=true');
     const scope = '--queue keyed --partition a';

@@ -1,9 +1,10 @@
 /** `lanemq bench`: what a broker does for a program that pushes and consumes, over the same client. */
 
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomInt, randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
-import type { QueueBuilder } from '@lanemq/client';
-import { callCommand } from '../call.ts';
+import { setTimeout as delay } from 'node:timers/promises';
+import { LaneClient, type QueueBuilder } from '@lanemq/client';
+import { type Call, callCommand } from '../call.ts';
 import { UsageError } from '../values.ts';
 
 interface Load {
@@ -11,7 +12,7 @@ interface Load {
   readonly lanes: number;
   readonly parallel: number;
   readonly batch: number;
-  readonly payload: string;
+  readonly bytes: number;
 }
 
 interface Measured {
@@ -22,15 +23,17 @@ interface Measured {
   readonly p99Ms: number;
 }
 
+type Row = Measured & { readonly work: string };
+
 /** Runs requests side by side until each has answered 0; `request` returns how many messages it handled. */
-async function measure(parallel: number, request: () => Promise<number>): Promise<Measured> {
+async function measure(parallel: number, request: (worker: number) => Promise<number>): Promise<Measured> {
   const times: number[] = [];
   const begin = performance.now();
   let messages = 0;
-  const worker = async () => {
+  const worker = async (_: unknown, number: number) => {
     for (;;) {
       const sent = performance.now();
-      const handled = await request();
+      const handled = await request(number);
       if (handled === 0) return;
       messages += handled;
       times.push(performance.now() - sent);
@@ -43,7 +46,8 @@ async function measure(parallel: number, request: () => Promise<number>): Promis
   return { messages, perSecond: Math.round(messages / seconds), p50Ms: at(0.5), p99Ms: at(0.99) };
 }
 
-function pushes(queue: QueueBuilder, { messages, lanes, batch, payload }: Load): () => Promise<number> {
+function pushes(queue: QueueBuilder, { messages, lanes, batch, bytes }: Load): () => Promise<number> {
+  const payload = 'x'.repeat(bytes);
   let next = 0;
   return async () => {
     const size = Math.min(batch, messages - next);
@@ -58,6 +62,91 @@ function pushes(queue: QueueBuilder, { messages, lanes, batch, payload }: Load):
   };
 }
 
+/** Pushes all messages to a temporary queue, and then consumes them. */
+async function inPhases({ client, terminal }: Call, load: Load): Promise<Row[]> {
+  const queue = client.queue(`lanemq-bench-${randomUUID()}`);
+  const onInterrupt = () => {
+    terminal.err('stopping: the queue is deleted first');
+    void queue.delete().then(
+      () => process.exit(130),
+      () => process.exit(130),
+    );
+  };
+  process.once('SIGINT', onInterrupt);
+  try {
+    await queue.create();
+    const pushed = await measure(load.parallel, pushes(queue, load));
+    const group = queue.group('bench').subscriptionMode('all').partitions(load.batch).batch(load.batch).wait(false);
+    const consumed = await measure(load.parallel, async () => {
+      const messages = await group.pop();
+      await client.ack(messages);
+      return messages.length;
+    });
+    return [
+      { work: 'push', ...pushed },
+      { work: 'pop and ack', ...consumed },
+    ];
+  } finally {
+    process.off('SIGINT', onInterrupt);
+    await queue.delete();
+  }
+}
+
+const sharedQueue = 'lanemq-bench';
+/** A pop takes up to so many pushes. */
+const popLanes = 10;
+/** Producers pause while each consumer is this many pops behind, so that the load is a stream and not a backlog. */
+const popsBehindMax = 4;
+
+/** Pushes and consumes at the same time, on a queue that other processes may share. */
+async function steadily({ target }: Call, { lanes, parallel, batch, bytes }: Load, seconds: number): Promise<Row[]> {
+  // A client would merge the requests of several producers. Unlike that of the other commands, these retry.
+  const clients = (length: number) =>
+    Array.from({ length }, () => new LaneClient({ url: target.url, bearerToken: target.token, handleSignals: false }));
+  const [producers, consumers] = [clients(parallel), clients(Math.ceil(parallel / 2))];
+  const lagMax = popsBehindMax * popLanes * batch * consumers.length;
+  // Equal payloads would compress to nothing.
+  const text = randomBytes(1_000_000).toString('hex');
+  const payload = (): string => {
+    const at = Math.floor(Math.random() * (text.length - bytes));
+    return text.slice(at, at + bytes);
+  };
+  let lag = 0;
+  let endMs = 0;
+  const push = async (worker: number): Promise<number> => {
+    while (lag > lagMax && performance.now() < endMs) await delay(5);
+    if (performance.now() >= endMs) return 0;
+    lag += batch;
+    const lane = producers[worker].queue(sharedQueue).partition(`lane-${randomInt(lanes)}`);
+    return (await lane.pushMany(Array.from({ length: batch }, () => ({ value: payload() })))).length;
+  };
+  const consume = async (worker: number): Promise<number> => {
+    const group = consumers[worker].queue(sharedQueue).group('bench').subscriptionMode('all');
+    const pops = group.partitions(popLanes).batch(popLanes * batch);
+    while (performance.now() < endMs) {
+      const messages = await pops.wait(true).timeoutMillis(250).pop();
+      // After an empty pop, other processes have consumed what is missing.
+      lag = messages.length === 0 ? 0 : lag - messages.length;
+      if (messages.length === 0) continue;
+      await consumers[worker].ack(messages);
+      return messages.length;
+    }
+    return 0;
+  };
+  try {
+    await producers[0].queue(sharedQueue).config({ spread: true }).create();
+    endMs = performance.now() + seconds * 1000;
+    const [pushed, consumed] = await Promise.all([measure(parallel, push), measure(consumers.length, consume)]);
+    return [
+      { work: 'push', ...pushed },
+      { work: 'pop and ack', ...consumed },
+    ];
+  } finally {
+    endMs = 0;
+    await Promise.all([...producers, ...consumers].map((each) => each.close()));
+  }
+}
+
 export const bench = callCommand({
   name: 'bench',
   topic: 'broker',
@@ -69,48 +158,32 @@ export const bench = callCommand({
     { flag: '--parallel', value: 'count', meaning: 'Concurrent requests. Default 16.' },
     { flag: '--batch', value: 'count', meaning: 'Messages per request. Default 10.' },
     { flag: '--bytes', value: 'count', meaning: 'Payload size in bytes. Default 200.' },
+    {
+      flag: '--seconds',
+      value: 'count',
+      meaning: `Push and consume at the same time for so long, on the spread queue ${sharedQueue}. Several processes can share it, so it is not deleted. Latencies then include waiting for the other side.`,
+    },
   ],
-  run: async ({ client, given, printer, target, terminal }) => {
+  run: async (call) => {
+    const { given, printer, target, terminal } = call;
     if (target.protected) throw new UsageError('the profile is protected: bench would put load on that broker');
     const load: Load = {
       messages: given.number('--messages', 1, 100_000_000) ?? 20_000,
       lanes: given.number('--lanes', 1, 1_000_000) ?? 1000,
       parallel: given.number('--parallel', 1, 1000) ?? 16,
       batch: given.number('--batch', 1, 1000) ?? 10,
-      payload: 'x'.repeat(given.number('--bytes', 0, 1_000_000) ?? 200),
+      bytes: given.number('--bytes', 0, 1_000_000) ?? 200,
     };
-    const queue = client.queue(`lanemq-bench-${randomUUID()}`);
-    const onInterrupt = () => {
-      terminal.err('stopping: the queue is deleted first');
-      void queue.delete().then(
-        () => process.exit(130),
-        () => process.exit(130),
-      );
-    };
-    process.once('SIGINT', onInterrupt);
-    try {
-      await queue.create();
-      const pushed = await measure(load.parallel, pushes(queue, load));
-      const group = queue.group('bench').subscriptionMode('all').partitions(load.batch).batch(load.batch).wait(false);
-      const consumed = await measure(load.parallel, async () => {
-        const messages = await group.pop();
-        await client.ack(messages);
-        return messages.length;
-      });
-      const rows = [
-        { work: 'push', ...pushed },
-        { work: 'pop and ack', ...consumed },
-      ];
-      printer.rows(rows, {
-        WORK: ({ work }) => work,
-        MESSAGES: ({ messages }) => messages,
-        'PER SECOND': ({ perSecond }) => perSecond,
-        'P50 MS': ({ p50Ms }) => p50Ms,
-        'P99 MS': ({ p99Ms }) => p99Ms,
-      });
-    } finally {
-      process.off('SIGINT', onInterrupt);
-      await queue.delete();
-    }
+    const seconds = given.number('--seconds', 1, 3600);
+    if (seconds !== undefined) given.refuseBeside('--seconds', ['--messages']);
+    const rows = await (seconds === undefined ? inPhases(call, load) : steadily(call, load, seconds));
+    printer.rows(rows, {
+      WORK: ({ work }) => work,
+      MESSAGES: ({ messages }) => messages,
+      'PER SECOND': ({ perSecond }) => perSecond,
+      'P50 MS': ({ p50Ms }) => p50Ms,
+      'P99 MS': ({ p99Ms }) => p99Ms,
+    });
+    if (seconds !== undefined) terminal.err(`when all processes have ended, run: lanemq delete ${sharedQueue}`);
   },
 });
