@@ -21,16 +21,19 @@ interface Setup {
    * - `one address`: the clients know one broker only, which forwards what the others lead
    * - `separate`: each shard is a broker of its own, with its own clients. Nothing is routed, so this shows what sharing a few cores costs
    * - `confined`: each shard's thread gets `coreShare`, and the clients and NATS the rest of the machine
+   * - `skewed`: all messages are in one of the shards
+   * - `loaded`: each shard has as many clients as a single shard, and so writes entries as large as it would on large machines
    */
-  readonly variant?: 'one address' | 'separate' | 'confined';
+  readonly variant?: 'one address' | 'separate' | 'confined' | 'skewed' | 'loaded';
 }
 
 const shardCounts = [1, 3, 6, 12];
 const setups: readonly Setup[] = [
   ...shardCounts.map((shards): Setup => ({ brokers: 1, shards })),
+  { brokers: 1, shards: 12, variant: 'skewed' },
   ...[3, 12].map((shards): Setup => ({ brokers: 1, shards, variant: 'separate' })),
   ...shardCounts.map((shards): Setup => ({ brokers: 3, shards })),
-  { brokers: 3, shards: 12, variant: 'one address' },
+  ...(['one address', 'skewed', 'loaded'] as const).map((variant): Setup => ({ brokers: 3, shards: 12, variant })),
   ...[1, 3, 6].map((shards): Setup => ({ brokers: 1, shards, variant: 'confined' })),
   ...[1, 3].map((shards): Setup => ({ brokers: 3, shards, variant: 'confined' })),
 ];
@@ -52,23 +55,45 @@ export const scaling: BenchCase = {
       table.push({ 'brokers x shards': nameOf(setup), ...(await measure(options, setup)) });
     }
     const question = 'µs of CPU per message that is pushed and consumed';
-    return { name: 'scaling', question, shape: steadyShape, phases: [], facts: ratiosOf(table), table };
+    return { name: 'scaling', question, shape: steadyShape, phases: [], facts: factsOf(table), table };
   },
 };
 
-function ratiosOf(table: readonly Record<string, string | number>[]): Record<string, number> {
-  const value = (name: string, column: string) =>
-    Number(table.find((row) => row['brokers x shards'] === name)?.[column]);
-  const ratios = [1, 3].flatMap((brokers) =>
-    shardCounts.slice(1).flatMap((shards) => {
-      const [many, one] = [`${brokers}x${shards}`, `${brokers}x1`];
-      return ['busiest thread', 'all threads'].map((column) => [
-        `${column}, ${many} to ${one}`,
-        value(many, column) / value(one, column),
-      ]);
-    }),
-  );
-  return Object.fromEntries(ratios.filter(([, ratio]) => !Number.isNaN(ratio)));
+/** Leaves out what needs a row that was not measured. */
+function factsOf(table: readonly Record<string, string | number>[]): Record<string, number> {
+  const value: Value = (name, column) => Number(table.find((row) => row['brokers x shards'] === name)?.[column]);
+  const ratio = (column: string, a: string, b: string) =>
+    [`${column}, ${a} to ${b}`, value(a, column) / value(b, column)] as const;
+  const ratios = setups
+    .filter(({ shards, variant }) => shards > 1 && variant !== 'confined')
+    .flatMap((setup) =>
+      ['busiest thread', 'total'].map((column) => ratio(column, nameOf(setup), `${setup.brokers}x1`)),
+    );
+  const facts = [...ratios, ratio('total', '3x1', '1x1'), ...Object.entries(projectionOf(value))];
+  return Object.fromEntries(facts.filter(([, fact]) => !Number.isNaN(fact)));
+}
+
+type Value = (row: string, column: string) => number;
+
+/**
+ * Three machines with 16 cores and twelve shards. A rate is limited by the busiest thread and by all cores. The low end takes the
+ * costs of twelve shards as they are here. At the high end, each shard works as efficiently as a single one does here.
+ */
+function projectionOf(value: Value): Record<string, number> {
+  const [cores, shards] = [3 * 16, 12];
+  const rate = (busiestUs: number, totalUs: number) => Math.round(Math.min(1e6 / busiestUs, (cores * 1e6) / totalUs));
+  const rateOf = (row: string) => rate(value(row, 'busiest thread'), value(row, 'total'));
+  const perMessage = value('3x1', 'total') - value('3x1', 'idle, all');
+  const perShard = (row: string) => ((value(row, 'total') - perMessage) * value(row, 'msg/s')) / shards / 1000;
+  return {
+    'µs per message': perMessage,
+    'ms per second and shard, idle': (value('3x12', 'idle, all') * value('3x12', 'msg/s')) / shards / 1000,
+    'ms per second and shard, 3x12': perShard('3x12'),
+    'ms per second and shard, 3x12 loaded': perShard('3x12 loaded'),
+    'projected msg/s, low': rateOf('3x12'),
+    'projected msg/s, loaded': rateOf('3x12 loaded'),
+    'projected msg/s, high': rate(value('3x1', 'busiest thread') / shards, perMessage),
+  };
 }
 
 interface Servers {
@@ -101,12 +126,13 @@ async function startLoads(
   const queues =
     variant === 'separate' ? urls.map((url) => [url]) : [variant === 'one address' ? urls.slice(0, 1) : urls];
   for (const [url] of queues) await spreadQueue(url, steadyQueue, shards / queues.length);
-  const producers = (options.connections ?? 24) / queues.length;
+  const producers = ((options.connections ?? 24) * (variant === 'loaded' ? shards : 1)) / queues.length;
   const shape = {
     sdk: options.baseline === null ? sdk : await import(resolve(options.baseline, 'packages/broker/client/index.js')),
     partitions: Math.ceil((options.partitions ?? 10_000) / queues.length),
     producers: Math.ceil(producers),
     consumers: Math.ceil(producers / 2),
+    onlyShardOf: variant === 'skewed' ? shards : 1,
   };
   return queues.map((addresses) => new SteadyLoad({ ...shape, urls: addresses }));
 }
@@ -169,6 +195,7 @@ async function usageOf(servers: Servers, work: () => Promise<number>): Promise<R
     'compiler and GC': named(/^V8Worker/),
     'file I/O': named(/^libuv/),
     NATS: nats,
+    total: all + nats,
     clients,
   };
 }

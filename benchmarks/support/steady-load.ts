@@ -1,5 +1,6 @@
 /** Queen MQ's published workload through the SDK with default settings. Each producer and each consumer is a client of its own. */
 import type * as Sdk from '@lanemq/client';
+import { shardOfPartition } from '@lanemq/protocol';
 import { orderEvent } from './order-events.ts';
 
 export const steadyQueue = 'events';
@@ -11,6 +12,8 @@ export interface SteadyLoadOptions {
   readonly partitions: number;
   readonly producers: number;
   readonly consumers: number;
+  /** All partitions are in the last of so many shards. */
+  readonly onlyShardOf?: number;
 }
 
 /** Producers wait while the consumers are this many pops behind, so that the load measures a stream and not a backlog. */
@@ -23,7 +26,17 @@ const events = Array.from({ length: 2000 }, (_, number) => {
   return { event, note: 'x'.repeat(padding) };
 });
 
+/** The first name of the form `p12.0` that is in the last of `width` shards. */
+function partitionName(index: number, width: number): string {
+  if (width === 1) return `p${index}`;
+  for (let suffix = 0; ; suffix++) {
+    const name = Buffer.from(`p${index}.${suffix}`);
+    if (shardOfPartition(name, 0, name.length, width) === width - 1) return name.toString();
+  }
+}
+
 export class SteadyLoad {
+  readonly #names: readonly string[];
   readonly #producers: readonly Sdk.LaneClient[];
   readonly #consumers: readonly Sdk.LaneClient[];
   readonly #consuming: Promise<unknown>;
@@ -36,7 +49,8 @@ export class SteadyLoad {
   #waiting: (() => void)[] = [];
   orderViolations = 0;
 
-  constructor({ sdk, urls, partitions, producers, consumers }: SteadyLoadOptions) {
+  constructor({ sdk, urls, partitions, producers, consumers, onlyShardOf = 1 }: SteadyLoadOptions) {
+    this.#names = Array.from({ length: partitions }, (_, index) => partitionName(index, onlyShardOf));
     const clients = (length: number) => Array.from({ length }, () => new sdk.LaneClient({ urls: [...urls] }));
     this.#pushedTo = new Uint32Array(partitions);
     this.#consumedTo = new Uint32Array(partitions);
@@ -55,7 +69,7 @@ export class SteadyLoad {
 
   #handle(messages: readonly Sdk.Message<{ sequence: number }>[]): void {
     for (const { partition, data } of messages) {
-      const index = Number(partition.slice(1));
+      const index = Number.parseInt(partition.slice(1), 10);
       if (data.sequence === this.#consumedTo[index]) {
         this.#consumedTo[index]++;
         this.#lag--;
@@ -93,7 +107,7 @@ export class SteadyLoad {
       return { value: { event, note, sequence: this.#pushedTo[index]++ } };
     });
     this.#lag += itemsPerPush;
-    return client.queue(steadyQueue).partition(`p${index}`).pushMany(values);
+    return client.queue(steadyQueue).partition(this.#names[index]).pushMany(values);
   }
 
   async close(): Promise<void> {
