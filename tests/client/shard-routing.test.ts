@@ -105,6 +105,22 @@ test('concurrent pops give the shards that have messages equal turns, also one t
   }
 });
 
+test('pops go to the leader of the only shard with messages, and still start at the empty one', async (t) => {
+  const seen: string[] = [];
+  const urls: string[] = [];
+  for (const leads of ['0', '1']) {
+    const server = http.createServer(({ url, headers }, response) => {
+      if (url?.includes('/pop/')) seen.push(`to ${leads}, from ${headers['lanemq-first-shard']}`);
+      response.setHeader('LaneMQ-Shards', '0-1').setHeader('LaneMQ-Leads', leads);
+      answer(response, 200, { messages: [{ partition: stalled[0], partitionId: '1', leaseId: '', data: 1 }] });
+    });
+    urls.push(`http://127.0.0.1:${await listen(t, server)}`);
+  }
+  await using client = new LaneClient({ urls, logger: null });
+  for (let n = 0; n < 12; n++) await client.queue('q').pop();
+  assert.deepEqual(seen.slice(-3), Array(3).fill('to 1, from 0'));
+});
+
 test('a broker that accepts no further connection serves every push on the one that is open', async (t) => {
   const server = http.createServer((request, response) => {
     response.setHeader('LaneMQ-Thread', '1').setHeader('LaneMQ-Leads', '0,1');

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
+import { shardOfPartition } from '@lanemq/protocol';
 import type {
   AckResult,
   Answer,
@@ -23,6 +24,7 @@ const tenants = [null, '7e7a2700-0000-4000-8000-000000000001', '7e7a2700-0000-40
 
 /** Shard of a partition, by its number. */
 const shardOf = (partitionId: string): number => Math.floor(Number(partitionId) / 2 ** 36);
+const shardOfName = (name: string): number => shardOfPartition(Buffer.from(name), 0, name.length, 3);
 /** Names that fall to all shards. */
 const names = Array.from({ length: 12 }, (_, i) => `customer-${i}`);
 
@@ -147,6 +149,36 @@ describe('a spread queue', () => {
     const got = (await Promise.all(many)).flat();
     assert.deepEqual(got.map(({ data }) => data).sort(), [...names].sort());
     assert.ok(got.every(({ deliveryAttempt }) => deliveryAttempt === 1));
+  });
+
+  it('returns to a shard that was empty, however its messages become ready', async () => {
+    const queue = await make();
+    const [busy] = names;
+    const quiet = names.find((name) => shardOfName(name) !== shardOfName(busy)) as string;
+    await push(Array.from({ length: 1000 }, (_, payload) => ({ queue, partition: busy, payload })));
+    const query = 'consumerGroup=g&subscriptionMode=all&batch=1&leaseSeconds=1';
+    const partitionPath = `/api/v1/resources/queues/${queue}/partitions/${quiet}`;
+    /** The clock stands still, so no watch runs out. */
+    const popUntilQuiet = async (pops: number): Promise<Message | undefined> => {
+      for (let i = 0; i < pops; i++) {
+        const [message] = await pop(queue, query);
+        if (message.partition === quiet) return message;
+        await ack([message], 'g');
+      }
+    };
+    assert.equal(await popUntilQuiet(8), undefined);
+    await push([{ queue, partition: quiet, payload: 'new' }]);
+    assert.equal((await popUntilQuiet(200))?.data, 'new');
+
+    assert.equal(await popUntilQuiet(8), undefined);
+    await clock.advance(1500);
+    await ack([(await popUntilQuiet(200)) as Message], 'g');
+
+    assert.equal((await send('POST', `${partitionPath}/pause`, {})).status, 200);
+    await push([{ queue, partition: quiet, payload: 'paused' }]);
+    assert.equal(await popUntilQuiet(8), undefined);
+    await send('POST', `${partitionPath}/resume`);
+    assert.equal((await popUntilQuiet(200))?.data, 'paused');
   });
 
   it('commits what it delivers to a waiting pop with autoAck, and loses nothing', async () => {

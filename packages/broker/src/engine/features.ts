@@ -46,6 +46,8 @@ export const features = [
   'request-callers',
   // Reads the records of message logs, outcomes and last errors, and suspends messages.
   'jobs',
+  // Serves the call `watchReady`.
+  'ready-watches',
 ] as const;
 
 export type Feature = (typeof features)[number];

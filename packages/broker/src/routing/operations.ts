@@ -199,6 +199,9 @@ export const kernelCalls = {
   },
   seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
   introduce: { peer: idempotent<GroupOnQueue & { readonly start?: GroupStart }, object>('introduce') },
+  watchReady: {
+    peer: read<GroupOnQueue & { readonly waitMs: number }, { readonly stayedEmpty: boolean }>('watchReady'),
+  },
   registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },
   adopt: {
     peer: idempotent<{ readonly queue: string; readonly records: readonly SubscriptionRecord[] }, object>('adopt'),

@@ -5,6 +5,8 @@
  * delivery wins, and the other leases are released. Messages that are committed on delivery cannot be released, so such a pop waits with a
  * probe, releases that too, and then takes the messages where they are.
  *
+ * Shards that are known to be empty come last: see shard-turns.ts. A response without messages means that every shard was asked.
+ *
  * An unavailable shard does not hold back the others. Its error is the answer only if they have no messages.
  */
 
@@ -14,6 +16,7 @@ import { isRefused } from './called.ts';
 import type { Pending, Routing } from './router.ts';
 import { type SpreadTenant, shardsWithLanes } from './shard-map.ts';
 import { pause } from './shard-time.ts';
+import { ShardTurns } from './shard-turns.ts';
 
 export interface PopAttempt {
   /** Takes one message under a lease, whatever the client asked for. */
@@ -48,6 +51,8 @@ export interface PopSource<Response> {
   /** The client takes turns among the shards itself, and has sent the pop to this one. */
   readonly firstShard?: number;
   tenant(): SpreadTenant;
+  /** What a watch on an empty shard waits for; null = shards cannot be watched. */
+  watched(): GroupOnQueue | null;
   attempt(shard: number, attempt: PopAttempt): Pending<Popped<Response>>;
 }
 
@@ -55,11 +60,17 @@ export interface PopSource<Response> {
 const turnsMax = 10_000;
 /** Pause before a long poll returns to an unavailable shard. */
 const retryMs = 1000;
+/** After this time, a pop visits a watched shard again, which thus still sees the group's workers. */
+const watchMs = 5000;
+/** Longest time for which a waiting pop relies on watches alone. */
+const lingerMsMax = 100;
 
 export class RoutedPop<Response> {
   readonly #routing: Routing;
   readonly #source: PopSource<Response>;
   readonly #running = new Set<Pending<Popped<Response>>>();
+  /** The shards that had no messages for this pop. */
+  readonly #empty = new Set<number>();
   #isCancelled = false;
 
   constructor(routing: Routing, source: PopSource<Response>) {
@@ -87,12 +98,13 @@ export class RoutedPop<Response> {
     const refused = await this.register();
     if (refused !== null) return refused;
     for (;;) {
-      const found = await this.#tryInTurn();
-      if (found === null || isFinal(found) || this.#isCancelled || deadlineMs <= time.nowMs()) return found;
-      const first = await this.#race(deadlineMs);
+      const triedMs = time.nowMs();
+      const found = await this.#tryInTurn(deadlineMs);
+      if (found !== null || this.#isCancelled) return found;
+      const first = await this.#race(deadlineMs, time.nowMs() - triedMs);
       if (first.kind !== 'delivered') return first;
       // After a probe, the next round starts where the messages are.
-      this.#noteTurn(commitsOnDelivery ? first.shard - 1 : first.shard);
+      this.#noteDelivery(first.shard, commitsOnDelivery ? first.shard - 1 : first.shard);
       if (!commitsOnDelivery) return first;
       await this.#release(first);
     }
@@ -121,57 +133,88 @@ export class RoutedPop<Response> {
     const probes = await Promise.all(shards.map((shard) => probe(shard, first?.pollingSince)));
     if (probes.every(({ kind }) => kind === 'delivered' || kind === 'empty')) {
       if (turns.size >= turnsMax) turns.clear();
-      turns.set(this.#source.key, 0);
+      if (!turns.has(this.#source.key)) turns.set(this.#source.key, new ShardTurns());
     }
     return probes.find(({ kind }) => kind === 'refused') ?? null;
   }
 
-  #noteTurn(shard: number): void {
-    const { turns } = this.#source.tenant();
-    if (turns.has(this.#source.key)) turns.set(this.#source.key, shard);
+  /** Until the group is registered in all shards, nothing is remembered. */
+  get #turns(): ShardTurns {
+    return this.#source.tenant().turns.get(this.#source.key) ?? new ShardTurns();
   }
 
-  async #tryInTurn(): Promise<Popped<Response> | null> {
-    const { router } = this.#routing;
-    const { key, shards, waitMs, firstShard = -1 } = this.#source;
-    const last = shards.includes(firstShard) ? firstShard - 1 : (this.#source.tenant().turns.get(key) ?? 0);
-    const order = [...shards.filter((shard) => shard > last), ...shards.filter((shard) => shard <= last)];
+  #noteDelivery(shard: number, last = shard): void {
+    const turns = this.#turns;
+    turns.last = last;
+    turns.delivered(shard, this.#empty, (empty) => this.#watch(empty));
+    this.#empty.clear();
+  }
+
+  #watch(shard: number): Promise<boolean> | null {
+    const { router, map } = this.#routing;
+    const watched = this.#source.watched();
+    if (watched === null) return null;
+    return router
+      .call(shard, 'watchReady', { ...watched, waitMs: watchMs }, map.contextOf(this.#source.tenant()))
+      .then((outcome) => !isRefused(outcome) && outcome.stayedEmpty);
+  }
+
+  /** Resolves with null if the pop is to wait, or was cancelled. */
+  async #tryInTurn(deadlineMs: number): Promise<Popped<Response> | null> {
+    const { router, time } = this.#routing;
+    const { shards, waitMs, firstShard = -1 } = this.#source;
+    const turns = this.#turns;
+    const last = shards.includes(firstShard) ? firstShard - 1 : turns.last;
+    const left = [...shards.filter((shard) => shard > last), ...shards.filter((shard) => shard <= last)];
+    const repeated = new Set<number>();
     let kept: Popped<Response> | null = null;
-    for (const [index, shard] of order.entries()) {
-      if (this.#isCancelled) break;
-      const failsFast = index < shards.length;
+    while (left.length > 0 && !this.#isCancelled) {
+      const next = left.findIndex((shard) => !turns.isWatched(shard) && !repeated.has(shard));
+      if (next < 0 && time.nowMs() < deadlineMs) return null;
+      const [shard] = left.splice(Math.max(0, next), 1);
+      const failsFast = !repeated.has(shard);
       const popped = await this.#attempt(shard, { isProbe: false, waitMs: 0, failsFast });
-      if (popped.kind === 'delivered') this.#noteTurn(shard);
+      if (popped.kind === 'delivered') this.#noteDelivery(shard);
       if (isFinal(popped)) return popped;
+      if (popped.kind === 'empty') this.#empty.add(shard);
       // If the others have nothing, a pop that does not poll sits out a change of owner, as on an ordinary queue.
       const comesAgain = failsFast && waitMs === 0 && router.isClustered && !router.isDown(shard);
-      if (popped.kind === 'unavailable' && comesAgain) order.push(shard);
-      else if (kept?.kind !== 'unavailable') kept = popped;
+      if (popped.kind === 'unavailable' && comesAgain) {
+        left.push(shard);
+        repeated.add(shard);
+      } else if (kept?.kind !== 'unavailable') kept = popped;
     }
-    return kept;
+    return time.nowMs() < deadlineMs ? null : kept;
   }
 
-  /** Waits in all shards. Resolves with the first delivery, else with an error, else with an empty response. */
-  #race(deadlineMs: number): Promise<Popped<Response>> {
+  /**
+   * Waits in all shards. Resolves with the first delivery, else with an error, else with an empty response.
+   *
+   * @param triesMs how long the shards without a watch took to try
+   */
+  #race(deadlineMs: number, triesMs: number): Promise<Popped<Response>> {
     const { time } = this.#routing;
+    const { shards, commitsOnDelivery } = this.#source;
+    const turns = this.#turns;
     return new Promise((resolve) => {
       const errors = new Map<number, Popped<Response>>();
+      const joined = new Set<number>();
       let waiting = 0;
       let isWon = false;
       const wait = async (shard: number): Promise<void> => {
-        const waitMs = Math.max(1, Math.round(deadlineMs - time.nowMs()));
+        const leftMs = Math.round(deadlineMs - time.nowMs());
         waiting++;
-        const popped = await this.#attempt(shard, {
-          isProbe: this.#source.commitsOnDelivery,
-          waitMs,
-          failsFast: false,
-        });
+        const attempt = { isProbe: commitsOnDelivery, waitMs: Math.max(1, leftMs), failsFast: leftMs < 1 };
+        const popped = await this.#attempt(shard, attempt);
         waiting--;
         if (isWon) return this.#release(popped);
         if (popped.kind === 'unavailable') errors.set(shard, popped);
         else errors.delete(shard);
+        if (!isFinal(popped)) shards.forEach(join);
         if (isFinal(popped) || waiting === 0) {
           isWon = true;
+          cancelLinger?.();
+          turns.leave(join);
           for (const each of this.#running) each.withdraw();
           return resolve(isFinal(popped) ? popped : ([...errors.values()][0] ?? popped));
         }
@@ -179,7 +222,18 @@ export class RoutedPop<Response> {
         await pause(time, retryMs);
         if (!isWon && !this.#isCancelled && time.nowMs() < deadlineMs) void wait(shard);
       };
-      for (const shard of this.#source.shards) void wait(shard);
+      const join = (shard: number): void => {
+        if (joined.has(shard) || this.#isCancelled) return;
+        joined.add(shard);
+        void wait(shard);
+      };
+      const unwatched = shards.filter((shard) => !turns.isWatched(shard));
+      (unwatched.length > 0 ? unwatched : shards).forEach(join);
+      turns.wait(join);
+      // For as long as trying the watched shards would have taken, a watch finds a message there sooner than those tries.
+      const lingerMs = Math.min(lingerMsMax, (triesMs * (shards.length - unwatched.length)) / (unwatched.length || 1));
+      const cancelLinger = lingerMs < 1 ? null : time.after(lingerMs, () => turns.volunteer(join));
+      if (cancelLinger === null) turns.volunteer(join);
     });
   }
 

@@ -2,6 +2,7 @@
 
 import { type BrokerIdentity, type IdParts, parseId } from '../core/ids.ts';
 import { type Refusal, shardOf, shardOfPartition, type TenantPlacements } from '../core/mod.ts';
+import type { ShardTurns } from './shard-turns.ts';
 import type { Context } from './transport.ts';
 
 export interface SpreadTenant {
@@ -14,8 +15,8 @@ export interface SpreadTenant {
   readonly queues: Map<string, number>;
   /** The `accountSeparator` of those that have one. */
   readonly separators: Map<string, string>;
-  /** The shard that gave messages last, by queue and group. */
-  turns: Map<string, number>;
+  /** Of the groups that are registered in all shards, by queue and group. */
+  turns: Map<string, ShardTurns>;
   /** Groups that pops of single partitions have made known to all shards, by queue and group. */
   introduced: Set<string>;
   epoch: number;

@@ -126,7 +126,8 @@ export async function popMessages(
   };
   const { queue, group, partition } = target;
   const { shards } = context.transport;
-  const firstShard = partition === null ? shards.takeTurn(queue, group) : undefined;
+  const [firstShard, shard = shards.ofPartition(queue, partition ?? '')] =
+    partition === null ? shards.takeTurn(queue, group) : [];
   const call: Call = {
     method: 'GET',
     path,
@@ -136,7 +137,7 @@ export async function popMessages(
     consumes: true,
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
-    shard: firstShard ?? shards.ofPartition(queue, partition ?? ''),
+    shard,
     ...(firstShard === undefined ? {} : { headers: { [firstShardName]: String(firstShard) } }),
     ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),

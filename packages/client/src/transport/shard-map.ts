@@ -16,14 +16,16 @@ interface Placement {
 interface Turns {
   /** The shard at which the latest pop started. */
   last: number;
-  /** The shards that had no messages when a pop last reached them. Never all of them. */
-  readonly empty: Set<number>;
+  /** By shard: how many pops in a row have found it empty. At least one is 0. */
+  readonly misses: number[];
 }
 
 const shardsName = shardHints.shards.toLowerCase();
 const placementPattern = /^(\d{1,3})(?:-(\d{1,3}))?(?:; separator=(\S+))?$/;
 /** Of queues, of leases, and of groups per queue. */
 const entriesMax = 4096;
+/** The broker stops asking a shard that has been empty so often. Under an even load, a shard is empty only now and then. */
+const missesMin = 4;
 const encoder = new TextEncoder();
 
 function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
@@ -58,18 +60,22 @@ export class ShardMap {
   }
 
   /**
-   * The shard at which the group's next pop of a spread queue starts; undefined for any other queue. It follows the shard in
-   * which the latest pop is expected to end, which would otherwise also get the turns of the empty shards before it.
+   * The shard at which the group's next pop of a spread queue starts, and the one in which it is expected to end; nothing for any other
+   * queue. It starts after the expected end of the latest pop, which would otherwise also get the turns of the empty shards before it.
    */
-  takeTurn(queue: string, group: string | null): number | undefined {
+  takeTurn(queue: string, group: string | null): readonly [first?: number, expected?: number] {
     const placement = this.#queues.get(queue);
-    if (placement === undefined || placement.width === 1) return undefined;
+    if (placement === undefined || placement.width === 1) return [];
     const { width } = placement;
-    const turns = placement.turns.get(group) ?? { last: Math.floor(Math.random() * width), empty: new Set<number>() };
+    const turns = placement.turns.get(group) ?? {
+      last: Math.floor(Math.random() * width),
+      misses: Array(width).fill(0),
+    };
     remember(placement.turns, group, turns);
-    while (turns.empty.has(turns.last)) turns.last = (turns.last + 1) % width;
-    turns.last = (turns.last + 1) % width;
-    return turns.last;
+    const endFrom = (shard: number, misses: number): number =>
+      turns.misses[shard] >= misses ? endFrom((shard + 1) % width, misses) : shard;
+    turns.last = (endFrom(turns.last, 1) + 1) % width;
+    return [turns.last, endFrom(turns.last, missesMin)];
   }
 
   /** Notes where a pop got its messages, and which shards it passed on the way there. */
@@ -80,7 +86,7 @@ export class ShardMap {
     const turns = placement?.turns.get(group);
     if (placement === undefined || turns === undefined || asked === undefined) return;
     const { width } = placement;
-    for (let passed = asked % width; passed !== shard; passed = (passed + 1) % width) turns.empty.add(passed);
-    turns.empty.delete(shard);
+    for (let passed = asked % width; passed !== shard; passed = (passed + 1) % width) turns.misses[passed]++;
+    turns.misses[shard] = 0;
   }
 }

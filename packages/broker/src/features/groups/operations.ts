@@ -5,7 +5,7 @@ import type { GroupFilter, SubscriptionRecord } from '../../core/mod.ts';
 import { decideReplaceFilter, findQueue } from '../../core/mod.ts';
 import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import { missingIn, sum } from '../../routing/merge/combine.ts';
-import { type Input, kernelCalls } from '../../routing/operations.ts';
+import { type Input, kernelCalls, type Output } from '../../routing/operations.ts';
 import { idempotent, type Operation, once } from '../operation.ts';
 import {
   DeleteGroupOperation,
@@ -89,6 +89,12 @@ export const replaceFilter: Operation<GroupFilter, object> = {
 export const introduce: Operation<Input<'introduce'>, object> = {
   peer: kernelCalls.introduce.peer,
   run: (session, place, reply) => session.decide(() => decideIntroduction(session, place), reply),
+};
+
+/** Waits until a group may have messages in this shard. */
+export const watchReady: Operation<Input<'watchReady'>, Output<'watchReady'>> = {
+  peer: kernelCalls.watchReady.peer,
+  run: (session, request, reply) => session.readyWatches.watch(request, reply),
 };
 
 /** The groups of a queue that is about to be spread, for `adopt` in the other shards. */

@@ -56,6 +56,7 @@ import type { GivenUpLog } from './given-up-log.ts';
 import { Idempotency } from './idempotency.ts';
 import { Loader } from './loader.ts';
 import { type Operation, SimpleOperation } from './operations.ts';
+import { ReadyWatches } from './ready-watches.ts';
 import { type ShardHost, type ShardOptions, type TenancyOptions, tenancyDefaults } from './shard-host.ts';
 import type { Tally } from './tally.ts';
 import { nobody, Turns } from './turns.ts';
@@ -105,6 +106,7 @@ export class Session {
   readonly parkedWatches = new KeyWatchers();
   readonly parkedStatuses = new StatusWaiters((slot) => this.state.partitions.nameText(slot));
   readonly parkedLocks = new LockLines(this);
+  readonly readyWatches = new ReadyWatches(this);
   readonly keyWrites: KeyWrites;
 
   readonly turns: Turns;
@@ -155,6 +157,7 @@ export class Session {
     this.parkedFetches = new FetchWaiters(state, index, this.pace);
     this.keyWrites = new KeyWrites(state.kv.history, [this.parkedWatches, this.parkedLocks]);
     this.parkedPops = new Waiters(state, this.parkedFetches, this.pace);
+    this.parkedPops.watches = this.readyWatches;
     const housekeeping = { ...housekeepingDefaults, ...options.housekeeping };
     this.schedule = new Schedule(state, this.access, this.parkedPops, housekeeping.cleanupUs);
     this.schedule.statusWaiters = this.parkedStatuses;
@@ -246,6 +249,7 @@ export class Session {
       this.parkedWatches,
       this.parkedLocks,
       this.parkedStatuses,
+      this.readyWatches,
     ];
   }
 

@@ -64,6 +64,8 @@ export class Waiters implements ReadyListener {
   count = 0;
   readonly #appends: AppendListener | null;
   readonly #pace: ParkedCount;
+  /** Told of every group that may have messages, whether a pop waits for them or not. */
+  watches: { notify(subscription: Subscription): void } | null = null;
 
   /** @param appends another listener for appends, of whatever group. */
   constructor(state: BrokerState, appends: AppendListener | null, pace: ParkedCount) {
@@ -234,6 +236,7 @@ export class Waiters implements ReadyListener {
   }
 
   rowReady(subscription: Subscription, row: number): void {
+    this.watches?.notify(subscription);
     if (this.count === 0) return;
     const byPartition = this.#pinned.get(subscription.queue.tenant, subscription.queue.name);
     if (byPartition !== undefined) {
@@ -254,6 +257,7 @@ export class Waiters implements ReadyListener {
   }
 
   subscriptionReady(subscription: Subscription): void {
+    this.watches?.notify(subscription);
     if (this.count === 0) return;
     const { queue, group } = subscription;
     if (this.#wakeFirst(this.#anywhere.get(queue.tenant, queue.name)?.get(group))) return;
@@ -280,6 +284,7 @@ export class Waiters implements ReadyListener {
   }
 
   manyReady(subscription: Subscription, rows: number, includes?: (partition: string) => boolean): void {
+    this.watches?.notify(subscription);
     if (this.count === 0) return;
     const { group, queue } = subscription;
     // A pop that waits for one partition checks by itself whether that one is ready.
@@ -293,6 +298,7 @@ export class Waiters implements ReadyListener {
   }
 
   subscriptionRemoved(subscription: Subscription): void {
+    this.watches?.notify(subscription);
     if (this.count === 0) return;
     const { group, queue } = subscription;
     // The registration of these pops was deleted: they end empty, and the next pop registers the group again.

@@ -1,0 +1,90 @@
+/**
+ * Tells a router when a group may have messages in this shard, so that its pops need not ask meanwhile. A watch takes nothing,
+ * and is no consumer: it counts for no quota or metric. It is only a hint, so its response does not wait for the disk.
+ */
+import { findQueue, type Refusal, type Subscription } from '../../core/mod.ts';
+import type { Cancel, GroupOnQueue, Reply } from '../../engine/mod.ts';
+import { FetchedFacts } from '../store/store-access.ts';
+import type { Session } from './session.ts';
+
+export interface WatchRequest extends GroupOnQueue {
+  readonly waitMs: number;
+}
+
+export interface WatchOutcome {
+  /** The group had no ready partition for the whole time. */
+  readonly stayedEmpty: boolean;
+}
+
+type End = (result: WatchOutcome | Refusal) => void;
+
+const changed: WatchOutcome = { stayedEmpty: false };
+
+export class ReadyWatches {
+  readonly #session: Session;
+  readonly #watches = new Map<Subscription, Set<End>>();
+  #isClosed = false;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  watch({ queue: name, group, waitMs }: WatchRequest, reply: Reply<WatchOutcome>): Cancel {
+    const { context, host, schedule } = this.#session;
+    let isOpen = true;
+    let remove = (): void => undefined;
+    const cancel = (): void => {
+      isOpen = false;
+      remove();
+    };
+    const end: End = (result) => {
+      if (!isOpen) return;
+      cancel();
+      // A record is being applied.
+      host.scheduler.soon(() => {
+        if (!('code' in result)) reply.encode(result);
+        reply.send('code' in result ? result : null);
+      });
+    };
+    const decide = (): 'parked' => {
+      const queue = findQueue(context, name)?.forGroup(group);
+      const subscription = queue?.backfill ? undefined : queue?.subscription(group);
+      if (!subscription?.registered || schedule.readyCount(subscription) > 0 || this.#isClosed) end(changed);
+      else if (isOpen) remove = this.#add(subscription, end, waitMs);
+      return 'parked';
+    };
+    const release = (failure: Refusal | null): void => end(failure ?? changed);
+    this.#session.submit({ caller: reply.caller, facts: new FetchedFacts(), decide, release });
+    return cancel;
+  }
+
+  #add(subscription: Subscription, end: End, waitMs: number): Cancel {
+    const ends = this.#watches.get(subscription) ?? new Set();
+    this.#watches.set(subscription, ends.add(end));
+    const cancelTimer = this.#session.host.scheduler.after(waitMs, () => end({ stayedEmpty: true }));
+    return () => {
+      cancelTimer();
+      if (ends.delete(end) && ends.size === 0) this.#watches.delete(subscription);
+    };
+  }
+
+  /** Called for everything that would wake a waiting pop of the group. */
+  notify(subscription: Subscription, result: WatchOutcome | Refusal = changed): void {
+    if (this.#watches.size === 0) return;
+    for (const end of this.#watches.get(subscription) ?? []) end(result);
+  }
+
+  endAll(): void {
+    this.#isClosed = true;
+    for (const subscription of this.#watches.keys()) this.notify(subscription);
+  }
+
+  endOf(tenant: number): void {
+    for (const subscription of this.#watches.keys())
+      if (subscription.queue.tenant === tenant) this.notify(subscription);
+  }
+
+  refuseAll(refusal: Refusal): void {
+    for (const subscription of this.#watches.keys()) this.notify(subscription, refusal);
+  }
+}
