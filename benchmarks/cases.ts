@@ -14,6 +14,7 @@ import { failover } from './cases/failover.ts';
 import { fairness } from './cases/fairness.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { headline } from './cases/headline.ts';
+import { idle } from './cases/idle.ts';
 import { isolation } from './cases/isolation.ts';
 import { jobLogs } from './cases/job-logs.ts';
 import { longOperations } from './cases/long-operations.ts';
@@ -22,6 +23,7 @@ import { outbox } from './cases/outbox.ts';
 import { pendingTimers } from './cases/pending-timers.ts';
 import { python, pythonEnqueue } from './cases/python.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
+import { replicatedBytes } from './cases/replicated-bytes.ts';
 import { scaling } from './cases/scaling.ts';
 import { distance, sdkComparison, sdkOnCluster, tasks } from './cases/sdk-comparison.ts';
 import { singlePushes } from './cases/single-pushes.ts';
@@ -73,6 +75,8 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...deliver, name: 'deliver', summary: 'lanemq deliver, beside a consumer that calls the same endpoint' },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker beside a cluster of three' },
+  { ...idle, name: 'idle', summary: 'CPU and disk writes of a cluster without clients, with 1 and 12 shards' },
+  { ...replicatedBytes, name: 'replication', summary: 'pushes to a cluster: order events, random text and encrypted' },
   { ...headline, name: 'headline', summary: "Queen MQ's published workload on three replicas, at a fixed rate" },
   { ...distance, name: 'distance', summary: 'pushes to a cluster with a round trip of 2 ms between its servers' },
   { ...failover, name: 'failover', summary: 'how long writes stop when a broker or NATS server of a cluster fails' },

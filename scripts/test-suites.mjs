@@ -167,6 +167,7 @@ const oneShardFiles = {
   'cluster/direct-routing': 'sets its own shards and tenants',
   'cluster/faults': 'faults-on-shards.test.ts repeats it with several shards',
   'cluster/grants': 'sets its own shards',
+  'cluster/idle-shards': 'sets its own shards',
   'cluster/joining': 'sets its own shards',
   'cluster/just-started': 'sets its own shards',
   'cluster/guides': 'runs commands as they are printed, for a cluster with one shard',

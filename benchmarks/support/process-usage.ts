@@ -25,6 +25,23 @@ export function processUsage(pid: number): ProcessUsage {
   };
 }
 
+/** Bytes that a process has caused to be written to disks. */
+export function writtenBytes(pid: number): number {
+  return counterIn(`/proc/${pid}/io`, 'write_bytes');
+}
+
+/** Times that the threads of a process have slept and woken. */
+export function wakeUps(pid: number): number {
+  const files = readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/status`);
+  return files.reduce((sum, file) => sum + counterIn(file, 'voluntary_ctxt_switches'), 0);
+}
+
+function counterIn(file: string, name: string): number {
+  const match = new RegExp(`^${name}:\\s+(\\d+)$`, 'm').exec(readFileSync(file, 'latin1'));
+  if (match === null) throw new Error(`${file} has no ${name}`);
+  return Number(match[1]);
+}
+
 function kilobytesOf(status: string, name: string): number {
   const match = new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(status);
   if (match === null) throw new Error(`/proc has no ${name}`);

@@ -9,7 +9,7 @@ import { afterEach, describe, it } from 'node:test';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import { TestAuthority } from '../e2e/certificates.ts';
-import { passed, until } from '../e2e/clock.ts';
+import { eventually, passed, until } from '../e2e/clock.ts';
 import { lanemq } from './lanemq-command.ts';
 import { makeAccount } from './nats-account.ts';
 import { NatsServers, unsynced, withoutNats } from './nats-servers.ts';
@@ -180,6 +180,18 @@ describe('NATS', { skip: withoutNats }, () => {
       );
     });
   }
+
+  it('without permission for keepalives: an idle shard stores its heartbeats, and has no problem', async () => {
+    await startNats(account('', 'publish { deny: "*.keepalive" }, subscribe { deny: "*.keepalive" }'));
+    env['LANEMQ_SHARDS'] = '2';
+    await create(0, /created/, '--shards', '2', '--stream-bytes', '1GiB');
+    const broker = await serve();
+    await until(async () => /Subscription to "lanemq-1.keepalive".*permit it/.test(broker.output), 'it is logged');
+    const stored = () => nats.administer(async (api) => (await api.streams.info('lanemq-1')).state.last_seq);
+    await eventually(async () => (await stored()) > 18, 60_000, 'heartbeats are stored');
+    const { body } = await broker.client.request('GET', '/api/v1/raft/members');
+    assert.doesNotMatch(JSON.stringify(body), /Permissions/);
+  });
 
   it('at its consumer limit: the member list says so', async () => {
     await startNats(account('max_consumers: 1'));

@@ -37,7 +37,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   log: { parts: ['ports', 'storage'], ...pure },
   folder: { parts: ['base', 'ports', 'core', 'codec', 'runtime', 'storage', 'log'], ...pure },
   cluster: { parts: ['base', 'ports', 'core', 'codec', 'runtime', 'storage', 'log', 'folder'], ...pure },
-  nats: { parts: ['ports'], packages: ['@nats-io/transport-node', '@nats-io/jetstream'], host: true },
+  nats: { parts: ['ports', 'system'], packages: ['@nats-io/transport-node', '@nats-io/jetstream'], host: true },
   system: { parts: ['ports'], packages: ['croner'], host: true },
   proxy: { parts: ['config'], packages: [], host: true },
   s3: {

@@ -4,7 +4,7 @@
  *   frame ──counts?──▶ whole entries ──▶ own log, state, index ──▶ own snapshots
  *
  * It claims when the owner was silent for its whole lease, when the owner has stopped or handed over, and when the owner ran on this very
- * folder: the folder's lock proves that that process is dead. Silence counts from the newest frame that it received, and only
+ * folder: the folder's lock proves that that process is dead. Silence counts from the newest frame or keepalive that it received, and only
  * while the shared log answers: nobody is deposed because the log was away. The claim counts when it comes back as a frame.
  *
  * If the leader's address refuses connections, the leader's short read lease is waited for instead. The refusal proves nothing, and need not:
@@ -33,6 +33,8 @@ export const followerLimits = {
   silentMs: 1000,
   /** Silence after which the follower reports that it receives nothing. */
   cutOffMs: 3000,
+  /** Time without a keepalive after which the follower asks for stored heartbeats again. It outlasts the loss of one. */
+  keepaliveMs: 1250,
   /** Random time added to the lease, so that followers do not claim together. */
   spreadMs: 300,
   /** Time for which the others let those go first that have more room on disk, or the key that the last owner had. */
@@ -107,6 +109,8 @@ export class Follower {
   #clusterKey: string;
   /** When the newest frame arrived. Unlike `#heardUs`, an unreachable log does not reset it. */
   #receivedUs: number;
+  /** When the newest keepalive arrived; null = none has. */
+  #keepaliveUs: number | null = null;
   /** Run of the owner that `ownerChanged` was told of. One of whom only the folder knew may be gone. */
   #shownRun = '';
   /** The owner has stopped: anybody may claim. The value says whom it would like to go on. */
@@ -184,7 +188,18 @@ export class Follower {
   get logState(): 'receiving' | 'unreachable' | undefined {
     if (this.#hasRequestFailed) return 'unreachable';
     const isRecent = this.#parts.host.clock.elapsedUs() - this.#receivedUs < followerLimits.silentMs * 1000;
-    return isRecent && this.#rule.place > this.#parts.opened.place ? 'receiving' : undefined;
+    return isRecent && this.#hasCaughtUp ? 'receiving' : undefined;
+  }
+
+  /** It has received something that was sent after it opened its data directory. */
+  get #hasCaughtUp(): boolean {
+    return this.#rule.place > this.#parts.opened.place || this.#keepaliveUs !== null;
+  }
+
+  /** See `NodeFacts.isIdle`. */
+  get isIdle(): boolean {
+    if (this.#keepaliveUs === null) return false;
+    return this.#parts.host.clock.elapsedUs() - this.#keepaliveUs < followerLimits.keepaliveMs * 1000;
   }
 
   /** Why this broker does not fit into the cluster; '' = it does, or is still catching up. */
@@ -219,6 +234,7 @@ export class Follower {
         this.#rule.place,
         (place, bytes) => this.#take(place, bytes),
         (error) => this.stop(error),
+        host.mayQuiesce && ((bytes) => this.#takeKeepalive(bytes)),
       );
       this.#armLook();
     });
@@ -258,12 +274,40 @@ export class Follower {
     });
   }
 
-  #read(frame: Frame): void {
-    const { state, log } = this.#parts.store;
-    const { nextSequence } = log;
+  /** Postpones a claim as a heartbeat does. */
+  #takeKeepalive(bytes: Uint8Array): void {
+    const owner = this.#hasEnded || this.#rule.place < this.#parts.opened.place ? null : this.#leaderIn(bytes);
+    if (owner === null) return;
+    this.#noteReceived();
+    this.#keepaliveUs = this.#heardUs;
+    this.#refusedAt = -1;
+    this.#hear(owner, false);
+    this.#armLook(owner.readLeaseMs);
+  }
+
+  /** Null unless the keepalive is the heartbeat that would count next. Anyone on the log's servers may have sent it. */
+  #leaderIn(keepalive: Uint8Array): Owner | null {
+    const { codec } = this.#parts;
+    const { epoch, number } = this.#rule.mark;
+    try {
+      const frame = codec.decode(keepalive);
+      const isNext = frame.history === codec.history && frame.epoch === epoch && frame.number === number;
+      return isNext && frame.kind === frameKind.alive ? decodeFacts<Owner>(frame) : null;
+    } catch {
+      return null;
+    }
+  }
+
+  #noteReceived(): void {
     this.#heardUs = this.#parts.host.clock.elapsedUs();
     this.#receivedUs = this.#heardUs;
     this.#hasRequestFailed = false;
+  }
+
+  #read(frame: Frame): void {
+    const { state, log } = this.#parts.store;
+    const { nextSequence } = log;
+    this.#noteReceived();
     switch (frame.kind) {
       case frameKind.claim:
         this.#joiner.drop();
@@ -279,6 +323,7 @@ export class Follower {
         this.#parts.ownerChanged(null);
         // Requests wait: the end of the log need not be asked for, because the claim is refused when this was not it.
         if (this.#claimAfterMs() === 0 && this.#mayClaim) void this.#claim(this.#rule.place);
+        if (this.isIdle) this.#armLook();
         break;
       case frameKind.halt:
         throw new LogHalted(decodeFacts<Halt>(frame));
@@ -297,7 +342,7 @@ export class Follower {
   /** What a stamp in the newest frame tells of the owner's time. */
   #timeOf(run: string, stampUs: number): ToldTime {
     const { opened } = this.#parts;
-    const isNews = this.#rule.place > opened.place;
+    const isNews = this.#hasCaughtUp;
     return { run, stampUs, atUs: isNews ? this.#heardUs : opened.atUs, isNews };
   }
 
@@ -383,9 +428,10 @@ export class Follower {
 
   // Claiming
 
-  #armLook(): void {
+  #armLook(delayMsMax: number = followerLimits.lookMs): void {
     const leftMs = Math.ceil(this.#readLeaseLeftMs);
-    const delayMs = leftMs > 0 ? Math.min(leftMs, followerLimits.lookMs) : followerLimits.lookMs;
+    const delayMs = leftMs > 0 ? Math.min(leftMs, delayMsMax) : delayMsMax;
+    this.#cancelLook();
     this.#cancelLook = this.#parts.host.scheduler.after(delayMs, () => {
       // Not awaited: a connection that times out must not delay the claim at the end of the lease.
       if (this.#readLeaseLeftMs <= 0) this.#probeOwner().catch(() => undefined);

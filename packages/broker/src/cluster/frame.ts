@@ -4,6 +4,8 @@
  *   0 u32 magic | 4 u8 version | 5 u8 kind | 6 u16 zero | 8 u64 checksum: xxh64, seed 0, of bytes 16..
  *  16 u64 history | 24 u64 epoch | 32 u64 number | 40 body
  *
+ * Version 2 has a compressed body: u32 length of the original | zstd data. Releases before 0.7 refuse it, and stop following.
+ *
  * kind       body                                             written
  * history    JSON, see `History`                              first of all, once, by `lanemq cluster create`; epoch and number 0
  * claim      JSON, see `Owner`                                when a broker becomes the owner; number 0 of its epoch
@@ -35,6 +37,7 @@ export type FrameKind = (typeof frameKind)[keyof typeof frameKind];
 const layout = {
   magic: 0x46514d4c, // "LMQF"
   version: 1,
+  compressedVersion: 2,
   versionAt: 4,
   kindAt: 5,
   checksumAt: 8,
@@ -58,6 +61,7 @@ export interface Frame {
   /** 0 for the claim, then 1, 2, 3 … */
   readonly number: number;
   readonly body: Uint8Array;
+  readonly isCompressed?: boolean;
 }
 
 /** What the first frame of a log says. */
@@ -85,12 +89,12 @@ export class BadFrame extends Error {
   override readonly name = 'BadFrame';
 }
 
-export function encodeFrame({ kind, history, epoch, number, body }: Frame, hasher: Hasher): Uint8Array {
+export function encodeFrame({ kind, history, epoch, number, body, isCompressed }: Frame, hasher: Hasher): Uint8Array {
   const bytes = new Uint8Array(layout.bytes + body.length);
   bytes.set(body, layout.bytes);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, layout.magic, true);
-  bytes[layout.versionAt] = layout.version;
+  bytes[layout.versionAt] = isCompressed ? layout.compressedVersion : layout.version;
   bytes[layout.kindAt] = kind;
   writeU64(view, layout.historyAt, history);
   writeU64(view, layout.epochAt, epoch);
@@ -112,13 +116,16 @@ export function decodeFrame(bytes: Uint8Array, hasher: Hasher): Frame {
     view.getUint32(layout.checksumAt + 4, true) === hasher.high;
   if (!isWhole) throw new BadFrame('its checksum is wrong');
   const version = bytes[layout.versionAt];
-  if (version !== layout.version) throw new BadFrame(`this broker does not know frames of version ${version}`);
+  const isCompressed = version === layout.compressedVersion;
+  if (version !== layout.version && !isCompressed)
+    throw new BadFrame(`this broker does not know frames of version ${version}`);
   return {
     kind: bytes[layout.kindAt] as FrameKind,
     history: readU64(view, layout.historyAt),
     epoch: readU64(view, layout.epochAt),
     number: readU64(view, layout.numberAt),
     body: bytes.subarray(layout.bytes),
+    isCompressed,
   };
 }
 

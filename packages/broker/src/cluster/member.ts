@@ -28,6 +28,8 @@ import { readThrough } from './read-through.ts';
 
 /** Interval at which the folder notes how far the shared log was read. */
 const noteMs = 5000;
+/** While a shard is idle, fewer heartbeats than this are not worth a write. */
+const idleNoteFrames = 2;
 /** Time for which a broker that stops waits for a shared log that does not answer. */
 const stopWaitMs = 5000;
 
@@ -280,6 +282,11 @@ export class ClusterMember {
     return this.isLogAway || this.#lacksLog ? 'unreachable' : this.#follower?.logState;
   }
 
+  /** See `NodeFacts.isIdle`. */
+  get isIdle(): boolean {
+    return (this.#log ?? this.#follower)?.isIdle === true;
+  }
+
   /** See `OwnerLog.pad`. */
   pad(text: string): boolean {
     return this.#log?.pad(text) === true;
@@ -478,18 +485,20 @@ export class ClusterMember {
       if (next === null || store.log.storedSequence < next.sequence || this.#membership === null) return;
       const { mark, sequence, key } = next;
       next = null;
-      if (mark.place === this.#membership.mark.place) return;
+      const frames = mark.place - this.#membership.mark.place;
+      if (frames === 0 || (frames < idleNoteFrames && this.isIdle && sequence === this.#membership.sequence)) return;
       const { owner } = this.ownership;
       const membership = { ...this.#membership, mark, owner, sequence, key };
       await writeMembership(this.#parts.disk, membership);
       this.#membership = membership;
     };
     const arm = (): void => {
-      this.#cancelNote = this.#parts.scheduler.after(noteMs, () => {
-        arm();
-        // A disk that fails ends the log by itself; the note is only late then.
-        look().catch(() => undefined);
-      });
+      this.#cancelNote = this.#parts.scheduler.after(noteMs, note, 'coarse');
+    };
+    const note = (): void => {
+      arm();
+      // A disk that fails ends the log by itself; the note is only late then.
+      look().catch(() => undefined);
     };
     this.#unwritten = null;
     arm();

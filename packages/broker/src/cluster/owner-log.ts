@@ -15,6 +15,9 @@
  * A response must have been decided while no other broker can have claimed: up to 80 % of the read lease after the newest confirmed frame
  * was sent. Otherwise it waits for a later frame. It is also sent within 80 % of the lease, so that a broker that was frozen delivers no
  * messages whose leases have long ended.
+ *
+ * An idle leader sends keepalives, which are not stored, instead of most heartbeats. They make followers wait, but renew no lease
+ * here, so the first response afterwards waits for a frame.
  */
 
 import { Fifo } from '../platform/base/fifo.ts';
@@ -25,6 +28,7 @@ import { EntryCutter, type EntryPiece } from './entry-pieces.ts';
 import { decodeFacts, type FrameKind, frameKind } from './frame.ts';
 import type { ClusterHost, FrameCodec } from './frame-codec.ts';
 import { FrameRule } from './frame-rule.ts';
+import { IdleWatch } from './idle-watch.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
 import type { MemberCounts } from './member-counts.ts';
 import { readThrough } from './read-through.ts';
@@ -37,6 +41,8 @@ export const ownerLimits = {
   distantUs: 3000,
   /** Time between two signs of life. */
   aliveMs: 500,
+  /** Time between two stored ones while keepalives replace the others. */
+  idleAliveMs: 10_000,
   /** Silence after which a follower may claim if this broker's address refuses connections. Its `readShare` outlasts `aliveMs`. */
   readLeaseMs: 750,
   /** Share of a lease for which reads are answered after the newest confirmed frame was sent. Clocks may differ by 10 %. */
@@ -73,6 +79,9 @@ export class OwnerLog implements Log {
   onAway: () => void = () => undefined;
   /** True while the shared log does not answer: what is decided now would wait for an unknown time. */
   isAway = false;
+  /** True while keepalives replace the heartbeats. */
+  isIdle = false;
+  readonly #idleWatch = new IdleWatch();
   readonly #local: SoloLog;
   readonly #host: ClusterHost;
   readonly #codec: FrameCodec;
@@ -141,8 +150,10 @@ export class OwnerLog implements Log {
     return this.#local.storedSequence;
   }
 
-  mayAnswer(decidedUs: number): boolean {
+  mayAnswer(decidedUs: number, isRoutine = false): boolean {
     if (this.#phase !== 'owning') return false;
+    if (!isRoutine) this.#idleWatch.wasUsed = true;
+    else if (this.isIdle) return true;
     const { leaseMs } = this.#codec.self;
     if (this.#isWithin(ownerLimits.readLeaseMs, decidedUs) && this.#isWithin(leaseMs, this.#host.clock.elapsedUs()))
       return true;
@@ -164,6 +175,7 @@ export class OwnerLog implements Log {
 
   seal(facts: { stampUs: number; digest: number; recordCount: number }): number {
     const sequence = this.#local.seal(facts);
+    this.#idleWatch.wasUsed = true;
     this.#send();
     return sequence;
   }
@@ -271,10 +283,24 @@ export class OwnerLog implements Log {
   }
 
   #armAlive(): void {
-    this.#cancelAlive = this.#host.scheduler.after(ownerLimits.aliveMs, () => {
-      if (this.#phase === 'owning') this.#append(frameKind.alive, this.#codec.presentSelf(), null);
+    const beat = (): void => {
+      if (this.#phase === 'owning') this.#beat();
       if (this.#phase !== 'ended') this.#armAlive();
-    });
+    };
+    this.#cancelAlive = this.#host.scheduler.after(ownerLimits.aliveMs, beat, this.isIdle ? 'coarse' : 'exact');
+  }
+
+  /** Keepalives start while heartbeats are still stored, so that the followers can report that they receive them. */
+  #beat(): void {
+    const { shared, clock, mayQuiesce } = this.#host;
+    const self = this.#codec.presentSelf();
+    // A leader whose frames are not confirmed must not keep the others from claiming.
+    const isDue = this.#idleWatch.tick() && this.#inFlight.size === 0 && mayQuiesce !== undefined;
+    const isSent =
+      isDue && shared.sendKeepalive(this.place, this.#codec.encode(frameKind.alive, this.epoch, this.#number, self));
+    this.isIdle = isSent && mayQuiesce();
+    if (this.isIdle && clock.elapsedUs() - this.#renewedUs < ownerLimits.idleAliveMs * 1000) return;
+    this.#append(frameKind.alive, self, null);
   }
 
   // An unknown outcome
@@ -282,6 +308,7 @@ export class OwnerLog implements Log {
   #resolve(error: Error): void {
     if (this.#phase !== 'owning') return;
     this.#phase = 'resolving';
+    this.isIdle = false;
     this.#host.log('warn', `the shared log did not confirm a frame, finding out what it has: ${error.message}`);
     this.#cancelAway = this.#host.scheduler.after(ownerLimits.awayMs, () => this.#setAway(true));
     void this.#resolveAll();

@@ -31,10 +31,12 @@ export const replacedLogLimits = {
   ageMsMax: 86_400_000,
 } as const;
 
+type Host = Pick<ClusterHost, 'shared' | 'clock' | 'plain' | 'log'>;
+
 export class ReplacedLog {
   /** Why this member has halted the log; '' = it has not. */
   problem = '';
-  readonly #host: ClusterHost;
+  readonly #host: Host;
   readonly #disk: ReadableDisk;
   readonly #node: string;
   /** Time of the first frame of the log that was checked last. */
@@ -43,7 +45,7 @@ export class ReplacedLog {
   /** The reason of the first shard's halt, until this log is halted too. */
   #inherited: string | null = null;
 
-  constructor(host: ClusterHost, disk: ReadableDisk, node: string) {
+  constructor(host: Host, disk: ReadableDisk, node: string) {
     this.#host = host;
     this.#disk = disk;
     this.#node = node;

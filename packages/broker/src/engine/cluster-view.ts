@@ -47,6 +47,11 @@ export interface NodeFacts extends ClusterNode {
   readonly sharedLog?: 'receiving' | 'unreachable' | undefined;
   /** Only of a leader: see `SharedLog.lostReplicas`. Unlike `problem`, it says nothing about the broker itself. */
   readonly lostReplicas?: string | undefined;
+  /**
+   * A follower receives keepalives, or a leader sends them instead of stored heartbeats. Missing before release 0.7, which
+   * needs stored heartbeats.
+   */
+  readonly isIdle?: boolean;
   /** It accepts `offset@timestamp` as `Last-Event-ID`. Earlier releases do not. */
   readonly readsPositions?: true;
   /** See `allMembersHave`. Earlier releases send neither field. */

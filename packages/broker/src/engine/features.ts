@@ -48,6 +48,8 @@ export const features = [
   'jobs',
   // Serves the call `watchReady`.
   'ready-watches',
+  // Reads compressed frames in the shared log.
+  'compressed-frames',
 ] as const;
 
 export type Feature = (typeof features)[number];

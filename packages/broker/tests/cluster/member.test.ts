@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { before, describe, it } from 'node:test';
 import { decodeFacts, decodeFrame, encodeFacts, encodeFrame, frameKind } from '../../src/cluster/frame.ts';
+import { FrameCodec } from '../../src/cluster/frame-codec.ts';
 import { beginHistory } from '../../src/cluster/history.ts';
 import { createHasher, type Hasher, scanPushBody } from '../../src/codec/mod.ts';
 import { defaultCaller, type Reply } from '../../src/engine/mod.ts';
 import { runKeys } from '../../src/features/kv/operations.ts';
 import { forceDelete } from '../../src/features/queues/operations.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
+import { zlibCompression } from '../../src/platform/system/zlib-compression.ts';
 import { type Owner, readMembership } from '../../src/storage/folder/membership.ts';
 import { hashState } from '../../src/storage/folder/snapshots.ts';
 import { filesWith } from '../runtime/upkeep/pack-machine.ts';
@@ -35,10 +38,12 @@ class Cluster {
   #pushed = 0;
   #starts = 0;
   readonly #host: Partial<ProcessHost>;
+  readonly #member: Partial<ProcessHost['cluster']>;
 
-  constructor(size: number, host: Partial<ProcessHost> = {}) {
+  constructor(size: number, host: Partial<ProcessHost> = {}, member: Partial<ProcessHost['cluster']> = {}) {
     const { scheduler } = this;
     this.#host = host;
+    this.#member = member;
     this.log = new SimulatedSharedLog(scheduler, new SimulatedRandom(1));
     this.disks = Array.from({ length: size }, () => new SimulatedDisk({ seed: 1, scheduler, latencyMsMax: 1 }));
     this.log.store(0, beginHistory(new SystemClock(), new SimulatedRandom(2), plain));
@@ -63,6 +68,7 @@ class Cluster {
         plain,
         diskOf: (url) => this.disks[Number(url.at(-1))],
         refuses: () => this.isRefusing,
+        ...this.#member,
       },
       wallUs: () => 1_700_000_000_000_000 + i * 60_000_000 + scheduler.nowMs * 1000,
       log: (level, text) => this.lines.push(`${scheduler.nowMs} ${level} ${text}`),
@@ -504,4 +510,116 @@ it('does not report a copy as diverged that has entries written while it was mad
   assert.deepEqual([...refusals], ['']);
   const [first, second] = await cluster.hashes();
   assert.equal(first, second);
+});
+
+describe('an idle shard', () => {
+  async function idleCluster(mayQuiesce = () => true) {
+    const cluster = new Cluster(3, {}, { mayQuiesce });
+    const leader = await cluster.ownerWithin(2000);
+    assert.equal(await cluster.run(cluster.push(leader)), 'done');
+    await cluster.scheduler.advance(8000);
+    return { cluster, leader, followers: cluster.processes.filter((process) => process !== leader) };
+  }
+
+  async function framesWithin(cluster: Cluster, ms: number): Promise<number> {
+    const before = cluster.log.last;
+    await cluster.scheduler.advance(ms);
+    return cluster.log.last - before;
+  }
+
+  it('stores a heartbeat every ten seconds, and keeps its leader although its address refuses connections', async () => {
+    const { cluster, leader, followers } = await idleCluster();
+    cluster.isRefusing = true;
+    assert.equal(await framesWithin(cluster, 60_000), 6);
+    assert.deepEqual(cluster.owners, [leader]);
+    for (const { member } of followers) {
+      assert.deepEqual([member.epoch, member.isIdle, member.isCutOff, member.logState], [1, true, false, 'receiving']);
+    }
+  });
+
+  it('stores every heartbeat while a member needs them', async () => {
+    let mayQuiesce = true;
+    const { cluster } = await idleCluster(() => mayQuiesce);
+    mayQuiesce = false;
+    assert.equal(await framesWithin(cluster, 10_000), 20);
+  });
+
+  it('stores one frame for a lone read, and every heartbeat after a second', async () => {
+    const { cluster, leader } = await idleCluster();
+    const before = cluster.log.last;
+    assert.equal(await cluster.run(cluster.read(leader)), 'done');
+    assert.equal(cluster.log.last, before + 1);
+    assert.equal(await framesWithin(cluster, 3000), 0);
+    await cluster.run(cluster.read(leader));
+    assert.equal(await framesWithin(cluster, 3000), 6);
+  });
+
+  for (const [reason, isRefusing, ms] of [
+    ['gone', true, 800],
+    ['silent', false, 3050],
+  ] as const) {
+    it(`has a new leader within ${ms} ms when its leader is ${reason}`, async () => {
+      const { cluster, leader } = await idleCluster();
+      cluster.isRefusing = isRefusing;
+      leader.die();
+      await cluster.scheduler.advance(ms);
+      assert.equal(cluster.claims(reason), 1);
+      assert.equal(await cluster.run(cluster.push(await cluster.ownerWithin(200))), 'done');
+    });
+  }
+
+  it('is not read at a leader that was replaced without knowing it', async () => {
+    const { cluster, leader } = await idleCluster();
+    await cluster.run(cluster.read(leader));
+    leader.connection.isCutOut = true;
+    await cluster.scheduler.advance(3000);
+    assert.equal(cluster.owners.length, 2);
+    leader.connection.isCutOut = false;
+    assert.notEqual(await cluster.run(cluster.read(leader)), 'done');
+    assert.equal(cluster.owners.length, 1);
+  });
+
+  it('ignores keepalives that are damaged or of another epoch', async () => {
+    const { cluster, leader, followers } = await idleCluster();
+    const last = decodeFrame(cluster.log.frames.at(-1), plain);
+    const stale = encodeFrame({ ...last, epoch: last.epoch - 1, number: last.number + 1 }, plain);
+    const { last: place } = cluster.log;
+    leader.die();
+    for (let ms = 0; ms < 2750; ms += 250) {
+      for (const bytes of [stale, new Uint8Array(3)]) followers[0].connection.sendKeepalive(place, bytes);
+      await cluster.scheduler.advance(250);
+    }
+    assert.equal(cluster.claims('silent'), 1);
+  });
+});
+
+describe('large frames', () => {
+  const versions = (cluster: Cluster) => cluster.log.frames.map((frame) => frame[4]);
+
+  it('are compressed only while all members can read that, also the parts of an entry', async () => {
+    let mayCompress = false;
+    const cluster = new Cluster(3, {}, { mayCompress: () => mayCompress });
+    const leader = await cluster.ownerWithin(2000);
+    await cluster.run(cluster.push(leader, 'q', 'a'.repeat(100_000)));
+    mayCompress = true;
+    await cluster.run(cluster.push(leader, 'q', 'a'.repeat(1000)));
+    assert.ok(!versions(cluster).includes(2));
+    const before = cluster.log.bytes;
+    for (const length of [100_000, 600_000]) await cluster.run(cluster.push(leader, 'q', 'a'.repeat(length)));
+    assert.equal(versions(cluster).filter((version) => version === 2).length, 4);
+    assert.ok(cluster.log.bytes - before < 20_000);
+    assert.equal(new Set(await cluster.hashes()).size, 1);
+  });
+
+  it('stay as they are if they do not shrink, and few are tried', () => {
+    let tries = 0;
+    const compress = (bytes) => {
+      tries++;
+      return zlibCompression.deflate(bytes);
+    };
+    const codec = new FrameCodec({ plain, zstd: { compress }, mayCompress: () => true }, 1, {});
+    const body = new Uint8Array(randomBytes(20_000));
+    for (let i = 0; i < 32; i++) assert.deepEqual(codec.decode(codec.encode(frameKind.entries, 1, i, body)).body, body);
+    assert.equal(tries, 2);
+  });
 });

@@ -24,6 +24,7 @@ import type { Peers } from '../../http/mod.ts';
 import type { TokenReplication } from '../../http/tokens/mod.ts';
 import type { BrokerConfig } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
+import { tickMs } from '../../platform/ports/mod.ts';
 import type { NodeDisk } from '../../platform/system/node-disk.ts';
 import { callerFor, erasureBoundUs, type Shard } from '../../runtime/mod.ts';
 import { reportSync } from '../../storage/backup/replica-sync.ts';
@@ -55,10 +56,15 @@ const openLookMs = 100;
 const trimMs = 60_000;
 /** Interval at which the shared log is asked for its size. */
 const measureMs = 5000;
+/** A follower of an idle shard skips so many of those in a row. */
+const idleSkipsMax = 3;
 /** A short erasure period shortens both intervals down to this. */
 const intervalMsMin = 1000;
 /** A broker that was silent for longer counts as away: it may have to copy a folder when it comes back. */
 const liveMs = 10_000;
+
+/** Age at which a leader refreshes the state of the NATS replicas. In an idle shard, measuring the log does that in time. */
+const replicasMs = { busy: 1000, idle: 2 * measureMs } as const;
 
 /** Time in which every running member reports to a new leader. */
 const reportMs = 3000;
@@ -69,7 +75,17 @@ export function nodeName({ node }: BrokerConfig): string {
 }
 
 export interface ClusterParts
-  extends Omit<MemberParts, 'options' | 'mayClaim' | 'isInMinority' | 'maySort' | 'copyFolder' | 'refusesConnections'> {
+  extends Omit<
+    MemberParts,
+    | 'options'
+    | 'mayClaim'
+    | 'isInMinority'
+    | 'maySort'
+    | 'mayQuiesce'
+    | 'mayCompress'
+    | 'copyFolder'
+    | 'refusesConnections'
+  > {
   /** Number of the shard. */
   readonly shard: number;
   /** The data folder, with its place on this machine. */
@@ -96,7 +112,7 @@ export class ClusterSide implements ClusterView {
   readonly #trimTimer: NodeJS.Timeout;
   readonly #measureTimer: NodeJS.Timeout;
   readonly #replacedLog: ReplacedLog;
-  readonly #replacedLogTimer: NodeJS.Timeout;
+  #cancelLogCheck: () => void = () => undefined;
   /** Starts when this broker first could claim a log that never had a leader. */
   #firstClaimTimer: NodeJS.Timeout | undefined;
   #mayClaimFirst = false;
@@ -108,6 +124,7 @@ export class ClusterSide implements ClusterView {
   /** When this broker first led, or first got a leader's report, on the monotonic clock. */
   #joinedMs: number | null = null;
   #logBytes: number | null = null;
+  #skippedMeasures = 0;
   /** False since too few brokers are there to trim the shared log. */
   #isTrimmed = true;
   /** Set from the start of a copy until it is open and the regular heartbeats take over. */
@@ -141,6 +158,9 @@ export class ClusterSide implements ClusterView {
       },
       copyFolder: (url, member) => this.#copyFolder(url, member),
       refusesConnections,
+      // The stored heartbeats of the first shard show on behalf of all whether NATS works.
+      ...(parts.shard > 0 && { mayQuiesce: () => this.#mayQuiesce(config.clusterLeaseMs) }),
+      mayCompress: () => allMembersHave(this, 'compressed-frames'),
       maySort: () => allMembersHave(this, 'sorted-packs'),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting && !this.#awaitsHalt(),
       isInMinority: () => {
@@ -148,15 +168,29 @@ export class ClusterSide implements ClusterView {
         return 2 * (1 + others.filter(({ heardMs }) => heardMs <= config.clusterLeaseMs).length) < 1 + others.length;
       },
     });
-    this.#replacedLog = new ReplacedLog({ ...parts, refusesConnections }, parts.disk, this.self.node);
-    this.#replacedLogTimer = setInterval(() => {
-      const isIdle = !this.decidesHere && this.member.logState !== 'receiving';
-      if (isIdle || this.#replacedLog.isHaltDue) void this.#replacedLog.check();
-    }, replacedLogLimits.checkMs).unref();
+    this.#replacedLog = new ReplacedLog(parts, parts.disk, this.self.node);
+    this.#checkLogLater();
     this.member.onOwnership = () => this.#changed();
     this.member.onLocked = () => {
-      this.#syncReport ??= reportSync(this.member, parts.shared, parts.disk, this.#leaving.signal);
+      this.#syncReport ??= reportSync(this.member, parts.shared, parts.disk, parts.scheduler, this.#leaving.signal);
     };
+  }
+
+  #checkLogLater(): void {
+    const check = (): void => {
+      const isSilent = !this.decidesHere && this.member.logState !== 'receiving';
+      if (isSilent || this.#replacedLog.isHaltDue) void this.#replacedLog.check();
+      this.#checkLogLater();
+    };
+    const { scheduler } = this.#parts;
+    this.#cancelLogCheck = this.member.isIdle
+      ? scheduler.after(tickMs, check, 'coarse')
+      : scheduler.after(replacedLogLimits.checkMs, check);
+  }
+
+  /** A member that is down needs no heartbeats, unless it may come back with a release that does not know keepalives. */
+  #mayQuiesce(silentMs: number): boolean {
+    return this.others().every(({ isIdle, heardMs }) => isIdle !== undefined && (isIdle || heardMs > silentMs));
   }
 
   /** The leader keeps the shared log for members that report to it. Otherwise a slow copy would be outdated when it ends. */
@@ -204,6 +238,9 @@ export class ClusterSide implements ClusterView {
     // The shard logs why a folder cannot be opened.
     if (isFollowing && refusal !== '' && refusal !== this.#loggedRefusal) this.#parts.log('error', refusal);
     this.#loggedRefusal = refusal;
+    const maySkip = isFollowing && this.member.isIdle && this.#skippedMeasures < idleSkipsMax;
+    this.#skippedMeasures = maySkip ? this.#skippedMeasures + 1 : 0;
+    if (maySkip) return;
     this.#logBytes = await this.#parts.shared.ends().then(
       (ends) => {
         this.#erasure.note(ends);
@@ -231,9 +268,9 @@ export class ClusterSide implements ClusterView {
     return Math.max(this.#erasure.ageSeconds, ...ages);
   }
 
-  figures(): ClusterFigures {
+  figures(nodes = this.nodes()): ClusterFigures {
     const { appends, claims, skippedFrames } = this.member.counts;
-    const copies = this.nodes().filter(
+    const copies = nodes.filter(
       ({ synced, heardMs, replication }) => synced > 0 && (replication ?? 'ok') === 'ok' && heardMs <= liveMs,
     ).length;
     return { appends, claims, skippedFrames, logBytes: this.#logBytes, copies };
@@ -249,7 +286,7 @@ export class ClusterSide implements ClusterView {
   async close(): Promise<void> {
     clearInterval(this.#trimTimer);
     clearInterval(this.#measureTimer);
-    clearInterval(this.#replacedLogTimer);
+    this.#cancelLogCheck();
     this.#leaving.abort();
     await this.#syncReport;
     await this.folder.closeAll();
@@ -364,7 +401,7 @@ export class ClusterSide implements ClusterView {
 
   /** URLs of brokers that are to take over from no other one. */
   get removed(): readonly string[] {
-    return this.nodes()
+    return [{ url: this.self.url, startedAt }, ...this.others()]
       .filter((node) => this.#nodes.isRemoved(node))
       .map(({ url }) => url);
   }
@@ -397,7 +434,7 @@ export class ClusterSide implements ClusterView {
 
   facts(): NodeFacts {
     const { folder } = this.#parts;
-    const { store, epoch, isCutOff, refusal } = this.member;
+    const { store, epoch, isCutOff, isIdle, refusal } = this.member;
     const { tier, detail } = this.#shard?.health() ?? {};
     return {
       ...this.self,
@@ -418,7 +455,10 @@ export class ClusterSide implements ClusterView {
       problem: this.#problem,
       replication: refusal !== '' ? 'refused' : isCutOff || store === null ? 'stalled' : 'ok',
       sharedLog: this.member.logState,
-      lostReplicas: this.decidesHere ? this.#parts.shared.lostReplicas?.() : undefined,
+      lostReplicas: this.decidesHere
+        ? this.#parts.shared.lostReplicas?.(replicasMs[isIdle ? 'idle' : 'busy'])
+        : undefined,
+      isIdle,
       readsPositions: true,
       features,
       knowsMembers: this.#joinedMs !== null && performance.now() - this.#joinedMs >= reportMs,

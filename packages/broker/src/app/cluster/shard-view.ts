@@ -1,6 +1,6 @@
 /**
  * One shard of a cluster as its thread sees it, for the main thread, which speaks with the other brokers: the thread tells a picture whenever something
- * has changed, and twice a second.
+ * has changed, and twice a second. While the shard is idle, it does so once a second, and only then gets the heartbeats of idle members.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type {
@@ -15,6 +15,7 @@ import type {
   NodeFacts,
 } from '../../engine/mod.ts';
 import { version } from '../../platform/config/version.ts';
+import { onTicks } from '../../platform/system/ticker.ts';
 import type { ClusterSide } from './cluster-side.ts';
 
 const tellMs = 500;
@@ -36,9 +37,19 @@ type Told =
   | { readonly picture: Picture }
   | { readonly number: number; readonly result: unknown; readonly failure: string | null };
 
+/** What a member has said. A leader's facts come with its report. */
+interface Heartbeat {
+  readonly facts: NodeFacts;
+  readonly report?: ClusterReport;
+}
+
 const calls = {
-  hear: async (side: ClusterSide, facts: NodeFacts): Promise<void> => side.note(facts),
-  learn: async (side: ClusterSide, report: ClusterReport): Promise<void> => side.learn(report),
+  hear: async (side: ClusterSide, heard: readonly (Heartbeat & { readonly ageMs: number })[]): Promise<void> => {
+    for (const { facts, report, ageMs } of heard) {
+      if (report === undefined) side.note(facts, ageMs);
+      else side.learn({ ...report, nodes: report.nodes.map((node) => ({ ...node, heardMs: node.heardMs + ageMs })) });
+    }
+  },
   forgetfulQueues: (side: ClusterSide, _: null): Promise<ReadonlySet<string> | null> => side.forgetfulQueues(),
   handOver: (side: ClusterSide, to: string): Promise<HandedOver> => side.handOver(to),
   stepDown: async (side: ClusterSide, reason: string): Promise<void> => side.stepDown(reason),
@@ -60,9 +71,12 @@ type ArgumentOf<Name extends CallName> = Parameters<Calls[Name]>[1];
 /** Tells the main thread how its shard is, and answers it. Returns a function that ends that. */
 export function tellView(port: MessagePort, side: ClusterSide): () => void {
   const tell = (told: Told): void => port.postMessage(told);
+  let maySkip = false;
   const tellPicture = (): void => {
-    const { decidesHere, owner } = side;
-    tell({ picture: { owner, decidesHere, figures: side.figures(), nodes: side.nodes(), removed: side.removed } });
+    const { decidesHere, owner, removed } = side;
+    const nodes = side.nodes();
+    maySkip = side.member.isIdle;
+    tell({ picture: { owner, decidesHere, figures: side.figures(nodes), nodes, removed } });
   };
   port.on('message', ({ number, name, argument }: Asked) => {
     const answer = calls[name] as (side: ClusterSide, argument: unknown) => Promise<unknown>;
@@ -72,9 +86,11 @@ export function tellView(port: MessagePort, side: ClusterSide): () => void {
     );
   });
   side.watch(tellPicture);
-  const timer = setInterval(tellPicture, tellMs);
   tellPicture();
-  return () => clearInterval(timer);
+  return onTicks(tellMs, () => {
+    if (maySkip && side.member.isIdle) maySkip = false;
+    else tellPicture();
+  });
 }
 
 /** Until the thread has told something. */
@@ -107,6 +123,10 @@ export class ShardView implements ClusterView {
   /** When that was told, by the monotonic clock. */
   #toldMs = 0;
   readonly #listeners = new Set<() => void>();
+  /** Heartbeats that wait for the next picture: the latest of each kind and member. */
+  readonly #deferred = new Map<string, Heartbeat & { readonly atMs: number }>();
+  /** When each member was last heard, by URL. The thread may not know yet. */
+  readonly #heardAtMs = new Map<string, number>();
   #lastNumber = 0;
   readonly #waiting = new Map<number, Waiting>();
 
@@ -124,6 +144,7 @@ export class ShardView implements ClusterView {
       const { decidesHere, owner } = this.#picture;
       this.#picture = told.picture;
       this.#toldMs = performance.now();
+      this.#passHeartbeats();
       this.hasBegun ||= this.facts().epoch > 0;
       if (decidesHere === told.picture.decidesHere && owner?.url === told.picture.owner?.url) return;
       for (const listener of this.#listeners) listener();
@@ -189,8 +210,12 @@ export class ShardView implements ClusterView {
 
   nodes(): readonly KnownNode[] {
     if (this.#picture.nodes.length === 0) return [this.#unknownSelf()];
-    const sinceMs = Math.round(performance.now() - this.#toldMs);
-    return this.#picture.nodes.map((node, i) => (i === 0 ? node : { ...node, heardMs: node.heardMs + sinceMs }));
+    const nowMs = performance.now();
+    return this.#picture.nodes.map((node, i) => {
+      if (i === 0) return node;
+      const atMs = Math.max(this.#toldMs - node.heardMs, this.#heardAtMs.get(node.url) ?? Number.NEGATIVE_INFINITY);
+      return { ...node, heardMs: Math.ceil(nowMs - atMs) };
+    });
   }
 
   figures(): ClusterFigures {
@@ -198,12 +223,29 @@ export class ShardView implements ClusterView {
   }
 
   hear(facts: NodeFacts): ClusterReport {
-    this.#tell('hear', facts);
+    this.#hear({ facts });
     return { nodes: this.nodes(), removed: this.#picture.removed };
   }
 
   learn(report: ClusterReport): void {
-    this.#tell('learn', report);
+    this.#hear({ facts: report.nodes[0], report });
+  }
+
+  #hear(heartbeat: Heartbeat): void {
+    const { facts, report } = heartbeat;
+    const atMs = performance.now();
+    this.#deferred.set(report === undefined ? facts.url : 'report', { ...heartbeat, atMs });
+    const isRoutine = facts.isIdle === true && this.facts().isIdle === true && (report?.removed.length ?? 0) === 0;
+    if (isRoutine) this.#heardAtMs.set(facts.url, atMs);
+    else this.#passHeartbeats();
+  }
+
+  #passHeartbeats(): void {
+    if (this.#deferred.size === 0) return;
+    const nowMs = performance.now();
+    const heard = [...this.#deferred.values()].map(({ atMs, ...rest }) => ({ ...rest, ageMs: nowMs - atMs }));
+    this.#deferred.clear();
+    this.#tell('hear', heard);
   }
 
   handOver(to: string): Promise<HandedOver> {

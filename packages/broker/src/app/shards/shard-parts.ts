@@ -42,6 +42,7 @@ export class ShardParts {
   readonly #random = new SystemRandom();
   readonly #reserved: ReservedDisk;
   readonly #background: WorkerBackground;
+  #cluster: ClusterSide | null = null;
 
   constructor(setup: ShardSetup) {
     const { config, location, identity, timesUs, tier, scheduler, say } = setup;
@@ -60,6 +61,7 @@ export class ShardParts {
       clock: this.#clock,
       random: this.#random,
       background: this.#background,
+      isIdle: () => this.#cluster?.member.isIdle === true,
       log: say,
     });
   }
@@ -68,7 +70,8 @@ export class ShardParts {
   async join(shared: SharedLog, beginsAs: BrokerIdentity | null): Promise<ClusterSide> {
     const { config, identity, scheduler, fatal, say } = this.#setup;
     const { ClusterSide } = await import('../cluster/cluster-side.ts');
-    return new ClusterSide(config, {
+    const { frameZstd } = await import('../cluster/frame-zstd.ts');
+    this.#cluster = new ClusterSide(config, {
       shard: identity?.shard ?? 0,
       beginsAs,
       shared,
@@ -79,9 +82,11 @@ export class ShardParts {
       scheduler,
       random: this.#random,
       plain: await createHasher(0, 0),
+      zstd: frameZstd,
       fatal,
       log: say,
     });
+    return this.#cluster;
   }
 
   /** @param cluster null = the broker runs alone */

@@ -6,6 +6,8 @@
  * server more than a small frame does.
  */
 import { type Msg, type NatsConnection, nanos, type Subscription } from '@nats-io/transport-node';
+import { tickMs } from '../../platform/ports/mod.ts';
+import { onTicks } from '../../platform/system/ticker.ts';
 
 export const sessionLimits = {
   /** Frames and bytes of a window. */
@@ -14,7 +16,7 @@ export const sessionLimits = {
   /** Time after which NATS ends a window that is not used up. */
   windowMs: 30_000,
   /** Interval of signs of life while there is nothing to send, and the silence after which the consumer counts as lost. */
-  heartbeatMs: 500,
+  heartbeatMs: 1000,
   silentMs: 1750,
   /** Pause between two polls. The session polls while it gets at least two frames in that time. */
   pollMs: 25,
@@ -43,7 +45,7 @@ export class ConsumerSession {
   readonly #take: (place: number, frame: Uint8Array) => Promise<void> | boolean;
   readonly #inbox: string;
   readonly #subscription: Subscription;
-  readonly #watch: NodeJS.Timeout;
+  readonly #stopWatching: () => void;
   #resolve: () => void = () => undefined;
   #arrived: Msg[] = [];
   /** True while frames are handed over or the reader is busy with one. */
@@ -89,16 +91,16 @@ export class ConsumerSession {
       },
     });
     void this.#subscription.closed.then(() => this.end());
-    this.#watch = setInterval(() => {
+    this.#stopWatching = onTicks(tickMs, () => {
       if (!this.#isTaking && performance.now() - this.#heardMs > sessionLimits.silentMs) this.end();
-    }, sessionLimits.heartbeatMs);
+    });
     this.#ask();
   }
 
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    clearInterval(this.#watch);
+    this.#stopWatching();
     clearTimeout(this.#pause);
     this.#subscription.unsubscribe();
     this.#arrived = [];

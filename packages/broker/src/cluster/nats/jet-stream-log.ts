@@ -7,6 +7,7 @@ import type { JetStreamManager, PeerInfo, StreamInfo } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node';
 import type { SharedLog, SharedLogEnds } from '../../platform/ports/mod.ts';
 import { AppendChannel } from './append-channel.ts';
+import { publishKeepalive } from './keepalives.ts';
 import { type LinkOptions, NatsLink } from './nats-link.ts';
 import { StreamReader, streamNotFound } from './stream-reader.ts';
 
@@ -15,9 +16,7 @@ export const jetStreamLimits = {
   requestMs: 1500,
   /** Time since the leader of the stream last heard of another server, up to which that one counts as there. Leaders ask once a second. */
   replicaSeenMs: 2500,
-  /** Age at which the state of the replicas is asked for again. */
-  replicasMs: 1000,
-  /** Interval at which a process that appends looks where the stream is led, and frames that it must have appended meanwhile. */
+  /** Interval at which a process that appends looks where the stream is led, and frames or keepalives that it must have sent meanwhile. */
   leaderLookMs: 10_000,
   leaderLookFrames: 10,
   /** Pause before the leader is moved again: a server that cannot keep it must not get it all the time. */
@@ -44,7 +43,11 @@ export class JetStreamLog implements SharedLog {
   #channel: AppendChannel | null = null;
   /** Frames that the channel had stored at the last look. */
   #storedBefore = 0;
-  readonly #lostReplicas = { text: '', askedMs: Number.NEGATIVE_INFINITY };
+  /** Keepalives since then. */
+  #keepalives = 0;
+  /** From the latest response about the stream. */
+  #replicas: readonly PeerInfo[] = [];
+  #infoAskedMs = Number.NEGATIVE_INFINITY;
   #manager: { readonly connection: NatsConnection; readonly api: Promise<JetStreamManager> } | null = null;
 
   /** Connects in the background; until then everything but `read` rejects with the reason. */
@@ -60,19 +63,18 @@ export class JetStreamLog implements SharedLog {
   }
 
   /** Returns the last known state, and refreshes it in the background. */
-  lostReplicas(): string {
-    const known = this.#lostReplicas;
-    if (performance.now() - known.askedMs >= jetStreamLimits.replicasMs) {
-      known.askedMs = performance.now();
-      this.#info().then(
-        ({ cluster }) => {
-          const names = (cluster?.replicas ?? []).filter((replica) => !isPresent(replica)).map(({ name }) => name);
-          known.text = names.map((name) => `the NATS server ${name} does not replicate ${this.#stream}`).join('; ');
-        },
-        () => undefined,
-      );
-    }
-    return known.text;
+  lostReplicas(maxAgeMs: number): string {
+    if (performance.now() - this.#infoAskedMs >= maxAgeMs) this.#info().catch(() => undefined);
+    const lost = this.#replicas.filter((replica) => !isPresent(replica));
+    return lost.map(({ name }) => `the NATS server ${name} does not replicate ${this.#stream}`).join('; ');
+  }
+
+  sendKeepalive(place: number, frame: Uint8Array): boolean {
+    const connection = this.#link.keepaliveConnection;
+    if (connection === null) return false;
+    publishKeepalive(connection, this.#stream, place, frame);
+    this.#keepalives++;
+    return true;
   }
 
   async append(after: number, frame: Uint8Array): Promise<void> {
@@ -91,6 +93,7 @@ export class JetStreamLog implements SharedLog {
     after: number,
     take: (place: number, frame: Uint8Array) => Promise<void> | undefined,
     failed: (error: Error) => void,
+    takeKeepalive?: (frame: Uint8Array) => void,
   ): () => void {
     const reader = new StreamReader(after, {
       link: this.#link,
@@ -98,6 +101,7 @@ export class JetStreamLog implements SharedLog {
       api: () => this.#api(),
       ends: () => this.ends(),
       take,
+      takeKeepalive,
       failed: (error) => {
         this.#readers.delete(reader);
         failed(error);
@@ -167,8 +171,9 @@ export class JetStreamLog implements SharedLog {
 
   async #lookForLeader(): Promise<void> {
     const stored = this.#channel?.stored ?? 0;
-    const isWriter = stored - this.#storedBefore >= jetStreamLimits.leaderLookFrames;
+    const isWriter = stored - this.#storedBefore + this.#keepalives >= jetStreamLimits.leaderLookFrames;
     this.#storedBefore = stored;
+    this.#keepalives = 0;
     if (!isWriter || performance.now() - this.#movedMs < jetStreamLimits.leaderMoveMs) return;
     try {
       if (await this.leadHere()) this.#movedMs = performance.now();
@@ -185,8 +190,9 @@ export class JetStreamLog implements SharedLog {
   }
 
   async #info(): Promise<StreamInfo> {
+    this.#infoAskedMs = performance.now();
     const api = await this.#api();
-    return await api.streams.info(this.#stream).catch((error: Error & { readonly code?: unknown }) => {
+    const info = await api.streams.info(this.#stream).catch((error: Error & { readonly code?: unknown }) => {
       if (error.code !== streamNotFound) throw this.#link.explain(error);
       const message =
         `stream not found: ${this.#stream}. If NATS has lost its data, recover with lanemq cluster create --data: see ` +
@@ -194,6 +200,8 @@ export class JetStreamLog implements SharedLog {
       this.#link.report(message);
       throw Object.assign(new Error(message), { code: error.code });
     });
+    this.#replicas = info.cluster?.replicas ?? [];
+    return info;
   }
 
   #api(): Promise<JetStreamManager> {

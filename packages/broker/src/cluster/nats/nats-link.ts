@@ -4,9 +4,11 @@
  * lost or doubtful, then closed for good, and the next server gets a new one.
  */
 import { type JetStreamManager, jetstreamManager } from '@nats-io/jetstream';
-import { createInbox, type NatsConnection } from '@nats-io/transport-node';
+import { createInbox, type NatsConnection, PermissionViolationError } from '@nats-io/transport-node';
 import { StillConnecting } from '../../platform/ports/mod.ts';
+import { onTicks } from '../../platform/system/ticker.ts';
 import { type ConnectOptions, connectServer } from './connect-server.ts';
+import { keepaliveSuffix } from './keepalives.ts';
 
 export const linkLimits = {
   /** Interval of pings, and how many may be unanswered before another server is tried. */
@@ -39,6 +41,8 @@ export class NatsLink {
   readonly #options: LinkOptions;
   #connection: NatsConnection | null = null;
   #isClosed = false;
+  /** The permissions of this connection lack the subject of keepalives. */
+  #deniesKeepalives = false;
   #failure = firstAttempt;
   /** Called when a connection is there, and when no server accepted one. */
   #waiting: (() => void)[] = [];
@@ -64,6 +68,11 @@ export class NatsLink {
   get connection(): NatsConnection {
     if (this.#connection !== null) return this.#connection;
     throw this.#failure === firstAttempt ? new StillConnecting(this.problem) : new Error(this.problem);
+  }
+
+  /** The connection, if there is one that may carry keepalives. */
+  get keepaliveConnection(): NatsConnection | null {
+    return this.#deniesKeepalives || this.#connection?.isClosed() !== false ? null : this.#connection;
   }
 
   get apiPrefix(): string {
@@ -166,6 +175,11 @@ export class NatsLink {
   async #watchErrors(connection: NatsConnection): Promise<void> {
     for await (const status of connection.status()) {
       if (status.type !== 'error') continue;
+      if (status.error instanceof PermissionViolationError && status.error.subject.endsWith(keepaliveSuffix)) {
+        this.#deniesKeepalives = true;
+        this.#warn(`NATS: ${status.error.message}; permit it to save disk writes while the shard is idle`);
+        continue;
+      }
       // Inboxes and consumers have random names.
       this.report(`NATS: ${status.error.message.replace(/\.[A-Za-z\d]{22}(\.\*)?"/, '.>"')}`);
     }
@@ -178,13 +192,14 @@ export class NatsLink {
       return;
     }
     this.#connection = connection;
+    this.#deniesKeepalives = false;
     this.#aloneSince = null;
     this.#failure = 'the server closed the connection';
     this.#wake();
     void this.#watchErrors(connection);
     let missed = 0;
     // Counted in pings, not in time: after a pause of this process, the answers are still to be read.
-    const pings = setInterval(() => {
+    const stopPings = onTicks(linkLimits.pingMs, () => {
       if (missed === linkLimits.pingsMissedMax) {
         this.#failure = 'the server does not answer pings';
         void connection.close();
@@ -197,9 +212,9 @@ export class NatsLink {
         },
         () => undefined,
       );
-    }, linkLimits.pingMs);
+    });
     const error = await connection.closed();
-    clearInterval(pings);
+    stopPings();
     this.#connection = null;
     if (error) this.#failure = error.message;
   }

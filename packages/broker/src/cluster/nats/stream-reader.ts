@@ -3,13 +3,15 @@
  * consumer that is gone or silent, a gap), it begins again with another consumer, behind the last frame that it handed over.
  */
 import { JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
-import { nanos, nuid } from '@nats-io/transport-node';
+import { type NatsConnection, nanos, nuid, type Subscription } from '@nats-io/transport-node';
 import type { SharedLogEnds } from '../../platform/ports/mod.ts';
+import { onTicks } from '../../platform/system/ticker.ts';
 import { ConsumerSession } from './consumer-session.ts';
+import { subscribeToKeepalives } from './keepalives.ts';
 import type { NatsLink } from './nats-link.ts';
 
 export const readerLimits = {
-  /** Time without a frame after which the reader looks whether there is one all the same. */
+  /** Time without a frame or keepalive after which the reader looks whether there is one all the same. */
   idleMs: 2000,
   /** Pause before another attempt. */
   pauseMs: 200,
@@ -30,6 +32,7 @@ export interface ReaderParts {
   ends(): Promise<SharedLogEnds>;
   take(place: number, frame: Uint8Array): Promise<void> | undefined;
   failed(error: Error): void;
+  readonly takeKeepalive: ((frame: Uint8Array) => void) | undefined;
 }
 
 export class StreamReader {
@@ -43,6 +46,7 @@ export class StreamReader {
   #taking: Promise<void> | null = null;
   #isStopped = false;
   #session: ConsumerSession | null = null;
+  #keepalives: { readonly connection: NatsConnection; readonly subscription: Subscription } | null = null;
   #missingSince: number | null = null;
   /** Place behind which a consumer went on with a gap. */
   #gapAfter: number | null = null;
@@ -56,6 +60,7 @@ export class StreamReader {
   stop(): void {
     this.#isStopped = true;
     this.#session?.end();
+    this.#keepalives?.subscription.unsubscribe();
   }
 
   #fail(error: Error): void {
@@ -70,6 +75,7 @@ export class StreamReader {
       await Promise.all([link.attempted(), this.#taking]);
       if (this.#isStopped || link.isClosed) return;
       try {
+        this.#listenForKeepalives();
         await this.#checkStart();
         if (!this.#isStopped) await this.#readWithConsumer();
       } catch (error) {
@@ -79,6 +85,19 @@ export class StreamReader {
         setTimeout(resolve, readerLimits.pauseMs);
       });
     }
+  }
+
+  /** Independent of the consumer, which cannot be created while NATS elects its metadata leader. */
+  #listenForKeepalives(): void {
+    const { link, stream, takeKeepalive } = this.#parts;
+    const connection = link.keepaliveConnection;
+    if (takeKeepalive === undefined || connection === null || connection === this.#keepalives?.connection) return;
+    const subscription = subscribeToKeepalives(connection, stream, (place, frame) => {
+      if (place !== this.#place || this.#isStopped) return;
+      this.#takenMs = performance.now();
+      takeKeepalive(frame);
+    });
+    this.#keepalives = { connection, subscription };
   }
 
   #isGone({ code }: { code?: unknown }): boolean {
@@ -126,9 +145,9 @@ export class StreamReader {
       const subject = `${link.apiPrefix}.CONSUMER.MSG.NEXT.${stream}.${name}`;
       const target = { subject, inbox: link.newInbox(), batchMax: config.max_batch };
       this.#session = new ConsumerSession(connection, target, (place, frame) => this.#take(place, frame));
-      const idle = setInterval(() => void this.#lookForMore(), readerLimits.idleMs);
+      const stopLooking = onTicks(readerLimits.idleMs, () => void this.#lookForMore());
       await this.#session.ended;
-      clearInterval(idle);
+      stopLooking();
     }
     // NATS would remove it by itself, later.
     api.consumers.delete(stream, name).catch(() => undefined);

@@ -72,7 +72,8 @@ export class Supervisor {
   /** Answered exchanges whose client has not taken the whole answer, oldest first. */
   readonly #writing = new SupervisedList();
   readonly #options: SupervisorOptions;
-  readonly #timer: NodeJS.Timeout;
+  /** Null while there is nothing to supervise. */
+  #timer: NodeJS.Timeout | null = null;
   /** Memory for answers, in all threads of the broker. What is held here has not been handed over to the client. */
   readonly memory: AnswerMemory;
   /** Bytes of answers that clients have not read yet. */
@@ -82,9 +83,11 @@ export class Supervisor {
   constructor(options: SupervisorOptions) {
     this.#options = options;
     this.memory = new AnswerMemory(options.answerMemory, options.ownShard);
-    const lookEveryMs = Math.min(lookEveryMsMax, Math.max(20, options.requestTimeoutMs / 4));
-    this.#timer = setInterval(() => this.#look(performance.now()), lookEveryMs);
-    this.#timer.unref();
+  }
+
+  #startTimer(): NodeJS.Timeout {
+    const lookEveryMs = Math.min(lookEveryMsMax, Math.max(20, this.#options.requestTimeoutMs / 4));
+    return setInterval(() => this.#look(performance.now()), lookEveryMs).unref();
   }
 
   /** Number of requests that the engine works on. */
@@ -100,6 +103,7 @@ export class Supervisor {
   handedOver(exchange: Supervised): void {
     exchange.sinceMs = performance.now();
     this.#working.add(exchange);
+    this.#timer ??= this.#startTimer();
   }
 
   /** The client has not taken the whole answer of `bytes` bytes at once. Ends with `done`. */
@@ -109,6 +113,7 @@ export class Supervisor {
     exchange.unsentBytes = bytes;
     this.#addUnsent(bytes);
     this.#writing.add(exchange);
+    this.#timer ??= this.#startTimer();
   }
 
   /** Ends the supervision of an exchange. Does nothing when it is in no list. */
@@ -146,7 +151,8 @@ export class Supervisor {
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
   }
 
   #look(nowMs: number): void {
@@ -164,6 +170,7 @@ export class Supervisor {
       if (nowMs - each.sinceMs >= this.#allowedMs(each.unsentBytes)) this.#cut(each);
       each = next;
     }
+    if (this.working + this.writing === 0) this.close();
   }
 
   #allowedMs(bytes: number): number {

@@ -325,7 +325,7 @@ export const durationMetrics = {
       'Time that the engine worked on a request, by route: push, ack or other. Pops wait on purpose and are not counted.',
   },
   commitSeconds: { kind: 'histogram', meaning: 'Time from writing an entry of the log to its being durable.' },
-  loopLagSeconds: { kind: 'histogram', meaning: 'Event loop delay.' },
+  loopLagSeconds: { kind: 'histogram', meaning: 'Event loop delay, sampled every 100 ms while the thread is busy.' },
 } as const satisfies Record<string, MetricFacts>;
 
 /** Name of a metric for Prometheus. */

@@ -44,12 +44,19 @@ export interface Random {
   integer(below: number): number;
 }
 
+/** Interval of the timer that the periodic checks of a thread share. */
+export const tickMs = 500;
+
 /** Runs tasks later. */
 export interface Scheduler {
   /** Runs `task` in the next turn of the event loop, after requests that have already arrived are taken in. */
   soon(task: () => void): void;
-  /** Runs `task` after `delayMs` milliseconds. Returns a function that cancels it. Never keeps the process alive. */
-  after(delayMs: number, task: () => void): () => void;
+  /**
+   * Runs `task` after `delayMs` milliseconds. Returns a function that cancels it. Never keeps the process alive.
+   *
+   * @param precision `coarse` is for periodic checks, with a multiple of `tickMs`: the task may run up to one tick early
+   */
+  after(delayMs: number, task: () => void, precision?: 'exact' | 'coarse'): () => void;
 }
 
 /** Dates of cron expressions. */

@@ -77,8 +77,9 @@ export interface Log {
    * shared log, if nobody has asked yet.
    *
    * @param decidedUs when the response was decided, by `Clock.elapsedUs`
+   * @param isRoutine it has written nothing and goes to no client, so an idle shard need not ask
    */
-  mayAnswer(decidedUs: number): boolean;
+  mayAnswer(decidedUs: number, isRoutine?: boolean): boolean;
   /** Closes the draft as one entry and queues it for the disk. Returns its sequence. */
   seal(facts: { stampUs: number; digest: number; recordCount: number }): number;
   /** Called after `durableSequence` or `storedSequence` has risen, and when answers may leave again. */

@@ -13,7 +13,7 @@ export {
 export type { PayloadCipher } from './cipher.ts';
 export type { Compression } from './compression.ts';
 export type { Disk, DiskFile, DiskSpace, FolderLock, ReadableDisk, ReadableFile, WriteMode } from './disk.ts';
-export type { Calendar, Clock, ClockFacts, Random, Scheduler } from './host.ts';
+export { type Calendar, type Clock, type ClockFacts, type Random, type Scheduler, tickMs } from './host.ts';
 export {
   type EntryDraft,
   type EntryHeader,

@@ -16,8 +16,8 @@ export interface SharedLogEnds {
 export interface SharedLog {
   /** A recent error from the log's servers, for operators. */
   readonly problem?: string;
-  /** Names the log's servers that do not replicate it, while the others serve; '' = there are none. */
-  lostReplicas?(): string;
+  /** Names the log's servers that do not replicate it, while the others serve; '' = there are none. The result may be `maxAgeMs` old. */
+  lostReplicas?(maxAgeMs: number): string;
   /** Size at which appends fail, as of the last call of `ends`. */
   readonly bytesMax?: number;
   /**
@@ -26,6 +26,11 @@ export interface SharedLog {
    * later. Appends may be pipelined: the next one names the place that the one before will get.
    */
   append(after: number, frame: Uint8Array): Promise<void>;
+  /**
+   * Sends a frame to the readers whose newest frame is at `place`, without storing it. It may be lost, late or out of order.
+   * False if it could not be sent.
+   */
+  sendKeepalive(place: number, frame: Uint8Array): boolean;
   /**
    * Hands over the frames behind the place `after`, in order and without gaps, and goes on with new ones until the returned
    * function is called. Only frames that a majority has are handed over. A lost connection is made again without a word. When `take`
@@ -37,6 +42,7 @@ export interface SharedLog {
     after: number,
     take: (place: number, frame: Uint8Array) => Promise<void> | undefined,
     failed: (error: Error) => void,
+    takeKeepalive?: (frame: Uint8Array) => void,
   ): () => void;
   /** The places that are kept. Rejects when no majority answers within a second or two. */
   ends(): Promise<SharedLogEnds>;

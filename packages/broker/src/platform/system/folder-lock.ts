@@ -18,7 +18,7 @@
  * holder of a greater number removes smaller ones. (A single file, unlinked when it is stale, does not work: of two
  * processes that find it stale the slower one unlinks the lock of the faster.)
  *
- * Other programs may remove the sockets. So the holder checks its socket five times a second (`assertHeld`), and stops
+ * Other programs may remove the sockets. So the holder checks its socket twice a second (`assertHeld`), and stops
  * writing when the socket is gone, until it has made a new one (`renew`). It keeps the first lock meanwhile. A process
  * that locks a folder with a log and no socket waits until a possible holder must have noticed.
  *
@@ -39,7 +39,7 @@ const socketPathBytesMax = 100;
 /** An attempt fails only when another process made progress; more failures are a fault of the file system. */
 const attemptsMax = 100;
 /** Time after which a holder has noticed that its sockets were removed. */
-const noticeMs = 5 * folderWatchMs;
+const noticeMs = folderWatchMs + 800;
 
 /** Another live process holds the data folder. */
 export class FolderInUse extends Error {

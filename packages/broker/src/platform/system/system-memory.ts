@@ -3,6 +3,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import type { Memory } from '../ports/mod.ts';
+import { afterTicks, onTicks } from './ticker.ts';
 
 /** The sum of all reports. Threads inherit it from the one that starts them. */
 const totalKey = 'lanemq.stateBytes';
@@ -49,7 +50,8 @@ export function collectBuffersEarly(): void {
     lowBytes = isDue ? bytes : Math.min(lowBytes, bytes);
     lastBytes = bytes;
     const nextMs = isBusy ? Math.max(bufferLookMs.busy, afterMs / 4) : Math.min(bufferLookMs.idle, afterMs * 2);
-    setTimeout(look, nextMs, nextMs).unref();
+    if (nextMs === bufferLookMs.idle) afterTicks(nextMs, () => look(nextMs));
+    else setTimeout(look, nextMs, nextMs).unref();
   };
   look(bufferLookMs.idle);
 }
@@ -82,8 +84,8 @@ export class SystemMemory implements Memory {
   }
 
   poll(check: () => boolean): void {
-    const timer = setInterval(() => {
-      if (!check()) clearInterval(timer);
-    }, 1000).unref();
+    const cancel = onTicks(1000, () => {
+      if (!check()) cancel();
+    });
   }
 }

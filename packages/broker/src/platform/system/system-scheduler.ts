@@ -1,4 +1,5 @@
 import type { Scheduler } from '../ports/mod.ts';
+import { afterTicks } from './ticker.ts';
 
 /** Longest delay of a timer of the host; longer delays use several timers. */
 const timerMsMax = 0x7fff_ffff;
@@ -23,7 +24,8 @@ export class SystemScheduler implements Scheduler {
     setImmediate(this.#run, task);
   }
 
-  after(delayMs: number, task: () => void): () => void {
+  after(delayMs: number, task: () => void, precision: 'exact' | 'coarse' = 'exact'): () => void {
+    if (precision === 'coarse') return afterTicks(delayMs, () => this.#run(task));
     let timer: NodeJS.Timeout;
     const wait = (leftMs: number): void => {
       const stepMs = Math.min(leftMs, timerMsMax);

@@ -13,6 +13,8 @@ export interface Operation {
   readonly facts: FetchedFacts;
   /** Why a decided operation is refused; null = it is not. Missing where the audit log does not ask for it. */
   readonly refusal?: Refusal | null;
+  /** A periodic check that no client waits for. It does not keep a shard of a cluster from being idle, unless it writes. */
+  readonly isRoutine?: boolean;
   /** Makes the decision. 'done' = the answer is encoded, or a refusal is noted, and is sent once durable. */
   decide(): 'done' | 'needs-load' | 'later' | 'parked';
   /** Sends the answer, or the failure when it is not null. Called at most once. */

@@ -339,7 +339,7 @@ export class Turns {
     const durable = store.log.durableSequence;
     this.#timeCommits(durable);
     for (let held = this.#held.oldest; held !== null && held.sequence <= durable; held = this.#held.oldest) {
-      if (!store.log.mayAnswer(held.decidedUs)) break;
+      if (!store.log.mayAnswer(held.decidedUs, held.operation.isRoutine === true && !held.hasWritten)) break;
       this.#held.shift();
       const { audit } = held.operation.caller;
       if (audit !== undefined) tellNoted(this.#session, audit);

@@ -168,7 +168,7 @@ export class Housekeeping {
       while (this.#host.schedule.expiry.walk(steps.filed)) await this.#steps.pause();
       await this.#decide(() => {
         for (const each of dutiesOf('expiry')) each.expire?.(this.#host.context, this.#options.eraseWithinUs);
-      });
+      }, 'routine');
       if (this.#state.links.isUsed) await this.#unackedLinks.measure(this.#host.context.nowUs);
       await this.#removeExpired();
       await this.#host.logs.releaseIdle((work) => this.#decide(work));
@@ -200,7 +200,7 @@ export class Housekeeping {
       await this.#decide(() => {
         if (beganUs === 0) beganUs = context.nowUs;
         isLeft = this.#takeDue(beganUs, partly) === steps.slots;
-      });
+      }, 'routine');
       try {
         if (await this.#trimPartly(partly)) isLeft = true;
       } catch (error) {
@@ -354,12 +354,13 @@ export class Housekeeping {
   }
 
   /** Runs `work` as an operation of the shard, and resolves when its records are durable. */
-  async #decide(work: () => void): Promise<void> {
+  async #decide(work: () => void, kind?: 'routine'): Promise<void> {
     this.#steps.goOn();
     const failure = await new Promise<Refusal | null>((resolve) => {
       this.#host.submit({
         caller: defaultCaller,
         facts: new FetchedFacts(),
+        isRoutine: kind === 'routine',
         decide: () => {
           work();
           return 'done';

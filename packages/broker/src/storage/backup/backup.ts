@@ -79,7 +79,7 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
       // An earlier backup may have had fewer shards.
       const earlier = since === null || (shard > 0 && !existsSync(since)) ? null : await openEarlier(since, watcher);
       const from = new NodeDisk(shardLocation(source.location, shard));
-      if (order.allowsStale !== true) await awaitSync(from, Date.parse(beganAt), watcher);
+      if (order.allowsStale !== true) await awaitSync(from, shard, Date.parse(beganAt), watcher);
       const copied = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
       const { facts, files } = order.objects ? await withObjects(copied, into, order.objects, watcher) : copied;
       heads += await countHeads(into);

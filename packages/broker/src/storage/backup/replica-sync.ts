@@ -5,7 +5,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Disk, SharedLog } from '../../platform/ports/mod.ts';
+import { type Disk, type Scheduler, type SharedLog, tickMs } from '../../platform/ports/mod.ts';
 import type { NodeDisk } from '../../platform/system/node-disk.ts';
 import { readMembership } from '../folder/membership.ts';
 import { replaceFile } from '../replace-file.ts';
@@ -18,6 +18,8 @@ const pollMs = 250;
 const pauseMs = 2000;
 /** Time that a backup gives a member to catch up. */
 const catchUpMs = 20_000;
+/** An idle shard confirms that it is in sync only with a stored heartbeat, so that can take two of their intervals longer. */
+const idleCatchUpMs = 40_000;
 
 interface ReplicaSync {
   /** The directory has every write that was acknowledged before this time of the machine's clock; 0 = unknown. */
@@ -32,18 +34,26 @@ export async function reportSync(
   },
   shared: SharedLog,
   disk: Disk,
+  scheduler: Scheduler,
   signal: AbortSignal,
 ): Promise<void> {
-  const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal, ref: false });
+  let abortWait = (): void => undefined;
+  signal.addEventListener('abort', () => abortWait());
+  const wait = (ms: number): Promise<void> =>
+    new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      abortWait = () => reject(signal.reason);
+      scheduler.after(ms, resolve, 'coarse');
+    });
   const write = (sync: ReplicaSync): Promise<void> =>
     replaceFile(disk, '', replicaFile, Buffer.from(JSON.stringify(sync)));
   const confirm = async (): Promise<void> => {
     const syncedAtMs = Date.now();
     const { last } = await shared.ends();
     // A NATS server without a quorum may report an old end, but delivers nothing after it.
-    while (member.progress.place <= last) await wait(pollMs);
+    while (member.progress.place <= last) await wait(tickMs);
     const { sequence } = member.progress;
-    while ((member.store?.log.storedSequence ?? 0) < sequence) await wait(pollMs);
+    while ((member.store?.log.storedSequence ?? 0) < sequence) await wait(tickMs);
     await write({ syncedAtMs });
   };
   // The member reports failures of NATS and of the disk. Here they leave the file stale, which fails backups.
@@ -62,8 +72,8 @@ export function forgetSync({ location }: Disk): Promise<void> {
 }
 
 /** Waits until a shard's directory has every write that was acknowledged before `sinceMs`. Rejects with BackupError when it does not catch up. */
-export async function awaitSync(disk: NodeDisk, sinceMs: number, watcher: CopyWatcher): Promise<void> {
-  const deadlineMs = performance.now() + catchUpMs;
+export async function awaitSync(disk: NodeDisk, shard: number, sinceMs: number, watcher: CopyWatcher): Promise<void> {
+  const deadlineMs = performance.now() + (shard === 0 ? catchUpMs : idleCatchUpMs);
   for (let sync = await readSync(disk); sync !== null; sync = await readSync(disk)) {
     // A time in the future was written before the clock was set back.
     if (sync.syncedAtMs > sinceMs && sync.syncedAtMs <= Date.now()) return;

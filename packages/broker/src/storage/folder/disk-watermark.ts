@@ -12,6 +12,8 @@ import type { DiskSpace, Scheduler } from '../../platform/ports/mod.ts';
 import type { ReservedDisk } from '../reserve.ts';
 
 const lookMs = 500;
+/** An idle shard skips so many checks in a row. */
+const idleSkipsMax = 9;
 /** Largest share of a small disk that the reserve takes. */
 const reserveShareMax = 1 / 16;
 /**
@@ -28,6 +30,7 @@ export interface WatermarkParts {
   readonly freeShare: number;
   /** Wanted size of the reserve in bytes; 0 while the folder must not be written to. */
   readonly reserveBytes: () => number;
+  readonly isIdle?: (() => boolean) | undefined;
   readonly log: (level: 'warn' | 'info', text: string) => void;
 }
 
@@ -94,13 +97,18 @@ export class DiskWatermark {
     await this.#working;
   }
 
-  #later(): void {
+  #later(skips = 0): void {
     if (this.#isStopped) return;
-    this.#cancelLook = this.#parts.scheduler.after(lookMs, () => {
+    const check = (): void => {
+      if (skips < idleSkipsMax && !this.#full && this.#parts.isIdle?.() === true) {
+        this.#later(skips + 1);
+        return;
+      }
       this.#working = this.#look()
         .then(() => this.#fillReserve())
         .then(() => this.#later());
-    });
+    };
+    this.#cancelLook = this.#parts.scheduler.after(lookMs, check, 'coarse');
   }
 
   async #look(): Promise<void> {

@@ -12,6 +12,8 @@ import { DiskWatermark } from './disk-watermark.ts';
 import { type DataFolderParts, type Genesis, type OpenedFolder, openDataFolder } from './open-folder.ts';
 
 export interface KeptFolderParts extends DataFolderParts {
+  /** See `NodeFacts.isIdle`. */
+  readonly isIdle?: () => boolean;
   readonly disk: ReservedDisk;
   /** Used share of the disk from which it counts as full, and below which it counts as free again. */
   readonly diskFullShare: number;
@@ -38,6 +40,7 @@ export class KeptFolder {
       fullShare: parts.diskFullShare,
       freeShare: parts.diskFreeShare,
       reserveBytes: () => this.#store?.reserveBytes() ?? 0,
+      isIdle: parts.isIdle,
       log,
     });
   }

@@ -547,7 +547,7 @@ export class SoloLog implements Log {
   watch(): void {
     // In a cluster both the follower and the shard ask for it.
     this.#cancelWatch();
-    this.#cancelWatch = this.#scheduler.after(folderWatchMs, () => {
+    const check = (): void => {
       try {
         this.#disk.assertHeld();
         this.#writer.assertNamed();
@@ -558,7 +558,8 @@ export class SoloLog implements Log {
         // A write under way ends with this failure.
         if (!this.#busy) this.onFailure(this.#failure);
       }
-    });
+    };
+    this.#cancelWatch = this.#scheduler.after(folderWatchMs, check, 'coarse');
   }
 
   /** Makes the first segment, before any entry begins. */

@@ -189,6 +189,19 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
           },
       ),
   },
+  'an idle leader takes its keepalives for a lease': {
+    seeds: [7],
+    world: shortWorld('cuts', { idles: true, durationMs: 100_000, faultEveryMs: 6000, workers: 0 }),
+    plant: () =>
+      replaced(
+        OwnerLog.prototype,
+        'mayAnswer',
+        (mayAnswer) =>
+          function (this: OwnerLog, decidedUs, isRoutine) {
+            return this.isIdle || mayAnswer.call(this, decidedUs, isRoutine);
+          },
+      ),
+  },
   'a follower does not wait for the end of the read lease': {
     seeds: [1],
     world: falseRefusals,

@@ -43,6 +43,8 @@ export interface ClusterOptions {
   readonly talks: boolean;
   /** Addresses that refuse connections: that of a broker whose process has ended, or also those of running ones. */
   readonly refusing: 'none' | 'dead' | 'all';
+  /** Clients pause for long enough that the shard is idle. Its leader then uses keepalives, whether they arrive or not. */
+  readonly idles?: boolean;
   /** If present, partition-client.ts runs too. */
   readonly partitionRoundEnded?: () => void;
   /** If present, account-client.ts runs too. */

@@ -58,6 +58,8 @@ const restartMsMax = 3000;
 /** Time within which a healed cluster must answer a write: the lease, its spread, and the answers that are late. */
 const writesAgainMs = 15_000;
 const stepMs = 50;
+/** In a world that idles, clients begin requests only at the start of each period. */
+const idling = { periodMs: 14_000, activeMs: 1000 };
 const copyMsMax = 600_000;
 const trimMsMax = 5000;
 const tellMs = 1000;
@@ -188,7 +190,7 @@ class ClusterWorld {
   // Brokers
 
   #start(i: number): void {
-    const { segmentBytes, snapshotLogBytes, gatherMs, seed, tier, refusing } = this.#options;
+    const { segmentBytes, snapshotLogBytes, gatherMs, seed, tier, refusing, idles } = this.#options;
     const process: SimulatedProcess = new SimulatedProcess({
       disk: this.#disks[i],
       scheduler: this.#scheduler,
@@ -205,7 +207,9 @@ class ClusterWorld {
       snapshotLogBytes,
       tier: tier && { ...tier, bucket: this.#bucket, keepUs: tier.keepMs * 1000, takeOverBeforeUs: 0 },
       housekeeping:
-        tier || seed % 2 === 0 ? { intervalMs: 1000, packAfterUs: 2_000_000, eraseWithinUs: 20_000_000 } : {},
+        tier || (seed % 2 === 0 && !idles)
+          ? { intervalMs: 1000, packAfterUs: 2_000_000, eraseWithinUs: 20_000_000 }
+          : {},
       packPauseMs: 100,
       turnDelayMsMax: 0,
       hooks: {},
@@ -213,6 +217,8 @@ class ClusterWorld {
         log: this.#log,
         node: `node-${i}`,
         plain: this.#plain,
+        mayQuiesce: idles ? () => true : undefined,
+        mayCompress: () => seed % 2 === 1,
         diskOf: (url) => this.#diskOf(url),
         refuses: (url) => refusing === 'all' || (refusing === 'dead' && !this.#processes[Number(url.at(-1))].isAlive),
       },
@@ -437,7 +443,10 @@ class ClusterWorld {
   }
 
   #next(work: () => void): void {
-    if (this.#failure === null && !this.#isOver) this.#scheduler.after(this.#random.integer(200), work);
+    if (this.#failure !== null || this.#isOver) return;
+    const phaseMs = this.#scheduler.nowMs % idling.periodMs;
+    const isPausing = this.#options.idles === true && !this.#isHealed && phaseMs > idling.activeMs;
+    this.#scheduler.after((isPausing ? idling.periodMs - phaseMs : 0) + this.#random.integer(200), work);
   }
 
   #guarded(work: () => void): void {

@@ -13,4 +13,12 @@ describe('in every simulated cluster all promises are kept', () => {
       assert.equal(failure, null, `${failure?.stack}\n${events.slice(-60).join('\n')}`);
     });
   }
+
+  for (const seed of seeds) {
+    it(`seed ${seed}, with idle periods`, async () => {
+      const options = { ...drawCluster(seed), idles: true, durationMs: 100_000, faultEveryMs: 10_000 };
+      const { failure, events } = await runCluster(options);
+      assert.equal(failure, null, `${failure?.stack}\n${events.slice(-60).join('\n')}`);
+    });
+  }
 });

@@ -87,6 +87,8 @@ export interface ProcessHost {
     readonly log: SimulatedSharedLog;
     readonly node: string;
     readonly plain: Hasher;
+    readonly mayQuiesce?: (() => boolean) | undefined;
+    readonly mayCompress?: (() => boolean) | undefined;
     /** The disk of the broker with this URL. Throws when the broker does not answer. */
     diskOf(url: string): ReadableDisk;
     /** True when a connection to this URL is refused; missing = none is. */
@@ -169,7 +171,7 @@ export class SimulatedProcess {
   }
 
   #memberOf(
-    { node, plain, diskOf, refuses, sideOf }: NonNullable<ProcessHost['cluster']>,
+    { node, plain, diskOf, refuses, sideOf, mayQuiesce, mayCompress }: NonNullable<ProcessHost['cluster']>,
     shared: SharedLog,
     disk: Disk,
   ): ClusterMember {
@@ -183,6 +185,8 @@ export class SimulatedProcess {
       scheduler: this.#scheduler,
       random: host.random,
       beginsAs: null,
+      // Deflate stands in for zstd, which Node 20 cannot write.
+      zstd: { compress: zlibCompression.deflate, decompress: zlibCompression.inflate },
       fatal: (error: Error) => this.#fatal(error),
       log: (level: 'info' | 'warn' | 'error', text: string) => {
         if (this.isAlive) host.log(level, `${node}: ${text}`);
@@ -205,6 +209,8 @@ export class SimulatedProcess {
         new Promise((resolve) => this.#scheduler.after(1, () => resolve(refuses?.(url) === true))),
       mayClaim: () => true,
       maySort: () => true,
+      mayCompress: mayCompress ?? (() => false),
+      ...(mayQuiesce && { mayQuiesce }),
     });
   }
 

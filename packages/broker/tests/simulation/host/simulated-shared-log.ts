@@ -30,6 +30,7 @@ export class SimulatedSharedLog {
   first = 1;
   /** Bytes of these frames. */
   bytes = 0;
+  readonly keepaliveReaders = new Set<(place: number, frame: Uint8Array) => void>();
   readonly #readers = new Set<() => void>();
 
   constructor(
@@ -110,6 +111,17 @@ export class SimulatedConnection implements SharedLog {
     }, lateMs);
   }
 
+  /** Also arrives while the log has no majority. */
+  sendKeepalive(place: number, frame: Uint8Array): boolean {
+    const { random, faults, scheduler, keepaliveReaders } = this.#log;
+    if (this.isCutOut || random.chance(faults.lossShare)) return true;
+    const lateMs = random.chance(faults.lateShare) ? random.integer(2 ** random.integer(lateDoublings + 1)) : 0;
+    scheduler.after(this.#delayMs() + lateMs, () => {
+      for (const take of keepaliveReaders) take(place, frame);
+    });
+    return true;
+  }
+
   ends(): Promise<SharedLogEnds> {
     return this.#ask(() => ({ first: this.#log.first, last: this.#log.last, bytes: this.#log.bytes }));
   }
@@ -127,6 +139,7 @@ export class SimulatedConnection implements SharedLog {
     after: number,
     take: (place: number, frame: Uint8Array) => Promise<void> | undefined,
     failed: (error: Error) => void,
+    takeKeepalive?: (frame: Uint8Array) => void,
   ): () => void {
     const log = this.#log;
     let next = after + 1;
@@ -159,10 +172,17 @@ export class SimulatedConnection implements SharedLog {
         });
       });
     };
+    const hearKeepalive = (place: number, frame: Uint8Array): void => {
+      this.#scheduler.after(this.#delayMs(), () => {
+        if (!hasEnded && !this.isCutIn && place === next - 1) takeKeepalive?.(frame);
+      });
+    };
+    if (takeKeepalive !== undefined) log.keepaliveReaders.add(hearKeepalive);
     const stopListening = log.listen(go);
     this.#scheduler.soon(go);
     return () => {
       hasEnded = true;
+      log.keepaliveReaders.delete(hearKeepalive);
       stopListening();
     };
   }

@@ -21,8 +21,21 @@ const arrayTypes = {
 };
 const arrayEntries = Object.entries(arrayTypes);
 
+/** Returns the object itself if nothing changes, as in most of a heartbeat. */
 function mapFields(object: object, change: (value: unknown) => unknown): object {
-  return Object.fromEntries(Object.entries(object).map(([name, value]) => [name, change(value)]));
+  const fields = object as Record<string, unknown>;
+  let mapped = fields;
+  for (const name of Object.keys(fields)) {
+    const changed = change(fields[name]);
+    if (changed === fields[name]) continue;
+    if (mapped === fields) mapped = { ...fields };
+    mapped[name] = changed;
+  }
+  return mapped;
+}
+
+function mapItems(items: readonly unknown[], change: (value: unknown) => unknown): readonly unknown[] {
+  return items.every((item) => typeof item === 'string') ? items : items.map(change);
 }
 
 export function encodeCall(message: unknown): Buffer {
@@ -33,7 +46,7 @@ export function encodeCall(message: unknown): Buffer {
     if (typeof value === 'bigint') return { $: ['bigint', String(value)] };
     if (typeof value === 'number' && !Number.isFinite(value)) return { $: ['number', String(value)] };
     if (typeof value !== 'object' || value === null) return value;
-    if (Array.isArray(value)) return value.map(tag);
+    if (Array.isArray(value)) return mapItems(value, tag);
     if (value instanceof Map) return { $: ['map', tag([...value])] };
     if (value instanceof Set) return { $: ['set', tag([...value])] };
     if (!ArrayBuffer.isView(value))
@@ -55,7 +68,7 @@ export function decodeCall(bytes: Uint8Array): unknown {
   const end = 4 + buffer.readUInt32LE(0);
   const untag = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null) return value;
-    if (Array.isArray(value)) return value.map(untag);
+    if (Array.isArray(value)) return mapItems(value, untag);
     if (!('$' in value)) return mapFields(value, untag);
     const [tag, content, length] = value.$ as [string, number, number];
     if (tag === 'undefined') return undefined;
