@@ -164,6 +164,7 @@ const longest = [
 /** Tests that are not run with several shards, by the beginning of their paths, and why. */
 const oneShardFiles = {
   'cluster/dead-leader': 'sets its own shards',
+  'cluster/demand': 'sets its own shards',
   'cluster/direct-routing': 'sets its own shards and tenants',
   'cluster/faults': 'faults-on-shards.test.ts repeats it with several shards',
   'cluster/grants': 'sets its own shards',

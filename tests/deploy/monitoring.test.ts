@@ -78,6 +78,29 @@ describe('monitoring', { skip: without('promtool') }, () => {
     await operator.admin.setQuota({ tenant: 'acme', maxQueues: null });
   });
 
+  it('asks for a worker for an unpolled queue, also if its sample of partitions has only delayed jobs', async () => {
+    const items = Array.from({ length: 5100 }, (_, i) => ({
+      queue: 'unpolled',
+      partition: `${i}`,
+      payload: 1,
+      ...(i !== 1 && { delayMs: 3_600_000 }),
+    }));
+    const headers = { authorization: `Bearer ${tokenOf('admin')}` };
+    const pushed = await fetch(`${broker.url}/api/v1/push`, {
+      method: 'POST',
+      headers,
+      body: JSON.stringify({ items }),
+    });
+    assert.equal(pushed.status, 201, await pushed.text());
+    await rescrape();
+    const ready = [...last].filter(([series]) => /^lanemq_group_lanes\{queue="unpolled".*state="ready"/.test(series));
+    assert.deepEqual(
+      ready.map(([, count]) => count),
+      [1],
+    );
+    await operator.queue('unpolled').delete();
+  });
+
   it('keeps counters when queues and tenants are deleted', async () => {
     for (const name of ['orders', 'orders', '_other', 'a"b\\c']) await deadLetter(operator, name);
     await deadLetter(acme, 'second');

@@ -398,6 +398,7 @@ export {
   Schedule,
 } from './readiness/schedule.ts';
 export { mayCrashWorker } from './readiness/suspects.ts';
+export { isUnpolled, UnpolledQueue } from './readiness/unpolled-queue.ts';
 export type { CancelledGroup, PartitionRateRecord } from './record-kinds.ts';
 export {
   type AuditRecord,

@@ -56,7 +56,8 @@ export function firstInLine(
   return { slots: slots.slice(0, max), total: slots.length + unchecked };
 }
 
-function roomOf(subscription: Subscription, nowUs: number, gate: LeaseGate): number {
+/** Partitions that the holds of the whole group let it claim. */
+export function roomOf(subscription: Subscription, nowUs: number, gate: LeaseGate): number {
   return Math.max(0, Math.min(...groupHoldList.map((hold) => hold.room(subscription, nowUs, gate))));
 }
 

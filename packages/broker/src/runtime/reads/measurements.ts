@@ -1,5 +1,5 @@
 /** Metrics of queues, groups and tenants for monitoring, from sums that are kept and a bounded number of partitions. */
-import { defaultTenant, demandOf, type Queue, type Subscription } from '../../core/mod.ts';
+import { defaultTenant, demandOf, isUnpolled, type Queue, type Subscription, UnpolledQueue } from '../../core/mod.ts';
 import type { GroupMeasures, Measurements } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { emptyPartitionsOf } from '../upkeep/memory-causes.ts';
@@ -43,19 +43,31 @@ export class Meter {
   readonly #queues: QueueRows<{ queue: string }> = new LabelledRows(queuesMax, { queue: others }, queueCounters);
   readonly #tenants: QueueRows<{ tenant: string }> = new LabelledRows(tenantsMax, { tenant: others }, queueCounters);
   readonly #groups: GroupRows = new LabelledRows(groupsMax, { queue: others, group: others }, groupCounters);
+  readonly #unpolled = new WeakMap<Queue, UnpolledQueue>();
 
   /** @param session null while the shard has no open log */
   measure(session: Session | null): Omit<Measurements, 'commits'> {
     if (session === null) return { queues: [], groups: [], tenants: [] };
     session.claimSums.refresh();
-    for (const queue of session.state.queueByNumber.values()) {
-      if (queue.group !== null) continue;
-      const groups = queue.groups.map((subscription) => groupGauges(session, subscription));
+    const { state, turns } = session;
+    const queues = [...state.queueByNumber.values()].filter(({ group }) => group === null);
+    const groupCount = state.subscriptions.size + queues.filter(isUnpolled).length;
+    // The check files cursors, and the state of an ended session may belong to a follower.
+    const steps = turns.ended === null ? Math.max(checked.each, Math.floor(checked.total / groupCount)) : 0;
+    for (const queue of queues) {
+      const subscriptions = [...queue.groups];
+      const groups = subscriptions.map((subscription) => groupGauges(session, subscription, steps));
+      if (isUnpolled(queue)) {
+        const unpolled = this.#unpolled.get(queue) ?? new UnpolledQueue(queue);
+        this.#unpolled.set(queue, unpolled);
+        subscriptions.push(unpolled.subscription);
+        groups.push(unpolledGauges(session, unpolled, steps));
+      } else this.#unpolled.delete(queue);
       const gauges = queueGauges(queue, groups);
       const isDefault = queue.tenant === defaultTenant;
       if (!isDefault) this.#tenants.add({ tenant: queue.owner.name }, queue.counters, gauges);
       const isNamed = this.#queues.add(isDefault ? { queue: queue.name } : null, queue.counters, gauges);
-      for (const [index, { group, counters }] of queue.groups.entries()) {
+      for (const [index, { group, counters }] of subscriptions.entries()) {
         this.#groups.add(isNamed ? { queue: queue.name, group } : null, counters, groups[index]);
       }
     }
@@ -75,27 +87,57 @@ function queueGauges(queue: Queue, groups: readonly GroupGauges[]) {
 }
 
 function groupGauges(
-  { claimSums, host, schedule, sharedLimits, state, turns }: Session,
+  { claimSums, host, schedule, sharedLimits }: Session,
   subscription: Subscription,
+  steps: number,
 ): GroupGauges {
   const { number, pausedAtUs, queue } = subscription;
   const nowUs = host.clock.nowUs();
-  const secondsSince = (us: number): number => Math.max(0, nowUs - us) / usPerSecond;
-  // The check files cursors, and the state of an ended session may belong to a follower.
-  const steps = turns.ended === null ? Math.max(checked.each, Math.floor(checked.total / state.subscriptions.size)) : 0;
   const { ready, limited, sinceUs } = demandOf(schedule, subscription, steps, nowUs, sharedLimits?.forMetrics);
   const { workers, retrying, suspended, retryingSinceUs } = claimSums.of(number);
   const pauses = [pausedAtUs, queue.pausedAtUs].filter((us) => us > 0);
   return {
     pending: subscription.pending(),
     workers,
-    waitSeconds: sinceUs === 0 ? 0 : secondsSince(sinceUs),
+    waitSeconds: secondsSince(sinceUs, nowUs),
     ready,
     limited,
     leased: subscription.leasedPartitions,
     retrying,
     suspended,
-    retryingSeconds: retrying === 0 ? 0 : secondsSince(retryingSinceUs),
-    pausedSeconds: pauses.length === 0 ? 0 : secondsSince(Math.min(...pauses)),
+    retryingSeconds: retrying === 0 ? 0 : secondsSince(retryingSinceUs, nowUs),
+    pausedSeconds: pauses.length === 0 ? 0 : secondsSince(Math.min(...pauses), nowUs),
   };
+}
+
+function unpolledGauges(
+  { host, schedule, sharedLimits, state }: Session,
+  unpolled: UnpolledQueue,
+  steps: number,
+): GroupGauges {
+  const nowUs = host.clock.nowUs();
+  const { ready, limited, sinceUs } = unpolled.demand(
+    schedule,
+    state.partitions,
+    steps,
+    nowUs,
+    sharedLimits?.forMetrics,
+  );
+  return {
+    pending: unpolled.pending,
+    workers: 0,
+    waitSeconds: secondsSince(sinceUs, nowUs),
+    ready,
+    limited,
+    leased: 0,
+    retrying: 0,
+    suspended: 0,
+    retryingSeconds: 0,
+    pausedSeconds: secondsSince(unpolled.subscription.queue.pausedAtUs, nowUs),
+  };
+}
+
+/** @param sinceUs 0 = never */
+function secondsSince(sinceUs: number, nowUs: number): number {
+  return sinceUs === 0 ? 0 : Math.max(0, nowUs - sinceUs) / usPerSecond;
 }
