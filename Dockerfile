@@ -21,7 +21,7 @@ COPY --from=build /app /app
 RUN mkdir node_modules/.bin && ln -s ../lanemq/bin/lanemq.js node_modules/.bin/lanemq \
   && mkdir /data && chown node:node /data
 ENV PATH=/app/node_modules/.bin:$PATH \
-  LANEMQ_HOST=0.0.0.0 \
+  LANEMQ_HOST=:: \
   LANEMQ_HEALTH_PORT=9632 \
   LANEMQ_DATA=/data \
   LANEMQ_AUTH=tokens

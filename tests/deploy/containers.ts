@@ -1,6 +1,6 @@
 /**
  * Runs the command and environment of containers as local processes. Each gets a loopback address, which replaces its
- * host name and 0.0.0.0, and a directory, which replaces /data. Images, users and resource limits are not modelled.
+ * host name and the wildcard addresses, and a directory, which replaces /data. Images, users and resource limits are not modelled.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -95,7 +95,7 @@ export class Containers {
     const localize = (text: string): string =>
       text
         .replace(/(?<=:\/\/)[\w.-]+/g, (name) => this.addressOf(this.#aliases[name] ?? name))
-        .replaceAll('0.0.0.0', this.addressOf(host))
+        .replace(/0\.0\.0\.0|^::$/g, this.addressOf(host))
         .replace(/(?<=^|")\/(data|etc)\b/g, `${root}/$1`)
         .replace('/app/node_modules/lanemq/', repositoryRoot);
     mkdirSync(join(root, 'data'), { recursive: true });

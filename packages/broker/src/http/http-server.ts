@@ -5,7 +5,6 @@
  * that is slow to send, slow to read or silent holds a connection and a bounded amount of memory, for a bounded time.
  */
 
-import { once } from 'node:events';
 import { createServer, type Server, type ServerOptions, ServerResponse, STATUS_CODES } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
@@ -14,6 +13,7 @@ import type { TLSSocket } from 'node:tls';
 import type { MessagePort } from 'node:worker_threads';
 import type { Engine, Siblings } from '../engine/mod.ts';
 import { endWaitsInTime } from './access/ended-waits.ts';
+import { listen, peerAddress } from './addresses.ts';
 import { buildServices } from './build-services.ts';
 import { BrokerRequest, dropBody, unwantedBytesMax } from './exchange/broker-request.ts';
 import { Connection, type DirectServer } from './exchange/connection.ts';
@@ -255,12 +255,15 @@ function secureServer(services: Services, tls: TlsOptions, settings: ServerSetti
   });
   paceHandshakes(server, handshakeMs);
   certificate.watch((context) => server.setSecureContext(context));
-  const tellRejected = ({ authorizationError, remoteAddress }: TLSSocket): void =>
-    services.tellFailedHandshake(`--tls-client-ca rejects its certificate (${authorizationError})`, remoteAddress);
+  const tellRejected = (socket: TLSSocket): void =>
+    services.tellFailedHandshake(
+      `--tls-client-ca rejects its certificate (${socket.authorizationError})`,
+      peerAddress(socket),
+    );
   server.on('tlsClientError', (error: Error & { code?: string; reason?: string }, socket: TLSSocket) => {
     services.counters.failedHandshakes++;
     // Balancers look whether the port is open, and hang up.
-    if (error.code !== 'ECONNRESET') services.tellFailedHandshake(error.reason ?? error.message, socket.remoteAddress);
+    if (error.code !== 'ECONNRESET') services.tellFailedHandshake(error.reason ?? error.message, peerAddress(socket));
     else if (socket.authorizationError) tellRejected(socket);
   });
   if (clientCertificates === 'optional') {
@@ -280,10 +283,7 @@ function secureServer(services: Services, tls: TlsOptions, settings: ServerSetti
  */
 async function refuseUsedPort(port: number, host: string): Promise<void> {
   const probe = createTcpServer();
-  await new Promise<void>((resolve, reject) => {
-    probe.once('error', reject);
-    probe.listen({ port, host }, resolve);
-  });
+  await listen(probe, { port, host });
   await new Promise((resolve) => {
     probe.close(resolve);
   });
@@ -319,7 +319,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
       }
       const { host, ownShard, sharesPort } = options;
       if (sharesPort && ownShard === 0 && port !== 0) await refuseUsedPort(port, host);
-      await once(server.listen({ port, host, backlog, ...(sharesPort ? { reusePort: true } : {}) }), 'listening');
+      await listen(server, { port, host, backlog, ...(sharesPort ? { reusePort: true } : {}) });
       const log = rareLog(options);
       // Connections wait meanwhile.
       server.on('error', ({ message }) =>

@@ -12,6 +12,7 @@
 
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { peerAddress } from '../addresses.ts';
 import { announcedBytes, type BrokerRequest } from './broker-request.ts';
 import { type ClientRequest, headerOf } from './client-request.ts';
 import type { ClientResponse } from './client-response.ts';
@@ -136,7 +137,7 @@ export class Connection {
 
   /** Address of the client that sent the request, seen through trusted proxies. */
   clientOf(request: ClientRequest): string | undefined {
-    const peer = this.#socket.remoteAddress;
+    const peer = peerAddress(this.#socket);
     return peer && this.#shared.admission.proxies.clientOf(request, peer);
   }
 

@@ -6,6 +6,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { peerAddress } from '../addresses.ts';
 import type { ClientRequest, Responder } from './client-request.ts';
 import type { Connection } from './connection.ts';
 
@@ -114,7 +115,7 @@ export class WholeRequest implements ClientRequest {
   }
 
   get clientAddress(): string | null {
-    return this.forwardedFor ?? this.clientConnection?.clientOf(this) ?? this.#socket.remoteAddress ?? null;
+    return this.forwardedFor ?? this.clientConnection?.clientOf(this) ?? peerAddress(this.#socket) ?? null;
   }
 
   /** As node's server has them: of a field that was sent twice, the first value counts, or both are joined. */

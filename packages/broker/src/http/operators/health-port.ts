@@ -1,6 +1,6 @@
 /** A plain HTTP port for probes, which cannot present a client certificate. It reveals nothing but a status code. */
-import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { listen } from '../addresses.ts';
 import type { Services } from '../services.ts';
 import { isServing } from './health-route.ts';
 
@@ -23,7 +23,7 @@ export async function openHealthPort(services: Services, port: number): Promise<
   });
   server.maxConnections = connectionsMax;
   server.timeout = idleMs;
-  await once(server.listen(port, host), 'listening').catch((cause: Error) => {
+  await listen(server, { port, host }).catch((cause: Error) => {
     throw Object.assign(new Error(`cannot open --health-port ${port}: ${cause.message}`), { code: 'health_port' });
   });
   server.on('error', ({ message }) => log({ level: 'error', text: `--health-port: ${message}` }));

@@ -110,8 +110,8 @@ export const optionTable = {
     alias: 'QUEEN_BIND_ADDR',
     default: '127.0.0.1',
     meaning:
-      'Address to listen on. 0.0.0.0 accepts remote connections, and requires --auth, --open-access or client ' +
-      'certificates.',
+      'Address to listen on. 0.0.0.0 is every IPv4 address, and :: adds IPv6 if the machine has it. Remote ' +
+      'connections require --auth, --open-access or client certificates.',
   },
   healthPort: {
     kind: 'integer',
