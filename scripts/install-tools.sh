@@ -40,7 +40,7 @@ go_install() { GOBIN="$1" go install "${@:2}"; }
 from_debian() {
   step system apt_install chromium chromium-headless-shell curl git iproute2 libc-ares2 libevent-2.1-7 nftables openssl \
     python3-pip python3-venv
-  step containers apt_install --no-install-recommends buildah podman
+  step containers apt_install --no-install-recommends buildah patchelf podman
   step debian apt_unpack nginx prometheus pgbouncer
 }
 

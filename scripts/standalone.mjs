@@ -1,18 +1,23 @@
 /**
  * Fills a directory with everything that runs LaneMQ on a Linux machine without Node: the packed broker, its dependencies in
- * the versions of the lock file, and the Node runtime that runs this script. Prints the oldest glibc that the runtime accepts.
+ * the versions of the lock file, and the Node runtime that runs this script, with the libraries that slim images lack. Prints the
+ * oldest glibc that they accept.
  *
  *   node scripts/standalone.mjs DIRECTORY
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const runtime = realpathSync(process.execPath);
-/** Libraries that every distribution with glibc has. */
-const systemLibrary = /^(linux-vdso|ld-linux|lib(c|m|dl|rt|pthread|gcc_s|atomic|stdc\+\+)\.so)/;
+/** glibc and the C++ runtime, which slim images have too. A copy of them would need the glibc of this machine. */
+const systemLibrary = /^(ld-linux|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so)/;
+/** Libraries that are copied beside the runtime, with the places of their licences in Debian and Fedora. */
+const bundledLicenses = new Map([
+  ['libatomic.so.1', ['/usr/share/doc/libatomic1/copyright', '/usr/share/licenses/libgcc/COPYING.RUNTIME']],
+]);
 
 /** @type {(command: string, ...args: string[]) => string} */
 const output = (command, ...args) =>
@@ -24,29 +29,50 @@ function refuseRuntime(problem) {
   process.exit(1);
 }
 
-/** @returns {string} the newest symbol version of glibc that the runtime uses */
-function requiredGlibc() {
+/** @returns {Map<string, string>} the paths of the libraries to bundle, by name */
+function librariesToBundle() {
   if (process.report.getReport().header.glibcVersionRuntime === undefined) refuseRuntime('it does not use glibc');
-  const report = output('ldd', '-v', runtime);
-  const [libraries, versions] = report.split('Version information:');
-  const names = libraries.match(/[^\s/]+\.so\S*(?= \(0x| =>)/g) ?? [];
-  const others = [...new Set(names)].filter((name) => !systemLibrary.test(name));
+  const libraries = [...output('ldd', runtime).matchAll(/([^\s/]+) => (.+) \(0x/g)]
+    .map(([, name, path]) => [name, path])
+    .filter(([name]) => !systemLibrary.test(name));
+  const others = libraries.map(([name]) => name).filter((name) => !bundledLicenses.has(name));
   if (others.length > 0) refuseRuntime(`it needs ${others.join(', ')}`);
-  // The first section is that of the executable; those of its libraries follow.
-  const [, own] = versions.split(/:$/m);
-  return `2.${Math.max(...[...own.matchAll(/GLIBC_2\.(\d+)/g)].map(([, minor]) => Number(minor)))}`;
+  return new Map(libraries);
 }
 
-/** @returns {string} */
-function runtimeLicense() {
-  const candidates = ['../LICENSE', '../share/doc/nodejs/LICENSE'].map((path) => join(dirname(runtime), path));
-  return candidates.find(existsSync) ?? refuseRuntime(`its licence is not at ${candidates.join(' or ')}`);
+/** @type {(file: string) => number} the minor version of the oldest glibc that can load the file */
+function requiredGlibc(file) {
+  const [, versions] = output('ldd', '-v', file).split('Version information:');
+  // The first section is that of the file; those of its libraries follow.
+  const [, own] = versions.split(/:$/m);
+  const minors = [...own.matchAll(/GLIBC_2\.(\d+)/g)].map(([, minor]) => Number(minor));
+  return Math.max(...minors, own.includes('GLIBC_ABI_DT_RELR') ? 36 : 0);
+}
+
+/** @type {(name: string, candidates: string[]) => void} */
+function copyLicense(name, candidates) {
+  const license =
+    candidates.find(existsSync) ?? refuseRuntime(`the licence of ${name} is not at ${candidates.join(' or ')}`);
+  cpSync(license, join(target, `LICENSE.${name}`), { dereference: true });
 }
 
 const target = resolve(process.argv[2]);
-const glibc = requiredGlibc();
-cpSync(runtimeLicense(), join(target, 'LICENSE.node'));
+const libraries = librariesToBundle();
+if (libraries.size > 0 && spawnSync('patchelf', ['--version']).status !== 0) {
+  process.stderr.write(`Cannot bundle ${[...libraries.keys()].join(', ')} with ${runtime}: install patchelf.\n`);
+  process.exit(1);
+}
+const glibc = `2.${Math.max(...[runtime, ...libraries.values()].map(requiredGlibc))}`;
+copyLicense(
+  'node',
+  ['../LICENSE', '../share/doc/nodejs/LICENSE'].map((path) => join(dirname(runtime), path)),
+);
 cpSync(runtime, join(target, 'node'));
+for (const [name, path] of libraries) {
+  copyLicense(name.split('.')[0], bundledLicenses.get(name));
+  cpSync(path, join(target, 'lib', name), { dereference: true });
+}
+if (libraries.size > 0) output('patchelf', '--set-rpath', '$ORIGIN/lib', join(target, 'node'));
 // The release command has already installed the broker.
 const installed = process.env.LANEMQ_INSTALLED_BROKER;
 if (installed) cpSync(installed, target, { recursive: true });

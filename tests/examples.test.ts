@@ -15,9 +15,10 @@ const exec = promisify(execFile);
 const hangGuardMs = 180_000;
 const needsCurl = { skip: spawnSync('curl', ['--version']).status === 0 ? false : 'curl is not installed' };
 
-const guides = readdirSync(join(repositoryRoot, 'docs/guides')).map((name) =>
-  readFileSync(join(repositoryRoot, 'docs/guides', name), 'utf8'),
-);
+const guides = [
+  'README.md',
+  ...readdirSync(join(repositoryRoot, 'docs/guides')).map((name) => `docs/guides/${name}`),
+].map((path) => readFileSync(join(repositoryRoot, path), 'utf8'));
 /** An example's block, a short paragraph, and a block with its output. */
 const withOutput =
   /^<!-- examples\/(\S+)\.ts -->\n```ts\n(?:(?!```).*\n)*```\n\n(?:.+\n)+\n```text\n((?:(?!```).*\n)*)/gm;

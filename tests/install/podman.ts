@@ -51,3 +51,22 @@ export async function importNodeImage(name: string, directory: string, env: Node
   await run(directory, ['buildah', 'config', ...variables.map((text) => `--env=${text}`), container], env);
   await run(directory, ['buildah', 'commit', '--rm', container, name], env);
 }
+
+/** Creates a container with only glibc, the C++ runtime and the programs of the archive's launcher, and returns its name. */
+export async function createMinimalContainer(root: string, env: NodeJS.ProcessEnv): Promise<string> {
+  const copy = (from: string, to: string) => cp(from, join(root, to), { dereference: true });
+  const libraries = new Set<string>();
+  for (const program of ['dirname', 'readlink', 'sh']) {
+    const path = await run(root, ['sh', '-c', `command -v ${program}`]);
+    await copy(path, `bin/${program}`);
+    for (const library of (await run(root, ['ldd', path])).match(/\/\S+/g) ?? []) libraries.add(library);
+  }
+  const directory = dirname([...libraries].find((path) => path.endsWith('/libc.so.6')) ?? '');
+  for (const name of ['dl.so.2', 'm.so.6', 'pthread.so.0', 'rt.so.1', 'gcc_s.so.1', 'stdc++.so.6']) {
+    libraries.add(join(directory, `lib${name}`));
+  }
+  for (const library of libraries) await copy(library, library);
+  const container = await run(root, ['buildah', 'from', 'scratch'], env);
+  await run(root, ['buildah', 'copy', container, root, '/'], env);
+  return container;
+}

@@ -1,25 +1,37 @@
 /**
  * Runs `npm run release` once in a fresh clone, and installs and uses each artifact. LANEMQ_RELEASE names a directory of
- * artifacts to test instead. Needs git, Podman, Buildah, npm and PyPI.
+ * artifacts to test instead. Needs git, Podman, Buildah, patchelf, npm and PyPI.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
-import { appendFile, mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { appendFile, chmod, mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { image } from '../deploy/containers.ts';
 import { without } from '../deploy/programs.ts';
-import { checkClient, checkCommand, checkContents, checkExamples, checkMainJob, followTutorial } from './checks.ts';
-import { createImageStore, importNodeImage } from './podman.ts';
+import { followPage } from '../manual/follow-page.ts';
+import {
+  checkClient,
+  checkCommand,
+  checkContents,
+  checkExamples,
+  checkMainJob,
+  followTutorial,
+  withBroker,
+} from './checks.ts';
+import { createImageStore, createMinimalContainer, importNodeImage } from './podman.ts';
 import { checkout, createSandbox, environment, run, type Sandbox } from './sandbox.ts';
 import { checkTasks } from './tasks.ts';
 
 const readSource = (path: string): string => readFileSync(join(checkout, path), 'utf8');
 const { version } = JSON.parse(readSource('package.json'));
 const lockFile: Record<string, { version: string }> = JSON.parse(readSource('package-lock.json')).packages;
-const skip = ['buildah', 'curl', 'git', 'podman', 'python3'].map(without).find(Boolean);
+const skip = ['buildah', 'curl', 'git', 'patchelf', 'podman', 'python3'].map(without).find(Boolean);
 const given = process.env['LANEMQ_RELEASE'];
+/** The build from nodejs.org of the Node that needs the most libraries. */
+const runtimePackage = `node-linux-${process.arch}`;
+const runtimeVersion = '26.15.1';
 const untracked = [
   'examples/saas/.env',
   'examples/saas/node_modules/a/a.js',
@@ -47,6 +59,12 @@ describe('the release', { skip }, () => {
   /** A PATH without Node. */
   let programs: string;
   const artifact = (name: string): string => join(release, name);
+  /** The SDK, then the server. */
+  const wheels = async () =>
+    (await readdir(release))
+      .filter((name) => name.endsWith('.whl'))
+      .sort()
+      .map(artifact);
   const packedUntracked = (directory: string) => untracked.filter((path) => existsSync(join(directory, path)));
 
   before(async () => {
@@ -68,7 +86,8 @@ describe('the release', { skip }, () => {
     await importNodeImage(`docker.io/library/${base}`, await sandbox.directory(), builder);
     await mkdir(release);
     await writeFile(artifact('lanemq-0.0.1.tgz'), 'of an earlier release');
-    await run(sandbox.source, ['npm', 'run', 'release'], builder);
+    const runtime = join(await sandbox.project(`${runtimePackage}@${runtimeVersion}`), 'node_modules', runtimePackage);
+    await run(sandbox.source, ['npm', 'run', 'release'], { ...builder, PATH: `${runtime}/bin:${builder['PATH']}` });
   });
   after(() => sandbox.remove());
 
@@ -125,13 +144,17 @@ describe('the release', { skip }, () => {
     });
   });
 
-  it("has wheels that run the tutorial, the guide's first example, the dashboard and the connectors without Node", async () => {
+  it('has wheels that run the tutorial, the first examples, the dashboard and the connectors without Node', async () => {
     const project = await sandbox.directory();
     await followTutorial('docs/tutorial-python.md', project, { '/path/to/wheels': release }, { PATH: programs });
     const PATH = `${join(project, '.venv/bin')}:${programs}`;
     await followTutorial('docs/guides/python.md', await sandbox.directory(), {}, { PATH });
     const lanemq = join(project, '.venv/bin/lanemq');
-    await checkMainJob({ cwd: project, lanemq: [lanemq], env: { ...environment, PATH } });
+    const installation = { cwd: project, lanemq: [lanemq], env: { ...environment, PATH } };
+    await checkMainJob(installation);
+    await withBroker(installation, (env) => followPage('README.md', { cwd: project, env, replacements: {} }));
+    const [task] = /^```python$.*?^```$/ms.exec(readSource('packages/python/README.md')) ?? assert.fail();
+    assert.ok(readSource('README.md').includes(task), 'the page on PyPI shows the task of the README');
     // The relay loads its PostgreSQL client before it finds that there is no server.
     const relay = run(project, [lanemq, 'outbox', 'status', '--database-url', `postgres:///app?host=${project}`]);
     await assert.rejects(relay, /lanemq outbox: .*ENOENT/);
@@ -153,6 +176,39 @@ describe('the release', { skip }, () => {
     await checkLockedVersions(home);
     assert.deepEqual(packedUntracked(home), []);
     for (const name of ['LICENSE', 'LICENSE.node']) assert.ok(existsSync(join(home, name)), name);
+  });
+
+  it('has an archive and a server wheel that need only glibc and libstdc++', async (t) => {
+    const cwd = await sandbox.directory();
+    const env = await createImageStore(await sandbox.directory());
+    const container = await createMinimalContainer(await sandbox.directory(), env);
+    t.after(() => run(cwd, ['buildah', 'rm', container], env));
+    await run(cwd, ['tar', '-xf', artifact(`lanemq-${version}-linux-${process.arch}.tar.gz`), '--strip-components=1']);
+    const [, serverWheel] = await wheels();
+    await run(cwd, ['python3', '-m', 'zipfile', '--extract', serverWheel, '.']);
+    // Unlike pip, zipfile drops the mode.
+    await chmod(join(cwd, 'lanemq_server/runtime/node'), 0o755);
+    const wheelCommand = ['node', 'node_modules/lanemq/bin/lanemq.js'].map(
+      (path) => `/app/lanemq_server/runtime/${path}`,
+    );
+    for (const command of [['/app/bin/lanemq'], wheelCommand]) {
+      const lanemq = ['buildah', 'run', `--volume=${cwd}:/app`, container, '--', ...command];
+      await withBroker({ cwd, env, lanemq }, async (_, url) => {
+        assert.match(await run(cwd, [...lanemq, 'push', 'orders', 'customer-42', '1', '--url', url], env), /queued/);
+      });
+    }
+  });
+
+  it('has wheels that PyPI accepts, and a platform tag that covers every symbol version', async () => {
+    const cwd = await sandbox.directory();
+    await run(cwd, ['python3', '-m', 'venv', '.']);
+    await run(cwd, ['bin/pip', 'install', '--quiet', 'twine', 'auditwheel']);
+    const files = await wheels();
+    await run(cwd, ['bin/twine', 'check', '--strict', ...files]);
+    const report = await run(cwd, ['bin/auditwheel', 'show', files[1]]);
+    const [, needed] = /platform\s+tag:\s+"manylinux_2_(\d+)_/.exec(report) ?? assert.fail(report);
+    const [, claimed] = /manylinux_2_(\d+)_\w+\.whl$/.exec(files[1]) ?? assert.fail(files[1]);
+    assert.ok(Number(needed) <= Number(claimed), report);
   });
 
   it('has an image that runs as a user, requires tokens, passes its health check and keeps data in its volume', async (t) => {
