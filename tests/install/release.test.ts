@@ -202,7 +202,7 @@ describe('the release', { skip }, () => {
   it('has wheels that PyPI accepts, and a platform tag that covers every symbol version', async () => {
     const cwd = await sandbox.directory();
     await run(cwd, ['python3', '-m', 'venv', '.']);
-    await run(cwd, ['bin/pip', 'install', '--quiet', 'twine', 'auditwheel']);
+    await run(cwd, ['bin/pip', 'install', '--quiet', '--no-compile', 'twine', 'auditwheel']);
     const files = await wheels();
     await run(cwd, ['bin/twine', 'check', '--strict', ...files]);
     const report = await run(cwd, ['bin/auditwheel', 'show', files[1]]);

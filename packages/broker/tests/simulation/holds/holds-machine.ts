@@ -70,8 +70,8 @@ export class HoldsMachine extends HttpMachine {
     const samples = (series: string): number[] =>
       Array.from(page.matchAll(new RegExp(`^lanemq_group_${series} (.*)$`, 'gm')), ([, value]) => Number(value));
     return {
-      demand: samples('lanes{.*state="(?:ready|leased)"}').reduce((sum, value) => sum + value, 0),
-      waitSeconds: Math.max(...samples('wait_seconds{.*}')),
+      demand: samples('lanes{queue="q".*state="(?:ready|leased)"}').reduce((sum, value) => sum + value, 0),
+      waitSeconds: Math.max(...samples('wait_seconds{queue="q".*}')),
     };
   }
 
