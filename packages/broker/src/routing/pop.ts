@@ -61,7 +61,7 @@ const turnsMax = 10_000;
 /** Pause before a long poll returns to an unavailable shard. */
 const retryMs = 1000;
 /** After this time, a pop visits a watched shard again, which thus still sees the group's workers. */
-const watchMs = 5000;
+const watchMs = 20_000;
 /** Longest time for which a waiting pop relies on watches alone. */
 const lingerMsMax = 100;
 
