@@ -20,6 +20,7 @@ import type { SimulatedDisk } from '../host/simulated-disk.ts';
 import { SimulatedProcess } from '../host/simulated-process.ts';
 import { SimulatedRandom } from '../host/simulated-random.ts';
 import type { SimulatedScheduler } from '../host/simulated-scheduler.ts';
+import { simulateSlices } from '../host/simulated-slices.ts';
 import type { ShardsOptions } from './shards-options.ts';
 import { simulatedChannel } from './simulated-channel.ts';
 
@@ -173,6 +174,7 @@ export class ShardedBroker {
         after: (ms, task) => scheduler.after(ms, () => first.run(task)),
       },
     });
+    simulateSlices(services.slices, scheduler);
     this.#services = services;
     await services.shards?.begin();
     this.#isServing = this.isAlive;
