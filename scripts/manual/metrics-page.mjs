@@ -63,7 +63,7 @@ A broker serves its metrics at \`/metrics/prometheus\`. With several shards, tho
 
 - In each shard, 200 queues, 1,000 groups and 100 tenants have labels of their own. The rest are summed under the label \`_other\`, as are the
   queues and groups of named tenants. Partitions and accounts are never labels.
-- A queue that no group consumes yet is reported as the default group would find it, so that [workers can scale from zero](../operations/monitoring.md#autoscaling).
+- A queue that no group consumes yet has the lag and lanes that the default group would find, but no wait, so that [workers can scale from zero](../operations/monitoring.md#autoscaling).
 - In a cluster, only a shard's leader reports its queues, groups and tenants. Each member reports its own ephemeral queues, so sum those.
 - Counters do not fall while the process runs. The series of a deleted queue, group or tenant ends, but sums keep what it had counted. A queue
   that is created and deleted between two scrapes may be missing from them.

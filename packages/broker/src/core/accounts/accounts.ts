@@ -91,12 +91,6 @@ export class Accounts implements LineListener {
     this.lines.set(subscription.number, new AccountLine(subscription, table, this.#links, this));
   }
 
-  /** An empty line that is not kept, to ask what the holds of accounts would allow a new group. */
-  detachedLine(subscription: Subscription): AccountLine | undefined {
-    const table = this.tableOf(subscription.queue);
-    return table && new AccountLine(subscription, table, this.#links, this);
-  }
-
   removeLine(subscription: Subscription, nowUs: number): void {
     const line = this.lineOf(subscription);
     if (line === undefined) return;

@@ -27,7 +27,7 @@ export interface GroupHold extends Hold {
 
 /** Like a `GroupHold`, for the partitions of one account. */
 interface AccountHold extends Hold {
-  room(line: AccountLine, account: number, leased: number, nowUs: number): number;
+  room(line: Pick<AccountLine, 'table' | 'allowance'>, account: number, leased: number, nowUs: number): number;
   untilUs?(line: AccountLine, account: number): number;
 }
 

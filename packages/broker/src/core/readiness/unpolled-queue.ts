@@ -2,11 +2,12 @@
  * The demand on a queue that no group consumes yet. The first pop creates a group, but workers that scale to zero start
  * only once there is demand. So metrics report what the default group would get if it popped now.
  */
-import type { AccountLine } from '../accounts/account-line.ts';
+import type { AccountTable } from '../accounts/account-table.ts';
 import { type LeaseGate, singleShard } from '../state/limit-gate.ts';
-import type { PartitionTable } from '../state/partition-table.ts';
 import { defaultGroup, type Queue, Subscription } from '../state/queue.ts';
 import { type Demand, roomOf } from './demand.ts';
+import { accountHoldList } from './holds.ts';
+import { burstOf } from './rate-limiter.ts';
 import type { Schedule } from './schedule.ts';
 
 /** A default group that has only popped partitions by name does not count, because it has not polled the others. */
@@ -20,8 +21,6 @@ export function isUnpolled({ readers, subscriptions }: Queue): boolean {
 export class UnpolledQueue {
   /** The default group as its first pop would create it. It is not part of the state. */
   readonly subscription: Subscription;
-  /** The last time that no partition was seen to be ready. */
-  #idleAtUs = 0;
 
   constructor(queue: Queue) {
     this.subscription = new Subscription(queue, {
@@ -43,16 +42,10 @@ export class UnpolledQueue {
   }
 
   /** @param steps partitions that are checked at most; of more, an evenly spaced sample is taken */
-  demand(
-    schedule: Schedule,
-    partitions: PartitionTable,
-    steps: number,
-    nowUs: number,
-    gate: LeaseGate = singleShard,
-  ): Demand {
+  demand(schedule: Schedule, steps: number, nowUs: number, gate: LeaseGate = singleShard): Omit<Demand, 'sinceUs'> {
     const { subscription } = this;
     const { queue } = subscription;
-    if (queue.filledSlots === 0 || steps === 0) return { ready: 0, limited: 0, sinceUs: 0 };
+    if (queue.filledSlots === 0 || steps === 0) return { ready: 0, limited: 0 };
     const pinned = queue.subscription(defaultGroup);
     subscription.pausedAtUs = pinned?.pausedAtUs ?? 0;
     const stride = Math.ceil(queue.slotCount / steps);
@@ -63,35 +56,37 @@ export class UnpolledQueue {
       if (!isPolled && schedule.isDeliverable(subscription, slot, nowUs)) slots.push(slot);
     }
     const waiting = Math.min(slots.length * stride, queue.filledSlots);
-    const line = schedule.accounts.detachedLine(subscription);
-    const allowed = line === undefined ? waiting : allowedByAccounts(schedule, line, slots, stride, nowUs);
+    const table = schedule.accounts.tableOf(queue);
+    const allowed = table === undefined ? waiting : allowedByAccounts(schedule, table, slots, stride, nowUs);
     const room = roomOf(subscription, nowUs, gate);
     const ready = Math.min(waiting, allowed, room);
     if (ready === 0) {
-      this.#idleAtUs = nowUs;
       // A sample can miss work. Asking for one worker ends that, because its first pop makes the count exact.
       const mayHaveMissed = stride > 1 && room > 0 && pinned === undefined;
-      return { ready: Number(mayHaveMissed), limited: waiting, sinceUs: 0 };
+      return { ready: Number(mayHaveMissed), limited: waiting };
     }
-    const oldestUs = slots.reduce((oldest, slot) => Math.min(oldest, partitions.oldestStampUs(slot)), nowUs);
-    return { ready, limited: waiting - ready, sinceUs: Math.max(oldestUs, schedule.builtAtUs, this.#idleAtUs) };
+    return { ready, limited: waiting - ready };
   }
 }
 
 /** How many of the partitions the limits and pauses of their accounts allow. Each stands for `weight` partitions. */
 function allowedByAccounts(
   schedule: Schedule,
-  line: AccountLine,
+  table: AccountTable,
   slots: readonly number[],
   weight: number,
   nowUs: number,
 ): number {
   const counts = new Map<number, number>();
   for (const slot of slots) {
-    const account = schedule.accounts.accountIn(line, slot);
+    const account = schedule.accounts.accountOf(slot);
     counts.set(account, (counts.get(account) ?? 0) + weight);
   }
+  // A new group has no leases, and its token buckets are full.
+  const line = { table, allowance: (account: number) => burstOf(table.rulesOf(account).maxPerSecond) };
   let allowed = 0;
-  for (const [account, count] of counts) allowed += Math.min(count, line.roomOf(account, nowUs));
+  for (const [account, count] of counts) {
+    allowed += Math.min(count, ...accountHoldList.map((hold) => hold.room(line, account, 0, nowUs)));
+  }
   return allowed;
 }

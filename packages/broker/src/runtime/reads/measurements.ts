@@ -54,8 +54,10 @@ export class Meter {
     const groupCount = state.subscriptions.size + queues.filter(isUnpolled).length;
     // The check files cursors, and the state of an ended session may belong to a follower.
     const steps = turns.ended === null ? Math.max(checked.each, Math.floor(checked.total / groupCount)) : 0;
+    const unpolledRows: Parameters<GroupRows['add']>[] = [];
     for (const queue of queues) {
       const subscriptions = [...queue.groups];
+      const storedCount = subscriptions.length;
       const groups = subscriptions.map((subscription) => groupGauges(session, subscription, steps));
       if (isUnpolled(queue)) {
         const unpolled = this.#unpolled.get(queue) ?? new UnpolledQueue(queue);
@@ -68,9 +70,13 @@ export class Meter {
       if (!isDefault) this.#tenants.add({ tenant: queue.owner.name }, queue.counters, gauges);
       const isNamed = this.#queues.add(isDefault ? { queue: queue.name } : null, queue.counters, gauges);
       for (const [index, { group, counters }] of subscriptions.entries()) {
-        this.#groups.add(isNamed ? { queue: queue.name, group } : null, counters, groups[index]);
+        const labels = isNamed ? { queue: queue.name, group } : null;
+        if (index < storedCount) this.#groups.add(labels, counters, groups[index]);
+        else unpolledRows.push([labels, counters, groups[index]]);
       }
     }
+    // Stored groups get the limited labels first.
+    for (const row of unpolledRows) this.#groups.add(...row);
     return { queues: this.#queues.collect(), groups: this.#groups.collect(), tenants: this.#tenants.collect() };
   }
 }
@@ -111,22 +117,17 @@ function groupGauges(
 }
 
 function unpolledGauges(
-  { host, schedule, sharedLimits, state }: Session,
+  { host, schedule, sharedLimits }: Session,
   unpolled: UnpolledQueue,
   steps: number,
 ): GroupGauges {
   const nowUs = host.clock.nowUs();
-  const { ready, limited, sinceUs } = unpolled.demand(
-    schedule,
-    state.partitions,
-    steps,
-    nowUs,
-    sharedLimits?.forMetrics,
-  );
+  const { ready, limited } = unpolled.demand(schedule, steps, nowUs, sharedLimits?.forMetrics);
   return {
     pending: unpolled.pending,
     workers: 0,
-    waitSeconds: secondsSince(sinceUs, nowUs),
+    // The queue may never need a consumer, so a wait would raise an alert that nothing ends.
+    waitSeconds: 0,
     ready,
     limited,
     leased: 0,

@@ -27,7 +27,7 @@ class Machine extends HttpMachine {
   }
 
   async waitSeconds(): Promise<number> {
-    return Math.round(Math.max(...(await this.samples('wait_seconds'))));
+    return Math.round(Math.max(0, ...(await this.samples('wait_seconds'))));
   }
 
   async restart(): Promise<void> {
@@ -53,10 +53,8 @@ for (const [title, shards] of [
     it('reports new jobs for the default group, across a restart, until workers have run them', async (t) => {
       const machine = await start(t);
       assert.equal(await machine.demand(), 0);
-      await machine.pass(5);
       await machine.push([...five, 'a:1']);
-      await machine.pass(20);
-      assert.deepEqual([await machine.demand(), await machine.waitSeconds()], [5, 20]);
+      assert.equal(await machine.demand(), 5);
       assert.equal(
         (await machine.samples('pending')).reduce((sum, value) => sum + value),
         6,
@@ -72,14 +70,14 @@ for (const [title, shards] of [
       assert.equal(await machine.demand(), 0);
     });
 
-    it('counts a delayed job, and its wait, from when it is due', async (t) => {
+    it('counts a delayed job from when it is due', async (t) => {
       const machine = await start(t);
       await machine.push(five, { delayMs: 100_000 });
       await machine.restart();
       await machine.pass(95);
       assert.equal(await machine.demand(), 0);
       await machine.pass(10);
-      assert.deepEqual([await machine.demand(), await machine.waitSeconds()], [5, 10]);
+      assert.equal(await machine.demand(), 5);
     });
 
     it('counts a suspended job again when its wait ends, although no worker polls', async (t) => {
@@ -114,6 +112,34 @@ for (const [title, shards] of [
       assert.equal(await machine.demand(), 4);
     });
 
+    it('reports no wait, which would raise an alert for ever on a queue that needs no consumer', async (t) => {
+      const machine = await start(t);
+      await machine.push(five);
+      await machine.pass(20);
+      assert.deepEqual([await machine.demand(), await machine.waitSeconds()], [5, 0]);
+      await machine.ack(await machine.pop('q'));
+      await machine.call('DELETE', 'consumer-groups/g');
+      await machine.pass(20);
+      assert.deepEqual([await machine.demand(), await machine.waitSeconds()], [5, 0]);
+    });
+
+    it('reports no wait beside a group that pops by partition name', async (t) => {
+      const machine = await start(t);
+      await machine.push(five);
+      await machine.ack(await machine.pop('q/partition/a:1'));
+      await machine.pass(20);
+      assert.equal(await machine.waitSeconds(), 0);
+    });
+
+    it('asks for a worker under a limit of the queue or a rate of the accounts', async (t) => {
+      for (const limit of [{ maxLeasedPartitions: 1 }, { maxPerSecond: 1 }, { maxPerSecondPerAccount: 1 }]) {
+        const machine = await start(t, { accountSeparator: ':', ...limit });
+        await machine.push(five);
+        const demand = (await machine.demand()) ?? 0;
+        assert.ok(demand > 0 && demand <= 2 * shards, `${demand} with ${JSON.stringify(limit)}`);
+      }
+    });
+
     it('leaves out what a limit or a pause holds back', async (t) => {
       const machine = await start(t, { accountSeparator: ':', maxLeasedPartitionsPerAccount: 2 });
       await machine.push(five);
@@ -125,3 +151,19 @@ for (const [title, shards] of [
     });
   });
 }
+
+it('estimates the demand on thousands of partitions from a sample', { timeout: 30_000 }, async (t) => {
+  const machine = await new Machine().start();
+  t.after(() => machine.cutPower());
+  await machine.configure('q', { accountSeparator: ':' });
+  await machine.push(Array.from({ length: 5100 }, (_, i) => `${i}:1`));
+  assert.equal(await machine.demand(), 5100);
+});
+
+it('leaves the labels to real groups when there are too many series', async (t) => {
+  const machine = await new Machine().start();
+  t.after(() => machine.cutPower());
+  await machine.configure('q');
+  for (let i = 0; i < 1000; i++) await machine.pop('polled', { consumerGroup: `g${i}` });
+  assert.equal(await machine.demand('g999'), 0);
+});
