@@ -86,12 +86,12 @@ describe('monitoring', { skip: without('promtool') }, () => {
       ...(i !== 1 && { delayMs: 3_600_000 }),
     }));
     const headers = { authorization: `Bearer ${tokenOf('admin')}` };
-    const pushed = await fetch(`${broker.url}/api/v1/push`, {
-      method: 'POST',
-      headers,
-      body: JSON.stringify({ items }),
-    });
-    assert.equal(pushed.status, 201, await pushed.text());
+    // One push creates its partitions in any order, and the sample must skip the one that is ready.
+    for (const part of [items.slice(0, 1), items.slice(1, 2), items.slice(2)]) {
+      const body = JSON.stringify({ items: part });
+      const pushed = await fetch(`${broker.url}/api/v1/push`, { method: 'POST', headers, body });
+      assert.equal(pushed.status, 201, await pushed.text());
+    }
     await rescrape();
     const ready = [...last].filter(([series]) => /^lanemq_group_lanes\{queue="unpolled".*state="ready"/.test(series));
     assert.deepEqual(
