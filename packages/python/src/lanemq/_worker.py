@@ -263,7 +263,8 @@ class Worker(Consumer):
 
         self._health_server = web.ServerRunner(web.Server(respond, access_log=None), shutdown_timeout=1)
         await self._health_server.setup()
-        await web.TCPSite(self._health_server, host, port).start()
+        # asyncio binds "::" for IPv6 alone, and None for every family. Port 0 would differ between them.
+        await web.TCPSite(self._health_server, None if host == "::" and port else host, port).start()
         log.info("serving http://%s:%d/health", host, self._health_server.addresses[0][1])
 
 
