@@ -98,6 +98,10 @@ export class OwnerLog implements Log {
   #phase: 'owning' | 'resolving' | 'ended' = 'owning';
   /** When the newest confirmed frame was sent, by `Clock.elapsedUs`. */
   #renewedUs: number;
+  /** When the newest heartbeat was appended. Entries do not count: a new member finds the leader only in heartbeats and claims. */
+  #heartbeatUs: number;
+  /** When `#beat` last ran. */
+  #beatUs: number;
   /** The shortest time until a frame was stored, which leaves out queueing. It creeps up, to follow a log that has moved. */
   #roundTripUs = Number.POSITIVE_INFINITY;
   #asksAgain = false;
@@ -123,6 +127,8 @@ export class OwnerLog implements Log {
     this.#confirmed = { sequence: local.nextSequence - 1, end: local.tail };
     this.#cutter = new EntryCutter(local.tail);
     this.#renewedUs = sentUs;
+    this.#heartbeatUs = sentUs;
+    this.#beatUs = sentUs;
     local.hold();
     local.onDurable = () => this.onDurable(this.durableSequence);
     local.onFailure = (error) => this.#fail(error);
@@ -228,6 +234,7 @@ export class OwnerLog implements Log {
   #append(kind: FrameKind, body: Uint8Array, last: EntryPiece['last']): void {
     const frame = this.#codec.encode(kind, this.epoch, this.#number++, body);
     const sent: SentFrame = { last, sentUs: this.#host.clock.elapsedUs(), isStored: false };
+    if (kind === frameKind.alive) this.#heartbeatUs = sent.sentUs;
     const inFlight = this.#inFlight;
     inFlight.push(sent);
     this.#host.shared.append(this.#place++, frame).then(
@@ -299,7 +306,11 @@ export class OwnerLog implements Log {
     const isSent =
       isDue && shared.sendKeepalive(this.place, this.#codec.encode(frameKind.alive, this.epoch, this.#number, self));
     this.isIdle = isSent && mayQuiesce();
-    if (this.isIdle && clock.elapsedUs() - this.#renewedUs < ownerLimits.idleAliveMs * 1000) return;
+    const nowUs = clock.elapsedUs();
+    // Another broker may have claimed while this process was paused. Only an append shows that.
+    const wasPaused = nowUs - this.#beatUs > ownerLimits.readLeaseMs * 1000;
+    this.#beatUs = nowUs;
+    if (this.isIdle && !wasPaused && nowUs - this.#heartbeatUs < ownerLimits.idleAliveMs * 1000) return;
     this.#append(frameKind.alive, self, null);
   }
 

@@ -579,6 +579,30 @@ describe('an idle shard', () => {
     assert.equal(cluster.owners.length, 1);
   });
 
+  it('has one leader again as soon as a frozen one resumes', async () => {
+    const { cluster, leader } = await idleCluster();
+    await cluster.run(cluster.read(leader));
+    leader.freeze(4000);
+    await cluster.scheduler.advance(4500);
+    assert.equal(cluster.claims('silent'), 1);
+    assert.equal(cluster.owners.length, 1);
+  });
+
+  it('lets a new member copy the leader while lone writes are its only requests', async () => {
+    const { cluster, leader } = await idleCluster();
+    const { scheduler, disks, log, processes } = cluster;
+    await cluster.run(leader.connection.trim(log.last + 1));
+    disks.push(new SimulatedDisk({ seed: 1, scheduler, latencyMsMax: 1 }));
+    cluster.start(3);
+    for (let i = 0; i < 5; i++) {
+      assert.equal(await cluster.run(cluster.push(leader)), 'done');
+      await scheduler.advance(4000);
+    }
+    assert.equal(leader.member.isIdle, true);
+    assert.equal(processes[3].member.isFollowing, true, cluster.lines.join('\n'));
+    assert.equal(new Set(await cluster.hashes()).size, 1);
+  });
+
   it('ignores keepalives that are damaged or of another epoch', async () => {
     const { cluster, leader, followers } = await idleCluster();
     const last = decodeFrame(cluster.log.frames.at(-1), plain);
