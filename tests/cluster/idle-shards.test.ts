@@ -34,8 +34,11 @@ describe('a cluster with a member of release 0.6', { skip: withoutNats }, () => 
   /** The first shard stores every heartbeat, so it serves as the clock on a loaded machine. */
   async function isIdle(): Promise<boolean> {
     const [first, second] = [await streamState(0), await streamState(1)];
-    while ((await streamState(0)).last_seq < first.last_seq + 6) await passed(250);
-    return (await streamState(1)).last_seq === second.last_seq;
+    do {
+      await passed(250);
+      if ((await streamState(1)).last_seq > second.last_seq) return false;
+    } while ((await streamState(0)).last_seq < first.last_seq + 6);
+    return true;
   }
 
   async function isCompressed(): Promise<boolean> {

@@ -230,19 +230,20 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
     await cluster.nats.administer((api) => api.streams.delete('lanemq-2'));
     const [broker] = cluster.brokers as [BrokerProcess];
     const health = (): Promise<Answer<Health>> => broker.client.request<Health>('GET', '/health');
-    await eventually(
-      async () => (await health()).body.status === 'partial',
-      patienceMs,
-      'the broker is partly healthy',
-    );
+    // Both take about as long as requests are held.
+    const [answers] = await Promise.all([
+      Promise.all(tenants.map((tenant) => push(broker, tenant, 'last', 1))),
+      eventually(async () => (await health()).body.status === 'partial', patienceMs, 'the broker is partly healthy'),
+    ]);
     const { body, status } = await health();
     assert.equal(status, 200);
     assert.deepEqual(
       body.failingShards?.map(({ shard }) => shard),
       [2],
     );
-    const answers = await Promise.all(tenants.map((tenant) => push(broker, tenant, 'last', 1)));
     assert.deepEqual(answers.map((answer) => answer.status).sort(), [201, 201, 201, 201, 503, 503]);
+    for (const tenant of tenants.filter((_, i) => answers[i].status === 201))
+      assert.equal((await push(broker, tenant, 'last', 2)).status, 201);
   });
 });
 
