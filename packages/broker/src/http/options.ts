@@ -81,6 +81,8 @@ export interface HttpOptions {
   readonly sharesPort: boolean;
   /** Missing = that of the host. */
   readonly shardTime?: ShardTime;
+  /** Runs a task periodically on the thread's shared timer. Returns a function that cancels it. Missing = a timer of its own. */
+  readonly onTicks?: (periodMs: number, task: () => void) => () => void;
   /** Shards over which a queue can be spread. */
   readonly shards: number;
   /** Version of this broker, shown by /health. */

@@ -124,7 +124,7 @@ export class Services {
 
   constructor(engine: Engine, options: HttpOptions, front: Services | null = null) {
     this.front = front;
-    this.loopLag = front?.loopLag ?? new LoopLag();
+    this.loopLag = front?.loopLag ?? new LoopLag(options.onTicks);
     this.largeBodies = front?.largeBodies ?? new LargeBodies();
     this.engine = engine;
     this.times = new Times(engine);

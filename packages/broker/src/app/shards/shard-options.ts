@@ -13,6 +13,7 @@ import {
 import { AesCipher } from '../../platform/system/aes-cipher.ts';
 import { connectionsThatFit } from '../../platform/system/open-files.ts';
 import { SystemMemory } from '../../platform/system/system-memory.ts';
+import { onTicks } from '../../platform/system/ticker.ts';
 import { zlibCompression } from '../../platform/system/zlib-compression.ts';
 import type { HousekeepingOptions, ShardOptions } from '../../runtime/mod.ts';
 import type { KeptFolderParts } from '../../storage/folder/kept-folder.ts';
@@ -131,6 +132,7 @@ export function httpOptions(
     openConnections: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)),
     maxHeaderBytes: config.maxHeaderBytes,
     stopGraceMs: config.stopGraceMs,
+    onTicks,
     isQueenMode: config.compat === 'queen',
     traceUrl: config.traceUrl || null,
     shards: config.shards,

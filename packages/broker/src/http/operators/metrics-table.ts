@@ -325,7 +325,10 @@ export const durationMetrics = {
       'Time that the engine worked on a request, by route: push, ack or other. Pops wait on purpose and are not counted.',
   },
   commitSeconds: { kind: 'histogram', meaning: 'Time from writing an entry of the log to its being durable.' },
-  loopLagSeconds: { kind: 'histogram', meaning: 'Event loop delay, sampled every 100 ms while the thread is busy.' },
+  loopLagSeconds: {
+    kind: 'histogram',
+    meaning: 'Event loop delay, sampled every 100 ms, or 500 ms in an idle thread.',
+  },
 } as const satisfies Record<string, MetricFacts>;
 
 /** Name of a metric for Prometheus. */
