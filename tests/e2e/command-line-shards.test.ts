@@ -43,12 +43,14 @@ describe('the command line with three shards', { skip: isOverTls }, () => {
     assert.equal((await lanemq('configure six spread=6 retryDelay=5')).match(/warning: /g)?.length, 2);
   });
 
-  it('runs several benchmarks on one spread queue, and counts what the broker counts', async () => {
+  it('runs several benchmarks on one spread queue, and counts what the broker counts', async (t) => {
+    const warn = t.mock.method(console, 'warn', () => undefined);
     assert.match(await lanemq('bench --seconds 1 --messages 5', 2), /cannot be combined/);
     const printed = await Promise.all([1, 2].map(() => lanemq('bench --seconds 1 --parallel 2 --lanes 12')));
     const rows = (printed.join('').match(/^\{.*/gm) as string[]).map((line) => JSON.parse(line));
     const total = (work: string) => rows.reduce((sum, row) => sum + (row.work === work ? row.messages : 0), 0);
     assert.equal(rows.length, 4);
+    assert.equal(warn.mock.callCount(), 0);
     assert.ok(total('push') > 0);
     await using client = new LaneClient({ url: broker.url });
     const queue = client.queue('lanemq-bench');

@@ -101,9 +101,13 @@ const popsBehindMax = 4;
 /** Pushes and consumes at the same time, on a queue that other processes may share. */
 async function steadily({ target }: Call, { lanes, parallel, batch, bytes }: Load, seconds: number): Promise<Row[]> {
   // A client would merge the requests of several producers. Unlike that of the other commands, these retry.
-  const clients = (length: number) =>
-    Array.from({ length }, () => new LaneClient({ url: target.url, bearerToken: target.token, handleSignals: false }));
-  const [producers, consumers] = [clients(parallel), clients(Math.ceil(parallel / 2))];
+  const settings = { url: target.url, bearerToken: target.token, handleSignals: false };
+  const producers = Array.from({ length: parallel }, () => new LaneClient(settings));
+  // Each consumer would warn that its group is new and starts with a backlog.
+  const consumers = Array.from(
+    { length: Math.ceil(parallel / 2) },
+    () => new LaneClient({ ...settings, logger: null }),
+  );
   const lagMax = popsBehindMax * popLanes * batch * consumers.length;
   // Equal payloads would compress to nothing.
   const text = randomBytes(1_000_000).toString('hex');
