@@ -115,6 +115,23 @@ describe('spread queues in a cluster', { skip: withoutNats }, () => {
     for (const { messages } of await Promise.all(polls)) assert.equal(messages[0].data, 'late');
   });
 
+  it('does not start the wait of a long poll again when an empty shard finds its map stale', async () => {
+    const coordinator = await cluster.owner(cluster.brokers, 0);
+    const router = via(cluster.brokers.find((broker) => broker !== coordinator) as BrokerProcess);
+    const path = 'pop/queue/skewed?consumerGroup=g&subscriptionMode=all&batch=1&autoAck=true';
+    await router.configure('skewed');
+    await router.send('POST', 'push', { items: names.map(() => ({ queue: 'skewed', partition: 'one', payload: 1 })) });
+    for (const _ of names) await router.send('GET', path);
+    const timeoutMs = 2000;
+    const startedMs = performance.now();
+    const polls = Promise.all([1, 2, 3].map(() => router.request('GET', `${path}&wait=true&timeout=${timeoutMs}`)));
+    const parked = async () => (await via(coordinator).send('GET', 'resources/tenant')).use.parkedPolls;
+    await until(async () => (await parked()) === 3 || performance.now() > startedMs + timeoutMs, 'the pops wait');
+    await via(coordinator).configure('another');
+    for (const { status } of await polls) assert.equal(status, 204);
+    assert.ok(performance.now() - startedMs < 2 * timeoutMs);
+  });
+
   it('leaves no lease behind while long polls race and epochs rise', async () => {
     const brokers = rotated(0);
     const rounds = 10;

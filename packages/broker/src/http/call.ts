@@ -117,6 +117,8 @@ export interface Routed extends TenantPlace {
   /** A queue of the request that is being created or deleted. */
   changingQueue: string;
   isRerouted: boolean;
+  /** Replaces the query if the request is rerouted. */
+  reroutedQuery?: string;
   /** The response has the headers of forwarding/shard-hints.ts. */
   isDescribed: boolean;
 }

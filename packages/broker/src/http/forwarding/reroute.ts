@@ -27,7 +27,8 @@ export function reroute(routing: Routing, exchange: Exchange, refusal: Refusal):
     }
     exchange.warnings = [];
     const finish = (answer: ForwardedResponse | Refusal): void => respond(exchange, answer);
-    response.once('close', new Forward(call, route, coordinator, read).send({ answered: finish, refused: finish }));
+    const options = routed.reroutedQuery === undefined ? read : { ...read, query: routed.reroutedQuery };
+    response.once('close', new Forward(call, route, coordinator, options).send({ answered: finish, refused: finish }));
   };
   refreshMap(routing, routed, epoch, refusal.changingQueue ?? routed.changingQueue)
     .then(send)

@@ -121,8 +121,15 @@ async function pop(spread: SpreadRequest, query: PopQuery): Promise<void> {
   if (width === changing) return exchange.refuse(changingRefusal(queue));
   const routed = routedPop(spread, queue, query);
   exchange.cancelWith(() => routed.cancel());
+  const { time } = spread.routing;
+  const deadlineMs = time.nowMs() + query.waitMs;
   const answer = await routed.run();
   if (answer === null) return;
+  // A long poll may find its map stale late, when it first asks an empty shard. It then waits only for the time that is left.
+  if (query.waitMs > 0 && isStale(answer) && call.routed !== undefined) {
+    const timeout = String(Math.max(1, Math.round(deadlineMs - time.nowMs())));
+    call.routed.reroutedQuery = changed(call.query, { timeout });
+  }
   const isChanged = statusOf(answer) === 409 && spread.tenant.queues.get(queue) !== width;
   respond(exchange, isChanged ? changingRefusal(queue) : answer);
 }
