@@ -151,7 +151,13 @@ describe('a spread queue', () => {
     assert.ok(got.every(({ deliveryAttempt }) => deliveryAttempt === 1));
   });
 
-  it('returns to a shard that was empty, however its messages become ready', async () => {
+  it('returns to a shard that was empty, however its messages become ready', async (t) => {
+    const shared = broker;
+    broker = await BrokerProcess.pooled({ ...settings, clock });
+    t.after(async () => {
+      await broker.dispose();
+      broker = shared;
+    });
     const queue = await make();
     const [busy] = names;
     const quiet = names.find((name) => shardOfName(name) !== shardOfName(busy)) as string;
@@ -180,6 +186,25 @@ describe('a spread queue', () => {
     await send('POST', `${partitionPath}/resume`);
     assert.equal((await popUntilQuiet(200))?.data, 'paused');
   });
+
+  for (const removed of ['group', 'filtered group', 'queue'] as const) {
+    it(`ends the long polls of a deleted ${removed}, which do not create it again in the shards that were empty`, async () => {
+      const queue = await make();
+      const query = `consumerGroup=${queue}&subscriptionMode=all&batch=1${removed === 'filtered group' ? '&where=data%3E0' : ''}`;
+      await pop(queue, query);
+      await push(names.map(() => ({ queue, partition: names[0], payload: 1 })));
+      for (const _ of names) await ack(await pop(queue, query), queue);
+      const polls = [1, 2, 3].map(() => pop(queue, `${query}&wait=true&timeout=60000`));
+      const parked = async () => (await send('GET', '/api/v1/resources/tenant')).body.use.parkedPolls;
+      await until(async () => (await parked()) === 3, 'the pops wait');
+
+      const path = `/api/v1/${removed === 'queue' ? 'resources/queues' : 'consumer-groups'}/${queue}`;
+      assert.equal((await send('DELETE', path)).status, 200);
+      await until(async () => (await parked()) === 0, 'no pop waits');
+      assert.deepEqual(await Promise.all(polls), [[], [], []]);
+      assert.equal((await send('GET', path)).status, 404);
+    });
+  }
 
   it('commits what it delivers to a waiting pop with autoAck, and loses nothing', async () => {
     const queue = await make();

@@ -37,6 +37,7 @@ import {
 import { isIdempotentAck, isIdempotentPush } from './idempotence.ts';
 import { answerWith, idempotent, once, type PeerCall, read, served, shardWide, unchanged } from './operation.ts';
 import { copyAckOutcome, copyPushOutcome, withDues } from './parts.ts';
+import type { WatchEnd } from './shard-turns.ts';
 
 type Named<More> = { readonly name: string } & Readonly<More>;
 
@@ -200,7 +201,7 @@ export const kernelCalls = {
   seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
   introduce: { peer: idempotent<GroupOnQueue & { readonly start?: GroupStart }, object>('introduce') },
   watchReady: {
-    peer: read<GroupOnQueue & { readonly waitMs: number }, { readonly stayedEmpty: boolean }>('watchReady'),
+    peer: read<GroupOnQueue & { readonly waitMs: number }, WatchEnd>('watchReady'),
   },
   registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },
   adopt: {

@@ -5,7 +5,8 @@
  * delivery wins, and the other leases are released. Messages that are committed on delivery cannot be released, so such a pop waits with a
  * probe, releases that too, and then takes the messages where they are.
  *
- * Shards that are known to be empty come last: see shard-turns.ts. A response without messages means that every shard was asked.
+ * Shards that are known to be empty come last: see shard-turns.ts. A pop that waits for its whole time, or not at all, responds without
+ * messages only after it has asked every shard.
  *
  * An unavailable shard does not hold back the others. Its error is the answer only if they have no messages.
  */
@@ -16,7 +17,7 @@ import { isRefused } from './called.ts';
 import type { Pending, Routing } from './router.ts';
 import { type SpreadTenant, shardsWithLanes } from './shard-map.ts';
 import { pause } from './shard-time.ts';
-import { ShardTurns } from './shard-turns.ts';
+import { type Join, ShardTurns, type WatchEnd } from './shard-turns.ts';
 
 export interface PopAttempt {
   /** Takes one message under a lease, whatever the client asked for. */
@@ -64,6 +65,8 @@ const retryMs = 1000;
 const watchMs = 20_000;
 /** Longest time for which a waiting pop relies on watches alone. */
 const lingerMsMax = 100;
+/** A shard's timer may end a wait this much before the router's deadline. */
+const timerErrorMs = 5;
 
 export class RoutedPop<Response> {
   readonly #routing: Routing;
@@ -150,13 +153,13 @@ export class RoutedPop<Response> {
     this.#empty.clear();
   }
 
-  #watch(shard: number): Promise<boolean> | null {
+  #watch(shard: number): Promise<WatchEnd> | null {
     const { router, map } = this.#routing;
     const watched = this.#source.watched();
     if (watched === null) return null;
     return router
       .call(shard, 'watchReady', { ...watched, waitMs: watchMs }, map.contextOf(this.#source.tenant()))
-      .then((outcome) => !isRefused(outcome) && outcome.stayedEmpty);
+      .then((outcome) => (isRefused(outcome) ? { stayedEmpty: false } : outcome));
   }
 
   /** Resolves with null if the pop is to wait, or was cancelled. */
@@ -210,7 +213,9 @@ export class RoutedPop<Response> {
         if (isWon) return this.#release(popped);
         if (popped.kind === 'unavailable') errors.set(shard, popped);
         else errors.delete(shard);
-        if (!isFinal(popped)) shards.forEach(join);
+        // After a deletion has ended the wait, a pop in another shard would create the group or queue again.
+        const isEndedEarly = popped.kind === 'empty' && time.nowMs() < deadlineMs - timerErrorMs;
+        if (!isFinal(popped) && !isEndedEarly) for (const each of shards) join(each);
         if (isFinal(popped) || waiting === 0) {
           isWon = true;
           cancelLinger?.();
@@ -219,16 +224,19 @@ export class RoutedPop<Response> {
           return resolve(isFinal(popped) ? popped : ([...errors.values()][0] ?? popped));
         }
         // A shard that changes its owner may also end the wait early, without an error.
+        await waitAgain(shard);
+      };
+      const waitAgain = async (shard: number): Promise<void> => {
         await pause(time, retryMs);
         if (!isWon && !this.#isCancelled && time.nowMs() < deadlineMs) void wait(shard);
       };
-      const join = (shard: number): void => {
+      const join: Join = (shard, hasEnded) => {
         if (joined.has(shard) || this.#isCancelled) return;
         joined.add(shard);
-        void wait(shard);
+        void (hasEnded ? waitAgain(shard) : wait(shard));
       };
       const unwatched = shards.filter((shard) => !turns.isWatched(shard));
-      (unwatched.length > 0 ? unwatched : shards).forEach(join);
+      for (const shard of unwatched.length > 0 ? unwatched : shards) join(shard);
       turns.wait(join);
       // For as long as trying the watched shards would have taken, a watch finds a message there sooner than those tries.
       const lingerMs = Math.min(lingerMsMax, (triesMs * (shards.length - unwatched.length)) / (unwatched.length || 1));

@@ -6,11 +6,18 @@
  * message which arrives in a watched one is delivered without a further round trip.
  */
 
-/** Resolves with true if the shard stayed empty until the watch ran out. Null = it cannot be watched now. */
-export type Watch = (shard: number) => Promise<boolean> | null;
+export interface WatchEnd {
+  /** The shard stayed empty until the watch ran out. */
+  readonly stayedEmpty: boolean;
+  /** The shard has ended the group's waiting pops. A new one could create a deleted group or queue again. */
+  readonly endsWaits?: boolean;
+}
 
-/** Makes a waiting pop wait in a shard too, unless it does already. */
-export type Join = (shard: number) => void;
+/** Null = the shard cannot be watched now. */
+export type Watch = (shard: number) => Promise<WatchEnd> | null;
+
+/** Makes a waiting pop wait in a shard too, unless it does already. `hasEnded`: it goes on as if that wait had just ended. */
+export type Join = (shard: number, hasEnded?: boolean) => void;
 
 /** Pops in a row that must find a shard empty. Under an even load, a watch would end before it has saved what it costs. */
 const missesMin = 4;
@@ -41,13 +48,13 @@ export class ShardTurns {
     }
   }
 
-  #watch(shard: number, ended: Promise<boolean> | null): void {
+  #watch(shard: number, ended: Promise<WatchEnd> | null): void {
     if (ended === null) return;
     this.#watched.add(shard);
-    void ended.then((stayedEmpty) => {
+    void ended.then(({ stayedEmpty, endsWaits }) => {
       this.#watched.delete(shard);
       if (!stayedEmpty) this.#misses[shard] = 0;
-      for (const join of this.#waiting) join(shard);
+      for (const join of this.#waiting) join(shard, endsWaits);
     });
   }
 

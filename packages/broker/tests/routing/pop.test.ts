@@ -139,6 +139,31 @@ describe('pops of a spread queue with empty shards', () => {
     assert.deepEqual(await shards.waitsByShard(), [1, 1, 1, 1]);
   });
 
+  it('end without a new attempt when the shards end all waits, as at a shutdown', async () => {
+    const shards = await Shards.warm();
+    shards.messages.fill(0);
+    const pops = [shards.pop(1000), shards.pop(1000)];
+    await settle();
+    shards.asked = [];
+    await shards.endWatch(0, { stayedEmpty: false, endsWaits: true });
+    for (const pop of [...shards.waiting].reverse()) pop.end('empty');
+    await settle();
+    assert.deepEqual(shards.asked, []);
+    assert.deepEqual(await Promise.all(pops), ['empty', 'empty']);
+  });
+
+  it('return after a pause to an empty shard that alone has ended its waits', async () => {
+    const shards = await Shards.warm();
+    shards.messages.fill(0);
+    for (let i = 0; i < 2; i++) void shards.pop(5000);
+    await settle();
+    await shards.endWatch(0, { stayedEmpty: false, endsWaits: true });
+    shards.endWait(0, 'empty');
+    assert.deepEqual(await shards.waitsByShard(), [0, 1, 2, 1]);
+    for (const action of shards.timers) action();
+    assert.deepEqual(await shards.waitsByShard(), [2, 1, 2, 1]);
+  });
+
   it('wait in the empty shards when the other one fails', async () => {
     const shards = await Shards.warm();
     shards.messages.fill(0);

@@ -14,11 +14,14 @@ export interface WatchRequest extends GroupOnQueue {
 export interface WatchOutcome {
   /** The group had no ready partition for the whole time. */
   readonly stayedEmpty: boolean;
+  /** The shard has ended the group's waiting pops: the group or its queue is being deleted, or the shard stops. */
+  readonly endsWaits?: boolean;
 }
 
 type End = (result: WatchOutcome | Refusal) => void;
 
 const changed: WatchOutcome = { stayedEmpty: false };
+const waitsEnded: WatchOutcome = { stayedEmpty: false, endsWaits: true };
 
 export class ReadyWatches {
   readonly #session: Session;
@@ -74,14 +77,22 @@ export class ReadyWatches {
     for (const end of this.#watches.get(subscription) ?? []) end(result);
   }
 
-  endAll(): void {
-    this.#isClosed = true;
-    for (const subscription of this.#watches.keys()) this.notify(subscription);
+  /** Called for everything that would end a waiting pop of the group. */
+  end(subscription: Subscription): void {
+    this.notify(subscription, waitsEnded);
   }
 
-  endOf(tenant: number): void {
-    for (const subscription of this.#watches.keys())
-      if (subscription.queue.tenant === tenant) this.notify(subscription);
+  endAll(): void {
+    this.#isClosed = true;
+    for (const subscription of this.#watches.keys()) this.end(subscription);
+  }
+
+  /** Ends the watches of a tenant, or of one of its queues. */
+  endOf(tenant: number, queueName?: string): void {
+    for (const subscription of this.#watches.keys()) {
+      const { queue } = subscription;
+      if (queue.tenant === tenant && (queueName === undefined || queue.name === queueName)) this.end(subscription);
+    }
   }
 
   refuseAll(refusal: Refusal): void {

@@ -243,13 +243,14 @@ export class Session {
   /** All requests that wait for something. */
   get parked(): readonly { endAll(): void; endOf(tenant: number): void; refuseAll(refusal: Refusal): void }[] {
     return [
+      // First, so that a router which learns of an ended pop sends no other one in its place.
+      this.readyWatches,
       this.parkedPops,
       this.parkedFetches,
       this.parkedPolls,
       this.parkedWatches,
       this.parkedLocks,
       this.parkedStatuses,
-      this.readyWatches,
     ];
   }
 

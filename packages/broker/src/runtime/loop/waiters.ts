@@ -65,7 +65,7 @@ export class Waiters implements ReadyListener {
   readonly #appends: AppendListener | null;
   readonly #pace: ParkedCount;
   /** Told of every group that may have messages, whether a pop waits for them or not. */
-  watches: { notify(subscription: Subscription): void } | null = null;
+  watches: { notify(subscription: Subscription): void; end(subscription: Subscription): void } | null = null;
 
   /** @param appends another listener for appends, of whatever group. */
   constructor(state: BrokerState, appends: AppendListener | null, pace: ParkedCount) {
@@ -298,7 +298,7 @@ export class Waiters implements ReadyListener {
   }
 
   subscriptionRemoved(subscription: Subscription): void {
-    this.watches?.notify(subscription);
+    this.watches?.end(subscription);
     if (this.count === 0) return;
     const { group, queue } = subscription;
     // The registration of these pops was deleted: they end empty, and the next pop registers the group again.

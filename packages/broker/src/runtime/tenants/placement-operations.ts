@@ -38,9 +38,10 @@ export class PlacementOperations implements PlacementEngine {
   }
 
   #write(record: PlacementRecord): void {
-    const { journal, parkedPops } = this.#session;
+    const { journal, parkedPops, readyWatches } = this.#session;
     journal.write.placement(record);
     if (record.state !== 'changing') return;
+    readyWatches.endOf(record.tenant, record.queue);
     for (const pop of parkedPops.all())
       if (pop.caller.tenant === record.tenant && (pop.labels !== null || pop.queueName === record.queue)) pop.end();
   }
