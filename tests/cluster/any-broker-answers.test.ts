@@ -1,6 +1,7 @@
 /** Three brokers over one log: any of them answers every request, also while the one that decides is killed, handed over or missing. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import { LaneClient } from '@lanemq/client';
@@ -308,7 +309,8 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
 
       const appends = 'lanemq_cluster_append_seconds_count';
       const appended = await figure(owner.client, appends);
-      const payload = 'x'.repeat(100_000);
+      // The leader would compress a repetitive one.
+      const payload = randomBytes(75_000).toString('base64');
       const streamBytes = 'lanemq_cluster_stream_bytes';
       await eventually(
         async () => (await figure(owner.client, streamBytes)) > 0,
