@@ -65,6 +65,7 @@ export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './me
 export type { Cancel, Runnable } from './operation.ts';
 export type { GroupOnQueue, PartitionRef } from './partition-ref.ts';
 export type { Fence, PlacementEngine } from './placement-engine.ts';
+export type { ReadyWatchOutcome, ReadyWatchRequest } from './ready-watch.ts';
 export {
   type LetterFilter,
   type QueueLetterFilter,

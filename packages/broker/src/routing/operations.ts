@@ -12,7 +12,7 @@ import {
   type SwitchesRecord,
   type TenantPlacements,
 } from '../core/mod.ts';
-import type { AuditList, AuditRequest } from '../engine/mod.ts';
+import type { AuditList, AuditRequest, ReadyWatchOutcome, ReadyWatchRequest } from '../engine/mod.ts';
 import {
   AuditNote,
   type ClusterView,
@@ -37,7 +37,6 @@ import {
 import { isIdempotentAck, isIdempotentPush } from './idempotence.ts';
 import { answerWith, idempotent, once, type PeerCall, read, served, shardWide, unchanged } from './operation.ts';
 import { copyAckOutcome, copyPushOutcome, withDues } from './parts.ts';
-import type { WatchEnd } from './shard-turns.ts';
 
 type Named<More> = { readonly name: string } & Readonly<More>;
 
@@ -200,9 +199,7 @@ export const kernelCalls = {
   },
   seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
   introduce: { peer: idempotent<GroupOnQueue & { readonly start?: GroupStart }, object>('introduce') },
-  watchReady: {
-    peer: read<GroupOnQueue & { readonly waitMs: number }, WatchEnd>('watchReady'),
-  },
+  watchReady: { peer: read<ReadyWatchRequest, ReadyWatchOutcome>('watchReady') },
   registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },
   adopt: {
     peer: idempotent<{ readonly queue: string; readonly records: readonly SubscriptionRecord[] }, object>('adopt'),

@@ -12,12 +12,12 @@
  */
 
 import type { GroupStart, Refusal } from '../core/mod.ts';
-import type { GroupOnQueue } from '../engine/mod.ts';
+import type { GroupOnQueue, ReadyWatchOutcome } from '../engine/mod.ts';
 import { isRefused } from './called.ts';
 import type { Pending, Routing } from './router.ts';
 import { type SpreadTenant, shardsWithLanes } from './shard-map.ts';
 import { pause } from './shard-time.ts';
-import { type Join, ShardTurns, type WatchEnd } from './shard-turns.ts';
+import { type Join, ShardTurns } from './shard-turns.ts';
 
 export interface PopAttempt {
   /** Takes one message under a lease, whatever the client asked for. */
@@ -153,7 +153,7 @@ export class RoutedPop<Response> {
     this.#empty.clear();
   }
 
-  #watch(shard: number): Promise<WatchEnd> | null {
+  #watch(shard: number): Promise<ReadyWatchOutcome> | null {
     const { router, map } = this.#routing;
     const watched = this.#source.watched();
     if (watched === null) return null;

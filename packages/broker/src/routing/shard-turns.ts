@@ -6,15 +6,10 @@
  * message which arrives in a watched one is delivered without a further round trip.
  */
 
-export interface WatchEnd {
-  /** The shard stayed empty until the watch ran out. */
-  readonly stayedEmpty: boolean;
-  /** The shard has ended the group's waiting pops. A new one could create a deleted group or queue again. */
-  readonly endsWaits?: boolean;
-}
+import type { ReadyWatchOutcome } from '../engine/mod.ts';
 
 /** Null = the shard cannot be watched now. */
-export type Watch = (shard: number) => Promise<WatchEnd> | null;
+export type Watch = (shard: number) => Promise<ReadyWatchOutcome> | null;
 
 /** Makes a waiting pop wait in a shard too, unless it does already. `hasEnded`: it goes on as if that wait had just ended. */
 export type Join = (shard: number, hasEnded?: boolean) => void;
@@ -48,7 +43,7 @@ export class ShardTurns {
     }
   }
 
-  #watch(shard: number, ended: Promise<WatchEnd> | null): void {
+  #watch(shard: number, ended: Promise<ReadyWatchOutcome> | null): void {
     if (ended === null) return;
     this.#watched.add(shard);
     void ended.then(({ stayedEmpty, endsWaits }) => {

@@ -3,25 +3,14 @@
  * and is no consumer: it counts for no quota or metric. It is only a hint, so its response does not wait for the disk.
  */
 import { findQueue, type Refusal, type Subscription } from '../../core/mod.ts';
-import type { Cancel, GroupOnQueue, Reply } from '../../engine/mod.ts';
+import type { Cancel, ReadyWatchOutcome, ReadyWatchRequest, Reply } from '../../engine/mod.ts';
 import { FetchedFacts } from '../store/store-access.ts';
 import type { Session } from './session.ts';
 
-export interface WatchRequest extends GroupOnQueue {
-  readonly waitMs: number;
-}
+type End = (result: ReadyWatchOutcome | Refusal) => void;
 
-export interface WatchOutcome {
-  /** The group had no ready partition for the whole time. */
-  readonly stayedEmpty: boolean;
-  /** The shard has ended the group's waiting pops: the group or its queue is being deleted, or the shard stops. */
-  readonly endsWaits?: boolean;
-}
-
-type End = (result: WatchOutcome | Refusal) => void;
-
-const changed: WatchOutcome = { stayedEmpty: false };
-const waitsEnded: WatchOutcome = { stayedEmpty: false, endsWaits: true };
+const changed: ReadyWatchOutcome = { stayedEmpty: false };
+const waitsEnded: ReadyWatchOutcome = { stayedEmpty: false, endsWaits: true };
 
 export class ReadyWatches {
   readonly #session: Session;
@@ -32,7 +21,7 @@ export class ReadyWatches {
     this.#session = session;
   }
 
-  watch({ queue: name, group, waitMs }: WatchRequest, reply: Reply<WatchOutcome>): Cancel {
+  watch({ queue: name, group, waitMs }: ReadyWatchRequest, reply: Reply<ReadyWatchOutcome>): Cancel {
     const { context, host, schedule } = this.#session;
     let isOpen = true;
     let remove = (): void => undefined;
@@ -72,7 +61,7 @@ export class ReadyWatches {
   }
 
   /** Called for everything that would wake a waiting pop of the group. */
-  notify(subscription: Subscription, result: WatchOutcome | Refusal = changed): void {
+  notify(subscription: Subscription, result: ReadyWatchOutcome | Refusal = changed): void {
     if (this.#watches.size === 0) return;
     for (const end of this.#watches.get(subscription) ?? []) end(result);
   }
