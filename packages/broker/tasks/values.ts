@@ -78,12 +78,16 @@ export function validateStored(schema: StandardSchema, value: unknown, subject: 
 
 type SchemaResult = Awaited<ReturnType<StandardSchema['~standard']['validate']>>;
 
+/** The place of a schema's issue, such as `pages.0.text`; empty for the value itself. */
+export const pathOf = ({ path = [] }: NonNullable<SchemaResult['issues']>[number]): string =>
+  path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
+
 /** @throws LaneError `bad_payload` if the result has issues. */
 export function checkedValue(result: SchemaResult, subject: string): unknown {
   if (result.issues === undefined) return result.value;
-  const texts = result.issues.map(({ message, path = [] }) => {
-    const place = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
-    return place === '' ? message : `${place}: ${message}`;
+  const texts = result.issues.map((issue) => {
+    const path = pathOf(issue);
+    return path === '' ? issue.message : `${path}: ${issue.message}`;
   });
   throw new LaneError({ code: 'bad_payload', message: `${subject}: ${texts.join('; ')}`, issues: result.issues });
 }

@@ -1,6 +1,6 @@
 /** Converts the values of a job's log to JSON and back. A retry would find the same fault, so each ends the job. */
 import { DeadLetter } from '../../errors.ts';
-import { isLaneError, toJson } from '../../values.ts';
+import { isLaneError, pathOf, toJson } from '../../values.ts';
 
 export function storable(value: unknown, allowsToJson: boolean, subject: string): string {
   try {
@@ -16,8 +16,7 @@ export async function decoded(subject: string, decoding: Promise<unknown>): Prom
     return await decoding;
   } catch (error) {
     if (!(isLaneError(error) && error.code === 'bad_payload')) throw error;
-    const paths = error.issues.map(({ path = [] }) => path.map((part) => String(Object(part).key ?? part)).join('.'));
-    const places = [...new Set(paths)].filter((path) => path !== '');
+    const places = [...new Set(error.issues.map(pathOf))].filter((path) => path !== '');
     throw new DeadLetter(`${subject} has another type${places.length > 0 ? ` at ${places.join(', ')}` : ''}`);
   }
 }
