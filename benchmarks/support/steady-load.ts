@@ -12,7 +12,7 @@ export interface SteadyLoadOptions {
   readonly partitions: number;
   readonly producers: number;
   readonly consumers: number;
-  /** All partitions are in the last of so many shards. */
+  /** All partitions are in the last of this many shards. */
   readonly onlyShardOf?: number;
 }
 

@@ -65,7 +65,7 @@ export class FrameCodec {
   }
 
   encode(kind: FrameKind, epoch: number, number: number, body: Uint8Array): Uint8Array {
-    // Padding must keep its length.
+    // Heartbeats are never compressed, because erasure pads the stream with them.
     const compressed = kind === frameKind.entries || kind === frameKind.part ? this.#compress(body) : null;
     const frame = { kind, history: this.history, epoch, number, body: compressed ?? body };
     return encodeFrame({ ...frame, isCompressed: compressed !== null }, this.#host.plain);

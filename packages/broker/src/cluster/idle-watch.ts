@@ -1,6 +1,6 @@
 /** Heartbeat intervals without requests after which a shard is idle. */
 const idleIntervals = 10;
-/** Requests that are further apart are lone ones. */
+/** Two requests within this many heartbeat intervals end the idle state. */
 const burstIntervals = 6;
 
 /** Tells a leader whether its shard is idle. A lone request, such as a scrape of metrics, does not end that; a second one soon after does. */

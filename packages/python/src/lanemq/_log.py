@@ -32,7 +32,7 @@ REQUEST_ENTRIES_MAX = 1024
 _REQUEST_BYTES_MAX = 900_000
 _RETRY_SECONDS = 0.25
 # An append waits this long for a tenant that is at its quota, since a failure makes the step run again.
-_FULL_SECONDS = 300.0
+_QUOTA_WAIT_SECONDS = 300.0
 _RETRIED_CODES = NOT_APPLIED | {"outcome_unknown", "rate_limited", "overloaded"}
 
 _quote = json.encoder.encode_basestring_ascii
@@ -244,7 +244,7 @@ class JobLog:
 
     async def append(self, entries: list[bytes]) -> dict[str, Any]:
         text = b'{%s,"entries":[%s]}' % (self._lease, b",".join(entries))
-        deadline = monotonic() + _FULL_SECONDS
+        deadline = monotonic() + _QUOTA_WAIT_SECONDS
         outcome = await self._appender.send(self._job, text, len(entries))
         while isinstance(outcome, LaneError) and outcome.code == "storage_quota_exceeded" and monotonic() < deadline:
             self._job._raise_if_stopped()

@@ -56,7 +56,7 @@ const openLookMs = 100;
 const trimMs = 60_000;
 /** Interval at which the shared log is asked for its size. */
 const measureMs = 5000;
-/** A follower of an idle shard skips so many of those in a row. */
+/** A follower of an idle shard skips this many measurements in a row. */
 const idleSkipsMax = 3;
 /** A short erasure period shortens both intervals down to this. */
 const intervalMsMin = 1000;

@@ -165,7 +165,7 @@ export const bench = callCommand({
     {
       flag: '--seconds',
       value: 'count',
-      meaning: `Push and consume at the same time for so long, on the spread queue ${sharedQueue}. Several processes can share it, so it is not deleted. Latencies then include waiting for the other side.`,
+      meaning: `Push and consume at the same time for this many seconds, on the spread queue ${sharedQueue}. Several processes can share it, so it is not deleted. Latencies then include waiting for the other side.`,
     },
   ],
   run: async (call) => {

@@ -194,6 +194,7 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const { state: messageState, outcome: known, ...rest } = view;
     // An older leader may have passed the message without a record.
     const hasOutcome = final && schedule.deferredOutcomes.isEmpty && recordsJobs(context);
+    // On Node 20, a leading spread would give each of these objects a hidden class of its own.
     const status = {
       state: messageState,
       ...rest,

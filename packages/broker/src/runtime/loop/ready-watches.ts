@@ -32,7 +32,7 @@ export class ReadyWatches {
     const end: End = (result) => {
       if (!isOpen) return;
       cancel();
-      // A record is being applied.
+      // Respond later, because this may be called while a record is being applied.
       host.scheduler.soon(() => {
         if (!('code' in result)) reply.encode(result);
         reply.send('code' in result ? result : null);

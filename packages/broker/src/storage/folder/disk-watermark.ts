@@ -12,7 +12,7 @@ import type { DiskSpace, Scheduler } from '../../platform/ports/mod.ts';
 import type { ReservedDisk } from '../reserve.ts';
 
 const lookMs = 500;
-/** An idle shard skips so many checks in a row. */
+/** An idle shard skips this many checks in a row. */
 const idleSkipsMax = 9;
 /** Largest share of a small disk that the reserve takes. */
 const reserveShareMax = 1 / 16;

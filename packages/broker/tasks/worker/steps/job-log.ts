@@ -10,9 +10,9 @@ export type Entry = Pick<LogEntry, 'at' | 'outside' | 'value'>;
 
 const outagePauseMs = 500;
 /** An append waits this long for a tenant that is at its quota, since a failure makes the step run again. */
-const fullWaitMs = 300_000;
+const quotaWaitMs = 300_000;
 
-/** Halves `items` for as long as the broker or a proxy refuses their size. `store` also gets the index of a part. */
+/** Halves `items` for as long as the broker or a proxy refuses their size. `store` also gets the index of its first item. */
 export async function storeInParts<Item>(
   items: readonly Item[],
   store: (part: readonly Item[], start: number) => Promise<unknown>,
@@ -89,7 +89,7 @@ export class JobLog {
   /** False if the log already has an entry of this kind and name. */
   async append(entry: NewLogEntry): Promise<boolean> {
     try {
-      const appended = await this.throughOutage(() => this.client.jobs.append(this.#job.message, entry), fullWaitMs);
+      const appended = await this.throughOutage(() => this.client.jobs.append(this.#job.message, entry), quotaWaitMs);
       this.#clock = { brokerTime: appended.now, localMs: performance.now() };
       this.length = Math.max(this.length, appended.length);
       if (appended.cancelled) this.#job.interrupt(new LaneError({ code: 'conflict', message: 'it was cancelled' }));
@@ -104,9 +104,9 @@ export class JobLog {
     }
   }
 
-  /** Repeats a request until the broker is back or the job is interrupted. */
-  async throughOutage<T>(request: () => Promise<T>, whileFullMs = 0): Promise<T> {
-    for (const endMs = performance.now() + whileFullMs; ; ) {
+  /** Repeats a request until the broker is back or the job is interrupted, and for `atQuotaMs` if the tenant is at its quota. */
+  async throughOutage<T>(request: () => Promise<T>, atQuotaMs = 0): Promise<T> {
+    for (const endMs = performance.now() + atQuotaMs; ; ) {
       try {
         return await request();
       } catch (error) {

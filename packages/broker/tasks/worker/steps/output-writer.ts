@@ -24,6 +24,7 @@ export class OutputWriter {
   readonly #unsent: Part[] = [];
   /** Steps that have valid output. */
   readonly #steps = new Set<string | null>();
+  /** Steps that have started or written in this run. */
   readonly #startedSteps = new Set<string | null>();
   /** The chunks that earlier runs wrote outside steps, as JSON, and how many of them this run has written again. */
   #earlier: string[] | null = null;
