@@ -39,6 +39,8 @@ class Server:
         with contextlib.suppress(OSError):
             for responses in connections:
                 self._open.append(connection := self._listener.accept()[0])
+                # Closing with unread input resets the connection, and drops what Nagle's algorithm has held back.
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 for response in responses:
                     self.heads.append(connection.recv(4096).partition(b"\r\n\r\n")[0].decode())
                     for at in range(0, len(response), 5):
