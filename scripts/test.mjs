@@ -50,6 +50,7 @@ const versions = new Map(
  */
 const nodeArgsOf = (job) => [
   '--min-semi-space-size=16',
+  '--initial-old-space-size=128',
   '--single-threaded',
   versions.get(job.node ?? process.execPath).startsWith('v20.')
     ? '--interrupt-budget=2000000'
@@ -80,12 +81,23 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => p
 /** With NODE_EXTRA_CA_CERTS, each Node process parses all certificates at its start. Only npm needs it: see tests/install/sandbox.ts. */
 const { NODE_EXTRA_CA_CERTS: NPM_EXTRA_CA_CERTS, ...inherited } = process.env;
 
+/**
+ * Each start of a simulated broker allocates large buffers that stay mostly unused. With a fixed threshold, glibc maps them
+ * instead of filling them with zeros: see mallopt(3).
+ */
+const mappedBuffers = { MALLOC_MMAP_THRESHOLD_: '1000000', MALLOC_TRIM_THRESHOLD_: String(2 ** 28) };
+
 /** @param {import('./test-suites.mjs').Job} job */
 async function run(job) {
   const startedAtMs = performance.now();
   const child = spawn(job.node ?? process.execPath, [...nodeArgsOf(job), compiled(job.file)], {
     cwd: root,
-    env: { ...inherited, NPM_EXTRA_CA_CERTS, ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }) },
+    env: {
+      ...inherited,
+      NPM_EXTRA_CA_CERTS,
+      ...(isPromiseHeavy(job) && mappedBuffers),
+      ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }),
+    },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });

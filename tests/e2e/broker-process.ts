@@ -45,7 +45,9 @@ export function sized(small: number, full: number): number {
 export const soakTest = (slow ? test : () => undefined) as typeof test;
 
 /** The V8 flags of scripts/test.mjs suit short-lived brokers too. The soak keeps the defaults. */
-const lazyV8 = slow ? [] : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation)/.test(flag));
+export const lazyV8 = slow
+  ? []
+  : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation)/.test(flag));
 
 export interface BrokerSettings {
   /** Default: a fresh temporary folder, removed by `dispose`. */

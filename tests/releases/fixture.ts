@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { brotliDecompressSync } from 'node:zlib';
 import { type BrokerChild, startBrokerChild } from '../../scripts/lib/broker-child.ts';
 import { S3Mock } from '../../scripts/lib/s3-mock.ts';
+import { lazyV8 } from '../e2e/broker-process.ts';
 import { unpackFolder } from './folder-archive.ts';
 import { differenceFrom } from './questions.ts';
 
@@ -88,7 +89,7 @@ export async function openFixture(t: TestContext, name: string): Promise<Fixture
     clock,
     `const { now } = Date; Date.now = () => now() + ${shiftMs}; require('os').uptime = process.uptime;`,
   );
-  const nodeArgs = ['--require', clock];
+  const nodeArgs = [...lazyV8, '--require', clock];
   const keyArgs = ['--encryption-key-file', join(parent, 'key')];
   await writeFile(keyArgs[1], keyEnvironment.LANEMQ_ENCRYPTION_KEY, { mode: 0o600 });
   const serve = async (args: readonly string[] = [], dataFolder = folder): Promise<BrokerChild> => {

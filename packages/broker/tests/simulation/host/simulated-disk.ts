@@ -409,10 +409,13 @@ export class SimulatedDisk implements Disk {
 
   #noteSectors(inode: Inode, from: number, end: number): void {
     const writeNumber = ++this.#changeNumber;
-    for (let sector = Math.floor(from / sectorBytes); sector * sectorBytes < end; sector++) {
-      const start = sector * sectorBytes;
-      const bytes = new Uint8Array(sectorBytes);
-      bytes.set(inode.visible.subarray(start, Math.min(start + sectorBytes, inode.visible.length)));
+    const first = Math.floor(from / sectorBytes);
+    const last = Math.ceil(end / sectorBytes) - 1;
+    const copy = new Uint8Array((last + 1 - first) * sectorBytes);
+    copy.set(inode.visible.subarray(first * sectorBytes, (last + 1) * sectorBytes));
+    for (let sector = first; sector <= last; sector++) {
+      const start = (sector - first) * sectorBytes;
+      const bytes = copy.subarray(start, start + sectorBytes);
       const versions = inode.unsynced.get(sector);
       const version = { bytes, writeNumber, isForgotten: false };
       if (versions === undefined) inode.unsynced.set(sector, [version]);
