@@ -89,11 +89,16 @@ export async function openFixture(t: TestContext, name: string): Promise<Fixture
     clock,
     `const { now } = Date; Date.now = () => now() + ${shiftMs}; require('os').uptime = process.uptime;`,
   );
-  const nodeArgs = [...lazyV8, '--require', clock];
+  const nodeArgs = ['--require', clock];
   const keyArgs = ['--encryption-key-file', join(parent, 'key')];
   await writeFile(keyArgs[1], keyEnvironment.LANEMQ_ENCRYPTION_KEY, { mode: 0o600 });
   const serve = async (args: readonly string[] = [], dataFolder = folder): Promise<BrokerChild> => {
-    const broker = await startBrokerChild({ dataFolder, port: 0, args: [...keyArgs, ...args], nodeArgs });
+    const broker = await startBrokerChild({
+      dataFolder,
+      port: 0,
+      args: [...keyArgs, ...args],
+      nodeArgs: [...lazyV8, ...nodeArgs],
+    });
     brokers.push(broker);
     return broker;
   };
