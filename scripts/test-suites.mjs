@@ -164,6 +164,7 @@ const longest = [
   'tests/crash/',
   'tests/e2e/shards',
   'tests/examples',
+  'packages/broker/tests/storage/backup/',
   simulation,
 ];
 
@@ -278,7 +279,11 @@ export function jobsOf(suite, { shards, nodes = [] } = {}) {
       .filter((file) => matches(file, onEveryNode) && !(node === process.execPath && chosen.includes(file)))
       .map((file) => ({ file, node })),
   );
-  return [...chosen.map((file) => ({ file })), ...repeated];
+  // The repeated files mostly wait, so they are spread among the others.
+  return [chosen.map((file) => ({ file })), repeated]
+    .flatMap((jobs) => jobs.map((job, index) => ({ job, position: index / jobs.length })))
+    .sort((a, b) => a.position - b.position)
+    .map(({ job }) => job);
 }
 
 /** @type {(part: string) => Job[]} */
