@@ -238,10 +238,10 @@ export const isCluster = ({ file }) =>
   ]);
 
 /**
- * Tests on a simulated host, which run with untracked-promises.cjs.
+ * Tests on a simulated host. They run with untracked-promises.cjs and their own allocator settings.
  * @type {(job: Job) => boolean}
  */
-export const isPromiseHeavy = ({ file }) =>
+export const isSimulated = ({ file }) =>
   /^packages\/broker\/tests\/(simulation|runtime|features|storage|cluster)\//.test(file);
 
 /** @type {(file: string) => boolean} */

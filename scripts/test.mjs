@@ -16,7 +16,7 @@ import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { isCluster, isPromiseHeavy, jobsOf, soakJobsOf } from './test-suites.mjs';
+import { isCluster, isSimulated, jobsOf, soakJobsOf } from './test-suites.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -55,7 +55,7 @@ const nodeArgsOf = (job) => [
   versions.get(job.node ?? process.execPath).startsWith('v20.')
     ? '--interrupt-budget=2000000'
     : '--invocation-count-for-turbofan=30000',
-  ...(isPromiseHeavy(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
+  ...(isSimulated(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
   ...(readFileSync(root + job.file, 'utf8').includes("'fast-check'")
     ? ['--import', `${root}scripts/seed-properties.mjs`]
     : []),
@@ -95,7 +95,7 @@ async function run(job) {
     env: {
       ...inherited,
       NPM_EXTRA_CA_CERTS,
-      ...(isPromiseHeavy(job) && mappedBuffers),
+      ...(isSimulated(job) && mappedBuffers),
       ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }),
     },
     stdio: ['ignore', 'pipe', 'pipe'],
