@@ -8,6 +8,7 @@ COPY packages/broker/package.json packages/broker/
 COPY packages/client/package.json packages/client/
 COPY packages/dashboard/package.json packages/dashboard/
 COPY packages/protocol/package.json packages/protocol/
+COPY packages/tasks/package.json packages/tasks/
 RUN npm ci --ignore-scripts --no-audit --no-fund --cache /tmp/npm && rm -r /tmp/npm
 
 # scripts/release.mjs makes the other artifacts from this stage too.

@@ -22,7 +22,7 @@ const sources = [
   [/^(@lanemq\/client(\/.*)?|lanemq\/client)$/, 'packages/client/src'],
   [/^@lanemq\/protocol$/, 'packages/protocol/src'],
   [/^lanemq\/postgres$/, 'packages/broker/connectors'],
-  [/^lanemq\/tasks/, 'packages/broker/tasks'],
+  [/^@?lanemq\/tasks/, 'packages/tasks/src'],
   [/^lanemq$/, 'packages/broker/src/app/mod.ts'],
   [/packages\/broker\/dist\/(bundle|src)\b/, 'packages/broker/src'],
   [/packages\/broker\/dist\/dashboard\b/, 'packages/dashboard'],

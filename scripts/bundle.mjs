@@ -30,10 +30,15 @@ const entries = {
     'src/platform/system/system-clock.js',
     'src/platform/system/system-scheduler.js',
   ],
-  // Apart from the broker, so that an application's bundle gets none of it.
-  'broker/tasks': ['mod', 'worker/worker', 'worker/child', 'worker/testing', 'worker/test-broker'].map(
-    (name) => `tasks/${name}.js`,
-  ),
+  tasks: [
+    'tasks/mod.js',
+    'worker/worker.js',
+    'worker/child.js',
+    'command/command.js',
+    'command/main.js',
+    'testing/testing.js',
+    'testing/test-broker.js',
+  ],
 };
 
 /**
@@ -70,17 +75,16 @@ const toAscii = (code) =>
 
 const realTime = fileURLToPath(new URL('../packages/client/dist/real-time.js', import.meta.url));
 
-for (const [target, entryPoints] of Object.entries(entries)) {
-  const [name, part = ''] = target.split('/');
+for (const [name, entryPoints] of Object.entries(entries)) {
   const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));
-  const outdir = join(dist, 'bundle', part);
+  const outdir = join(dist, 'bundle');
   const { outputFiles } = await build({
     absWorkingDir: dist,
     entryPoints,
     entryNames: '[name]',
     outdir,
     bundle: true,
-    inject: name === 'client' || part === 'tasks' ? [realTime] : [],
+    inject: name === 'client' || name === 'tasks' ? [realTime] : [],
     splitting: true,
     packages: 'external',
     format: 'esm',

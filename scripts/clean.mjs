@@ -5,6 +5,7 @@ for (const folder of [
   'dist',
   'packages/protocol/dist',
   'packages/client/dist',
+  'packages/tasks/dist',
   'packages/dashboard/dist',
   'packages/broker/dist',
 ]) {

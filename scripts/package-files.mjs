@@ -1,13 +1,13 @@
 /** Writes what only the packed packages need: the CommonJS form of the libraries, and the list of the broker's public types. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build, transform } from 'esbuild';
+import { build } from 'esbuild';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-for (const library of ['protocol', 'client']) {
+for (const library of ['protocol', 'client', 'tasks']) {
   const dist = join(root, 'packages', library, 'dist');
   const outdir = join(dist, 'commonjs');
   rmSync(outdir, { recursive: true, force: true });
@@ -21,6 +21,7 @@ for (const library of ['protocol', 'client']) {
     outdir,
     format: 'cjs',
     platform: 'node',
+    define: { 'import.meta.url': '__filename' },
     sourcemap: true,
     sourcesContent: false,
     tsconfigRaw: { compilerOptions: { alwaysStrict: true } },
@@ -45,19 +46,6 @@ await build({
   tsconfigRaw: { compilerOptions: { alwaysStrict: true } },
 });
 writeFileSync(join(commonjs, 'package.json'), '{"type":"commonjs"}\n');
-
-// `lanemq/tasks` and its worker, file by file.
-const [tasks, bundledTasks] = ['tasks', 'bundle/tasks'].map((name) => join(root, 'packages/broker/dist', name));
-for (const path of readdirSync(tasks, { recursive: true })) {
-  if (path.endsWith('.d.ts')) cpSync(join(tasks, path), join(commonjs, 'tasks', path));
-}
-for (const name of readdirSync(bundledTasks).filter((each) => each.endsWith('.js'))) {
-  const source = readFileSync(join(bundledTasks, name), 'utf8')
-    .replaceAll('import.meta.url', 'require("node:url").pathToFileURL(__filename)')
-    .replace(/^\/\/# sourceMappingURL=.*/m, '');
-  const { code } = await transform(source, { format: 'cjs', platform: 'node', banner: '"use strict";' });
-  writeFileSync(join(commonjs, 'tasks', name), code);
-}
 
 // Of the broker's compiled modules, only the declarations that its entry point reaches are packed.
 const compiled = join(root, 'packages/broker/dist/src');

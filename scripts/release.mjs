@@ -16,7 +16,7 @@ const work = mkdtempSync(join(tmpdir(), 'lanemq-release-'));
 const source = join(work, 'source');
 const artifacts = join(work, 'artifacts');
 
-const libraries = ['protocol', 'client'];
+const libraries = ['protocol', 'client', 'tasks'];
 
 const env = {
   ...process.env,

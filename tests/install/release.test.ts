@@ -102,6 +102,7 @@ describe('the release', { skip }, () => {
         `lanemq-${version}.tgz`,
         `lanemq-client-${version}.tgz`,
         `lanemq-protocol-${version}.tgz`,
+        `lanemq-tasks-${version}.tgz`,
         `lanemq_server-${version}-py3-none-manylinux.whl`,
       ],
     );

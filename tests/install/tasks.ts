@@ -176,7 +176,7 @@ export async function checkTasks(project: string): Promise<void> {
   const { metafile } = await build({ ...bundle, absWorkingDir: cwd, platform: 'browser' });
   const inputs = Object.keys(metafile.inputs).filter((path) => !/zod|@lanemq|^(out\/jobs|web)\.mjs/.test(path));
   assert.deepEqual(
-    inputs.filter((path) => !/bundle\/tasks\/(mod|chunk-\w+)\.js$/.test(path)),
+    inputs.filter((path) => !/\/tasks\/index\.js$/.test(path)),
     [],
   );
   assert.doesNotMatch(await readFile(join(cwd, 'bundle.mjs'), 'utf8'), /only in the handler|QueueRunner|RunningJob/);

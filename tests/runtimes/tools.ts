@@ -38,13 +38,19 @@ export async function install(cache: string, dependencies: Readonly<Record<strin
 export async function createProject(files: Readonly<Record<string, string>>): Promise<string> {
   await install(cache, dependencies);
   const project = await mkdtemp(join(cache, 'project-'));
-  for (const name of ['protocol', 'client']) {
+  for (const name of ['protocol', 'client', 'tasks']) {
     const [from, to] = [join(checkout, 'packages', name), join(project, 'node_modules/@lanemq', name)];
     for (const path of ['package.json', 'dist/bundle']) await cp(join(from, path), join(to, path), { recursive: true });
-    await build({ absWorkingDir: to, entryPoints: ['dist/bundle/*.js'], outdir: 'dist/commonjs', format: 'cjs' });
+    await build({
+      absWorkingDir: to,
+      entryPoints: ['dist/bundle/*.js'],
+      outdir: 'dist/commonjs',
+      format: 'cjs',
+      define: { 'import.meta.url': '__filename' },
+    });
     await writeFile(join(to, 'dist/commonjs/package.json'), '{"type":"commonjs"}');
   }
-  for (const path of ['package.json', 'dist/bundle/tasks']) {
+  for (const path of ['package.json', 'tasks']) {
     await cp(join(checkout, 'packages/broker', path), join(project, 'node_modules/lanemq', path), { recursive: true });
   }
   for (const [path, text] of Object.entries({ 'package.json': '{}', ...files })) {

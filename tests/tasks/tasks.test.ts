@@ -7,8 +7,8 @@ import { App, DeadLetter, JobFailed, RetryLater, TimeoutError, typed } from 'lan
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
-import { CallOrder } from '../../../packages/broker/dist/tasks/call-order.js';
-import { UnknownTasks } from '../../../packages/broker/dist/tasks/worker/unknown-tasks.js';
+import { CallOrder } from '../../../packages/tasks/dist/tasks/call-order.js';
+import { UnknownTasks } from '../../../packages/tasks/dist/worker/unknown-tasks.js';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import { eventually, until } from '../e2e/clock.ts';
 

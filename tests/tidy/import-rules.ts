@@ -13,6 +13,14 @@ interface Part {
 
 const pure = { packages: [], host: false } as const;
 
+/** The layers of `packages/tasks`, from the lowest. */
+const taskLayers = ['values', 'tasks', 'steps', 'worker', 'command', 'testing'];
+const below = (layer: string): string[] => [
+  'protocol',
+  'client',
+  ...taskLayers.slice(0, taskLayers.indexOf(layer)).map((name) => `tasks/${name}`),
+];
+
 /**
  * The table of allowed imports. All others are forbidden; a new line is a decision (docs/internals). `broker` is the
  * composition root: app.
@@ -124,9 +132,13 @@ export const importTable: Readonly<Record<string, Part>> = {
     host: true,
   },
   // What a web application imports, which must also run in an edge runtime.
-  tasks: { parts: ['protocol', 'client'], ...pure },
+  'tasks/values': { parts: below('values'), ...pure },
+  'tasks/tasks': { parts: below('tasks'), ...pure },
+  'tasks/steps': { parts: below('steps'), packages: [], host: true },
+  'tasks/worker': { parts: below('worker'), packages: [], host: true },
+  'tasks/command': { parts: below('command'), packages: [], host: true },
   // broker and connectors: the test broker's process.
-  'task worker': { parts: ['protocol', 'client', 'tasks', 'broker', 'connectors'], packages: [], host: true },
+  'tasks/testing': { parts: [...below('testing'), 'broker', 'connectors'], packages: [], host: true },
   // codec and storage: the offline commands print record types by name, and the report about a log.
   cli: {
     parts: [
@@ -140,7 +152,7 @@ export const importTable: Readonly<Record<string, Part>> = {
       'migration',
       'backup',
       'connectors',
-      'task worker',
+      'tasks/command',
       'proxy',
     ],
     packages: ['undici'],
@@ -200,7 +212,7 @@ const packageOfPart: Readonly<Record<string, string>> = {
   '@lanemq/client/operator': 'client',
   lanemq: 'broker',
   'lanemq/postgres': 'connectors',
-  'lanemq/tasks/worker': 'task worker',
+  '@lanemq/tasks/command': 'tasks/command',
 };
 
 /** The part of the table that a source belongs to; undefined for tests, scripts and benchmarks. */
@@ -209,8 +221,7 @@ export function partOf(path: string): string | undefined {
   if (path.startsWith('packages/client/src/')) return 'client';
   if (path.startsWith('packages/dashboard/src/')) return 'dashboard';
   if (path.startsWith('packages/broker/connectors/')) return 'connectors';
-  if (path.startsWith('packages/broker/tasks/worker/')) return 'task worker';
-  if (path.startsWith('packages/broker/tasks/')) return 'tasks';
+  if (path.startsWith('packages/tasks/src/')) return `tasks/${path.split('/')[3]}`;
   if (!path.startsWith('packages/broker/src/')) return undefined;
   if (/\/features\/[^/]+\/http[^/]*$/.test(path)) return 'feature routes';
   const folder = brokerFile.exec(path)?.[1].split('/').at(-1) ?? 'broker';
@@ -300,7 +311,7 @@ function packageName(specifier: string): string {
 /** Every imported package is declared: in the package's own package.json, or in the root's for tests and scripts. */
 export const importsAreDeclared: Rule = (tree) => {
   const findings: Finding[] = [];
-  const workspace = new Set(['@lanemq/protocol', '@lanemq/client', 'lanemq']);
+  const workspace = new Set(['@lanemq/protocol', '@lanemq/client', '@lanemq/tasks', 'lanemq']);
   const root = packageFile(tree, 'package.json');
   for (const [path, text] of tree) {
     if (!isSource(path)) continue;
@@ -311,6 +322,8 @@ export const importsAreDeclared: Rule = (tree) => {
         ? [...Object.keys(root.devDependencies ?? {}), ...workspace, ...brokerDependencies(tree)]
         : [own, ...Object.keys({ ...dependencies, ...peerDependencies })],
     );
+    // Declaring the broker, even as an optional peer, would make npm look for it in a registry.
+    if (partOf(path) === 'tasks/testing') declared.add('lanemq');
     const source = sourceText(text);
     for (const { specifier, position } of importsOf(source)) {
       if (specifier.startsWith('.') || specifier.startsWith('node:')) continue;

@@ -1,0 +1,130 @@
+/** The flags and the behaviour that `lanemq-worker` and the broker's `lanemq worker` share. Not for applications. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { inspect } from 'node:util';
+import { parseDuration } from '@lanemq/protocol';
+import type { App } from '../tasks/app.ts';
+
+interface Flag {
+  readonly flag: string;
+  /** Names the value in the help. A switch has none. */
+  readonly value?: string;
+  readonly meaning: string;
+  /** Converts the text for the worker's option of the same name. */
+  readonly parse?: (flag: string, text: string) => unknown;
+}
+
+const integer =
+  (min: number, max = Number.MAX_SAFE_INTEGER) =>
+  (flag: string, text: string): number => {
+    const value = text.trim() === '' ? Number.NaN : Number(text);
+    if (Number.isInteger(value) && value >= min && value <= max) return value;
+    throw new TypeError(`${flag} is ${JSON.stringify(text)}, but must be a whole number from ${min} to ${max}`);
+  };
+
+const slots = integer(1, 10_000);
+
+export const summary = 'Run the TypeScript tasks of a module, until SIGTERM.';
+export const details = "The module's App sets the broker and the token. A second signal stops the worker at once.";
+export const operand = { name: 'module', required: true, meaning: 'File that exports the App, or its tasks.' };
+
+const watchFlags = ['--watch', '--reload'];
+export const flags: readonly Flag[] = [
+  {
+    flag: '--concurrency',
+    value: 'count',
+    parse: slots,
+    meaning: 'Jobs at a time, of all queues together. Default 10.',
+  },
+  {
+    flag: '--queues',
+    value: 'names',
+    parse: (_, text) => text.split(','),
+    meaning: 'Queues to serve, comma-separated. Default: all that have a handler.',
+  },
+  {
+    flag: '--grace',
+    value: 'time',
+    parse: duration,
+    meaning: 'How long running jobs may go on after a signal. Default 25s.',
+  },
+  {
+    flag: '--unknown-task-wait',
+    value: 'time',
+    parse: duration,
+    meaning: 'How long a job waits for a worker with its task. Default 15m.',
+  },
+  {
+    flag: '--max-tasks-per-child',
+    value: 'count',
+    parse: integer(1),
+    meaning: 'Replace a child process after this many jobs.',
+  },
+  { flag: '--max-memory-per-child', value: 'size', meaning: 'Replace a child process whose RSS is above this.' },
+  {
+    flag: '--health-port',
+    value: 'port',
+    parse: integer(0, 65_535),
+    meaning: 'Serve /health and Prometheus /metrics on this port.',
+  },
+  { flag: '--health-host', value: 'address', meaning: 'Address of that port. Default 127.0.0.1.' },
+  { flag: '--watch', meaning: 'Restart when an imported file changes. The default grace is then 1s.' },
+  { flag: '--reload', meaning: 'The same as --watch.' },
+];
+
+/** The module under `module`, and the text of each flag that was given. */
+type Values = ReadonlyMap<string, string>;
+
+function duration(flag: string, text: string): number {
+  const ms = parseDuration(text);
+  if (ms !== undefined) return ms;
+  throw new TypeError(`${flag} is ${JSON.stringify(text)}, but must be a duration such as 30s, 1h30m or 1w`);
+}
+
+function optionsOf(values: Values): Record<string, unknown> {
+  const options: Record<string, unknown> = {};
+  for (const { flag, parse } of flags) {
+    const text = values.get(flag);
+    const name = flag.slice(2).replace(/-(.)/g, (_, letter) => letter.toUpperCase());
+    if (text !== undefined) options[name] = parse?.(flag, text) ?? text;
+  }
+  return options;
+}
+
+/** Node's watch mode knows which files the worker has imported. */
+async function watch(subcommand: readonly string[], values: Values): Promise<Error | null> {
+  const kept = [...new Map([['--grace', '1s'], ...values])].filter(([name]) => !watchFlags.includes(name));
+  const args = kept.map(([name, text]) => (name === 'module' ? text : text === '' ? name : `${name}=${text}`));
+  const node = ['--watch', '--watch-preserve-output', ...process.execArgv];
+  const child = spawn(process.execPath, [...node, process.argv[1], ...subcommand, ...args], { stdio: 'inherit' });
+  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => child.kill(signal));
+  const [code] = await once(child, 'exit');
+  return code ? new Error(`the worker exited with code ${code}`) : null;
+}
+
+/**
+ * Resolves with null, or with the error that ended the worker, which has been printed. Rejects if the command line is wrong.
+ * `command` is the name of the program, with its subcommand if it has one.
+ */
+export async function runWorker(command: readonly string[], values: Values): Promise<Error | null> {
+  const module = String(values.get('module'));
+  if (!existsSync(module)) throw new TypeError(`there is no file ${module}`);
+  const options = { module, ...optionsOf(values) };
+  if (watchFlags.some((flag) => values.has(flag))) return await watch(command.slice(1), values);
+  const { loadApp, Worker } = await import('../worker/worker.ts');
+  let app: App;
+  try {
+    app = await loadApp(module);
+  } catch (cause) {
+    process.stderr.write(`${command.join(' ')}: ${inspect(cause)}\n`);
+    if (Object(cause).code === 'ERR_UNKNOWN_FILE_EXTENSION') {
+      process.stderr.write('For TypeScript, use Node 22.18 or newer, or set NODE_OPTIONS="--import tsx".\n');
+    }
+    return new Error(`${module} could not be loaded`, { cause });
+  }
+  return await new Worker(app, options).run().then(
+    () => null,
+    (error: Error) => error,
+  );
+}

@@ -1,0 +1,140 @@
+/** The log of a leased job: the entries that it has, appends to it, and the broker's clock. */
+import { type LaneClient, LaneError, type MessageName } from '@lanemq/client';
+import type { LogEntry, NewLogEntry } from '@lanemq/protocol';
+import { DeadLetter } from '../tasks/errors.ts';
+import { Output, type OutputEntry } from '../tasks/output.ts';
+import { isLaneError } from '../values/classes.ts';
+import { sleep } from '../values/time.ts';
+import type { JobRun } from './job-run.ts';
+
+export type Entry = Pick<LogEntry, 'at' | 'outside' | 'value'>;
+
+const outagePauseMs = 500;
+/** An append waits this long for a tenant that is at its quota, since a failure makes the step run again. */
+const quotaWaitMs = 300_000;
+
+/** Halves `items` for as long as the broker or a proxy refuses their size. `store` also gets the index of its first item. */
+export async function storeInParts<Item>(
+  items: readonly Item[],
+  store: (part: readonly Item[], start: number) => Promise<unknown>,
+  start = 0,
+): Promise<void> {
+  try {
+    await store(items, start);
+  } catch (error) {
+    const { status, code } = Object(Object(error).cause);
+    if (items.length < 2 || !(status === 413 || code === 'body_too_large')) throw error;
+    const half = items.length >> 1;
+    await storeInParts(items.slice(0, half), store, start);
+    await storeInParts(items.slice(half), store, start + half);
+  }
+}
+
+export class JobLog {
+  readonly client: LaneClient;
+  readonly name: MessageName;
+  /** As earlier runs have left it. */
+  readonly output = new Output();
+  /** Entries of all kinds. */
+  length = 0;
+  /** Entries from outside, among those that have been read. */
+  events = 0;
+  readonly #job: JobRun;
+  readonly #entries = new Map<string, Entry>();
+  #next = 0;
+  #reading: Promise<void> = Promise.resolve();
+  #loaded: Promise<void> | null = null;
+  #clock = { brokerTime: '', localMs: 0 };
+
+  constructor(client: LaneClient, job: JobRun) {
+    const { queue, partition, id } = job.message;
+    this.client = client;
+    this.name = { queue, partition, id };
+    this.#job = job;
+  }
+
+  /** The broker's time. It is known once an entry is. */
+  get nowMs(): number {
+    return Date.parse(this.#clock.brokerTime) + performance.now() - this.#clock.localMs;
+  }
+
+  /** Reads what earlier runs have stored, once. */
+  load(): Promise<void> {
+    this.#loaded ??= this.#job.message.hasLog || this.#job.hasRunInChild ? this.#read(true) : this.#reading;
+    return this.#loaded;
+  }
+
+  /** Reads the entries that have been added since the last read. */
+  refresh(): Promise<void> {
+    const read = (): Promise<void> => this.#read(false);
+    this.#reading = this.#reading.then(read, read);
+    return this.#reading;
+  }
+
+  get(name: string, kind: LogEntry['kind'] = 'checkpoint'): Entry | undefined {
+    return this.#entries.get(`${kind} ${name}`);
+  }
+
+  /** Returns the entry of this name: the existing one, or else a new one with `value`. */
+  async store(name: string, value: unknown, kind: 'checkpoint' | 'event' = 'checkpoint'): Promise<Entry> {
+    if (this.get(name, kind) === undefined) {
+      if (await this.append({ kind, name, value })) {
+        this.#entries.set(`${kind} ${name}`, { at: this.#clock.brokerTime, value });
+      } else await this.refresh();
+    }
+    const entry = this.get(name, kind);
+    if (entry === undefined) throw new Error('the log of the job has been replaced or deleted');
+    return entry;
+  }
+
+  /** False if the log already has an entry of this kind and name. */
+  async append(entry: NewLogEntry): Promise<boolean> {
+    try {
+      const appended = await this.throughOutage(() => this.client.jobs.append(this.#job.message, entry), quotaWaitMs);
+      this.#clock = { brokerTime: appended.now, localMs: performance.now() };
+      this.length = Math.max(this.length, appended.length);
+      if (appended.cancelled) this.#job.interrupt(new LaneError({ code: 'conflict', message: 'it was cancelled' }));
+      return appended.stored[0];
+    } catch (cause) {
+      if (!isLaneError(cause)) throw cause;
+      if (cause.code === 'conflict') this.#job.interrupt(cause);
+      const isTooLarge = cause.code === 'log_full' || cause.code === 'body_too_large' || cause.status === 413;
+      if (!isTooLarge && cause.status !== 400) throw cause;
+      const subject = entry.kind === 'output' ? 'the output' : entry.name;
+      throw new DeadLetter(`${subject} cannot be stored: ${cause.message}`, { cause });
+    }
+  }
+
+  /** Repeats a request until the broker is back or the job is interrupted, and for `atQuotaMs` if the tenant is at its quota. */
+  async throughOutage<T>(request: () => Promise<T>, atQuotaMs = 0): Promise<T> {
+    for (const endMs = performance.now() + atQuotaMs; ; ) {
+      try {
+        return await request();
+      } catch (error) {
+        if (!isLaneError(error)) throw error;
+        if (!(error.retriable || (error.code === 'storage_quota_exceeded' && performance.now() < endMs))) throw error;
+        this.#job.throwIfInterrupted();
+        await sleep(outagePauseMs);
+      }
+    }
+  }
+
+  async #read(isFirst: boolean): Promise<void> {
+    for (;;) {
+      const page = await this.throughOutage(() => this.client.jobs.readLog(this.name, { from: this.#next }));
+      // Running the steps again would repeat their effects.
+      if (page.logId === null && isFirst && this.#job.message.hasLog)
+        throw new Error('the log of the job has been deleted');
+      this.#clock = { brokerTime: page.now, localMs: performance.now() };
+      for (const entry of page.entries) {
+        if (entry.kind !== 'output') this.#entries.set(`${entry.kind} ${entry.name}`, entry);
+        else if (isFirst) this.output.add(entry.value as OutputEntry);
+      }
+      this.#next = page.next;
+      if (page.next < page.length) continue;
+      this.length = Math.max(this.length, page.length);
+      this.events = page.events;
+      return;
+    }
+  }
+}

@@ -1,0 +1,17 @@
+/** What steps need from the run of a job. */
+import type { RunningIn } from '../tasks/current-job.ts';
+import type { Job } from '../tasks/task.ts';
+
+export interface JobRun extends RunningIn {
+  readonly message: Job['message'];
+  /** Null until the job is told to stop. */
+  readonly interruption: object | null;
+  /** Null until the handler starts. */
+  readonly onSuspend: unknown;
+  readonly isInHooks: boolean;
+  readonly hasRunInChild: boolean;
+  readonly mayHaveStopped: boolean;
+  interrupt(reason: unknown): void;
+  throwIfInterrupted(): void;
+  suspend(reason: Error): void;
+}

@@ -1,0 +1,60 @@
+/** Lets `drain` end the waits of suspended jobs, in the order in which they would end. */
+import type { LaneClient } from '@lanemq/client';
+import type { Job } from '../tasks/task.ts';
+import { defaultGroup } from '../worker/failures.ts';
+import type { Wait } from './step-runner.ts';
+
+/** Waits that end this close together are skipped together. */
+const togetherMs = 1000;
+
+interface WaitingJob {
+  readonly message: Job['message'];
+  readonly waits: readonly Wait[];
+  /** `#changes` when the job last ran. */
+  changes: number;
+  /** The names of the waits that are to end at the next run. */
+  skipped: readonly string[];
+}
+
+export class WaitingJobs {
+  /** By message ID. */
+  readonly #jobs = new Map<string, WaitingJob>();
+  #changes = 0;
+
+  /** Something has happened that may have ended a child. */
+  noteChange(): void {
+    this.#changes += 1;
+  }
+
+  add(message: Job['message'], waits: readonly Wait[]): void {
+    this.#jobs.set(message.id, { message, waits, changes: this.#changes, skipped: [] });
+  }
+
+  /** Only the holder of the lease can store that a wait was skipped. */
+  async beforeRun(client: LaneClient, message: Job['message']): Promise<void> {
+    const names = this.#jobs.get(message.id)?.skipped ?? [];
+    this.#jobs.delete(message.id);
+    await Promise.all(names.map((name) => client.jobs.append(message, { name: `skipped:${name}` })));
+  }
+
+  /** Wakes the parents that may have news, or else the jobs whose waits of these kinds end first. False if there are none. */
+  async wakeNext(client: LaneClient, kinds: readonly Wait['kind'][]): Promise<boolean> {
+    const jobs = [...this.#jobs.values()];
+    let woken = jobs.filter((job) => job.changes < this.#changes && job.waits.some(({ kind }) => kind === 'children'));
+    if (woken.length === 0) {
+      const skippable = (job: WaitingJob): Wait[] =>
+        job.skipped.length > 0 ? [] : job.waits.filter(({ kind }) => kinds.includes(kind));
+      const firstMs = jobs.flatMap(skippable).reduce((first, { endMs }) => Math.min(first, endMs), Infinity);
+      const due = (job: WaitingJob): Wait[] => skippable(job).filter(({ endMs }) => endMs <= firstMs + togetherMs);
+      woken = jobs.filter((job) => due(job).length > 0);
+      for (const job of woken) job.skipped = due(job).map(({ name }) => name);
+    }
+    for (const job of woken) {
+      job.changes = this.#changes;
+      const { queue, partition, id } = job.message;
+      const [{ suspension }] = await client.jobs.statuses([{ queue, partition, id }]);
+      if (suspension !== undefined) await client.admin.tryNow(defaultGroup, queue, partition);
+    }
+    return woken.length > 0;
+  }
+}

@@ -1,0 +1,106 @@
+/** An application's queues, hooks and connection. */
+import { LaneClient, type LaneClientOptions, type PushEntry } from '@lanemq/client';
+import { shareClass } from '../values/classes.ts';
+import { defaultToken, useTlsVariables, variable } from './environment.ts';
+import { decodeId } from './job-format.ts';
+import { JobRef } from './job-ref.ts';
+import { pushInBatches } from './push-in-batches.ts';
+import { Queue, type QueueOptions } from './queue.ts';
+import type { Job, PreparedJob } from './task.ts';
+
+/** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
+export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
+
+/** @internal */
+export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>;
+
+/** Holds queues and their tasks. It reads its variables and connects only when it is first used. */
+export class App {
+  /** @internal */
+  readonly queues = new Map<string, Queue>();
+  /** @internal */
+  readonly hooks: Hook[] = [];
+  /** @internal */
+  readonly options: LaneClientOptions;
+  /** @internal Overrides the options during a test. */
+  testConnection: Connection | null = null;
+  #client: LaneClient | null = null;
+
+  /** Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`. */
+  constructor(options: string | LaneClientOptions = {}) {
+    this.options = typeof options === 'string' ? { url: options } : { ...options };
+  }
+
+  get client(): LaneClient {
+    this.#client ??= this.createClient();
+    return this.#client;
+  }
+
+  /** Declares a queue, or adds to its declaration. A worker applies the options when it starts. */
+  queue(name: string, options: QueueOptions = {}): Queue {
+    if (typeof name !== 'string' || name === '') throw new TypeError('a queue needs a name');
+    const queue = this.queues.get(name) ?? new Queue(this, name);
+    queue.addOptions(options);
+    this.queues.set(name, queue);
+    return queue;
+  }
+
+  /** Adds a hook around every job, in the job's own process. The first hook is the outermost. */
+  hook(hook: Hook): void {
+    if (typeof hook !== 'function') throw new TypeError('a hook must be a function (job, next)');
+    this.hooks.push(hook);
+  }
+
+  /** The job with this ID; its result is plain JSON. Throws a TypeError unless the ID names a declared queue. */
+  job(id: string): JobRef {
+    const address = decodeId(id);
+    if (this.queues.has(address.queue)) return new JobRef(this, address);
+    throw new TypeError(
+      `the job belongs to the queue ${JSON.stringify(address.queue)}, which this app does not declare`,
+    );
+  }
+
+  /** Enqueues the jobs from `task.prepare` in few requests. After a failure, repeat it with the same jobs. */
+  async enqueueMany<Result>(
+    jobs: Iterable<PreparedJob<Result> | PromiseLike<PreparedJob<Result>>>,
+  ): Promise<JobRef<Result>[]> {
+    const prepared = await Promise.all(jobs);
+    for (const queue of new Set(prepared.map(({ ref }) => ref.address.queue))) {
+      const entries: PushEntry<unknown>[] = prepared.flatMap((job) =>
+        job.ref.address.queue === queue ? job.entry : [],
+      );
+      await pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch));
+    }
+    return prepared.map(({ ref }) => ref);
+  }
+
+  /** Closes the client. A later call opens a new one. */
+  async close(): Promise<void> {
+    const client = this.#client;
+    this.#client = null;
+    await client?.close();
+  }
+
+  /** @internal */
+  createClient(): LaneClient {
+    const { url, urls, bearerToken, ...options } = this.options;
+    // The worker decides what a signal does.
+    return new LaneClient({ ...options, ...(this.testConnection ?? this.#connection()), handleSignals: false });
+  }
+
+  #connection(): Connection {
+    const { url = variable('LANEMQ_URL') ?? 'http://127.0.0.1:6632', bearerToken = defaultToken() } = this.options;
+    const { urls = [url] } = this.options;
+    useTlsVariables(urls);
+    return { urls, bearerToken };
+  }
+
+  /** @internal The active span's context, for a job that does not go through the client. */
+  traceHeaders(): Record<string, string> {
+    const { tracing } = this.options;
+    const headers = {};
+    tracing?.propagation.inject(tracing.context.active(), headers);
+    return headers;
+  }
+}
+shareClass(App, 'App');

@@ -1,0 +1,278 @@
+/** A job as the code that enqueued it sees it. */
+import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
+import type { LogPage } from '@lanemq/protocol';
+import { isLaneError } from '../values/classes.ts';
+import { toJson, validateStored } from '../values/json.ts';
+import { checkOptions } from '../values/options.ts';
+import { type Duration, millis, sleep, startTimer } from '../values/time.ts';
+import { holdsLane, ownLaneError } from './current-job.ts';
+import { JobFailed, TimeoutError } from './errors.ts';
+import {
+  accountOf,
+  checkName,
+  encodeId,
+  type JobAddress,
+  type JobStatus,
+  messageNameOf,
+  removeUnsetKeys,
+  resultErrorKey,
+} from './job-format.ts';
+import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
+
+const resultPollMs = 20_000;
+/** The broker ends a wait for progress or a final state, but not for another change of state. */
+const updatePollMs = 1000;
+/** Lets the last request of `result` end; the limit applies if the broker is unreachable. */
+const timeoutMarginMs = 2000;
+
+/** How long `send` waits for a job that may be in the outbox. */
+const outboxWaitMs = 10_000;
+
+async function throughOutage<T>(signal: AbortSignal | undefined, request: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await request();
+    } catch (error) {
+      if (signal?.aborted || !(isLaneError(error) && error.retriable)) throw error;
+      await sleep(1000);
+    }
+  }
+}
+
+/** Runs `work` with a controller that also aborts with `signal`. Rejects with the reason of an abort. */
+async function withController<T>(
+  signal: AbortSignal | undefined,
+  work: (controller: AbortController) => Promise<T>,
+): Promise<T> {
+  signal?.throwIfAborted();
+  const controller = new AbortController();
+  const abort = (): void => controller.abort(signal?.reason);
+  signal?.addEventListener('abort', abort);
+  try {
+    return await work(controller);
+  } catch (error) {
+    throw controller.signal.aborted ? controller.signal.reason : error;
+  } finally {
+    signal?.removeEventListener('abort', abort);
+  }
+}
+
+/** Why a final job has no result; null if it succeeded. */
+function failureOf({ state, succeeded, outcome, error, resultError }: JobStatus): string | null {
+  if (state === 'dead') return `was dead-lettered: ${error}`;
+  if (state === 'cancelled') return 'was cancelled';
+  if (state === 'unknown' && (outcome ?? state) === 'unknown') return 'is unknown: it never arrived, or was forgotten';
+  if (!succeeded) return `did not succeed: its outcome is ${outcome}`;
+  return resultError === null ? null : `completed, but its result was not stored: ${resultError}`;
+}
+
+function inOutbox(cause: LaneError): LaneError {
+  const message = 'the job may still be in the outbox: try again once it has been relayed';
+  return new LaneError({ code: cause.code, status: cause.status, message, cause });
+}
+
+/** Refers to an enqueued job. Store `id`, and get the reference back with `app.job(id)` or `task.job(id)`. */
+export class JobRef<Result = unknown> {
+  /** The job as a message, for the client and the HTTP API. */
+  readonly address: JobAddress;
+  readonly #app: { readonly client: LaneClient };
+  readonly #output: StandardSchema | undefined;
+
+  /** @internal */
+  constructor(app: { readonly client: LaneClient }, address: JobAddress, output?: StandardSchema) {
+    this.address = address;
+    this.#app = app;
+    this.#output = output;
+  }
+
+  /** Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer. */
+  get id(): string {
+    return encodeId(this.address);
+  }
+
+  get account(): string | null {
+    return accountOf(this.address.partition);
+  }
+
+  status(): Promise<JobStatus> {
+    return this.#poll({});
+  }
+
+  /**
+   * Waits for the result, also through an outage of the broker.
+   *
+   * @throws JobFailed if there will be none, TimeoutError after `timeout`, or the reason of `signal`.
+   */
+  async result(options: { readonly timeout?: Duration; readonly signal?: AbortSignal } = {}): Promise<Result> {
+    checkOptions('result()', options, ['timeout', 'signal']);
+    const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : millis('timeout', options.timeout);
+    const endMs = performance.now() + limitMs;
+    if (holdsLane(this.address)) await this.#refuseOwnLane();
+    const late = (state: string): Error => new TimeoutError(`the job is still ${state} after ${limitMs / 1000} s`);
+    const status = await withController(options.signal, async (controller) => {
+      for (;;) {
+        const leftMs = Math.max(0, endMs - performance.now());
+        const timer = startTimer(() => controller.abort(late('unconfirmed')), leftMs + timeoutMarginMs);
+        const polled = this.#pollThroughOutage({ wait: Math.min(resultPollMs, leftMs), signal: controller.signal });
+        const current = await polled.finally(() => clearTimeout(timer));
+        if (current.final) return current;
+        if (performance.now() >= endMs) throw late(current.state);
+      }
+    });
+    const failure = failureOf(status);
+    if (failure !== null) throw new JobFailed(`the job ${failure}`, status);
+    return await this.decode(status.result).catch((cause: Error) => {
+      throw new JobFailed(status.result === null ? cause.message.split(':')[0] : cause.message, status, { cause });
+    });
+  }
+
+  /**
+   * Yields what the job has written, from the start and until it ends, also through an outage of the broker.
+   *
+   * @throws JobFailed after the last update if the job did not succeed, or the reason of `signal`.
+   */
+  async *output<Chunk = unknown>({
+    signal,
+  }: {
+    readonly signal?: AbortSignal;
+  } = {}): AsyncGenerator<OutputUpdate<Chunk>, void, undefined> {
+    if (holdsLane(this.address)) await this.#refuseOwnLane();
+    const output = new Output();
+    for (let from = 0, logId: string | null = null; ; ) {
+      const options = {
+        kind: 'output',
+        from,
+        logId,
+        waitMs: resultPollMs,
+        waitIfUnknown: this.#mayBeInOutbox(),
+        signal,
+      } as const;
+      const askedAtMs = performance.now();
+      const page: LogPage = await throughOutage(signal, () =>
+        this.#app.client.jobs.readLog(messageNameOf(this.address), options),
+      ).catch((error: unknown) => Promise.reject(signal?.aborted ? signal.reason : error));
+      const isForgotten = logId !== null && page.logId === null && page.final;
+      // A seek has started the job again.
+      if (page.logId !== logId && !isForgotten) output.clear();
+      for (const { value } of page.entries) output.add(value as OutputEntry);
+      // A reader that is behind skips the chunks that a later page voids.
+      const update = page.next < page.length ? null : output.takeUpdate();
+      if (update !== null) yield update as OutputUpdate<Chunk>;
+      if (page.final && page.outcome === 'succeeded' && page.state !== 'unknown' && !isForgotten) return;
+      if (page.final) {
+        const status = await this.status();
+        throw new JobFailed(`the job ${failureOf(status) ?? 'has been forgotten, with its output'}`, status);
+      }
+      // A broker that is stopping ends polls at once.
+      if (page.next === from && performance.now() - askedAtMs < 100) await sleep(100);
+      ({ next: from, logId } = page);
+    }
+  }
+
+  /**
+   * Sends the event that `job.waitFor(name)` receives, also before the job waits for it. False if the job will not get it:
+   * it has an event of this name, its wait has timed out, or it has ended.
+   *
+   * @throws LaneError `not_found` if the job is unknown, or stays in the outbox for ten seconds.
+   */
+  async send(name: string, value: unknown = null): Promise<boolean> {
+    checkName(name);
+    const copy: unknown = JSON.parse(toJson(value, true, `invalid event ${name}`));
+    for (const endMs = performance.now() + outboxWaitMs; ; await sleep(250)) {
+      try {
+        return await this.#app.client.jobs.sendEvent(messageNameOf(this.address), name, copy);
+      } catch (error) {
+        if (isLaneError(error) && error.code === 'conflict') return false;
+        if (!this.#isInOutbox(error)) throw error;
+        if (performance.now() >= endMs) throw inOutbox(error);
+      }
+    }
+  }
+
+  /** Yields the current status, and then each change up to the final one. */
+  async *updates({ signal }: { readonly signal?: AbortSignal } = {}): AsyncGenerator<JobStatus, void, undefined> {
+    let last = await withController(signal, (controller) => this.#poll({ signal: controller.signal }));
+    yield last;
+    while (!last.final) {
+      const status = await this.#nextStatus(last, signal);
+      if (JSON.stringify(status) !== JSON.stringify(last)) yield status;
+      last = status;
+    }
+  }
+
+  /**
+   * Cancels the job, and aborts its `signal` if it is running. False if it was already completed or cancelled.
+   *
+   * @throws LaneError `not_found` while the job is still in the outbox.
+   */
+  async cancel(): Promise<boolean> {
+    try {
+      return (await this.#lane().cancel(this.address.key)).changed;
+    } catch (cause) {
+      throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
+    }
+  }
+
+  #isInOutbox(error: unknown): error is LaneError {
+    return isLaneError(error) && error.code === 'not_found' && this.#mayBeInOutbox();
+  }
+
+  #lane() {
+    return this.#app.client.queue(this.address.queue).partition(this.address.partition);
+  }
+
+  #mayBeInOutbox(): boolean {
+    return Date.now() / 1000 < this.address.outboxUntil;
+  }
+
+  async #poll(options: StatusOptions): Promise<JobStatus> {
+    const waitIfUnknown = this.#mayBeInOutbox();
+    const row = await this.#lane().status(this.address.key, { wait: false, waitIfUnknown, ...options });
+    const isInOutbox = waitIfUnknown && row.state === 'unknown';
+    const resultError = Object(row.result)[resultErrorKey] ?? null;
+    const outcome = isInOutbox ? null : (row.outcome ?? null);
+    removeUnsetKeys(row.result);
+    return {
+      state: isInOutbox ? 'pending' : row.state,
+      final: row.final && !isInOutbox,
+      succeeded: outcome === null ? row.state === 'completed' : outcome === 'succeeded',
+      outcome,
+      attempts: row.attempts ?? 0,
+      error: row.lastError,
+      progress: row.progress ?? null,
+      result: resultError === null ? (row.result ?? null) : null,
+      resultError,
+    };
+  }
+
+  #pollThroughOutage(options: StatusOptions): Promise<JobStatus> {
+    return throughOutage(options.signal, () => this.#poll(options));
+  }
+
+  /** Waits for a change. The client's `status` keeps waiting after a progress report, so it is aborted on new progress. */
+  #nextStatus(last: JobStatus, signal: AbortSignal | undefined): Promise<JobStatus> {
+    let hasProgressed = false;
+    return withController(signal, (controller) => {
+      const onProgress = (progress: unknown): void => {
+        if (JSON.stringify(progress) === JSON.stringify(last.progress)) return;
+        hasProgressed = true;
+        controller.abort();
+      };
+      return this.#pollThroughOutage({ wait: updatePollMs, onProgress, signal: controller.signal });
+    }).catch((error: unknown) => {
+      if (!hasProgressed) throw error;
+      return withController(signal, (controller) => this.#pollThroughOutage({ signal: controller.signal }));
+    });
+  }
+
+  /** @internal A stored result, with the type of the task's `output`. */
+  async decode(result: unknown): Promise<Result> {
+    const subject = `the job completed, but its result ${result === null ? 'was not stored or has expired' : 'has another type'}`;
+    removeUnsetKeys(result);
+    return (this.#output === undefined ? result : await validateStored(this.#output, result, subject)) as Result;
+  }
+
+  async #refuseOwnLane(): Promise<void> {
+    if (!(await this.status()).final) throw ownLaneError(this.address);
+  }
+}

@@ -1,0 +1,30 @@
+/** `@lanemq/tasks`: declares tasks, enqueues jobs and follows them. It uses nothing of Node, and has no worker. */
+export { RetryLater } from '@lanemq/client';
+export { type Json, typed } from '../values/json.ts';
+export type { Duration } from '../values/time.ts';
+export { App, type Hook } from './app.ts';
+export {
+  ChildProcessError,
+  ChildrenFailed,
+  DeadLetter,
+  EventTimeout,
+  JobFailed,
+  Suspended,
+  TimeoutError,
+} from './errors.ts';
+export type { JobStatus } from './job-format.ts';
+export { JobRef } from './job-ref.ts';
+export type { OutboxConnection } from './outbox.ts';
+export type { OutputUpdate } from './output.ts';
+export { type CronOptions, type Limits, Queue, type QueueOptions } from './queue.ts';
+export type { ChildOutcome, GatherOptions, Steps } from './steps.ts';
+export {
+  type EnqueueOptions,
+  type Failure,
+  type Handler,
+  type Job,
+  type PreparedJob,
+  type RunOptions,
+  Task,
+  type TaskOptions,
+} from './task.ts';

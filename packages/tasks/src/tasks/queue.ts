@@ -1,0 +1,152 @@
+/** A queue of tasks, with the options that a worker applies. */
+import type { QueueOptionChanges, StandardSchema } from '@lanemq/client';
+import { shareClass } from '../values/classes.ts';
+import type { Json } from '../values/json.ts';
+import { checkOptions } from '../values/options.ts';
+import { type Duration, millis } from '../values/time.ts';
+import type { App } from './app.ts';
+import { CallOrder } from './call-order.ts';
+import { escapeAccount, forgetSecondsDefault, separator } from './job-format.ts';
+import { JobRef } from './job-ref.ts';
+import { type Declaration, type Handler, type RunOptions, Task, type TaskOptions } from './task.ts';
+
+/** Limits across all workers. A missing one stays as it is at the broker, and 0 removes it. */
+export interface Limits {
+  readonly concurrency?: number;
+  readonly perSecond?: number;
+  /** The most unfinished jobs that are accepted. */
+  readonly backlog?: number;
+}
+
+export interface QueueOptions {
+  readonly limits?: Limits;
+  readonly perAccount?: Limits;
+  /** How long the jobs of a crashed worker wait. It does not limit a job's length. Default: 60 s. */
+  readonly lease?: Duration;
+  /** How long finished jobs, their results and their keys are kept. Default: an hour. */
+  readonly forgetAfter?: Duration;
+  /** Further queue options, under their names in the HTTP API. */
+  readonly options?: QueueOptionChanges;
+}
+
+export interface CronOptions extends RunOptions {
+  readonly name: string;
+  /** Default: UTC. */
+  readonly timeZone?: string;
+}
+
+type WithOutput<Returned, Result> = { readonly output: StandardSchema<Returned, Result> };
+
+const limitNames = { concurrency: 'maxLeasedPartitions', perSecond: 'maxPerSecond', backlog: 'maxSize' };
+
+function limitOptions(limits: Limits = {}, suffix = ''): Record<string, number> {
+  checkOptions('a limit', limits, Object.keys(limitNames));
+  return Object.fromEntries(Object.entries(limits).map(([name, n]) => [limitNames[name as keyof Limits] + suffix, n]));
+}
+
+const seconds = (name: string, duration: Duration | undefined): number | undefined =>
+  duration === undefined ? undefined : Math.ceil(millis(name, duration) / 1000);
+
+export class Queue {
+  readonly app: App;
+  readonly name: string;
+  /** @internal */
+  readonly tasks = new Map<string, Task>();
+  /** @internal By task. */
+  readonly crons = new Map<string, { readonly cron: string; readonly timeZone: string }>();
+  /** @internal */
+  readonly options: QueueOptionChanges = {};
+  /** @internal Shared by all lanes, because a job's lane is known only after its schema has run. */
+  readonly callOrder = new CallOrder();
+
+  /** @internal */
+  constructor(app: App, name: string) {
+    this.app = app;
+    this.name = name;
+  }
+
+  /** @internal */
+  get forgetSeconds(): number {
+    return Number(this.options.forgetAfterSeconds) || forgetSecondsDefault;
+  }
+
+  /** @internal */
+  addOptions(given: QueueOptions): void {
+    checkOptions(`queue ${this.name}`, given, ['limits', 'perAccount', 'lease', 'forgetAfter', 'options']);
+    const declared = {
+      ...limitOptions(given.limits),
+      ...limitOptions(given.perAccount, 'PerAccount'),
+      accountSeparator: given.perAccount && separator,
+      leaseTime: seconds('lease', given.lease),
+      forgetAfterSeconds: seconds('forgetAfter', given.forgetAfter),
+      ...given.options,
+    };
+    if ((declared.accountSeparator ?? separator) !== separator) {
+      throw new TypeError(`the account separator of a task queue is always '${separator}'`);
+    }
+    const options = this.options as Record<string, unknown>;
+    for (const [name, value] of Object.entries(declared).filter(([, each]) => each !== undefined)) {
+      const earlier = JSON.stringify(options[name] ?? value);
+      if (earlier !== JSON.stringify(value)) throw new TypeError(`queue ${this.name} already has ${name}=${earlier}`);
+      options[name] = value;
+    }
+  }
+
+  /** Declares a task with its handler. The arguments are an object, and travel as JSON, as does the result. */
+  task<Returned, Result, Args = void, Input = Args>(
+    options: TaskOptions<Args, Input> & WithOutput<Returned, Result>,
+    handler: Handler<Args, NoInfer<Returned>>,
+  ): Task<Input, Result, Args, Returned>;
+  task<Returned, Args = void, Input = Args>(
+    options: TaskOptions<Args, Input> & { readonly output?: never },
+    handler: Handler<Args, Returned>,
+  ): Task<Input, Json<Returned>, Args, Returned>;
+  task(options: Declaration, handler: Handler<unknown, unknown>): unknown {
+    return this.#add(new Task(this, options).handler(handler));
+  }
+
+  /** Declares a task without its handler, for code that only enqueues. The worker's code calls `task.handler`. */
+  declare<Args = void, Input = Args, Returned = unknown, Result = Returned>(
+    options: TaskOptions<Args, Input> & Partial<WithOutput<Returned, Result>>,
+  ): Task<Input, Result, Args, Returned>;
+  declare(options: Declaration): unknown {
+    return this.#add(new Task(this, options));
+  }
+
+  /** Declares a task without arguments that runs on a schedule, once however many workers declare it. */
+  cron<Returned>(
+    expression: string,
+    { timeZone = 'UTC', ...options }: CronOptions,
+    handler: Handler<void, Returned>,
+  ): Task<void, Json<Returned>, void, Returned> {
+    // Runs share a lane, so that they never overlap.
+    const task = this.task({ ...options, lane: () => `cron${separator}${options.name}` }, handler);
+    this.crons.set(task.name, { cron: expression, timeZone });
+    return task;
+  }
+
+  /** A job that SQL or HTTP has enqueued, by its partition and `transactionId`. */
+  job(partition: string, key: string): JobRef {
+    return new JobRef(this.app, { queue: this.name, partition, key, outboxUntil: 0 });
+  }
+
+  /** Overrides `perAccount` for one customer, and sets its share of the workers. */
+  async configureAccount(
+    account: string,
+    { weight, priority, ...limits }: Limits & { readonly weight?: number; readonly priority?: number },
+  ): Promise<void> {
+    const shares = { ...(weight !== undefined && { weight }), ...(priority !== undefined && { priority }) };
+    const settings = { ...limitOptions(limits), ...shares };
+    const queue = this.app.client.queue(this.name);
+    await queue.configure({ accountSeparator: separator });
+    await queue.account(escapeAccount(account)).configure(settings);
+  }
+
+  #add(task: Task): Task {
+    if (this.tasks.has(task.name)) throw new TypeError(`queue ${this.name} already has a task ${task.name}`);
+    if (task.declaration.account !== undefined) this.addOptions({ perAccount: {} });
+    this.tasks.set(task.name, task);
+    return task;
+  }
+}
+shareClass(Queue, 'Queue');

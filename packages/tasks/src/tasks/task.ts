@@ -1,0 +1,264 @@
+/** A task: its declaration, its handler, and how its jobs are enqueued. */
+import {
+  type Message,
+  type MessageHeaders,
+  newTransactionId,
+  type PushEntry,
+  type StandardSchema,
+  type Transaction,
+} from '@lanemq/client';
+import { shareClass } from '../values/classes.ts';
+import { checkedValue, isValidator, toJson, typed } from '../values/json.ts';
+import { checkOptions, wholeNumber } from '../values/options.ts';
+import { type Duration, millis } from '../values/time.ts';
+import { escapeAccount, type JobAddress, laneOfKey, outboxHeader, separator } from './job-format.ts';
+import { JobRef } from './job-ref.ts';
+import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
+import type { Queue } from './queue.ts';
+import type { Steps } from './steps.ts';
+
+/** The job that is running. */
+export interface Job extends Steps {
+  /** The same as that of the reference that `enqueue` returned. */
+  readonly id: string;
+  /** The name of the task. */
+  readonly task: string;
+  readonly account: string | null;
+  /** Counts deliveries from 1, including those after `RetryLater` or a lost lease. */
+  readonly attempt: number;
+  readonly headers: MessageHeaders;
+  /** Aborts after a cancellation, a timeout, a lost lease, a suspension or the end of the grace time. */
+  readonly signal: AbortSignal;
+  /** Reports progress as JSON of up to 8 KiB. It never blocks or throws, and the latest value wins. */
+  readonly progress: (value: unknown) => void;
+  /** The job as a message, for `client.transaction().ack()` and `client.kv.of()`. */
+  readonly message: Omit<Message, 'trace' | 'payloadText'>;
+}
+
+export type Handler<Args, Returned> = (args: Args, job: Job) => Returned | PromiseLike<Returned>;
+
+/** A job that was dead-lettered. */
+export interface Failure<Args = unknown> {
+  readonly id: string;
+  readonly task: string;
+  readonly account: string | null;
+  /** The job's JSON as it is, if the schema refuses it. */
+  readonly args: Args;
+  /** The text of the dead letter. */
+  readonly error: string;
+  readonly failedAt: Date;
+}
+
+type ErrorClass = abstract new (...args: never[]) => Error;
+
+export interface RunOptions {
+  /** Default: 20, which takes about a quarter of an hour. */
+  readonly retries?: number;
+  /** The delay before the first retry, which then doubles. Default: 1 s. */
+  readonly backoff?: Duration;
+  /** Default: a minute, or `backoff` if that is longer. */
+  readonly maxBackoff?: Duration;
+  /** The errors that are retried; any other dead-letters the job. Default: all. */
+  readonly retryOn?: ErrorClass | readonly ErrorClass[] | ((error: unknown) => boolean);
+  /** Default: none. */
+  readonly timeout?: Duration;
+  /** Runs the handler in a child process, which can be killed. Default: the worker's event loop. */
+  readonly runIn?: 'process';
+}
+
+export interface TaskOptions<Args, Input = Args> extends RunOptions {
+  /** Identifies the task in its queue. */
+  readonly name: string;
+  /** A Standard Schema, such as one of Zod or Valibot, or `typed<T>()`. It checks the JSON of the arguments. */
+  readonly input?: StandardSchema<Input, Args>;
+  /** Accounts share the workers fairly. */
+  readonly account?: (args: Args) => string | number;
+  /** The jobs of one account and lane run one at a time, in order, whatever their task. */
+  readonly lane?: (args: Args) => string | number;
+}
+
+export interface EnqueueOptions {
+  /** A second job of this task with the same key, account and lane is dropped. */
+  readonly key?: string;
+  /** Also holds back the later jobs of the lane. */
+  readonly delay?: Duration | Date;
+  /** In place of the task's own. */
+  readonly account?: string | number;
+  readonly lane?: string | number;
+}
+
+/** A checked job that has its ID, and is not enqueued yet. */
+export interface PreparedJob<Result = unknown> {
+  readonly ref: JobRef<Result>;
+  /** @internal The job as a message of the queue `ref.address.queue`. */
+  readonly entry: PushEntry<unknown>;
+  /** @internal */
+  readonly forgetSeconds: number;
+  /** @internal Its address if `key` takes the place of a generated key. */
+  addressWith(key: string): JobAddress;
+  /** Makes the job a push of a broker transaction. */
+  addTo(transaction: Transaction): Transaction;
+}
+
+/** @internal What a worker needs to run the jobs of a task. */
+export interface Runnable {
+  readonly name: string;
+  readonly input?: StandardSchema | undefined;
+  readonly output?: StandardSchema | undefined;
+  readonly handler: Handler<unknown, unknown>;
+  readonly retries: number;
+  readonly backoffMs: number;
+  readonly maxBackoffMs: number;
+  readonly retryOn: RunOptions['retryOn'];
+  readonly timeoutMs: number | null;
+  readonly isInProcess: boolean;
+}
+
+/** @internal */
+export type Declaration = TaskOptions<unknown> & { readonly output?: StandardSchema };
+
+const unchecked = typed();
+
+export const retriesDefault = 20;
+export const runOptionNames = ['retries', 'backoff', 'maxBackoff', 'retryOn', 'timeout', 'runIn'];
+
+/** @internal */
+export function runnableOf(options: Declaration, handler: Runnable['handler']): Runnable {
+  const { name, input, output, retryOn, runIn, timeout } = options;
+  const backoffMs = millis('backoff', options.backoff ?? 1000);
+  const timeoutMs = timeout === undefined ? null : millis('timeout', timeout);
+  if (typeof handler !== 'function') throw new TypeError(`task ${name}: the handler must be a function`);
+  if (timeoutMs === 0) throw new TypeError(`task ${name}: a timeout must be above 0`);
+  if (runIn !== undefined && runIn !== 'process') throw new TypeError(`task ${name}: runIn can only be 'process'`);
+  if ([retryOn ?? []].flat().some((each) => typeof each !== 'function')) {
+    throw new TypeError(`task ${name}: retryOn must be a class, a list of classes or a function`);
+  }
+  const retries = wholeNumber('retries', options.retries ?? retriesDefault, 0);
+  const maxBackoffMs = millis('maxBackoff', options.maxBackoff ?? Math.max(60_000, backoffMs));
+  const isInProcess = runIn === 'process';
+  return { name, input, output, handler, retries, backoffMs, maxBackoffMs, retryOn, timeoutMs, isInProcess };
+}
+
+function timingOf(delay: EnqueueOptions['delay']): { delayMs?: number; dueAt?: number } {
+  if (delay === undefined) return {};
+  if (typeof delay !== 'object') return { delayMs: Math.ceil(millis('delay', delay)) };
+  if (Number.isFinite(delay?.getTime?.())) return { dueAt: delay.getTime() };
+  throw new TypeError('delay must be a duration or a valid Date');
+}
+
+/** `Input` is what `enqueue` takes and `Args` what the handler gets; likewise `Returned` and `Result`. */
+export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Result> {
+  readonly queue: Queue;
+  readonly name: string;
+  /** @internal Null until the task has a handler. */
+  runnable: Runnable | null = null;
+  /** @internal */
+  failureHandler: ((failure: Failure) => unknown) | null = null;
+  /** @internal */
+  readonly declaration: Declaration;
+
+  /** @internal */
+  constructor(queue: Queue, options: Declaration) {
+    if (typeof options?.name !== 'string' || options.name === '') throw new TypeError('a task needs a name');
+    const { name, input, output, account, lane } = options;
+    checkOptions(`task ${name}`, options, ['name', 'input', 'output', 'account', 'lane', ...runOptionNames]);
+    if ([input, output].some((schema) => schema !== undefined && !('~standard' in Object(schema)))) {
+      throw new TypeError(`task ${name}: input and output must be a Standard Schema or typed<T>()`);
+    }
+    if ([account, lane].some((each) => each !== undefined && typeof each !== 'function')) {
+      throw new TypeError(`task ${name}: account and lane must be functions of the arguments`);
+    }
+    this.queue = queue;
+    this.name = name;
+    this.declaration = { ...options };
+  }
+
+  /** Gives a task from `queue.declare` its handler. `options` override those of the declaration. */
+  handler(handler: Handler<Args, Returned>, options: RunOptions = {}): this {
+    checkOptions('handler()', options, runOptionNames);
+    if (this.runnable !== null) throw new TypeError(`task ${this.name} already has a handler`);
+    this.runnable = runnableOf({ ...this.declaration, ...options }, handler as Runnable['handler']);
+    return this;
+  }
+
+  /** Runs at least once for each job of this task that is dead-lettered, by a worker or by the broker. */
+  onFailure(handler: (failure: Failure<Args>) => unknown): this {
+    if (typeof handler !== 'function') throw new TypeError(`task ${this.name}: onFailure needs a function`);
+    if (this.failureHandler !== null) throw new TypeError(`task ${this.name} already has a failure handler`);
+    this.failureHandler = handler as (failure: Failure) => unknown;
+    return this;
+  }
+
+  /** Checks the arguments, and resolves once the job is durable. */
+  async enqueue(input: Input, options: EnqueueOptions = {}): Promise<JobRef<Result>> {
+    const { ref, entry } = await this.#prepare(input, options, 0);
+    await this.queue.app.client.queue(this.queue.name).pushMany([entry]);
+    return ref;
+  }
+
+  /** Enqueues through the outbox: the job exists if and only if the connection's transaction commits. */
+  using(database: OutboxConnection): { enqueue(input: Input, options?: EnqueueOptions): Promise<JobRef<Result>> } {
+    checkConnection(database);
+    return {
+      enqueue: async (input, options = {}) => {
+        const until = Math.floor(Date.now() / 1000) + this.queue.forgetSeconds;
+        const { ref, entry } = await this.#prepare(input, options, until);
+        const headers = { ...this.queue.app.traceHeaders(), [outboxHeader]: String(until) };
+        await writeToOutbox(database, this.queue.name, { ...entry, headers });
+        return ref;
+      },
+    };
+  }
+
+  /** Builds a job for `job.gather`, `app.enqueueMany` or a broker transaction. */
+  prepare(input: Input, options: EnqueueOptions = {}): Promise<PreparedJob<Result>> {
+    return this.#prepare(input, options, 0);
+  }
+
+  /** Like `app.job`, but the result has this task's type. */
+  job(id: string): JobRef<Result> {
+    return new JobRef(this.queue.app, this.queue.app.job(id).address, this.declaration.output);
+  }
+
+  async #prepare(input: Input, options: EnqueueOptions, outboxUntil: number): Promise<PreparedJob<Result>> {
+    checkOptions('a job', options, ['key', 'delay', 'account', 'lane']);
+    const { queue, declaration } = this;
+    const { key: given, account, lane } = options;
+    const timing = timingOf(options.delay);
+    if (given !== undefined && (typeof given !== 'string' || given === '')) {
+      throw new TypeError('a deduplication key must be a string that is not empty');
+    }
+    const subject = `invalid arguments for task ${this.name}`;
+    const json = toJson(input === undefined ? {} : input, isValidator(declaration.input), subject);
+    if (!json.startsWith('{')) throw new TypeError(`${subject}: they must be an object`);
+    // The schema gets a copy, as it will in the worker, and may change it.
+    const copy = JSON.parse(json);
+    const check = (declaration.input ?? unchecked)['~standard'].validate(copy);
+    const hasLane = (lane ?? declaration.lane) !== undefined;
+    const args = checkedValue(await (hasLane ? queue.callOrder.keep(check) : check), subject);
+    const key = given === undefined ? newTransactionId() : `${this.name}${separator}${given}`;
+    const laneName = this.#nameOf('lane', lane, args) ?? (await laneOfKey(key));
+    const prefix = escapeAccount(this.#nameOf('account', account, args)) + separator;
+    const partition = prefix + laneName;
+    const address = { queue: queue.name, partition, key, outboxUntil };
+    const value = { task: this.name, args: JSON.parse(json) };
+    const message = { partition, transactionId: key, ...timing };
+    return {
+      ref: new JobRef(queue.app, address, declaration.output),
+      forgetSeconds: queue.forgetSeconds,
+      addressWith: (other) =>
+        given === undefined ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
+      entry: { value, ...message },
+      addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
+    };
+  }
+
+  #nameOf(option: 'account' | 'lane', given: string | number | undefined, args: unknown): string | undefined {
+    const choose = this.declaration[option];
+    if (given === undefined && choose === undefined) return undefined;
+    const name = given ?? choose?.(args);
+    if (typeof name === 'string' || Number.isFinite(name)) return String(name);
+    throw new TypeError(`task ${this.name}: the ${option} must be a string or a number, got ${String(name)}`);
+  }
+}
+shareClass(Task, 'Task');

@@ -1,0 +1,28 @@
+/** Durations and timers. */
+import { parseDuration } from '@lanemq/protocol';
+
+/** Milliseconds, or a string such as `250ms`, `15m` or `1h30m`. */
+export type Duration = number | string;
+
+export function millis(name: string, duration: Duration): number {
+  const value = typeof duration === 'string' ? parseDuration(duration) : duration;
+  if (value !== undefined && Number.isFinite(value) && value >= 0) return value;
+  throw new TypeError(`${name} must be milliseconds or a duration such as '1h30m', got ${String(duration)}`);
+}
+
+/** `setTimeout` fires at once when its delay overflows 32 bits. */
+export const startTimer = (work: () => void, delayMs: number): ReturnType<typeof setTimeout> =>
+  setTimeout(work, Math.min(delayMs, 2 ** 31 - 1));
+
+export const sleep = (delayMs: number): Promise<void> => new Promise((resolve) => startTimer(resolve, delayMs));
+
+/** Resolves true if the work settles in time. */
+export async function within(limitMs: number, work: Promise<unknown>): Promise<boolean> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const late = new Promise<boolean>((resolve) => {
+    timer = startTimer(() => resolve(false), limitMs);
+  });
+  const isInTime = await Promise.race([Promise.allSettled([work]).then(() => true), late]);
+  clearTimeout(timer);
+  return isInTime;
+}

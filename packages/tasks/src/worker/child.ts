@@ -1,0 +1,64 @@
+/** The main program of a child process; see processes.ts. */
+import { Worker as Thread } from 'node:worker_threads';
+import type { App } from '../tasks/app.ts';
+import type { Runnable } from '../tasks/task.ts';
+import { within } from '../values/time.ts';
+import { childMark, loadApp } from './load-app.ts';
+import type { ChildEvent, ChildRequest } from './processes.ts';
+import { ProgressThrottle } from './progress-throttle.ts';
+import { describe, run } from './run.ts';
+import { RunningJob } from './running-job.ts';
+
+const send = (event: ChildEvent): void => void process.send?.({ lanemq: event }, () => {});
+
+function progress(value: unknown): void {
+  try {
+    send({ type: 'progress', value });
+  } catch (error) {
+    process.emitWarning(`progress was not stored: ${describe(error)}`);
+  }
+}
+
+let app: App;
+
+async function serve(request: ChildRequest): Promise<void> {
+  if (request.type === 'ping') return send({ type: 'ready' });
+  if (request.type === 'load') {
+    app = await loadApp(request.module);
+    app.testConnection = request.testConnection;
+    const missing = request.tasks.find(([queue, name]) => !app.queues.get(queue)?.tasks.get(name)?.runnable);
+    if (missing !== undefined) throw new Error(`importing ${request.module} gives task ${missing[1]} no handler`);
+    send({ type: 'ready' });
+    return;
+  }
+  const { message, traceHeaders } = request;
+  const task = app.queues.get(message.queue)?.tasks.get(request.task)?.runnable as Runnable;
+  const throttle = new ProgressThrottle(progress);
+  const job = new RunningJob(app, task.name, message, {
+    // An interruption kills the process, so the signal never aborts.
+    signal: new AbortController().signal,
+    progress: (value) => throttle.report(value),
+  });
+  const { tracing } = app.options;
+  const start = () => run(task, job, app.hooks);
+  const context = tracing?.propagation.extract(tracing.context.active(), traceHeaders);
+  const outcome = await (tracing?.context.with(context, start) ?? start());
+  throttle.close();
+  const sent = !('cause' in outcome) ? outcome : { ...outcome, cause: undefined };
+  send({ type: 'outcome', outcome: sent, rssBytes: process.memoryUsage.rss() });
+}
+
+Reflect.set(globalThis, childMark, true);
+// A service manager signals every process, but only the worker knows when the grace time ends.
+process.on('SIGTERM', () => {}).on('SIGINT', () => {});
+// Closing the app sends the messages that jobs have buffered. The worker kills the child after two seconds.
+process.on('disconnect', () => void within(1750, Promise.resolve(app?.close())).then(() => process.exit()));
+process.on('message', (request: ChildRequest) => {
+  serve(request).catch((error: unknown) => send({ type: 'error', error: describe(error) }));
+});
+
+// If the worker is killed, a busy job would go on beside its next run. Only another thread can notice that.
+const watchdog = `setInterval(() => {
+  if (process.ppid !== ${Number(process.argv[2])}) process.kill(-process.pid, 'SIGKILL');
+}, 200)`;
+new Thread(watchdog, { eval: true, execArgv: [], env: {} }).unref();

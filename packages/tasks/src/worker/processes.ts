@@ -1,0 +1,211 @@
+/** Runs jobs in child processes, which can be killed. A child is started on demand and reused, a job at a time. */
+import { type ChildProcess, fork } from 'node:child_process';
+import type { App, Connection } from '../tasks/app.ts';
+import { ChildProcessError } from '../tasks/errors.ts';
+import type { Job } from '../tasks/task.ts';
+import { programPath } from './program-path.ts';
+import type { Outcome } from './run.ts';
+import type { RunningJob } from './running-job.ts';
+
+export type ChildRequest =
+  | { readonly type: 'ping' }
+  | {
+      readonly type: 'load';
+      readonly module: string;
+      /** The queue and name of each task that the child must have. */
+      readonly tasks: readonly (readonly [string, string])[];
+      readonly testConnection: Connection | null;
+    }
+  | {
+      readonly type: 'run';
+      readonly task: string;
+      readonly message: Job['message'];
+      readonly traceHeaders: Record<string, string>;
+    };
+
+export type ChildEvent =
+  | { readonly type: 'ready' }
+  | { readonly type: 'error'; readonly error: string }
+  | { readonly type: 'progress'; readonly value: unknown }
+  | { readonly type: 'outcome'; readonly outcome: Outcome; readonly rssBytes: number };
+
+export interface ProcessSettings {
+  readonly module: string;
+  readonly tasks: readonly (readonly [string, string])[];
+  readonly maxTasks: number;
+  readonly maxMemoryBytes: number;
+}
+
+export type ExitReason = 'max_tasks' | 'max_memory' | 'crashed' | 'killed';
+
+const startMsMax = 60_000;
+const pingMsMax = 5000;
+const exitMsMax = 2000;
+
+export class Child {
+  /** Resolves with a description of the exit. */
+  readonly exited: Promise<string>;
+  jobs = 0;
+  /** Why the process is ending; null while it should live. */
+  reason: ExitReason | 'stopped' | null = null;
+  readonly #process: ChildProcess;
+  #onEvent: (event: ChildEvent) => void = () => {};
+  #onExit: (how: string) => void = () => {};
+
+  constructor() {
+    // The flags carry TypeScript loaders over. A second debugger could not have the same port.
+    const execArgv = process.execArgv.filter(
+      (flag, at, all) => !/^--(inspect|input-type)/.test(flag) && ![flag, all[at - 1]].some(isEvalFlag),
+    );
+    const main = programPath('./child.js');
+    // In its own process group, the child misses a terminal's Ctrl-C, and is killed with the programs that it starts.
+    const detached = process.platform !== 'win32';
+    const child = fork(main, [String(process.pid)], { execArgv, detached, stdio: ['ignore', 1, 2, 'ipc'] });
+    this.#process = child;
+    child.on('message', (message: { readonly lanemq?: ChildEvent } | null) => {
+      if (message?.lanemq !== undefined) this.#onEvent(message.lanemq);
+      // Under `node --watch`, the child reports the files that it imports.
+      else if (Object.keys(Object(message))[0]?.startsWith('watch:')) process.send?.(message);
+    });
+    this.exited = new Promise<string>((resolve) => {
+      child.on('error', ({ message }) => child.pid === undefined && resolve(`could not be started: ${message}`));
+      child.once('exit', (code, signal) => {
+        this.#killGroup();
+        resolve(signal === null ? `exited with code ${code}` : `was killed by signal ${signal}`);
+      });
+    });
+    void this.exited.then((how) => this.#onExit(how));
+  }
+
+  /** Resolves with the child's reply. Rejects with a ChildProcessError, but only once the process has ended. */
+  ask(request: ChildRequest, onProgress?: (value: unknown) => void): Promise<ChildEvent> {
+    return new Promise((resolve, reject) => {
+      this.#onEvent = (event) => {
+        if (event.type === 'progress') onProgress?.(event.value);
+        else if (this.reason === null) resolve(event);
+      };
+      this.#onExit = (how) => reject(new ChildProcessError(`the task's process ${how}`));
+      this.#process.send?.(request, () => {});
+    });
+  }
+
+  /** False if the child has crashed or frozen since its last job, as after an unhandled rejection. It has then ended. */
+  async responds(): Promise<boolean> {
+    const timer = setTimeout(() => this.kill(), pingMsMax);
+    const reply = await this.ask({ type: 'ping' }).catch(() => null);
+    clearTimeout(timer);
+    return reply !== null;
+  }
+
+  kill(reason: ExitReason | 'stopped' = 'killed'): void {
+    this.reason ??= reason;
+    if (this.#process.kill('SIGKILL')) this.#killGroup();
+  }
+
+  /** Gives the child time for its exit handlers. */
+  retire(reason: ExitReason | 'stopped'): void {
+    this.reason ??= reason;
+    if (this.#process.connected) this.#process.disconnect();
+    const timer = setTimeout(() => this.kill(), exitMsMax);
+    void this.exited.then(() => clearTimeout(timer));
+  }
+
+  #killGroup(): void {
+    try {
+      process.kill(-(this.#process.pid as number), 'SIGKILL');
+    } catch {
+      // The group is empty, or the system has none.
+    }
+  }
+}
+
+const isEvalFlag = (flag: string | undefined): boolean => /^(-e|-p|-pe|--eval|--print)$/.test(flag ?? '');
+
+export class ProcessPool {
+  readonly #app: App;
+  readonly #settings: ProcessSettings;
+  readonly #onExit: (reason: ExitReason) => void;
+  readonly #children = new Set<Child>();
+  /** Children that a job is waiting for, because they are starting or being pinged. */
+  readonly #awaited = new Set<Child>();
+  #idle: Child[] = [];
+  #isStopping = false;
+
+  constructor(app: App, settings: ProcessSettings, onExit: (reason: ExitReason) => void) {
+    this.#app = app;
+    this.#settings = settings;
+    this.#onExit = onExit;
+  }
+
+  /** An idle child, or a new one that has loaded the tasks. Rejects if that fails. */
+  async acquire(): Promise<Child> {
+    for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
+      if (await this.#waitFor(idle, idle.responds())) return idle;
+    }
+    if (this.#isStopping) throw new ChildProcessError('the worker has stopped');
+    const child = new Child();
+    this.#children.add(child);
+    void child.exited.then(() => {
+      this.#children.delete(child);
+      this.#idle = this.#idle.filter((each) => each !== child);
+      if (child.reason !== 'stopped') this.#onExit(child.reason ?? 'crashed');
+    });
+    const { module, tasks } = this.#settings;
+    const timer = setTimeout(() => child.kill(), startMsMax);
+    const loaded = child.ask({ type: 'load', module, tasks, testConnection: this.#app.testConnection });
+    const event = await this.#waitFor(child, loaded).finally(() => clearTimeout(timer));
+    if (event.type !== 'error') return child;
+    child.kill('crashed');
+    throw new ChildProcessError(`the task's process could not load its tasks: ${event.error}`);
+  }
+
+  #waitFor<T>(child: Child, reply: Promise<T>): Promise<T> {
+    this.#awaited.add(child);
+    return reply.finally(() => this.#awaited.delete(child));
+  }
+
+  /** Fails the pending calls of `acquire`, so that their jobs are returned before the grace time ends. */
+  stopAcquiring(): void {
+    this.#isStopping = true;
+    for (const child of [...this.#awaited, ...this.#idle.splice(0)]) child.retire('stopped');
+  }
+
+  release(child: Child, rssBytes = 0): void {
+    if (child.jobs >= this.#settings.maxTasks) child.retire('max_tasks');
+    else if (rssBytes > this.#settings.maxMemoryBytes) child.retire('max_memory');
+    else this.#idle.push(child);
+  }
+
+  /** Rejects with a ChildProcessError if the child crashes, or is killed because the job is interrupted. */
+  async run(child: Child, job: RunningJob): Promise<Outcome> {
+    const message = { ...job.message, queue: job.message.queue };
+    const reply = child.ask(
+      { type: 'run', task: job.task, message, traceHeaders: this.#app.traceHeaders() },
+      job.progress,
+    );
+    job.onInterrupt = () => child.kill();
+    job.watchLease();
+    const event = await reply.catch((error: unknown) => {
+      child.kill('crashed');
+      throw error;
+    });
+    job.onInterrupt = null;
+    child.jobs += 1;
+    if (event.type !== 'outcome') {
+      child.kill('crashed');
+      throw new ChildProcessError(`the task's process failed: ${event.type === 'error' ? event.error : event.type}`);
+    }
+    this.release(child, event.rssBytes);
+    return event.outcome;
+  }
+
+  /** Ends all children: the idle ones with time for their exit handlers, and the others at once. */
+  async close(): Promise<void> {
+    for (const child of this.#children) {
+      if (this.#idle.includes(child)) child.retire('stopped');
+      else if (child.reason === null) child.kill('stopped');
+    }
+    this.#idle = [];
+    await Promise.all([...this.#children].map(({ exited }) => exited));
+  }
+}

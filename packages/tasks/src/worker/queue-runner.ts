@@ -1,0 +1,342 @@
+/** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
+import type { Ackable, AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
+import { limits } from '@lanemq/protocol';
+import { Parents, parentHeader } from '../steps/parents.ts';
+import type { Suspension } from '../steps/step-runner.ts';
+import type { WaitingJobs } from '../steps/waiting-jobs.ts';
+import type { App } from '../tasks/app.ts';
+import { TimeoutError } from '../tasks/errors.ts';
+import { forgetSecondsDefault } from '../tasks/job-format.ts';
+import type { Runnable } from '../tasks/task.ts';
+import { isLaneError } from '../values/classes.ts';
+import { sleep, startTimer } from '../values/time.ts';
+import { defaultGroup } from './failures.ts';
+import { type RunResult, TaskMetrics } from './metrics.ts';
+import type { Child, ProcessPool } from './processes.ts';
+import { describe, type Outcome, run } from './run.ts';
+import { RunningJob } from './running-job.ts';
+import type { Share, Slots } from './slots.ts';
+import type { UnknownTasks } from './unknown-tasks.ts';
+
+export type Log = (level: 'info' | 'warn' | 'error', text: string) => void;
+
+/** What the runners of a worker share. */
+export interface RunnerContext {
+  readonly app: App;
+  /** For requests that a stop may cut off. */
+  readonly control: LaneClient;
+  readonly concurrency: number;
+  readonly slots: Slots;
+  readonly stopping: AbortSignal;
+  readonly unknownTasks: UnknownTasks;
+  /** Null: every task runs in the worker's own process. */
+  readonly processes: ProcessPool | null;
+  /** True in tests, where no job waits for its retry. */
+  readonly skipsDelays: boolean;
+  /** Null except in tests. */
+  readonly waitingJobs: WaitingJobs | null;
+  readonly log: Log;
+  readonly onOutage: (error: unknown) => void;
+  readonly onFatal: (error: unknown) => void;
+  readonly onRun: (runner: QueueRunner, result: RunResult, error: string | null) => void;
+}
+
+interface Nack extends AckContext {
+  readonly status: AckStatus;
+  readonly error?: string;
+}
+
+type Failed = Exclude<Outcome, { type: 'completed' | 'suspended' }>;
+
+const notStarted = { status: 'retry', error: 'the job has not started', unhandled: true } as const;
+const startFailuresMax = 5;
+/** Fits the smallest body limit that a broker can have. */
+const shortErrorLength = 100;
+
+/** Thrown for a failed run that needs no ack from the client's consumer, so that the job's span is marked as failed. */
+class Settled extends Error {}
+
+const subjectOf = (task: unknown, { queue, partition, transactionId }: RunningJob['message']): string =>
+  `task ${task} (job ${transactionId} in partition ${partition} of queue ${queue})`;
+
+export class QueueRunner {
+  readonly name: string;
+  readonly isFailureQueue: boolean;
+  readonly tasks: ReadonlyMap<string, { readonly task: Runnable; readonly metrics: TaskMetrics }>;
+  readonly running = new Set<RunningJob>();
+  /** The names of the tasks that have run in the event loop since the worker last cleared it. */
+  readonly recent = new Set<string>();
+  unknownJobs = 0;
+  /** Failed runs whose ack may have taken effect, but which are not reported yet. */
+  settling = 0;
+  resultSeconds = forgetSecondsDefault;
+  /** Whether the queue has `maxDeliveries`. If so, a delivery that a stop interrupts must not count towards it. */
+  hasMaxDeliveries = false;
+  readonly #context: RunnerContext;
+  readonly #client: LaneClient;
+  readonly #share: Share;
+  readonly #parents: Parents;
+  #startFailures = 0;
+
+  constructor(context: RunnerContext, name: string, tasks: readonly Runnable[], isFailureQueue: boolean) {
+    this.name = name;
+    this.isFailureQueue = isFailureQueue;
+    this.tasks = new Map(tasks.map((task) => [task.name, { task, metrics: new TaskMetrics(name, task.name) }]));
+    this.#context = context;
+    this.#client = context.app.client;
+    this.#share = context.slots.addQueue();
+    this.#parents = new Parents(this.#client, (text) => context.log('warn', `queue ${name}: ${text}`));
+  }
+
+  /** Resolves after a stop, once the running jobs are acked. */
+  async consume(): Promise<void> {
+    const { concurrency, stopping, log, onOutage } = this.#context;
+    const onTrouble = (error: unknown, messages: readonly unknown[]): void => {
+      if (error instanceof Settled || !isLaneError(error)) return;
+      if (messages.length === 0 || error.retriable) onOutage(error);
+      else log('warn', `queue ${this.name}: ${error.message}`);
+    };
+    await this.#client
+      .queue(this.name)
+      .concurrency(concurrency)
+      .each()
+      .keepResults({ ttl: `${this.resultSeconds}s`, asText: true })
+      .abortOnCancel()
+      .consume((message, lease) => this.#handle(message, lease), { signal: stopping, onTrouble });
+  }
+
+  /** Returns the running jobs of a process that is about to exit. The delay keeps their next runs from overlapping. */
+  async abandon(): Promise<void> {
+    const context = { error: 'interrupted: the worker exited', delayMs: 3000, unhandled: this.hasMaxDeliveries };
+    await Promise.allSettled([...this.running].map(({ message }) => this.#client.ack(message, 'retry', context)));
+  }
+
+  async #handle(message: Message, lease: HandlerContext): Promise<string | undefined> {
+    const name = (message.data as { readonly task?: unknown } | null)?.task;
+    const known = this.tasks.get(name as string);
+    if (known === undefined) return await this.#handleUnknown(name, message, lease);
+    const { task, metrics } = known;
+    const { app, processes, slots, waitingJobs, onRun, log } = this.#context;
+    const isChild = message.headers?.[parentHeader] !== undefined;
+    if (!slots.take(this.#share) && !(await this.#waitForSlot(message, lease))) return undefined;
+    if (isChild && !(await this.#isAwaited(message, lease))) {
+      slots.release(this.#share);
+      return undefined;
+    }
+    if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
+    const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
+    const job = new RunningJob(app, task.name, message, lease);
+    const timer = task.timeoutMs === null ? undefined : this.#limit(job, task.timeoutMs, metrics);
+    this.running.add(job);
+    if (child === null) this.recent.add(task.name);
+    const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
+    this.running.delete(job);
+    slots.release(this.#share);
+    if (timer !== undefined) clearTimeout(timer);
+    metrics.observe((performance.now() - job.startedAtMs) / 1000);
+    if (outcome.type === 'completed') {
+      const { result, resultError } = outcome;
+      if (resultError) log('error', `the result of ${subjectOf(name, message)} was not stored: ${resultError}`);
+      // Before the ack, after which the job could be forgotten.
+      if (isChild) await this.#parents.notify(message, 'succeeded', result);
+      metrics.runs.succeeded += 1;
+      onRun(this, 'succeeded', null);
+      return result;
+    }
+    if (outcome.type === 'suspended') return await this.#suspend(message, outcome, lease, metrics);
+    this.settling += 1;
+    return await this.#settleFailure(task, job, outcome, lease, metrics).finally(() => {
+      this.settling -= 1;
+    });
+  }
+
+  /** Resolves false if the child must not run now, and has been acked. */
+  async #isAwaited(message: Message, lease: HandlerContext): Promise<boolean> {
+    try {
+      const outcome = await this.#parents.abandonment(message);
+      if (outcome === null) return true;
+      const error = `its parent has ended with the outcome ${outcome}`;
+      const cancelling = this.#client.queue(this.name).partition(message.partition).cancel(message.id);
+      const isDenied = await cancelling.then(
+        () => false,
+        (cause) => cause.status === 403 || Promise.reject(cause),
+      );
+      await this.#nack(message, { status: isDenied ? 'dlq' : 'retry', error }, lease);
+    } catch (error) {
+      this.#context.onOutage(error);
+      await this.#nack(message, { ...notStarted, delayMs: 1000 }, lease);
+    }
+    return false;
+  }
+
+  async #suspend(
+    message: Message,
+    suspension: Suspension,
+    lease: HandlerContext,
+    metrics: TaskMetrics,
+  ): Promise<undefined> {
+    const { delayMs, untilEvents, waits } = suspension;
+    this.#context.waitingJobs?.add(message, waits);
+    await this.#nack(message, { status: 'retry', suspend: true, delayMs, untilEvents }, lease);
+    metrics.runs.suspended += 1;
+    this.#context.onRun(this, 'suspended', null);
+    return undefined;
+  }
+
+  async #settleFailure(
+    task: Runnable,
+    job: RunningJob,
+    outcome: Failed,
+    lease: HandlerContext,
+    metrics: TaskMetrics,
+  ): Promise<undefined> {
+    const { onRun, log } = this.#context;
+    const { task: name, message } = job;
+    const [intended, nack] = await this.#nackOf(task, job, outcome, lease);
+    const isDead = nack !== null && (await this.#nack(message, nack, lease));
+    const result = isDead ? 'dead' : intended;
+    metrics.runs[result] += 1;
+    if (isDead || lease.signal.aborted) await this.#parents.notify(message, 'failed');
+    const subject = `${subjectOf(name, message)}, attempt ${job.attempt},`;
+    if (result === 'dead') log('error', `${subject} was dead-lettered: ${outcome.error}`);
+    if (result === 'failed') log('warn', `${subject} failed and will be retried: ${outcome.error}`);
+    if (result === 'interrupted')
+      log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message ?? outcome.error}`);
+    onRun(this, result, outcome.error);
+    if (result === 'retry_later' && nack?.status === 'retry') return undefined;
+    throw new Settled(outcome.error.split('\n')[0], { cause: outcome.cause });
+  }
+
+  #limit(job: RunningJob, timeoutMs: number, metrics: TaskMetrics): ReturnType<typeof setTimeout> {
+    return startTimer(() => {
+      if (job.interruption === null) metrics.timeouts += 1;
+      job.interrupt(new TimeoutError(`the job ran for more than ${timeoutMs / 1000} s`));
+    }, timeoutMs);
+  }
+
+  /** Resolves false if the job was returned instead. */
+  async #waitForSlot(message: Message, lease: HandlerContext): Promise<boolean> {
+    const { slots } = this.#context;
+    const hasSlot = await slots.wait(this.#share);
+    if (hasSlot && !lease.signal.aborted) return true;
+    if (hasSlot) slots.release(this.#share);
+    await this.#nack(message, notStarted, lease);
+    await slots.waitForTurn(this.#share);
+    return false;
+  }
+
+  /** A child that cannot start is not the job's fault. Repeated failures stop the worker. */
+  async #acquire(processes: ProcessPool, message: Message, lease: HandlerContext): Promise<Child> {
+    const { slots, stopping, log, onFatal } = this.#context;
+    try {
+      const child = await processes.acquire();
+      this.#startFailures = 0;
+      if (!stopping.aborted) return child;
+      processes.release(child);
+    } catch (error) {
+      this.#startFailures += 1;
+      if (!stopping.aborted) log('error', (error as Error).message);
+      if (!stopping.aborted && this.#startFailures >= startFailuresMax) onFatal(error);
+    }
+    slots.release(this.#share);
+    await this.#nack(message, { ...notStarted, delayMs: stopping.aborted ? 0 : 1000 }, lease);
+    throw new Settled(notStarted.error);
+  }
+
+  async #runInChild(child: Child, task: Runnable, job: RunningJob): Promise<Outcome> {
+    const { app, processes } = this.#context;
+    try {
+      return await (processes as ProcessPool).run(child, job);
+    } catch (error) {
+      const reason = job.interruption?.reason ?? error;
+      job.hasRunInChild = true;
+      // The hooks in the child could not see its end.
+      const hooks = reason === error || reason instanceof TimeoutError ? app.hooks : [];
+      return await run(task, job, hooks, () => Promise.reject(reason));
+    }
+  }
+
+  /** The nack is null if the job was cancelled or its lease is lost: the client's consumer handles both. */
+  async #nackOf(
+    task: Runnable,
+    job: RunningJob,
+    outcome: Failed,
+    lease: HandlerContext,
+  ): Promise<[RunResult, Nack | null]> {
+    const { error } = outcome;
+    const unhandled = this.hasMaxDeliveries;
+    job.watchLease();
+    if (lease.signal.aborted) return ['interrupted', null];
+    if (job.interruption !== null && !(job.interruption.reason instanceof TimeoutError)) {
+      return ['interrupted', { status: 'retry', error: 'interrupted: shutdown', unhandled }];
+    }
+    if (outcome.type === 'retry_later') return ['retry_later', { status: 'retry', error, delayMs: outcome.delayMs }];
+    if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
+    // The stop may be the cause, as when it has closed a connection pool.
+    if (this.#context.stopping.aborted) return ['interrupted', { status: 'retry', error, delayMs: 1000, unhandled }];
+    const failures = await this.#earlierFailures(task, job);
+    const delayMs = Math.min(task.maxBackoffMs, task.backoffMs * 2 ** Math.min(failures, 64)) * (1 - Math.random() / 4);
+    if (!outcome.isRetried || failures >= task.retries) return ['dead', { status: 'dlq', error }];
+    return ['failed', { status: 'failed', error, delayMs }];
+  }
+
+  /** `attempt` also counts deliveries that use no retry, so the broker is asked. */
+  async #earlierFailures({ retries }: Runnable, { attempt, message }: RunningJob): Promise<number> {
+    if (attempt === 1 || retries === 0) return 0;
+    const peeked = this.#context.control.admin.peek(this.name, message.partition, { limit: 1, group: defaultGroup });
+    // In doubt the job is retried. The queue's own limit still applies.
+    return await peeked.then(({ groups }) => groups[0].retryCount).catch(() => Math.min(attempt, retries) - 1);
+  }
+
+  async #handleUnknown(name: unknown, message: Message, lease: HandlerContext): Promise<undefined> {
+    const { unknownTasks, log, onRun } = this.#context;
+    let error = 'not a job: the payload must be {"task": NAME, "args": {...}}';
+    if (typeof name === 'string') {
+      this.unknownJobs += 1;
+      const state = this.isFailureQueue ? 'waiting' : unknownTasks.see(message);
+      if (state === 'first') log('warn', `${subjectOf(name, message)} is unknown here, and waits for another worker`);
+      if (state !== 'expired') {
+        const delayMs = (unknownTasks.delayMs || 5000) * (0.9 + Math.random() / 5);
+        error = `a worker does not know the task '${name}'`;
+        await this.#nack(message, { status: 'retry', error, unhandled: true, delayMs }, lease);
+        return undefined;
+      }
+      error = `no worker knows the task '${name}'`;
+    }
+    this.settling += 1;
+    await this.#nack(message, { status: 'dlq', error }, lease);
+    await this.#parents.notify(message, 'failed');
+    this.settling -= 1;
+    log('error', `${subjectOf(name, message)} was dead-lettered: ${error}`);
+    onRun(this, 'dead', error);
+    return undefined;
+  }
+
+  /** Resolves true if the job is a dead letter now. Outlasts an outage for as long as the lease may. */
+  async #nack(message: Ackable, { status, delayMs, ...rest }: Nack, lease: HandlerContext): Promise<boolean> {
+    const { stopping, skipsDelays, log, onOutage } = this.#context;
+    const delay =
+      skipsDelays && !rest.unhandled && !rest.suspend ? 0 : Math.min(Math.round(delayMs ?? 0), limits.dueDelayMsMax);
+    for (;;) {
+      try {
+        const ack = await this.#client.ack(message, status, status === 'dlq' ? rest : { ...rest, delayMs: delay });
+        return ack.success && (ack.dlq || status === 'dlq');
+      } catch (error) {
+        const isOutage = isLaneError(error) && error.retriable;
+        if (isOutage) onOutage(error);
+        if (isLaneError(error) && error.status === 413 && rest.error && rest.error.length > shortErrorLength) {
+          return await this.#nack(
+            message,
+            { status, ...rest, delayMs: delay, error: rest.error.slice(0, shortErrorLength) },
+            lease,
+          );
+        }
+        if (!isOutage || stopping.aborted || lease.signal.aborted) {
+          log('warn', `a job of queue ${this.name} runs again when its lease expires: ${describe(error)}`);
+          return false;
+        }
+        await sleep(500);
+      }
+    }
+  }
+}

@@ -1,0 +1,186 @@
+/** One run of a job: its arguments, hooks and handler, and the outcome. It is the same in a child process. */
+import type { RetryLater } from '@lanemq/client';
+import { limits } from '@lanemq/protocol';
+import { current, type Suspension } from '../steps/step-runner.ts';
+import type { Hook } from '../tasks/app.ts';
+import { DeadLetter, Suspended, TimeoutError } from '../tasks/errors.ts';
+import { resultErrorKey } from '../tasks/job-format.ts';
+import type { Runnable } from '../tasks/task.ts';
+import { isValidator, toJson, validate } from '../values/json.ts';
+import type { RunningJob } from './running-job.ts';
+
+/** Apart from `cause`, which stays in its process, an outcome is JSON. */
+export type Outcome =
+  | { readonly type: 'completed'; readonly result?: string; readonly resultError?: string }
+  | ({ readonly type: 'suspended' } & Suspension)
+  | { readonly type: 'retry_later'; readonly error: string; readonly delayMs: number; readonly cause?: unknown }
+  | { readonly type: 'failed'; readonly error: string; readonly isRetried: boolean; readonly cause?: unknown }
+  | { readonly type: 'dead'; readonly error: string; readonly cause?: unknown };
+
+const withoutResult: Outcome = { type: 'completed' };
+const retryLaterBrand = Symbol.for('lanemq.RetryLater');
+const noSteps: readonly string[] = [];
+const causesMax = 5;
+/** Well within the broker's limit, at which the client would drop a result without a trace. */
+const resultDepthMax = limits.jsonDepthMax / 2;
+
+/** A failed connection is an AggregateError without a message. */
+const causeOf = (error: unknown): unknown =>
+  Object(error).name === 'AggregateError' ? (Object(error).cause ?? Object(error).errors?.[0]) : Object(error).cause;
+
+const depthOf = (value: unknown): number =>
+  typeof value === 'object' && value !== null
+    ? 1 + Object.values(value).reduce((deepest: number, part) => Math.max(deepest, depthOf(part)), 0)
+    : 0;
+
+/** The error comes first, for lists of dead letters. Its other fields are left out, since they often hold secrets. */
+export function describe(error: unknown): string {
+  try {
+    const parts: string[] = [];
+    for (let each = error; each !== undefined && parts.length < causesMax; each = causeOf(each)) {
+      const { stack, name, message } = Object(each);
+      const head = message === undefined ? String(each) : `${name ?? 'Error'}: ${message}`;
+      const frames = String(stack).match(/^\s+at .*/gm) ?? [];
+      parts.push([head.slice(0, 1000), ...frames].join('\n'));
+    }
+    return (parts.join('\nCaused by: ') || 'undefined was thrown').slice(0, limits.errorTextBytesMax);
+  } catch {
+    return 'the task threw a value that cannot be described';
+  }
+}
+
+function isRetried({ retryOn }: Runnable, error: unknown): boolean {
+  if (retryOn === undefined) return true;
+  try {
+    return [retryOn].flat().some((each) => {
+      const isClass = each.prototype !== undefined && 'message' in each.prototype;
+      return isClass ? error instanceof each : (each as (error: unknown) => boolean)(error);
+    });
+  } catch {
+    return true;
+  }
+}
+
+function outcomeOfError(task: Runnable, cause: unknown): Outcome {
+  if (retryLaterBrand in Object(cause)) {
+    const { message, delayMs } = cause as RetryLater;
+    return { type: 'retry_later', error: message, delayMs, cause };
+  }
+  if (cause instanceof DeadLetter) return { type: 'dead', error: describe(cause), cause };
+  return { type: 'failed', error: describe(cause), isRetried: isRetried(task, cause), cause };
+}
+
+/** The work is done, so an unusable result must not make it run again. */
+async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Outcome> {
+  try {
+    const result = toJson(value, output === undefined || isValidator(output), 'invalid result');
+    const bytes = Buffer.byteLength(result);
+    if (bytes > limits.resultBytesMax)
+      throw new Error(`it has ${bytes} bytes, and the limit is ${limits.resultBytesMax}`);
+    if (bytes > 2 * resultDepthMax && depthOf(JSON.parse(result)) > resultDepthMax) {
+      throw new Error(`it has more than ${resultDepthMax} levels`);
+    }
+    if (isValidator(output)) await validate(output, JSON.parse(result), 'invalid result');
+    return { type: 'completed', result };
+  } catch (error) {
+    const resultError = describe(error).split('\n')[0].slice(0, 500);
+    return { type: 'completed', result: JSON.stringify({ [resultErrorKey]: resultError }), resultError };
+  }
+}
+
+async function callHandler({ input, handler }: Runnable, job: RunningJob): Promise<unknown> {
+  // The step would wait for the handler, and the handler's end for the step.
+  if (job.steps?.isInStep) throw new DeadLetter('a hook cannot call next() inside a step');
+  let { args = {} } = job.message.data as { readonly args?: unknown };
+  if (typeof args !== 'object' || args === null || Array.isArray(args)) {
+    throw new DeadLetter('invalid arguments: they must be an object');
+  }
+  if (isValidator(input)) {
+    try {
+      args = await validate(input, args, 'invalid arguments');
+    } catch (error) {
+      throw Object(error).code === 'bad_payload' ? new DeadLetter((error as Error).message) : error;
+    }
+  }
+  // After a slow hook or schema, another worker may have the job already.
+  job.throwIfInterrupted();
+  let value: unknown;
+  try {
+    value = await new Promise((resolve, reject) => {
+      job.onSuspend = reject;
+      Promise.resolve(current.run({ job, steps: noSteps }, handler, args, job)).then(resolve, reject);
+    });
+  } catch (cause) {
+    // A job whose output is incomplete must not be suspended, but another failure comes first.
+    await job.end(false)?.catch((error: unknown) => (cause instanceof Suspended ? Promise.reject(error) : null));
+    if (cause instanceof Suspended) job.suspension = job.steps?.suspension ?? null;
+    const reason = job.interruption?.reason;
+    throw reason instanceof TimeoutError && cause !== reason ? new TimeoutError(reason.message, { cause }) : cause;
+  }
+  const hasStopped = job.interruption?.reason instanceof TimeoutError || job.mayHaveStopped;
+  const ending = job.end(!hasStopped);
+  if (ending !== undefined) await ending;
+  if (hasStopped) job.throwIfInterrupted();
+  return value;
+}
+
+/** Waits for the job whatever the hook does, so that a hook can neither hide an error nor free the lane early. */
+async function callHook(hook: Hook, job: RunningJob, next: () => Promise<unknown>): Promise<unknown> {
+  let running: Promise<unknown> | undefined;
+  let settled: Promise<unknown> | undefined;
+  try {
+    await hook(job, () => {
+      running ??= next();
+      settled ??= running.catch(() => {});
+      return running;
+    });
+  } finally {
+    await settled;
+  }
+  if (running === undefined) throw new Error('a hook returned without calling next()');
+  return await running;
+}
+
+type Call = (task: Runnable, job: RunningJob) => Promise<unknown>;
+
+function callHooks(
+  hooks: readonly Hook[],
+  index: number,
+  task: Runnable,
+  job: RunningJob,
+  call: Call,
+): Promise<unknown> {
+  if (index === hooks.length) return call(task, job);
+  return callHook(hooks[index], job, () => callHooks(hooks, index + 1, task, job, call));
+}
+
+/** Also stores the steps and output of the hooks. */
+async function callWithHooks(hooks: readonly Hook[], task: Runnable, job: RunningJob, call: Call): Promise<unknown> {
+  job.isInHooks = true;
+  const running = callHooks(hooks, 0, task, job, call).finally(() => {
+    job.isInHooks = false;
+  });
+  const value = await running.catch(async (error: unknown) => {
+    await job.end(false)?.catch(() => {});
+    throw error;
+  });
+  await job.end(false);
+  return value;
+}
+
+/** Never rejects. */
+export async function run(
+  task: Runnable,
+  job: RunningJob,
+  hooks: readonly Hook[],
+  call: Call = callHandler,
+): Promise<Outcome> {
+  try {
+    const value = await (hooks.length === 0 ? call(task, job) : callWithHooks(hooks, task, job, call));
+    return value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value);
+  } catch (error) {
+    // A hook may have wrapped the error.
+    const { suspension } = job;
+    return suspension ? { type: 'suspended', ...suspension } : outcomeOfError(task, error);
+  }
+}
