@@ -25,7 +25,7 @@ import { python, pythonEnqueue } from './cases/python.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { replicatedBytes } from './cases/replicated-bytes.ts';
 import { scaling } from './cases/scaling.ts';
-import { distance, sdkComparison, sdkOnCluster, tasks } from './cases/sdk-comparison.ts';
+import { application, distance, sdkComparison, sdkOnCluster, tasks } from './cases/sdk-comparison.ts';
 import { singlePushes } from './cases/single-pushes.ts';
 import { soak } from './cases/soak.ts';
 import { steps } from './cases/steps.ts';
@@ -36,6 +36,7 @@ import { transactions } from './cases/transactions.ts';
 import { waitingPop } from './cases/waiting-pop.ts';
 
 export const cases: readonly (BenchCase & { readonly name: string; readonly summary: string })[] = [
+  { ...application, name: 'application', summary: 'tasks on ten queues, with accounts and results, beside BullMQ' },
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
   { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
   { ...tasks, name: 'tasks', summary: 'an empty TypeScript task beside a plain consumer and BullMQ' },

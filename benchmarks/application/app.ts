@@ -1,7 +1,7 @@
 /** The application process of one system. It runs a round for each message from its parent, and replies with the results. */
 import { type ProcessUsage, processUsage } from '../support/process-usage.ts';
 import { type SystemName, systems } from './systems.ts';
-import { workloads } from './workloads.ts';
+import { applicationWorkloads, workloads } from './workloads.ts';
 
 export interface Round {
   readonly system: SystemName;
@@ -12,6 +12,7 @@ export interface Round {
   readonly payloadBytes: number;
 }
 
+const allWorkloads: typeof workloads = { ...workloads, ...applicationWorkloads };
 let rounds = 0;
 
 function usageOf(pids: readonly number[]): Pick<ProcessUsage, 'cpuUs' | 'rssBytes'> {
@@ -25,7 +26,7 @@ function usageOf(pids: readonly number[]): Pick<ProcessUsage, 'cpuUs' | 'rssByte
 async function measure({ system, port, serverPids, workload, messages, payloadBytes }: Round): Promise<object> {
   const queue = await systems[system](port, `round-${rounds++}`);
   const text = 'x'.repeat(payloadBytes - JSON.stringify({ sentAtMs: performance.now(), text: '' }).length);
-  const run = await workloads[workload]({ queue, messages, payload: () => ({ sentAtMs: performance.now(), text }) });
+  const run = await allWorkloads[workload]({ queue, messages, payload: () => ({ sentAtMs: performance.now(), text }) });
   const [appBefore, serverBefore] = [[process.pid], serverPids].map(usageOf);
   const startedAtMs = performance.now();
   const work = await run();

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { resolve } from 'node:path';
 import { expectStatus, RawConnection, requestHead } from '../support/raw-connection.ts';
+import { bullApplication, laneApplication } from './ten-queues.ts';
 
 export interface Payload {
   readonly sentAtMs: number;
@@ -83,6 +84,11 @@ export const systems = {
       close: () => app.close(),
     };
   },
+
+  laneApplication,
+  bullApplication,
+  baselineApplication: (port: number, name: string): Promise<BenchQueue> =>
+    laneApplication(port, name, process.argv[2]),
 
   /** The SDK of the checkout that the process got as its argument. */
   baseline: async (port: number, name: string): Promise<BenchQueue> =>

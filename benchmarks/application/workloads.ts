@@ -88,3 +88,16 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'latency at 100/s': paced(100),
   'latency at 2,000/s': paced(2000),
 };
+
+export const applicationWorkloads = {
+  enqueue: workloads['push, 100 in flight'],
+  /** The time includes the worker's stop, which waits until the last results are stored. */
+  async run(load) {
+    const drain = await backlog('consume')(load);
+    return async () => {
+      const { messages, stop } = await drain();
+      await stop?.();
+      return { messages };
+    };
+  },
+} satisfies Record<string, Workload>;

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import type { Round } from '../application/app.ts';
 import { baselineBroker, broker, clusterWith, floor, redis, type StartServer } from '../application/servers.ts';
 import type { SystemName } from '../application/systems.ts';
-import { workloads } from '../application/workloads.ts';
+import { applicationShape } from '../application/ten-queues.ts';
+import { applicationWorkloads, workloads } from '../application/workloads.ts';
 import { type BenchOptions, chosen } from '../options.ts';
 import type { CaseFigures } from '../support/report.ts';
 import type { BenchCase } from './case.ts';
@@ -64,11 +65,17 @@ function medians(all: readonly Results[]): Record<string, number | string> {
   return Object.fromEntries(Object.keys(all[0]).map((key) => [key, median(key) ?? '']));
 }
 
-async function compare(name: string, pairings: Record<string, Pairing>, options: BenchOptions): Promise<CaseFigures> {
+async function compare(
+  name: string,
+  pairings: Record<string, Pairing>,
+  options: BenchOptions,
+  offered = workloads,
+): Promise<CaseFigures> {
   const names = chosen(Object.keys(pairings), options.only);
   const all = await Promise.all(names.map((system) => start(system, pairings[system], options)));
   const table: Record<string, number | string>[] = [];
-  for (const workload of chosen(Object.keys(workloads), options.only)) {
+  const facts: Record<string, number> = {};
+  for (const workload of chosen(Object.keys(offered), options.only)) {
     const contenders = all.filter(({ pairing }) => pairing.workloads?.includes(workload) ?? workload !== deepPush);
     const results = contenders.map((): Results[] => []);
     for (const seconds of [...warmUpSeconds, ...roundSeconds]) {
@@ -79,6 +86,11 @@ async function compare(name: string, pairings: Record<string, Pairing>, options:
     }
     const measured = results.map((each) => medians(each.slice(warmUpSeconds.length)));
     table.push(...contenders.map(({ system }, i) => ({ workload, system, ...measured[i] })));
+    const rival = contenders.findIndex(({ system }) => system === 'BullMQ');
+    if (rival < 1) continue;
+    const ratios = results[0].map((round, i) => Number(round['msg/s']) / Number(results[rival][i]['msg/s']));
+    for (const [i, ratio] of ratios.slice(warmUpSeconds.length).entries())
+      facts[`${workload}, ${contenders[0].system} / BullMQ, round ${i + 1}`] = ratio;
   }
   for (const contender of all) await contender.end();
   const { messages, payloadBytes } = options;
@@ -88,9 +100,22 @@ async function compare(name: string, pairings: Record<string, Pairing>, options:
     shape: { messages: messages ?? `for ${roundSeconds[0]} s`, payloadBytes, rounds: roundSeconds.length },
     phases: [],
     table,
-    facts: {},
+    facts,
   };
 }
+
+export const application: BenchCase = {
+  id: 'application',
+  async run(options) {
+    const pairings: Record<string, Pairing> = {
+      LaneMQ: { client: 'laneApplication', server: broker },
+      ...(options.baseline !== null && { baseline: { client: 'baselineApplication', server: baselineBroker } }),
+      BullMQ: { client: 'bullApplication', server: redis },
+    };
+    const results = await compare('application', pairings, { ...options, payloadBytes: 200 }, applicationWorkloads);
+    return { ...results, shape: { ...results.shape, ...applicationShape } };
+  },
+};
 
 export const sdkComparison: BenchCase = {
   id: 'sdk',

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
+import { killAtExit } from '../../scripts/lib/kill-at-exit.ts';
 import type { Contender, RoundWork } from './contender.ts';
 
 const run = promisify(execFile);
@@ -40,7 +41,7 @@ export async function kafkaContender(folder: string, load: TopicLoad): Promise<C
   writeFileSync(settings, serverSettings(join(home, 'data'), address, `127.0.0.1:${controller}`));
   await java('kafka.tools.StorageTool', 'format', '-t', 'bGFuZW1xLWJlbmNobWFyaw', '-c', settings);
   const broker = spawn('java', ['-Xmx1g', '-cp', join(kafkaLibs, '*'), 'kafka.Kafka', settings], { stdio: 'ignore' });
-  process.on('exit', () => broker.kill('SIGKILL'));
+  killAtExit(broker);
   const create = ['--create', '--topic', topic, '--partitions', String(load.partitions)];
   await whenStarted(broker, () =>
     java(

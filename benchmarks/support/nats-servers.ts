@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
+import { killAtExit } from '../../scripts/lib/kill-at-exit.ts';
 import type { DelayProxies } from './delay-proxy.ts';
 
 const program = process.env['NATS_SERVER'] ?? 'nats-server';
@@ -41,9 +42,7 @@ export class NatsServers {
       mkdirSync(join(folder, name));
       writeFileSync(file, lines.join('\n'));
       const child = spawn(program, ['-c', file], { stdio: 'ignore' });
-      const kill = (): boolean => child.kill('SIGKILL');
-      process.on('exit', kill);
-      child.once('exit', () => process.off('exit', kill));
+      killAtExit(child);
       return child;
     });
     // A server that has not begun with JetStream yet calls itself healthy.

@@ -1,6 +1,7 @@
 /** A Redis server to compare with, and connections that send commands and wait for their answers. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { createConnection, createServer, type Socket } from 'node:net';
+import { killAtExit } from '../../scripts/lib/kill-at-exit.ts';
 
 /** False where there is none: it comes with Debian's package `redis-server`, and from conda-forge. */
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
@@ -25,7 +26,7 @@ export class RedisServer {
     const persistence = folder === null ? ['--appendonly', 'no'] : ['--dir', folder, ...log];
     const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', ...persistence];
     const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] });
-    process.once('exit', () => child.kill('SIGKILL'));
+    killAtExit(child);
     await new Promise<void>((resolve, reject) => {
       child.once('exit', (code) => reject(new Error(`redis-server ended with code ${code}`)));
       child.stdout.on('data', (text: Buffer) => {

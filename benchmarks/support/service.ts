@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
+import { killAtExit } from '../../scripts/lib/kill-at-exit.ts';
 
 export interface Service {
   readonly pid: number;
@@ -10,15 +11,13 @@ export interface Service {
 
 export function startService(args: readonly string[], entry: string = brokerEntry): Service {
   const child = spawn(process.execPath, [entry, ...args], { stdio: ['ignore', 'ignore', 'inherit'] });
-  const kill = () => child.kill('SIGKILL');
-  process.once('exit', kill);
+  killAtExit(child);
   const exit = once(child, 'exit');
   return {
     pid: child.pid as number,
     async stop() {
       child.kill('SIGTERM');
       const [code] = await exit;
-      process.off('exit', kill);
       if (code !== 0) throw new Error(`${args[0]} ended with ${code}`);
     },
   };

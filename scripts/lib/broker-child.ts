@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { killAtExit } from './kill-at-exit.ts';
 
 /** The program behind the command `lanemq`. */
 export const brokerEntry = fileURLToPath(new URL('../../../packages/broker/dist/bundle/main.js', import.meta.url));
@@ -43,11 +44,9 @@ export function startBrokerChild(options: BrokerChildOptions): Promise<BrokerChi
   const child = spawn(process.execPath, [...args, '--data', options.dataFolder, ...(options.args ?? [])], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  const killWithParent = () => child.kill('SIGKILL');
-  process.on('exit', killWithParent);
+  killAtExit(child);
   const ended = new Promise<string>((resolve) => {
     child.on('exit', (code, signal) => {
-      process.off('exit', killWithParent);
       resolve(code === 0 ? '' : `the broker ended with ${signal ?? `code ${code}`}`);
     });
   });

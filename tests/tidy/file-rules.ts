@@ -114,6 +114,7 @@ const testsOfSeveralFiles: Readonly<Record<string, string>> = {
   'packages/broker/tests/runtime/stalls.test.ts': 'work on very many rows',
   'packages/broker/tests/storage/index-log.test.ts': 'the index over a real log',
   'packages/broker/tests/storage/sidecar.test.ts': 'sidecars, written and read',
+  'tests/benchmarks/application.test.ts': 'the workload of the main benchmark',
   'tests/benchmarks/load-tools.test.ts': 'what the benchmarks send and read',
   'tests/tidy.test.ts': 'the rules on the tree',
   'tests/examples.test.ts': 'the examples, run',
