@@ -7,9 +7,9 @@ from servers import Broker, beside, until
 from typing_extensions import TypedDict
 
 from lanemq import App, ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker, _children, _parents
-from lanemq._log import log_route
-from lanemq._parents import Parents
-from lanemq._transport import Transport
+from lanemq._steps.job_log import log_route
+from lanemq._steps.parents import Parents
+from lanemq._transport.transport import Transport
 
 
 class Groups(TypedDict):

@@ -152,7 +152,7 @@ def test_the_result_of_a_transaction_follows_the_rules_of_its_consumer(lanemq):
 
 
 def test_calls_for_a_full_account_do_not_hold_up_others(lanemq, monkeypatch):
-    monkeypatch.setattr("lanemq._transport._CONCURRENT_CALLS_MAX", 1)
+    monkeypatch.setattr("lanemq._transport.transport._CONCURRENT_CALLS_MAX", 1)
     client = Client()
     client.configure("q", accountSeparator=":", maxSizePerAccount=1)
     client.push("q", 1, partition="full:1")

@@ -130,7 +130,7 @@ def test_the_exception_of_a_signal_handler_passes_through_the_parser(own, monkey
     def interrupted(_):
         raise kind
 
-    monkeypatch.setattr("lanemq._http._decode_headers", interrupted)
+    monkeypatch.setattr("lanemq._transport.http._decode_headers", interrupted)
     with pytest.raises(kind):
         Client(own(Server([WHOLE])).url, retry_for=0).request("GET", "/x")
 
@@ -148,7 +148,7 @@ def test_the_path_and_the_headers_of_a_client_are_sent(own, call):
 
 
 def test_a_blocking_call_in_an_event_loop_does_not_wait_for_the_calls_of_that_loop(lanemq, monkeypatch):
-    monkeypatch.setattr("lanemq._transport._CONCURRENT_CALLS_MAX", 1)
+    monkeypatch.setattr("lanemq._transport.transport._CONCURRENT_CALLS_MAX", 1)
 
     async def main():
         first = asyncio.create_task(lanemq.client.aincr("n", "a", ttl=None))
@@ -159,7 +159,7 @@ def test_a_blocking_call_in_an_event_loop_does_not_wait_for_the_calls_of_that_lo
 
 
 def test_threads_beyond_the_limit_wait_their_turn(lanemq, monkeypatch):
-    monkeypatch.setattr("lanemq._transport._CONCURRENT_CALLS_MAX", 2)
+    monkeypatch.setattr("lanemq._transport.transport._CONCURRENT_CALLS_MAX", 2)
     with ThreadPoolExecutor(8) as pool:
         counts = pool.map(lambda _: lanemq.client.incr("n", "a", ttl=None), range(40))
         assert sorted(counts) == list(range(1, 41))

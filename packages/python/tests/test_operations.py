@@ -20,7 +20,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from servers import PROGRAMS, Broker, Process, beside, free_port, is_running, until
 
 from lanemq import App, Job, JobFailed, RetryLater, Worker, _processes, _worker
-from lanemq._unknown import UnknownJobs
+from lanemq._worker.unknown_tasks import UnknownJobs
 
 
 def metric(text, name, **labels):
@@ -363,7 +363,7 @@ def test_a_second_signal_returns_the_running_jobs(program, own):
 
 
 def test_a_thread_that_a_task_left_behind_does_not_keep_the_process(program, own):
-    code = "import lanemq._consumer as c, lanemq.__main__ as m; c._EXIT_SECONDS_MAX = 1; m.main()"
+    code = "import lanemq._client.consumer as c, lanemq.__main__ as m; c._EXIT_SECONDS_MAX = 1; m.main()"
     worker = own(Process([sys.executable, "-c", code, "worker", "stopping", "--grace", "0"], cwd=PROGRAMS))
     program("stopping").leave_a_thread.enqueue().result(60)
     worker.signal(signal.SIGTERM)

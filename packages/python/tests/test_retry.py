@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lanemq import LaneError
-from lanemq._responses import is_foreign, retry_after
-from lanemq._retry import Backoff, Failure, Policy, Step, next_step
+from lanemq._transport.responses import is_foreign, retry_after
+from lanemq._transport.retry import Backoff, Failure, Policy, Step, next_step
 
 CASES = json.loads((Path(__file__).parents[3] / "tests/client/retry-cases.json").read_text())
 

@@ -27,8 +27,8 @@ from lanemq import (
     _output,
     _steps,
 )
-from lanemq._log import log_route
-from lanemq._transport import Transport
+from lanemq._steps.job_log import log_route
+from lanemq._transport.transport import Transport
 
 each_way = pytest.mark.parametrize("way", stepping.WAYS)
 

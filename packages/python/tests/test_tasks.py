@@ -14,7 +14,7 @@ import pytest
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, create_model
 
 from lanemq import App, ConversionWarning, DeadLetter, Job, JobFailed, LaneError, Limits, RetryLater, Worker
-from lanemq._push import EncodedJson
+from lanemq._client.push import EncodedJson
 
 
 class Colour(enum.Enum):

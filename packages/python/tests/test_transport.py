@@ -527,7 +527,7 @@ def test_tokens_may_expire_more_than_once_in_a_long_poll(lanemq, _lanemq_broker,
 
 
 def test_a_stopping_worker_uses_its_grace_time_to_deliver_acks(tmp_path, own, monkeypatch):
-    monkeypatch.setattr("lanemq._consumer._CLEANUP_SECONDS", 0.01)
+    monkeypatch.setattr("lanemq._client.consumer._CLEANUP_SECONDS", 0.01)
     broker = own(Broker(tmp_path / "data", port=(port := free_port())))
     app = App(broker.url)
 

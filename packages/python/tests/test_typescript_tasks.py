@@ -8,7 +8,7 @@ from pydantic import BaseModel
 from servers import PROGRAMS, Process, WorkerProgram, beside
 
 from lanemq import Failure, Job, JobFailed, Worker
-from lanemq._log import log_route
+from lanemq._steps.job_log import log_route
 from lanemq.testing import broker_command
 
 

@@ -1,11 +1,6 @@
 """A fair, ordered task queue on the LaneMQ broker. Start with `App`."""
 
-from ._app import App, Limits, Queue
-from ._children import ChildOutcome
-from ._client import Client, ClientOptions, Entry, Status
-from ._consumer import Consumer
-from ._credentials import TLS
-from ._errors import (
+from ._base.errors import (
     ChildrenFailed,
     ConversionWarning,
     DeadLetter,
@@ -15,16 +10,21 @@ from ._errors import (
     RetryLater,
     Suspended,
 )
-from ._failures import Failure
-from ._jobs import Job, JobRef, Updates
-from ._message import Message
-from ._output import Output, OutputUpdate
-from ._push import Push, Pushed
-from ._step_calls import SyncSteps
-from ._task import Enqueuer, PreparedJob, RunOptions, Task, TaskOptions
-from ._transaction import Transaction
-from ._values import Duration
-from ._worker import Worker
+from ._client.client import Client, ClientOptions, Entry, Status
+from ._client.consumer import Consumer
+from ._client.message import Message
+from ._client.push import Push, Pushed
+from ._client.transaction import Transaction
+from ._steps.gather import ChildOutcome
+from ._steps.output_writer import Output, OutputUpdate
+from ._steps.step_calls import SyncSteps
+from ._tasks.app import App, Limits, Queue
+from ._tasks.job_ref import Job, JobRef, Updates
+from ._tasks.task import Enqueuer, PreparedJob, RunOptions, Task, TaskOptions
+from ._transport.credentials import TLS
+from ._values.encoding import Duration
+from ._worker.failures import Failure
+from ._worker.worker import Worker
 
 __all__ = [
     "TLS",

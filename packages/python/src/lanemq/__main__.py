@@ -12,11 +12,11 @@ import threading
 import traceback
 from typing import Any, NoReturn
 
-from ._app import App
-from ._consumer import exit_now, handling_signals
-from ._errors import LaneError
-from ._reload import Reloader
-from ._worker import LOG_FORMAT, Worker
+from ._base.errors import LaneError
+from ._client.consumer import exit_now, handling_signals
+from ._tasks.app import App
+from ._worker.reload import Reloader
+from ._worker.worker import LOG_FORMAT, Worker
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -7,11 +7,11 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from . import _orm
-from ._client import Client
-from ._drivers import run_blocking
-from ._push import Push, push_all
-from ._transport import TEST_BROKER
+from ._base import orm
+from ._base.drivers import run_blocking
+from ._client.client import Client
+from ._client.push import Push, push_all
+from ._transport.transport import TEST_BROKER
 
 
 def _is_in_test_transaction(connection: Any) -> bool:
@@ -56,7 +56,7 @@ def write_to_outbox(
     write: Callable[[Any, Push, Mapping[str, str]], None], database: Any, push: Push, trace_headers: Mapping[str, str]
 ) -> None:
     """Replaces `write` where no relay could see the row: in a test's transaction, or without the schema."""
-    connection = _django_connection(database) if _orm.is_in_use() else None
+    connection = _django_connection(database) if orm.is_in_use() else None
     if connection is None or not (_is_in_test_transaction(connection) or TEST_BROKER in os.environ):
         write(database, push, trace_headers)
         return
@@ -73,7 +73,7 @@ class SharedConnections:
     def __init__(self) -> None:
         self.connections: list[Any] = []
         self._users: list[None] = []
-        if _orm.is_in_use():
+        if orm.is_in_use():
             from django.db import connections
 
             self.connections = list(filter(_is_in_test_transaction, connections.all(initialized_only=True)))
@@ -94,7 +94,7 @@ class SharedConnections:
                 connection.inc_thread_sharing()
                 stack.callback(connection.dec_thread_sharing)
             if self.connections:
-                stack.callback(_orm.test_scope.reset, _orm.test_scope.set(self._in_thread))
+                stack.callback(orm.test_scope.reset, orm.test_scope.set(self._in_thread))
             yield
 
     @contextlib.contextmanager

@@ -31,16 +31,15 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules
 from pydantic import AfterValidator
 
-from ._app import App, Queue
-from ._client import ClientOptions
-from ._drivers import run_blocking
-from ._errors import LaneError, RetryLater, Suspended
-from ._failures import Failure
-from ._jobs import SEPARATOR, Job, JobAddress, JobRef, escape_account
-from ._message import RESULT_BYTES_MAX, Ack, Handler, within
-from ._runtime import log
-from ._signature import parameters_of
-from ._task import (
+from ._base.drivers import run_blocking
+from ._base.errors import LaneError, RetryLater, Suspended
+from ._base.runtime import log
+from ._client.client import ClientOptions
+from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
+from ._tasks.app import App, Queue
+from ._tasks.job_ref import SEPARATOR, Job, JobAddress, JobRef, escape_account
+from ._tasks.signature import parameters_of
+from ._tasks.task import (
     Enqueuer,
     FailureHandler,
     PreparedJob,
@@ -52,8 +51,9 @@ from ._task import (
     format_template,
     template_fields,
 )
-from ._transport import Request
-from ._values import Duration, check_options, path, to_json
+from ._transport.transport import Request
+from ._values.encoding import Duration, check_options, path, to_json
+from ._worker.failures import Failure
 
 __all__ = ["Backend", "Context", "DjangoTask", "worker_app"]
 

@@ -25,21 +25,21 @@ from urllib.parse import urlencode
 
 import pytest
 
-from . import _outbox
-from ._app import App, Queue
-from ._client import Client
-from ._clock import EventLoop, is_frozen, monotonic
+from ._base.clock import EventLoop, is_frozen, monotonic
+from ._base.drivers import driver
+from ._base.errors import LaneError
+from ._base.runtime import on_io_thread
+from ._client.client import Client
+from ._client.executors import Executor
+from ._client.leases import Lane
+from ._client.message import DEFAULT_GROUP, Ack, Message, RunIn, Wait
 from ._django_tests import SharedConnections, write_to_outbox
-from ._drivers import driver
-from ._errors import LaneError
-from ._executors import Executor
-from ._leases import Lane
-from ._log import JobLog
-from ._message import DEFAULT_GROUP, Ack, Message, RunIn, Wait
-from ._runtime import on_io_thread
-from ._transport import TEST_BROKER
-from ._values import Duration, path, seconds
-from ._worker import Worker
+from ._steps.job_log import JobLog
+from ._tasks import outbox
+from ._tasks.app import App, Queue
+from ._transport.transport import TEST_BROKER
+from ._values.encoding import Duration, path, seconds
+from ._worker.worker import Worker
 
 __all__ = ["Drained", "LaneMQ", "broker_command"]
 
@@ -374,7 +374,7 @@ def _lanemq_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[_Broker
 def _lanemq_django_outbox() -> Iterator[None]:
     """Also without the `lanemq` fixture, a Django test can run code that enqueues through the outbox."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(_outbox, "write", functools.partial(write_to_outbox, _outbox.write))
+        patch.setattr(outbox, "write", functools.partial(write_to_outbox, outbox.write))
         yield
 
 

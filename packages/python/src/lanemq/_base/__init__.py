@@ -1,0 +1,1 @@
+"""Clocks, errors, threads and event loops."""

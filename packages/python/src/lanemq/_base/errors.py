@@ -1,0 +1,80 @@
+"""The exceptions that the package raises, and those that a task raises to choose its outcome."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from .._values.encoding import Duration, seconds
+
+if TYPE_CHECKING:
+    from .._client.client import Status
+    from .._client.message import Wait
+    from .._client.push import Pushed
+    from .._steps.gather import ChildOutcome
+
+# The 5xx codes that promise that the request had no effect.
+NOT_APPLIED = frozenset(
+    {"retry", "stopping", "memory_pressure", "tier_unavailable", "storage_full", "no_leader", "owner_moved", "standby"}
+)
+
+
+class LaneError(Exception):
+    """A request failed. `code` is one of the broker's error codes, or `network` if no response arrived."""
+
+    def __init__(self, message: str, code: str = "", status: int = 0, body: dict[str, Any] | None = None) -> None:
+        super().__init__(message)
+        self.code = code
+        self.status = status
+        self.body = body or {}
+        self.retry_after: float | None = None
+        self.retriable = status == 429 or status >= 500 or code in ("network", "no_token")
+        self.outcome_unknown = status >= 500 and code not in NOT_APPLIED
+        """The request may have taken effect."""
+        self._is_foreign = False
+        self.stored: list[Pushed | None] = []
+        """After a push: for each message, its receipt, or None if it is not known to be stored."""
+
+
+class JobFailed(Exception):
+    """A job has no result: it was dead-lettered, cancelled or forgotten, or its result could not be stored."""
+
+    def __init__(self, message: str, status: Status) -> None:
+        super().__init__(message)
+        self.status = status
+
+
+class ConversionWarning(UserWarning):
+    """An argument or result arrives in another form that its annotation allows, such as a UUID in `Any` as a string."""
+
+
+class RetryLater(Exception):
+    """Raise it to run the job again after `delay`. The job keeps its place in its lane, and uses no retry."""
+
+    def __init__(self, delay: Duration, reason: str = "the task asked for a delay") -> None:
+        super().__init__(reason)
+        # The delay often comes from another service's clock, so a time in the past is no error.
+        self.delay = seconds(delay, clamp=True)
+
+
+class DeadLetter(Exception):
+    """Raise it to move the job to the dead-letter queue at once, without retries."""
+
+
+class EventTimeout(DeadLetter):
+    """The event of `job.wait_for` did not arrive in time. Unless the task catches it, it dead-letters the job."""
+
+
+class ChildrenFailed(DeadLetter):
+    """A child of `job.gather` did not succeed. `outcomes` has those of all children, in order."""
+
+    def __init__(self, message: str, outcomes: list[ChildOutcome[Any]]) -> None:
+        super().__init__(message)
+        self.outcomes = outcomes
+
+
+class Suspended(BaseException):
+    """Ends a run whose job has to wait. It is not a failure, and catching it does not keep the job from suspending."""
+
+    def __init__(self, waits: list[Wait]) -> None:
+        super().__init__(f"the job waits for {', '.join(repr(wait.name) for wait in waits)}")
+        self._waits = waits

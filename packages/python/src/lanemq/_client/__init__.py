@@ -1,0 +1,1 @@
+"""Plain messages, keys and transactions: the client and the consumer."""

@@ -1,0 +1,147 @@
+"""Sends a consumer's acks. One request travels at a time, so acks keep their order, and quick ones share a request."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from .._base.clock import monotonic
+from .._base.errors import LaneError
+from .._base.runtime import log, runtime, until
+from .._transport.transport import Request, Transport
+from .._values.encoding import to_json, with_field
+from .message import RESULT_ERROR, Ack, Message
+
+# Below the default body limit of common proxies.
+_REQUEST_BYTES_MAX = 900_000
+# A broker extends its leases after an outage, so an ack can succeed long after the lease should have ended.
+_RETRY_SECONDS = 600
+# A request costs as much CPU as several empty jobs, so acks that come in a stream wait a moment for more.
+_BATCH_SMALL = 32
+_LINGER_SECONDS = 0.002
+_SHORT_ERROR_CHARACTERS = 100
+
+
+class _Entry(NamedTuple):
+    text: bytes
+    message: Message
+    ack: Ack
+    on_response: Callable[[bool], None]
+    added_at: float
+
+
+class Acks:
+    def __init__(
+        self,
+        transport: Transport,
+        group: str,
+        before_send: Callable[[Iterable[tuple[Message, Ack]]], Awaitable[None]],
+        on_sent: Callable[[], None],
+        on_dead_letter: Callable[[Message], None],
+    ) -> None:
+        self._transport = transport
+        self._group = group
+        self._before_send = before_send
+        self._on_sent = on_sent
+        self._on_dead_letter = on_dead_letter
+        self._request_bytes_max = _REQUEST_BYTES_MAX
+        self._entries: deque[_Entry] = deque()
+        self._sender: asyncio.Task[None] | None = None
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    @property
+    def is_lagging(self) -> bool:
+        """More work would only add to what a crash repeats."""
+        entries = self._entries
+        return len(entries) > 1000 or (len(entries) > 0 and monotonic() - entries[0].added_at > 1)
+
+    def add(self, message: Message, ack: Ack, on_response: Callable[[bool], None]) -> None:
+        self._entries.append(_Entry(ack.encode(message), message, ack, on_response, monotonic()))
+        if self._sender is None:
+            self._sender = runtime().spawn(self._send_all())
+
+    async def flush_before(self, message: Message) -> None:
+        """Waits for the acks of earlier messages in the partition, whose results a later ack would drop."""
+        partition = message._wire["partitionId"]
+        await until(lambda: all(each.message._wire["partitionId"] != partition for each in self._entries), 30)
+
+    def close(self) -> None:
+        if self._sender is not None:
+            log.error("%d acks did not reach the broker, so their messages will be delivered again", len(self))
+            self._sender.cancel()
+
+    async def _send_all(self) -> None:
+        try:
+            while self._entries:
+                batch: list[_Entry] = []
+                size = 0
+                for entry in self._entries:
+                    size += len(entry.text) + 1
+                    if size > self._request_bytes_max and batch:
+                        break
+                    batch.append(entry)
+                await self._before_send((entry.message, entry.ack) for entry in batch)
+                for entry, row in zip(batch, await self._send(batch), strict=True):
+                    self._entries.popleft()
+                    _report(entry.message, entry.ack, row)
+                    entry.on_response(row["success"])
+                    if row.get("dlq"):
+                        self._on_dead_letter(entry.message)
+                self._on_sent()
+                if 0 < len(self._entries) < _BATCH_SMALL:
+                    await asyncio.sleep(_LINGER_SECONDS)
+        finally:
+            self._sender = None
+
+    async def _send(self, batch: list[_Entry]) -> list[dict[str, Any]]:
+        items = b"[%s]" % b",".join(entry.text for entry in batch)
+        body = with_field({"consumerGroup": self._group}, "acknowledgments", items)
+        has_text = any(entry.ack.error or entry.ack.result for entry in batch)
+        request = Request("POST", "/api/v1/ack/batch", body, is_background=True, has_handler_text=has_text)
+        while True:
+            try:
+                rows = await self._transport.send(request)
+                if isinstance(rows, list) and len(rows) == len(batch):
+                    return rows
+                raise LaneError("the response to an ack has the wrong form", "bad_response")
+            except LaneError as error:
+                if error.status == 413 and len(batch) > 1:
+                    # The broker or a proxy has a lower limit than the default.
+                    self._request_bytes_max = min(self._request_bytes_max, len(body) // 2)
+                    return await self._send(batch[: len(batch) // 2]) + await self._send(batch[len(batch) // 2 :])
+                if error.status == 413 and len((short := _shortened(batch[0])).text) < len(batch[0].text):
+                    log.error("the result or error of %s was not stored whole: %s", short.message, error)
+                    return await self._send([short])
+                if not error.retriable or monotonic() - batch[0].added_at > _RETRY_SECONDS:
+                    return [{"success": False, "error": str(error)}] * len(batch)
+                await asyncio.sleep(error.retry_after or 0.25)
+
+
+def _shortened(entry: _Entry) -> _Entry:
+    """Without this ack, the job would run again and again."""
+    error, result = entry.ack.error, entry.ack.result
+    ack = replace(
+        entry.ack,
+        error=error and error[:_SHORT_ERROR_CHARACTERS],
+        result=result and to_json({RESULT_ERROR: "it exceeds the limit on the size of a request"}),
+    )
+    return entry._replace(text=ack.encode(entry.message), ack=ack)
+
+
+def _report(message: Message, ack: Ack, row: dict[str, Any]) -> None:
+    if not row["success"] and (ack.status != "retry" or ack.waits):
+        log.warning("the ack of %s failed, so it may run again: %s", message, row["error"])
+    # Brokers before 0.7 report a cancellation only in the text.
+    if not row.get("cancelled") and row.get("resultError") not in (None, "the message was cancelled"):
+        log.error("the result of %s was not stored: %s", message, row["resultError"])
+    if ack.status in ("failed", "dlq"):
+        reason = str(ack.error).partition("\n")[0] if ack.exception else ack.error
+        if row.get("dlq"):
+            log.error("%s was dead-lettered: %s", message, reason, exc_info=ack.exception)
+        else:
+            log.warning("%s failed in attempt %d: %s", message, message.attempt, reason, exc_info=ack.exception)

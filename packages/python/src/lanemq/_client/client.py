@@ -1,0 +1,282 @@
+"""The client. Each call has an asynchronous form, whose name starts with `a`, and a blocking one."""
+
+from __future__ import annotations
+
+import base64
+import inspect
+import re
+import ssl
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Literal, TypedDict, Unpack
+from urllib.parse import urlencode
+
+from .._base.drivers import blocking
+from .._base.errors import LaneError
+from .._base.runtime import log
+from .._transport.credentials import TLS, TokenSource
+from .._transport.transport import Request, Settings, Transport
+from .._values.encoding import Duration, check_names, check_options, path, result_seconds, seconds, to_json
+from .._values.unset import without_result_keys
+from .consumer import Consumer
+from .message import DEFAULT_GROUP, RESULT_ERROR, Handler, Hook, Message
+from .push import Push, Pushed, push_all
+from .transaction import Transaction, incr_operation, key_operation, put_operation
+
+_STATUS_WAIT_MAX = 60.0
+
+
+Outcome = Literal[
+    "succeeded", "failed", "cancelled", "expired", "conflated", "skipped", "dropped", "purged", "replayed", "unknown"
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    state: Literal["pending", "delayed", "leased", "retrying", "completed", "dead", "cancelled", "unknown"]
+    final: bool
+    attempts: int = 0
+    error: str | None = None
+    progress: Any = None
+    result: Any = None
+    result_error: str | None = None
+    """Why the worker could not store the result."""
+    offset: int | None = field(default=None, compare=False)
+    progress_version: int = field(default=0, compare=False, repr=False)
+    outcome: Outcome | None = field(default=None, compare=False)
+    """How it has ended; None until it is final, and from a broker before 0.7."""
+
+    @property
+    def succeeded(self) -> bool:
+        """A handler has completed it. `state` is also "completed" if it expired or was skipped, for example."""
+        return self.state == "completed" and self.outcome in (None, "succeeded")
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """The value of a key. Pass `version` as `expect` to write only if nobody else has."""
+
+    value: Any
+    version: int
+
+
+class ClientOptions(TypedDict, total=False):
+    token: TokenSource | None
+    """Default: `LANEMQ_TOKEN`, or the file that `LANEMQ_TOKEN_FILE` names."""
+    tls: TLS | ssl.SSLContext
+    headers: Mapping[str, str]
+    timeout: Duration
+    """Limits one request. Default: 30 s."""
+    retry_for: Duration
+    """How long a call is retried after its first failure. Default: 30 s."""
+    tracing: bool
+    """Creates OpenTelemetry spans, and carries the trace context in message headers."""
+
+
+class Client:
+    """A client for a broker, or for the addresses of a cluster; by default `LANEMQ_URL`.
+
+    Threads, event loops and forked processes can share it, and it needs no closing.
+    """
+
+    def __init__(self, url: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+        check_options(options, ClientOptions.__annotations__)
+        self._transport = Transport(
+            Settings(
+                url=url,
+                token=options.get("token"),
+                tls=options.get("tls", TLS()),
+                headers=dict(options.get("headers", {})),
+                timeout=seconds(options.get("timeout", 30)),
+                retry_for=seconds(options.get("retry_for", 30)),
+            )
+        )
+        self._send_span: Callable[[set[str]], AbstractContextManager[Mapping[str, str]]] = lambda _: nullcontext({})
+        self._step_span: Callable[[str], AbstractContextManager[object]] = nullcontext
+        self._hooks: list[Hook] = []
+        if options.get("tracing"):
+            from . import tracing
+
+            self._send_span = tracing.send_span
+            self._step_span = tracing.step_span
+            self._hooks.append(tracing.process_span)
+
+    async def arequest(self, method: str, path: str, body: Any = None) -> Any:
+        """Calls any route, such as `GET /api/v1/dlq?queue=docs`, and returns its JSON. Percent-encode `path`."""
+        if not re.fullmatch(r"/[!-~]*", path):
+            raise ValueError(f"a path starts with a slash and is percent-encoded, got {path!r}")
+        if not re.fullmatch("[A-Z]+", method := method.upper()):
+            raise ValueError(f"{method!r} is not an HTTP method")
+        encoded = None if body is None else to_json(body)
+        return await self._transport.send(Request(method, path, encoded, is_repeatable=method == "GET"))
+
+    # Messages
+
+    async def apush(
+        self,
+        queue: str,
+        data: Any,
+        *,
+        partition: str = "Default",
+        key: str | None = None,
+        delay: Duration | datetime | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> Pushed:
+        """Returns once the message is durable."""
+        push = Push(queue, data, partition=partition, key=key, delay=delay, headers=headers)
+        return (await self.apush_many([push]))[0]
+
+    async def apush_many(self, pushes: Iterable[Push]) -> list[Pushed]:
+        """Pushes in order. If it fails, the error's `stored` tells which messages are stored."""
+        pushes = list(pushes)
+        with self._send_span({push.queue for push in pushes}) as trace_headers:
+            return await push_all(self._transport, pushes, trace_headers)
+
+    def consume(
+        self,
+        queue: str,
+        handler: Callable[[Message], Any],
+        *,
+        group: str = DEFAULT_GROUP,
+        concurrency: int = 10,
+        grace: Duration = 25,
+        result_ttl: Duration = "1h",
+    ) -> Consumer:
+        """Creates a consumer. A coroutine function runs in the event loop, and any other function in a thread.
+
+        Returning acks the message and stores the result. Raising retries it by the queue's policy. A new group starts
+        at the oldest message.
+        """
+        check_names(queue, group)
+        name = getattr(handler, "__name__", "handler")
+        wrapped = Handler(handler, name, "loop" if inspect.iscoroutinefunction(handler) else "thread", self._hooks)
+        return Consumer(
+            self._transport,
+            [queue],
+            lambda _: wrapped,
+            group=group,
+            concurrency=concurrency,
+            grace=grace,
+            result_ttl=result_seconds(result_ttl),
+        )
+
+    def transaction(self) -> Transaction:
+        return Transaction(self)
+
+    async def astatus(
+        self,
+        queue: str,
+        partition: str,
+        key: str,
+        *,
+        group: str = DEFAULT_GROUP,
+        wait: Duration = 0,
+        progress_after: int | None = None,
+        wait_if_unknown: bool = False,
+    ) -> Status:
+        """`wait`, up to a minute, waits for a final state, or for a `progress_version` above `progress_after`."""
+        check_names(group)
+        wait = min(seconds(wait), _STATUS_WAIT_MAX)
+        query: dict[str, Any] = {"group": group}
+        if progress_after is not None:
+            query["progressAfter"] = progress_after
+        if wait_if_unknown:
+            query["waitIfUnknown"] = "true"
+        route = path("resources/queues/{}/partitions/{}/messages/{}/status", queue, partition, key)
+        row = await self._transport.send(Request("GET", f"{route}?{urlencode(query)}&waitMs={{wait}}", wait=wait))
+        result = row.get("result")
+        result_error = result.get(RESULT_ERROR) if isinstance(result, dict) and len(result) == 1 else None
+        return Status(
+            state=row["state"],
+            final=row["final"],
+            attempts=row["attempts"] or 0,
+            error=row["lastError"],
+            progress=row.get("progress"),
+            result=None if result_error else without_result_keys(result),
+            result_error=result_error,
+            offset=row["offset"],
+            progress_version=row.get("progressVersion", 0),
+            outcome=row.get("outcome"),
+        )
+
+    async def acancel(self, queue: str, partition: str, key: str) -> bool:
+        """Cancels a message, and interrupts its handler. False if it was already completed or cancelled."""
+        route = path("resources/queues/{}/partitions/{}/messages/{}", queue, partition, key)
+        return bool((await self._transport.send(Request("DELETE", route)))["changed"])
+
+    # Cron
+
+    async def aschedule(
+        self, queue: str, name: str, data: Any, *, cron: str, tz: str = "UTC", partition: str = "Default"
+    ) -> None:
+        """Pushes `data` at each time of a cron expression. Repeating the call keeps the next run."""
+        check_names(queue, name, partition)
+        timer = {"op": "schedule", "queue": queue, "timerKey": name, "txn": name, "partition": partition}
+        timer |= {"cron": cron, "timeZone": tz, "payload": base64.b64encode(to_json(data)).decode()}
+        await self._transport.send(Request("POST", "/api/v1/timers", to_json({"operations": [timer]})))
+
+    async def aunschedule(self, queue: str, name: str, *, partition: str | None = None) -> bool:
+        """False if there was no such schedule. A spread queue needs `partition`."""
+        query = "" if partition is None else f"?{urlencode({'partition': partition})}"
+        row = await self._transport.send(Request("DELETE", path("timers/{}/{}", queue, name) + query))
+        return bool(row["status"] == "cancelled")
+
+    # Settings
+
+    async def aconfigure(self, queue: str, /, **options: Any) -> dict[str, Any]:
+        """Sets options under their names in the HTTP API, such as `leaseTime`. Others stay, and None resets one."""
+        body = to_json({"queue": queue, "mode": "merge", "options": options})
+        response: dict[str, Any] = await self._transport.send(Request("POST", "/api/v1/configure", body))
+        for warning in response.get("warnings") or ():
+            log.warning("queue %r: %s", queue, warning)
+        return response
+
+    async def aconfigure_account(self, queue: str, account: str, /, **settings: float | None) -> dict[str, Any]:
+        """Sets `maxLeasedPartitions`, `maxPerSecond`, `maxSize`, `weight` or `priority`. None removes one."""
+        route = path("resources/queues/{}/accounts/{}/configure", queue, account)
+        response: dict[str, Any] = await self._transport.send(Request("POST", route, to_json(settings)))
+        return response
+
+    # Keys
+
+    async def aget(self, namespace: str, key: str) -> Entry | None:
+        row = await self._call_keys({"op": "get", "ns": namespace, "key": key})
+        return Entry(row["value"], row["version"]) if row["found"] else None
+
+    async def aput(
+        self, namespace: str, key: str, value: Any, *, ttl: Duration | None, expect: int | None = None
+    ) -> bool:
+        """`ttl=None` keeps the key forever. False if its version is not `expect`, where 0 means that it is missing."""
+        return bool((await self._call_keys(put_operation(namespace, key, value, ttl, expect)))["applied"])
+
+    async def aincr(self, namespace: str, key: str, delta: int = 1, *, ttl: Duration | None) -> int:
+        """Returns the new value. `ttl` applies only to a new key."""
+        return int((await self._call_keys(incr_operation(namespace, key, delta, ttl)))["value"])
+
+    async def adelete(self, namespace: str, key: str, *, expect: int | None = None) -> bool:
+        return bool((await self._call_keys(key_operation("delete", namespace, key, expect)))["applied"])
+
+    async def _call_keys(self, operation: dict[str, Any]) -> Any:
+        body = to_json({"operations": [operation]})
+        response = await self._transport.send(
+            Request("POST", "/api/v1/kv", body, is_repeatable=operation["op"] == "get")
+        )
+        if response.get("ok") is False:
+            raise LaneError(f"the key operation failed: {response.get('kvReason')}", response["reason"], body=response)
+        return response["results"][0]
+
+    request = blocking(arequest)
+    push = blocking(apush)
+    push_many = blocking(apush_many)
+    status = blocking(astatus)
+    cancel = blocking(acancel)
+    schedule = blocking(aschedule)
+    unschedule = blocking(aunschedule)
+    configure = blocking(aconfigure)
+    configure_account = blocking(aconfigure_account)
+    get = blocking(aget)
+    put = blocking(aput)
+    incr = blocking(aincr)
+    delete = blocking(adelete)

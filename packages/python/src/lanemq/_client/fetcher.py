@@ -1,0 +1,160 @@
+"""Pops for all slots and queues of a consumer, and takes only what can start soon."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, deque
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlencode
+
+from .._base.clock import monotonic
+from .._base.errors import LaneError
+from .._base.runtime import log, runtime, until
+from .._transport.transport import Request, Transport
+from .._values.encoding import path
+
+# Work that is leased ahead of the slots, to hide the round trip of a pop.
+_AHEAD_SECONDS = 0.025
+_AHEAD_MESSAGES_MAX = 256
+_PARTITIONS_MAX = 64
+_CONCURRENT_POPS_MAX = 4
+
+
+@dataclass(slots=True, eq=False)
+class _Source:
+    queue: str
+    has_backlog: bool = False
+    """The last pop was full, so the next ones need not wait."""
+    is_parked: bool = False
+    is_rate_limited: bool = False
+    retry_at: float = 0.0
+
+
+class Fetcher:
+    """Each queue without a backlog has one long poll. Queues with one get pops that do not wait.
+
+    The queue that occupies the fewest slots goes first. With plain turns, the slowest jobs would end up in every slot.
+    """
+
+    long_poll_seconds = 20.0
+
+    def __init__(
+        self,
+        transport: Transport,
+        queues: Sequence[str],
+        query: dict[str, str],
+        *,
+        on_messages: Callable[[str, dict[str, Any], float], Awaitable[None]],
+        on_pop_ended: Callable[[], None],
+        on_fatal: Callable[[Exception], None],
+    ) -> None:
+        self.outage: LaneError | None = None
+        self.occupied: Counter[str] = Counter()
+        """Slots by queue. The scheduler counts those in use, and a pop under way counts those that it will fill."""
+        self._transport = transport
+        self._sources = deque(_Source(queue) for queue in queues)
+        self._query = urlencode({**query, "retryPolicy": "backoff", "each": "true", "tellLease": "true"})
+        self._on_messages = on_messages
+        self._on_pop_ended = on_pop_ended
+        self._on_fatal = on_fatal
+        self._pops: set[asyncio.Task[None]] = set()
+        self._prompt_pops = 0
+        self._expected = 0
+        """Lanes that the pops under way will probably bring."""
+        self._lane_depth = 1.0
+        self._has_failed = False
+
+    def fetch(self, slots: int, free: int, job_seconds: float) -> None:
+        """`free` is the number of idle slots, less the lanes that wait for one."""
+        is_paced = any(source.is_rate_limited for source in self._sources)
+        # A rate limit counts a message at its delivery, so it has to start at once.
+        per_slot = 0.0 if is_paced else _AHEAD_SECONDS / max(job_seconds, 1e-6)
+        ahead = int(min(slots * per_slot, _AHEAD_MESSAGES_MAX) / self._lane_depth)
+        per_lane = max(1, min(_PARTITIONS_MAX, int(per_slot)))
+        now = monotonic()
+        while (capacity := free + ahead - self._expected) > 0:
+            # While the slots have work, wait until a wide pop is possible.
+            if free <= self._expected and capacity < min(_PARTITIONS_MAX, ahead / 2):
+                return
+            ready = (each for each in self._sources if self._may_pop(each, now))
+            source = min(ready, key=lambda each: self.occupied[each.queue], default=None)
+            if source is None:
+                return
+            self._sources.remove(source)
+            self._sources.append(source)
+            self._start(source, min(capacity, _PARTITIONS_MAX), per_lane)
+
+    def _may_pop(self, source: _Source, now: float) -> bool:
+        if now < source.retry_at:
+            return False
+        return self._prompt_pops < _CONCURRENT_POPS_MAX if source.has_backlog else not source.is_parked
+
+    def _start(self, source: _Source, width: int, per_lane: int) -> None:
+        waits = not source.has_backlog
+        if waits:
+            source.is_parked = True
+        else:
+            self._prompt_pops += 1
+            self._expected += width
+            self.occupied[source.queue] += width
+
+        def ended(pop: asyncio.Task[None]) -> None:
+            self._pops.discard(pop)
+            if waits:
+                source.is_parked = False
+            else:
+                self._prompt_pops -= 1
+                self._expected -= width
+                self.occupied[source.queue] -= width
+            self._on_pop_ended()
+
+        # After a failure no pop waits, so that the first response shows the end of an outage.
+        wait = self.long_poll_seconds if waits and not self._has_failed else 0
+        pop = runtime().spawn(self._pop(source, width, per_lane, wait))
+        self._pops.add(pop)
+        pop.add_done_callback(ended)
+
+    async def _pop(self, source: _Source, width: int, per_lane: int, wait: float) -> None:
+        batch = min(width * per_lane, _AHEAD_MESSAGES_MAX)
+        query = f"{self._query}&partitions={width}&perPartition={per_lane}&batch={batch}"
+        if wait:
+            query += "&wait=true&timeout={wait}"
+        route = f"{path('pop/queue/{}', source.queue)}?{query}"
+        asked_at = monotonic()
+        try:
+            response = await self._transport.send(Request("GET", route, wait=wait, is_background=True))
+            if self.outage is not None:
+                log.info("the broker responds again")
+            self.outage, self._has_failed = None, False
+            if not response or not response["messages"]:
+                source.has_backlog = False
+                if wait:
+                    # A long poll that is empty at once would otherwise spin.
+                    source.retry_at = asked_at + min(wait, 0.1)
+                return
+            count, lanes = len(response["messages"]), response["partitionsClaimed"]
+            source.has_backlog = lanes >= width or count >= batch
+            source.is_rate_limited = response.get("rateLimited", False)
+            self._lane_depth = count / lanes
+            await self._on_messages(source.queue, response, asked_at)
+        except Exception as error:
+            source.has_backlog = False
+            if not isinstance(error, LaneError) or not error.retriable:
+                self._on_fatal(error)
+                return
+            source.retry_at = monotonic() + (error.retry_after or 0.5)
+            self._has_failed = True
+            # A proxy may cut off a long poll while the broker is well, so only the pop after it counts.
+            if not wait:
+                if self.outage is None:
+                    log.warning("the broker is unavailable, and the worker keeps trying: %s", error)
+                self.outage = error
+
+    async def close(self) -> None:
+        """A response that is on its way holds leases, so it gets a moment to arrive."""
+        await until(lambda: not self._prompt_pops, 2)
+        await until(lambda: not self._pops, 0.25)
+        for pop in self._pops:
+            pop.cancel()

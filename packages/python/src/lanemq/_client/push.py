@@ -1,0 +1,156 @@
+"""Messages to push, and their division into requests."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from .._base.errors import LaneError
+from .._transport.transport import Request, Transport, is_stored_in_part
+from .._values.encoding import Duration, check_names, timing, to_json
+
+# The broker stores a push of up to this many items whole or not at all.
+_PUSH_ITEMS_MAX = 4096
+_PUSH_BYTES_MAX = 16 * 1024 * 1024
+
+_quote = json.encoder.encode_basestring_ascii
+_forks = 0
+
+
+def _count_fork() -> None:
+    global _forks
+    _forks += 1
+
+
+if sys.platform != "win32":
+    os.register_at_fork(before=_count_fork)
+
+
+def _fork_state() -> tuple[int, int]:
+    """Changes in both processes at a fork. uWSGI runs no fork hooks, so there only the child's process ID shows it."""
+    return os.getpid(), _forks
+
+
+def new_key() -> str:
+    return os.urandom(12).hex()
+
+
+class Push:
+    """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
+
+    _unsent_key: object = None  # An instance that release 0.6 has pickled lacks it.
+
+    def __init__(
+        self,
+        queue: str,
+        data: Any,
+        *,
+        partition: str = "Default",
+        key: str | None = None,
+        delay: Duration | datetime | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
+        self.queue = queue
+        self.partition = partition
+        self.key = new_key() if key is None else key
+        # No other message has a generated key, until the application sends this one again or forks.
+        self._unsent_key = (self.key, _fork_state()) if key is None else None
+        check_names(queue, partition, self.key)
+        self.headers = dict(headers or {})
+        self._payload = data.text if isinstance(data, EncodedJson) else to_json(data)
+        self._timing = timing(delay)
+
+    def __getstate__(self) -> object:
+        # A copy or pickle has the same key, and either of the two may be sent first.
+        self._unsent_key = None
+        return super().__getstate__()
+
+    def _encode(self, trace_headers: Mapping[str, str]) -> bytes:
+        self._unsent_key = None
+        fields = f'"queue":{_quote(self.queue)},"partition":{_quote(self.partition)},"transactionId":{_quote(self.key)}'
+        if self.headers or trace_headers:
+            fields += f',"headers":{json.dumps({**trace_headers, **self.headers})}'
+        for name, milliseconds in self._timing.items():
+            fields += f',"{name}":{milliseconds}'
+        return b'{%s,"payload":%s}' % (fields.encode(), self._payload)
+
+
+@dataclass(slots=True)
+class EncodedJson:
+    text: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Pushed:
+    key: str
+    offset: int
+    is_duplicate: bool
+
+
+async def push_all(
+    transport: Transport, pushes: list[Push], trace_headers: Mapping[str, str], *, ignore_max_size: bool = False
+) -> list[Pushed]:
+    options = b'"ignoreMaxSize":true,' if ignore_max_size else b""
+    items: list[bytes] = []
+    is_new: list[bool] = []
+    for push in pushes:
+        is_new.append(push._unsent_key is not None and push._unsent_key == (push.key, _fork_state()))
+        items.append(push._encode(trace_headers))
+    stored: list[Pushed | None] = [None] * len(items)
+    try:
+        for indexes in _requests_for(items):
+            await _push_items(transport, options, items, is_new, indexes, stored)
+    except LaneError as error:
+        error.stored = stored
+        if any(stored):
+            error.add_note(f"{sum(map(bool, stored))} of {len(stored)} messages are stored: see `stored`.")
+        raise
+    return [pushed for pushed in stored if pushed is not None]
+
+
+async def _push_items(
+    transport: Transport,
+    options: bytes,
+    items: list[bytes],
+    is_new: list[bool],
+    indexes: list[int],
+    stored: list[Pushed | None],
+) -> None:
+    """Each round stores some of the items, or raises."""
+    has_lost_response = False
+    while indexes:
+        body = b'{%s"items":[%s]}' % (options, b",".join([items[index] for index in indexes]))
+        request = Request("POST", "/api/v1/push", body)
+        try:
+            rows = await transport.send(request)
+        except LaneError as error:
+            if not is_stored_in_part(error):
+                raise
+            rows = error.body["results"]
+        has_lost_response |= request.has_lost_response
+        for index, row in zip(indexes, rows, strict=True):
+            if row["status"] != "error":
+                # Without an idempotency key, the broker takes a retry for a duplicate.
+                is_duplicate = row["status"] == "duplicate" and not (has_lost_response and is_new[index])
+                stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
+        rest = [index for index in indexes if stored[index] is None]
+        if indexes == rest:
+            raise LaneError(f"the broker refused the messages: {rows[0].get('error')}", "items_refused")
+        indexes = rest
+
+
+def _requests_for(items: list[bytes]) -> Iterator[list[int]]:
+    indexes: list[int] = []
+    size = 0
+    for index, item in enumerate(items):
+        if indexes and (len(indexes) == _PUSH_ITEMS_MAX or size + len(item) > _PUSH_BYTES_MAX):
+            yield indexes
+            indexes, size = [], 0
+        indexes.append(index)
+        size += len(item)
+    yield indexes

@@ -1,0 +1,329 @@
+"""Gives leased messages to free slots, and acks their outcomes. All of it runs on the I/O thread."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import math
+import os
+import socket
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from typing import Any
+
+from .._base.clock import monotonic
+from .._base.runtime import Runtime, log
+from .._transport.transport import Transport
+from .acks import Acks
+from .executors import Executor, LoopExecutor
+from .fetcher import Fetcher
+from .leases import Lane, Lease, ProgressReporter
+from .message import Ack, Handler, Message, RunIn, StopReason
+
+_TICK_SECONDS = 0.1
+# A message that has waited this long for its slot goes back to the broker, for another worker.
+_WAIT_SECONDS_MAX = 0.25
+# Such a message may have failed for a reason of its own, and the next worker may be stopping too.
+_FAILED_IN_STOP_DELAY = 1.0
+
+# A process runs one message at a time that may crash it, or the others would be dead-lettered with it.
+_suspect: Lease | None = None
+
+
+class Scheduler:
+    _message_type: type[Message] = Message
+    _io: Runtime
+    _loop_executor: LoopExecutor
+    _executors: dict[RunIn, Executor]
+
+    def __init__(
+        self,
+        transport: Transport,
+        queues: Sequence[str],
+        route: Callable[[Message], Handler | Ack],
+        group: str,
+        concurrency: int,
+        result_ttl: int,
+    ) -> None:
+        if not isinstance(concurrency, int) or concurrency < 1:
+            raise ValueError(f"concurrency must be a whole number of at least 1, got {concurrency!r}")
+        self._transport = transport
+        self._route = route
+        """Gives the handler of a message, or the ack of one that cannot run."""
+        self._slots = concurrency
+        self._result_ttls = dict.fromkeys(queues, result_ttl)
+        self._limited_deliveries: set[str] = set()
+        """The queues that are known to have `maxDeliveries`."""
+        self._acks = Acks(transport, group, self._before_acks, self._schedule, self._dead_lettered)
+        self._fetcher = Fetcher(
+            transport,
+            queues,
+            {"consumerGroup": group, "subscriptionMode": "all", "consumer": f"{socket.gethostname()}:{os.getpid()}"},
+            on_messages=self._accept,
+            on_pop_ended=self._schedule,
+            on_fatal=self._fail,
+        )
+        self._leases: set[Lease] = set()
+        self._waiting: deque[Lane] = deque()
+        self._running: dict[str, Lane] = {}
+        """By partition ID, oldest first."""
+        self._redeliveries = 0
+        self._job_seconds = math.inf
+        """A moving average; infinite until it is measured."""
+        self._is_scheduled = False
+        self._is_ready = False
+        self._is_stopping = False
+        self._error: Exception | None = None
+
+    def stop(self) -> None:
+        """Releases what has not started, and lets the rest finish within the grace time. Any thread may call it."""
+        self._is_stopping = True
+
+    def _fail(self, error: Exception) -> None:
+        if self._error is None:
+            log.error("the worker stops: %s", error)
+            self._error = error
+        self.stop()
+
+    # Leasing
+
+    async def _tick(self) -> None:
+        while True:
+            await asyncio.sleep(_TICK_SECONDS)
+            now = monotonic()
+            try:
+                for lease in list(self._leases):
+                    lease.check(now)
+                for lane in list(self._running.values()):
+                    began_at = lane.message._began_at if lane.message else None
+                    if began_at and lane.handler.timeout and now - began_at > lane.handler.timeout:
+                        self._interrupt(lane, "timeout")
+                self._release_waiting(now - _WAIT_SECONDS_MAX)
+                self._advance()
+                self._loop_executor.check(now)
+            except Exception as error:
+                self._fail(error)
+
+    def _schedule(self) -> None:
+        """Advances at the end of the turn, so that slots that are freed together share a pop."""
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            self._io.loop.call_soon(self._advance)
+
+    def _advance(self) -> None:
+        self._is_scheduled = False
+        now = monotonic()
+        while self._waiting and len(self._running) < self._slots:
+            self._begin(self._waiting.popleft(), now)
+        if self._is_stopping or not self._is_ready or self._acks.is_lagging:
+            return
+        oldest = next(iter(self._running.values()), None)
+        # A long job makes it uncertain when a slot is free, and a redelivered one may crash the process.
+        job_seconds = (
+            math.inf if self._redeliveries else max(self._job_seconds, now - oldest.started_at if oldest else 0)
+        )
+        self._fetcher.fetch(self._slots, self._slots - len(self._running) - len(self._waiting), job_seconds)
+
+    async def _accept(self, queue: str, response: dict[str, Any], asked_at: float) -> None:
+        global _suspect
+        lease = Lease(self._transport, response["leaseId"], response["leaseMs"] / 1000, asked_at, self._interrupt)
+        now, result_ttl = monotonic(), self._result_ttls[queue]
+        for wire in response["messages"]:
+            partition_id = wire["partitionId"]
+            lane = lease.lanes.get(partition_id)
+            if lane is None:
+                lane = lease.lanes[partition_id] = Lane(lease, partition_id, now)
+            wire["resultTtlSeconds"] = result_ttl
+            lane.messages.append(self._message_type(queue, wire, self._post_progress))
+        is_refused = False
+        try:
+            if response.get("suspect"):
+                is_refused = _suspect is not None and bool(_suspect.lanes) and _suspect.is_live(now)
+                if not is_refused:
+                    _suspect = lease
+                    # Suspects that are ready at the same moment must be returned before this one runs.
+                    await asyncio.sleep(0.1)
+            if not self._is_stopping:
+                await lease.confirm()
+        finally:
+            self._leases.add(lease)
+            now = monotonic()
+            for lane in list(lease.lanes.values()):
+                lane.since = now
+                if is_refused or self._is_stopping:
+                    self._end(lane, delay=1 if is_refused else None)
+                else:
+                    self._waiting.append(lane)
+
+    def _release_waiting(self, before: float) -> None:
+        while self._waiting and self._waiting[0].since < before:
+            self._end(self._waiting.popleft())
+            self._job_seconds = math.inf
+
+    # Running
+
+    def _begin(self, lane: Lane, now: float) -> None:
+        predecessor = self._running.get(lane.partition_id)
+        if predecessor is None:
+            lane.since = now
+            self._run_next(lane, now)
+        else:
+            if predecessor.successor is not None:
+                self._end(predecessor.successor)
+            predecessor.successor = lane
+
+    def _run_next(self, lane: Lane, now: float) -> None:
+        may_run = not (lane.is_lost or self._is_stopping) and lane.lease.is_live(now)
+        if not (lane.messages and may_run and now - lane.since < _WAIT_SECONDS_MAX):
+            self._end(lane)
+            return
+        message = lane.messages.popleft()
+        handler = self._route(message)
+        if isinstance(handler, Ack):
+            self._ack_and_end(lane, message, handler)
+            return
+        message._acks, message._on_stop = self._acks, self._stop_message
+        lane.message, lane.handler, lane.started_at = message, handler, now
+        self._running[lane.partition_id] = lane
+        self._fetcher.occupied[message.queue] += 1
+        self._redeliveries += message._wire["deliveryAttempt"] > 1
+        self._start_handler(lane, message)
+
+    def _start_handler(self, lane: Lane, message: Message) -> None:
+        try:
+            self._executors[lane.handler.run_in].start(lane.handler, message)
+        except RuntimeError as error:
+            # The application's loop is closed, or the system has no more threads.
+            self._fail(error)
+            self._finish(lane, message, Ack("retry", is_unhandled=True))
+
+    def _interrupt(self, lane: Lane, reason: StopReason) -> None:
+        message = lane.message
+        if reason == "lease_lost":
+            lane.is_lost = True
+        # A handler's own ack ends the lease, which is no loss.
+        if message is None or message._stop_reason or (reason == "lease_lost" and message._is_in_transaction):
+            return
+        message._stop_reason, message._stopped_at = reason, monotonic()
+        log.log(logging.INFO if reason == "cancelled" else logging.WARNING, "interrupting %s: %s", message, reason)
+        with contextlib.suppress(RuntimeError):
+            self._executors[lane.handler.run_in].interrupt(message)
+
+    def _stop_message(self, message: Message, reason: StopReason) -> None:
+        lane = self._running.get(message._wire["partitionId"])
+        if lane is not None and lane.message is message:
+            self._interrupt(lane, reason)
+
+    def _post_progress(self, message: Message, value: bytes) -> None:
+        self._io.mailbox.post(self._report_progress, message, value)
+
+    def _report_progress(self, message: Message, value: bytes) -> None:
+        lane = self._running.get(message._wire["partitionId"])
+        if lane is not None and lane.message is message:
+            if lane.reporter is None:
+                on_cancelled = functools.partial(self._interrupt, lane, "cancelled")
+                lane.reporter = ProgressReporter(self._transport, message, on_cancelled)
+            lane.reporter.report(value)
+
+    # Acking
+
+    def _handler_ended(self, message: Message, ack: Ack) -> None:
+        lane = self._running[message._wire["partitionId"]]
+        lane.message = None
+        reason = message._stop_reason
+        if self._is_stopping and isinstance(ack.exception, asyncio.CancelledError):
+            # An event loop that ends cancels all its tasks.
+            reason = reason or "shutdown"
+        # A handler that returns without having noticed the interruption has done all its work.
+        is_done = ack.status == "completed" and not message._has_seen_stop
+        # The handler itself turns a timeout into a failure, so that its hooks see it.
+        if reason not in (None, "timeout") and not is_done:
+            is_unhandled = ack.is_unhandled or self._is_uncounted(message)
+            ack = Ack("retry", f"interrupted: {reason}", is_unhandled=is_unhandled, is_interrupted=True)
+        if lane.reporter is None and ack.status != "failed":
+            self._finish(lane, message, ack)
+        else:
+            self._io.spawn(self._finish_later(lane, message, ack))
+
+    async def _finish_later(self, lane: Lane, message: Message, ack: Ack) -> None:
+        try:
+            if lane.reporter is not None:
+                await lane.reporter.close()
+            if ack.status == "failed":
+                decided = ack if self._is_stopping else await lane.handler.on_failure(message, ack)
+                ack = self._without_retry(message, ack) if self._is_stopping else decided
+        finally:
+            self._finish(lane, message, ack)
+
+    def _without_retry(self, message: Message, ack: Ack) -> Ack:
+        """The stop may be the cause: a service manager also signals a job's programs, and applications close pools."""
+        log.warning("%s failed while the worker was stopping, which uses no retry: %s", message, ack.error)
+        is_unhandled = self._is_uncounted(message)
+        return replace(ack, status="retry", delay=_FAILED_IN_STOP_DELAY, is_unhandled=is_unhandled, is_interrupted=True)
+
+    def _is_uncounted(self, message: Message) -> bool:
+        """A stop must not use up `maxDeliveries`. In other queues, `attempt` shows that the job has run before."""
+        return self._is_stopping and message.queue in self._limited_deliveries
+
+    def _finish(self, lane: Lane, message: Message, ack: Ack) -> None:
+        now = monotonic()
+        took = now - lane.started_at
+        self._job_seconds = (
+            took if self._job_seconds == math.inf else self._job_seconds + (took - self._job_seconds) / 8
+        )
+        self._redeliveries -= message._wire["deliveryAttempt"] > 1
+        del self._running[lane.partition_id]
+        self._fetcher.occupied[message.queue] -= 1
+        lane.message = lane.reporter = None
+        if message._is_acked_by_handler:
+            if ack.status in ("failed", "dlq"):
+                log.error("%s failed after its own ack: %s", message, ack.error)
+            # The broker ignores the repetition, and its response closes the lease here.
+            ack = Ack("completed")
+        self._observe(lane.handler, message, ack, took)
+        if ack.status == "completed":
+            self._ack(lane, message, ack)
+            self._run_next(lane, now)
+        else:
+            self._ack_and_end(lane, message, ack)
+        self._schedule()
+
+    def _ack(self, lane: Lane, message: Message, ack: Ack) -> None:
+        lane.unconfirmed_acks += 1
+        self._acks.add(message, ack, functools.partial(self._confirmed, lane))
+
+    def _ack_and_end(self, lane: Lane, message: Message, ack: Ack) -> None:
+        """A nack also returns the messages after it."""
+        lane.messages.clear()
+        self._ack(lane, message, ack)
+        self._end(lane)
+
+    def _end(self, lane: Lane, delay: float | None = None) -> None:
+        if lane.messages:
+            self._ack(lane, lane.messages[0], Ack("retry", delay=delay, is_unhandled=True))
+        lane.is_ended = True
+        if lane.successor is not None:
+            self._end(lane.successor)
+
+    def _confirmed(self, lane: Lane, is_accepted: bool) -> None:
+        lane.unconfirmed_acks -= 1
+        if not is_accepted:
+            self._interrupt(lane, "lease_lost")
+        if lane.is_ended and lane.unconfirmed_acks == 0:
+            del lane.lease.lanes[lane.partition_id]
+            if not lane.lease.lanes:
+                self._leases.discard(lane.lease)
+
+    # What a task worker overrides
+
+    def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
+        """A run has ended."""
+
+    async def _before_acks(self, acks: Iterable[tuple[Message, Ack]]) -> None:
+        """A request with these acks is about to leave."""
+
+    def _dead_lettered(self, message: Message) -> None:
+        """The broker has confirmed that an ack dead-lettered the message."""

@@ -1,0 +1,98 @@
+"""Transactions, and the key operations that they share with the client."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Self
+
+from .._base.drivers import blocking, driver
+from .._base.errors import LaneError
+from .._transport.transport import Request
+from .._values.encoding import Duration, result_seconds, to_json, whole_seconds
+from .message import RESULT_BYTES_MAX, Ack, Message, within
+from .push import Push
+
+if TYPE_CHECKING:
+    from .client import Client
+
+
+def key_operation(op: str, namespace: str, key: str, expect: int | None) -> dict[str, Any]:
+    return {"op": op, "ns": namespace, "key": key, **({} if expect is None else {"expect": expect})}
+
+
+def _lifetime(ttl: Duration | None) -> dict[str, Any]:
+    return {"forever": True} if ttl is None else {"ttlSeconds": whole_seconds(ttl)}
+
+
+def put_operation(namespace: str, key: str, value: Any, ttl: Duration | None, expect: int | None) -> dict[str, Any]:
+    return {**key_operation("put", namespace, key, expect), "value": value, **_lifetime(ttl)}
+
+
+def incr_operation(namespace: str, key: str, delta: int, ttl: Duration | None) -> dict[str, Any]:
+    return {**key_operation("incr", namespace, key, None), "delta": delta, "required": True, **_lifetime(ttl)}
+
+
+class Transaction:
+    """Acks, pushes and key writes that apply together or not at all."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._messages: list[Message] = []
+        self._acks: list[bytes] = []
+        self._pushes: list[Push] = []
+        self._keys: list[bytes] = []
+
+    def ack(self, message: Message, result: Any = None, *, result_ttl: Duration | None = None) -> Self:
+        """Completes a message, in place of the ack after its handler. `result_ttl` defaults to the consumer's."""
+        ack = Ack("completed", result=None if result is None else within(to_json(result), RESULT_BYTES_MAX))
+        ttl = None if result_ttl is None else result_seconds(result_ttl)
+        self._acks.append(ack.encode(message, ttl, type="ack", consumerGroup=message._wire["consumerGroup"]))
+        self._messages.append(message)
+        return self
+
+    def push(self, *pushes: Push) -> Self:
+        self._pushes += pushes
+        return self
+
+    def put(self, namespace: str, key: str, value: Any, *, ttl: Duration | None, expect: int | None = None) -> Self:
+        """If the key's version is not `expect`, the transaction is rolled back."""
+        return self._write(put_operation(namespace, key, value, ttl, expect))
+
+    def incr(self, namespace: str, key: str, delta: int = 1, *, ttl: Duration | None) -> Self:
+        return self._write(incr_operation(namespace, key, delta, ttl))
+
+    def delete(self, namespace: str, key: str, *, expect: int | None = None) -> Self:
+        return self._write(key_operation("delete", namespace, key, expect))
+
+    def _write(self, operation: dict[str, Any]) -> Self:
+        self._keys.append(to_json({**operation, "required": True} if "expect" in operation else operation))
+        return self
+
+    async def acommit(self) -> None:
+        """After a rollback it raises LaneError with the code `rolled_back`; `body["reason"]` says why."""
+        with self._client._send_span({push.queue for push in self._pushes}) as trace_headers:
+            operations = list(self._acks)
+            if self._pushes:
+                items = b",".join(push._encode(trace_headers) for push in self._pushes)
+                operations.append(b'{"type":"push","items":[%s]}' % items)
+            send = self._send(b'{"operations":[%s],"kv":[%s]}' % (b",".join(operations), b",".join(self._keys)))
+            # An ack changes the state of the message's worker.
+            await (driver().on_io_thread(send) if self._messages else send)
+
+    async def _send(self, body: bytes) -> None:
+        is_applied = False
+        try:
+            for message in self._messages:
+                await message._before_own_ack()
+            response = await self._client._transport.send(
+                Request("POST", "/api/v1/transaction", body, is_repeatable=False)
+            )
+            if not response["success"]:
+                raise LaneError(
+                    f"the transaction was rolled back: {response.get('error')}", "rolled_back", body=response
+                )
+            is_applied = True
+        finally:
+            for message in self._messages:
+                message._after_own_ack(is_applied)
+
+    commit = blocking(acommit)

@@ -1,0 +1,1 @@
+"""What a running job stores in its log: steps, waits, children and output."""

@@ -1,0 +1,263 @@
+"""The typed calls of a job with steps, for coroutines and in their blocking form."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import hashlib
+import math
+import threading
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeAlias, TypeVar, overload
+
+from .._base.drivers import run_blocking
+from .._base.errors import DeadLetter
+from .._client.message import Message
+from .._values.conversion import converter_for
+from .._values.encoding import Duration, seconds, timing
+from .gather import ChildOutcome, Gather
+from .job_log import Appender
+from .step_runner import Steps, check_name
+
+if TYPE_CHECKING:
+    from .._tasks.task import PreparedJob
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Async: TypeAlias = Coroutine[Any, Any, T]
+
+# Two parents can wait behind each other, so even a gather has a timeout.
+_GATHER_TIMEOUT = "30d"
+_creating = threading.Lock()
+
+
+class StepCalls(Message):
+    """After a retry or a wait, the task runs again from its start. Each call needs a name that is unique in the job."""
+
+    _appender: Appender
+    _started_steps: Steps | None = None
+    _has_begun = False
+    _main_task: asyncio.Task[Any] | None = None
+
+    @overload
+    def step(
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Async[T]: ...
+    @overload
+    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Async[T]: ...
+
+    def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Async[Any]:
+        """Calls the function and stores its value, by its return annotation. Later runs get the stored value.
+
+        A plain function runs in a thread. It runs again if the worker dies before the value is stored: see `step_key`.
+        """
+        self._check_awaitable("step")
+        return self._steps.step(name, function, args, kwargs)
+
+    def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> Async[None]:
+        """Suspends the job, which frees its slot but not its lane. The first run fixes the end."""
+        self._check_awaitable("sleep")
+        return self._sleep(name, duration, until)
+
+    @overload
+    def wait_for(self, name: str, type: type[T], *, timeout: Duration) -> Async[T]: ...
+    @overload
+    def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Async[Any]: ...
+
+    def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Async[Any]:
+        """Suspends the job until `ref.send(name, value)`, and returns the value or raises EventTimeout."""
+        self._check_awaitable("wait_for")
+        return self._wait_for(name, type, timeout)
+
+    @overload
+    def gather(
+        self,
+        name: str,
+        jobs: Iterable[PreparedJob[T]],
+        *,
+        timeout: Duration = ...,
+        return_outcomes: Literal[False] = ...,
+    ) -> Async[list[T]]: ...
+    @overload
+    def gather(
+        self, name: str, jobs: Iterable[PreparedJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
+    ) -> Async[list[ChildOutcome[T]]]: ...
+
+    def gather(
+        self,
+        name: str,
+        jobs: Iterable[PreparedJob[Any]],
+        *,
+        timeout: Duration = _GATHER_TIMEOUT,
+        return_outcomes: bool = False,
+    ) -> Async[list[Any]]:
+        """Enqueues the jobs from `task.prepare(...)` once, and suspends until all have ended. Returns their results.
+
+        If any did not succeed, it raises ChildrenFailed; with `return_outcomes` it returns every outcome instead.
+        """
+        self._check_awaitable("gather")
+        return self._gather(name, jobs, timeout, return_outcomes)
+
+    @property
+    def sync(self) -> SyncSteps:
+        """The blocking forms of `step`, `sleep`, `wait_for` and `gather`, for a plain `def`."""
+        return SyncSteps(self)
+
+    def step_key(self, name: str) -> str:
+        """An idempotency key for an outside API. It is the same in every run of this job."""
+        check_name(name)
+        return hashlib.sha256(f"{self._wire['id']}:{name}".encode()).hexdigest()[:32]
+
+    def write(self, chunk: Any) -> None:
+        """Adds a JSON value to what `ref.output()` yields. It never blocks, and raises if 16 MiB are still unsent."""
+        if self._is_in_hooks or not self._has_ended:
+            self._steps.write(chunk)
+
+    @property
+    def _steps(self) -> Steps:
+        if self._started_steps is None:
+            with _creating:
+                self._started_steps = self._started_steps or Steps(self, self._appender)
+        return self._started_steps
+
+    def _sleep(self, name: str, duration: Duration | None, until: datetime | None) -> Async[None]:
+        if duration is not None and until is None:
+            return self._steps.sleep(name, {"ms": _milliseconds(name, duration)})
+        if duration is not None or not isinstance(until, datetime) or until.utcoffset() is None:
+            raise DeadLetter(f"the sleep {name!r} needs either a duration, or `until` as a datetime with a time zone")
+        return self._steps.sleep(name, {"until": timing(until)["dueAt"]})
+
+    def _wait_for(self, name: str, kind: Any, timeout: Duration) -> Async[Any]:
+        return self._steps.wait_for(name, converter_for(kind), _milliseconds(name, timeout))
+
+    def _gather(
+        self, name: str, jobs: Iterable[PreparedJob[Any]], timeout: Duration, return_outcomes: bool
+    ) -> Async[list[Any]]:
+        jobs, milliseconds = list(jobs), _milliseconds(name, timeout)
+        if not all(hasattr(job, "_as_child") for job in jobs):
+            raise DeadLetter(f"gather {name!r} takes the jobs that `task.prepare(...)` returns")
+        gather = functools.partial(Gather, self, self._steps.log, name, jobs)
+        return self._steps.wait(name, lambda: gather().check(milliseconds, return_outcomes=return_outcomes))
+
+    def _run_to_end(self, call: Callable[[], Any]) -> Any:
+        """Calls the task, and then ends its steps. For a coroutine, it returns one that does."""
+        self._has_begun = True
+        try:
+            # A hook may have swallowed the suspension of its own wait.
+            if self._started_steps is not None:
+                self._started_steps.raise_if_suspended()
+            value = call()
+        except BaseException as error:
+            run_blocking(self._end(error))
+            raise
+        if asyncio.iscoroutine(value):
+            return self._await_to_end(value)
+        run_blocking(self._end(None))
+        return value
+
+    async def _await_to_end(self, work: Awaitable[T]) -> T:
+        self._has_begun, self._main_task = True, asyncio.current_task()
+        try:
+            value = await work
+        except GeneratorExit:
+            raise
+        except BaseException as error:
+            await self._end(error)
+            raise
+        await self._end(None)
+        return value
+
+    async def _end(self, error: BaseException | None) -> None:
+        try:
+            # Even a run without a call makes the output of earlier runs void.
+            if not self._has_ended and (self._started_steps is not None or self._wire.get("hasLog")):
+                await self._steps.end(error)
+        finally:
+            self._has_ended = True
+
+    async def _after_hooks(self) -> None:
+        self._has_ended, self._is_in_hooks = True, False
+        if self._started_steps is not None:
+            await self._started_steps.flush()
+
+    def _check_awaitable(self, call: str) -> None:
+        _check_form(call, is_async=True)
+        if not self._has_begun or (self._has_ended and asyncio.current_task() is self._main_task):
+            raise DeadLetter(f"a hook cannot await job.{call}: call it in the task")
+
+    async def _before_own_ack(self) -> None:
+        if self._started_steps is not None:
+            self._started_steps.raise_if_suspended()
+            await self._started_steps.flush()
+        await super()._before_own_ack()
+
+
+class SyncSteps:
+    """`job.sync`: the job's calls of the same names, for a task that is a plain `def`."""
+
+    def __init__(self, job: StepCalls) -> None:
+        self._job = job
+
+    @overload
+    def step(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+
+    def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        _check_form("step", is_async=False)
+        return run_blocking(self._job._steps.step(name, function, args, kwargs))
+
+    def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> None:
+        _check_form("sleep", is_async=False)
+        run_blocking(self._job._sleep(name, duration, until))
+
+    @overload
+    def wait_for(self, name: str, type: type[T], *, timeout: Duration) -> T: ...
+    @overload
+    def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Any: ...
+
+    def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Any:
+        _check_form("wait_for", is_async=False)
+        return run_blocking(self._job._wait_for(name, type, timeout))
+
+    @overload
+    def gather(
+        self,
+        name: str,
+        jobs: Iterable[PreparedJob[T]],
+        *,
+        timeout: Duration = ...,
+        return_outcomes: Literal[False] = ...,
+    ) -> list[T]: ...
+    @overload
+    def gather(
+        self, name: str, jobs: Iterable[PreparedJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
+    ) -> list[ChildOutcome[T]]: ...
+
+    def gather(
+        self,
+        name: str,
+        jobs: Iterable[PreparedJob[Any]],
+        *,
+        timeout: Duration = _GATHER_TIMEOUT,
+        return_outcomes: bool = False,
+    ) -> list[Any]:
+        _check_form("gather", is_async=False)
+        return run_blocking(self._job._gather(name, jobs, timeout, return_outcomes))
+
+
+def _check_form(call: str, *, is_async: bool) -> None:
+    """Otherwise a plain `def` would skip the call without a sign, and a coroutine would block its loop."""
+    if is_async and asyncio._get_running_loop() is None:
+        raise DeadLetter(f"job.{call} is for coroutines: in a plain def, call job.sync.{call}")
+    if not is_async and asyncio._get_running_loop() is not None:
+        raise DeadLetter(f"job.sync.{call} would block the event loop: in a coroutine, await job.{call}")
+
+
+def _milliseconds(name: str, duration: Duration) -> int:
+    """A duration that is computed from a time in the past counts as zero."""
+    try:
+        return math.ceil(seconds(duration, clamp=True) * 1000)
+    except (TypeError, ValueError) as error:
+        raise DeadLetter(f"the wait {name!r} needs a duration: {error}") from None

@@ -1,0 +1,1 @@
+"""How an application declares tasks, enqueues jobs and follows them."""

@@ -1,0 +1,277 @@
+"""A job as its task sees it, and as the code that enqueued it does."""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextvars import ContextVar
+from dataclasses import replace
+from typing import Any, Generic, NamedTuple, TypeVar
+from urllib.parse import unquote
+
+from .._base.clock import monotonic
+from .._base.drivers import blocking, driver, run_blocking
+from .._base.errors import DeadLetter, JobFailed, LaneError
+from .._base.runtime import log
+from .._client.client import Client, Status
+from .._steps.job_log import encode_entry, log_route
+from .._steps.output_writer import Output
+from .._steps.parents import blocked_lanes, lane_digest
+from .._steps.step_calls import StepCalls
+from .._steps.step_runner import check_name
+from .._transport.transport import Request
+from .._values.conversion import encode_event
+from .._values.encoding import Duration, seconds
+
+T = TypeVar("T")
+R_co = TypeVar("R_co", covariant=True)
+
+SEPARATOR = ":"
+OUTBOX_HEADER = "lanemq-outbox-until"
+_NO_ACCOUNT = "_"
+_RESULT_POLL_SECONDS = 20.0
+# The broker ends a wait for progress or a final state, but not for another change of state.
+_UPDATE_POLL_SECONDS = 1.0
+_RELAY_SECONDS = 10.0
+
+current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
+
+
+def escape_account(account: str | None) -> str:
+    """Jobs without an account share one, or each of their partitions would get a customer's share of the workers."""
+    if account is None:
+        return _NO_ACCOUNT
+    if not account:
+        raise ValueError("an account cannot be empty")
+    return "%5F" if account == _NO_ACCOUNT else account.replace("%", "%25").replace(SEPARATOR, "%3A")
+
+
+def _account_of(partition: str) -> str | None:
+    account = partition.partition(SEPARATOR)[0]
+    return None if account == _NO_ACCOUNT else unquote(account)
+
+
+class JobAddress(NamedTuple):
+    queue: str
+    partition: str
+    key: str
+    outbox_until: int = 0
+    """Until this Unix time the job cannot have been forgotten, so if the broker lacks it, it is still in the outbox."""
+
+    def encode(self) -> str:
+        text = json.dumps([self.queue, self.partition, self.key, self.outbox_until], separators=(",", ":"))
+        return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
+
+    @staticmethod
+    def decode(job_id: str) -> JobAddress:
+        try:
+            match json.loads(base64.urlsafe_b64decode(job_id + "==")):
+                case [str(queue), str(partition), str(key), int(until)] if queue and partition and key:
+                    return JobAddress(queue, partition, key, until)
+        except (ValueError, RecursionError):
+            pass
+        raise ValueError(f"{job_id[:100]!r} is not a job ID")
+
+
+class Job(StepCalls):
+    """The job that is running. A task receives it if its first parameter has this type."""
+
+    @property
+    def _address(self) -> JobAddress:
+        until = self.headers.get(OUTBOX_HEADER, "")
+        return JobAddress(self.queue, self.partition, self.key, int(until[:20]) if until.isdecimal() else 0)
+
+    @property
+    def id(self) -> str:
+        """The same as that of the reference that `enqueue` returned."""
+        return self._address.encode()
+
+    @property
+    def task(self) -> str | None:
+        """The name of the task; None if the message is not a job."""
+        name = self.data.get("task") if isinstance(self.data, dict) else None
+        return name if isinstance(name, str) else None
+
+    @property
+    def account(self) -> str | None:
+        return _account_of(self.partition)
+
+    def __repr__(self) -> str:
+        return f"task {self.task!r} ({super().__repr__()})"
+
+
+class JobRef(Generic[R_co]):
+    """Refers to an enqueued job. Store `id`, and get the reference back with `app.job(id)` or `task.job(id)`."""
+
+    def __init__(self, client: Client, address: JobAddress, decode: Callable[[Any], R_co]) -> None:
+        self._client = client
+        self._address = address
+        self._decode = decode
+
+    @property
+    def id(self) -> str:
+        """Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer."""
+        return self._address.encode()
+
+    @property
+    def account(self) -> str | None:
+        return _account_of(self._address.partition)
+
+    def __repr__(self) -> str:
+        return f"JobRef({self._address.queue!r}, {self._address.partition!r}, {self._address.key!r})"
+
+    @property
+    def _may_be_in_outbox(self) -> bool:
+        return time.time() < self._address.outbox_until
+
+    async def astatus(self) -> Status:
+        return await self._poll(0)
+
+    async def _poll(self, wait: float, progress_after: int | None = None) -> Status:
+        address = self._address
+        may_be_in_outbox = self._may_be_in_outbox
+        status = await self._client.astatus(
+            address.queue,
+            address.partition,
+            address.key,
+            wait=wait,
+            progress_after=progress_after,
+            wait_if_unknown=may_be_in_outbox and wait > 0,
+        )
+        if status.state == "unknown" and may_be_in_outbox:
+            return replace(status, state="pending", final=False, outcome=None)
+        return status
+
+    async def _poll_through_outage(self, wait: float, progress_after: int | None = None) -> Status:
+        return await self._through_outage(lambda: self._poll(wait, progress_after))
+
+    async def _through_outage(self, call: Callable[[], Awaitable[T]]) -> T:
+        while True:
+            try:
+                return await call()
+            except LaneError as error:
+                if not error.retriable:
+                    raise
+                log.warning("still waiting for %s: %s", self, error)
+                await driver().sleep(error.retry_after or 1)
+
+    async def aresult(self, timeout: Duration | None = None) -> R_co:
+        """Waits for the result. Raises JobFailed if there will be none, and TimeoutError after `timeout`."""
+        limit = math.inf if timeout is None else seconds(timeout)
+        deadline = monotonic() + limit
+        # The margin lets the last request end; the limit applies if the broker is unreachable.
+        async with driver().timeout(limit + 2):
+            await self._refuse_deadlock()
+            while True:
+                status = await self._poll_through_outage(max(0, min(_RESULT_POLL_SECONDS, deadline - monotonic())))
+                if status.final:
+                    break
+                if monotonic() >= deadline:
+                    raise TimeoutError(f"the job is still {status.state} after {limit:g} s")
+        self._check_success(status)
+        if status.result_error:
+            raise JobFailed(f"the job completed, but its result was not stored: {status.result_error}", status)
+        try:
+            return self._decode(status.result)
+        except ValueError as error:
+            reason = "was not stored or has expired" if status.result is None else f"has another type: {error}"
+            raise JobFailed(f"the job completed, but its result {reason}", status) from error
+
+    def _check_success(self, status: Status) -> None:
+        if status.state == "dead":
+            raise JobFailed(f"the job was dead-lettered: {status.error}", status)
+        if status.state != "completed":
+            reason = (
+                "was cancelled" if status.state == "cancelled" else "is unknown: it never arrived, or was forgotten"
+            )
+            raise JobFailed(f"the job {reason}", status)
+        if not status.succeeded:
+            raise JobFailed(f"the job did not succeed: its outcome is {status.outcome}", status)
+
+    async def _refuse_deadlock(self) -> None:
+        job, (queue, partition, _, _) = current_job.get(), self._address
+        if job is None or job._has_ended or lane_digest(queue, partition) not in blocked_lanes(job):
+            return
+        if not (await self._poll_through_outage(0)).final:
+            raise DeadLetter(
+                f"the job waits for {self}, which cannot end first: that is its own lane, or the lane of a job that "
+                "waits for it. Use another lane"
+            )
+
+    def output(self) -> Output:
+        """What the job writes, from the first chunk until the job ends. Use it with `for` or `async for`.
+
+        Raises JobFailed at the end, unless the job has succeeded.
+        """
+        return Output(self)
+
+    async def asend(self, name: str, value: Any = None) -> bool:
+        """Sends the event for `job.wait_for(name)`, also before the job waits.
+
+        False if the name already has an event, the wait has timed out, or the job has ended.
+        """
+        check_name(name, ValueError)
+        body = b'{"entries":[%s]}' % encode_entry("event", name, encode_event(name, value))
+        deadline = monotonic() + _RELAY_SECONDS
+        while True:
+            try:
+                response = await self._client._transport.send(Request("POST", log_route(*self._address[:3]), body))
+                return bool(response["stored"][0])
+            except LaneError as error:
+                if error.code == "conflict":
+                    return False
+                if not self._note_outbox(error) or monotonic() > deadline:
+                    raise
+            await driver().sleep(0.1)
+
+    def _note_outbox(self, error: LaneError) -> bool:
+        if may_arrive := error.code == "not_found" and self._may_be_in_outbox:
+            error.add_note("The job may still be in the outbox: try again once it has been relayed.")
+        return may_arrive
+
+    def updates(self) -> Updates:
+        """The current status, and then each change up to the final one. Use it with `for` or `async for`."""
+        return Updates(self)
+
+    async def acancel(self) -> bool:
+        """False if the job was already completed or cancelled. Raises LaneError while it is still in the outbox."""
+        address = self._address
+        try:
+            return await self._client.acancel(address.queue, address.partition, address.key)
+        except LaneError as error:
+            self._note_outbox(error)
+            raise
+
+    def result(self, timeout: Duration | None = None) -> R_co:
+        """The blocking form of `aresult`."""
+        return run_blocking(self.aresult(timeout))
+
+    status = blocking(astatus)
+    cancel = blocking(acancel)
+    send = blocking(asend)
+
+
+class Updates:
+    def __init__(self, job: JobRef[Any]) -> None:
+        self._job = job
+
+    async def _next(self, last: Status | None) -> Status:
+        if last is None:
+            return await self._job.astatus()
+        version = last.progress_version
+        while (status := await self._job._poll_through_outage(_UPDATE_POLL_SECONDS, version)) == last:
+            version = status.progress_version
+        return status
+
+    async def __aiter__(self) -> AsyncIterator[Status]:
+        status = None
+        while status is None or not status.final:
+            yield (status := await self._next(status))
+
+    def __iter__(self) -> Iterator[Status]:
+        status = None
+        while status is None or not status.final:
+            yield (status := run_blocking(self._next(status)))

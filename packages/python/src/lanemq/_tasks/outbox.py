@@ -1,0 +1,87 @@
+"""Writes a message to the PostgreSQL outbox through the caller's connection, and so in the caller's transaction.
+
+No driver is imported until one of its objects is passed.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from .._client.push import Push
+
+
+def is_async(database: Any) -> bool:
+    # The methods of a pooled asyncpg connection are plain functions that return coroutines.
+    if _comes_from(database, "asyncpg"):
+        return True
+    # So is a method behind a decorator, such as the one by which SQLModel deprecates `execute`.
+    execute: Any = getattr(database, "execute", None)
+    return inspect.iscoroutinefunction(inspect.unwrap(execute, stop=inspect.iscoroutinefunction))
+
+
+def _comes_from(database: Any, package: str) -> bool:
+    return any(kind.__module__.partition(".")[0] == package for kind in type(database).__mro__)
+
+
+def _statement(push: Push, trace_headers: Mapping[str, str], placeholder: str) -> tuple[str, dict[str, Any]]:
+    """`placeholder` is the driver's form of a parameter, with `{name}` or `{number}`."""
+    values = {
+        "queue": push.queue,
+        "partition": push.partition,
+        "payload": push._payload.decode(),
+        "key": push.key,
+        "headers": json.dumps({**trace_headers, **push.headers}),
+    }
+    sql = "select lanemq.push({queue}, {partition}, {payload}, transaction_id => {key}"
+    sql += ", headers => cast({headers} as jsonb)"
+    if "delayMs" in push._timing:
+        sql += ", delay => make_interval(secs => cast({seconds} as float8))"
+    elif "dueAt" in push._timing:
+        sql += ", due_at => to_timestamp(cast({seconds} as float8))"
+    for milliseconds in push._timing.values():
+        values["seconds"] = str(milliseconds / 1000)
+    marks = {name: f"cast({placeholder.format(name=name, number=at + 1)} as text)" for at, name in enumerate(values)}
+    return sql.format(**marks) + ")", values
+
+
+def _execute(database: Any, push: Push, trace_headers: Mapping[str, str]) -> Any:
+    """Returns an awaitable if the driver is asynchronous."""
+    if _comes_from(database, "sqlalchemy") and hasattr(database, "execute"):
+        from sqlalchemy import text
+
+        sql, values = _statement(push, trace_headers, ":{name}")
+        # SQLModel warns of `execute`.
+        return database.scalar(text(sql), values)
+    if _comes_from(database, "asyncpg") and hasattr(database, "transaction"):
+        sql, values = _statement(push, trace_headers, "${number}")
+        return database.execute(sql, *values.values())
+    if isinstance(database, str):
+        from django.db import connections
+
+        database = connections[database]
+    if hasattr(database, "fetchone"):
+        # The caller may still be reading the rows of this cursor.
+        database = database.connection
+    sql, values = _statement(push, trace_headers, "%({name})s")
+    if hasattr(database, "execute") and not _comes_from(database, "asyncpg"):
+        return database.execute(sql, values)
+    if hasattr(database, "cursor"):
+        with database.cursor() as cursor:
+            return cursor.execute(sql, values)
+    raise TypeError(f"cannot enqueue with {type(database).__name__}: pass the session or connection of a transaction")
+
+
+def write(database: Any, push: Push, trace_headers: Mapping[str, str]) -> None:
+    if is_async(database):
+        raise TypeError(f"{type(database).__name__} is asynchronous: use `await aenqueue(...)`")
+    if inspect.isawaitable(_execute(database, push, trace_headers)):
+        raise TypeError(f"{type(database).__name__} wraps an asynchronous connection: pass that to `aenqueue(...)`")
+
+
+async def awrite(database: Any, push: Push, trace_headers: Mapping[str, str]) -> None:
+    if not is_async(database):
+        raise TypeError(f"{type(database).__name__} is not an asynchronous session or connection: use `enqueue(...)`")
+    await _execute(database, push, trace_headers)

@@ -1,0 +1,103 @@
+"""Checks and converts the arguments and the result of a task, by its type annotations."""
+
+from __future__ import annotations
+
+import inspect
+import json
+from collections.abc import Callable
+from functools import cached_property
+from typing import Annotated, Any, NotRequired
+
+import pydantic_core
+from pydantic import with_config
+from pydantic.fields import FieldInfo
+from typing_extensions import TypedDict
+
+from .._client.message import RESULT_BYTES_MAX
+from .._values import unset as _unset
+from .._values.annotations import real_date_classes, signature_of, type_hints
+from .._values.conversion import DIGITS_MAX, Converter, adapter_for, decode_json, report
+from .._values.differences import Difference, differences
+from .._values.encoding import JSON_CONFIG, to_json
+from .job_ref import Job
+
+
+def parameters_of(function: Callable[..., Any]) -> dict[str, inspect.Parameter]:
+    return dict(signature_of(function).parameters)
+
+
+class Signature:
+    def __init__(self, function: Callable[..., Any], name: str) -> None:
+        self._function, self._name = function, name
+        self._job_start = b'{"task":%s,"args":' % json.dumps(name).encode()
+        with real_date_classes(function):
+            self._hints = type_hints(function)
+        parameters = list(parameters_of(function).values())
+        self.takes_job = bool(parameters) and self._hints.get(parameters[0].name) is Job
+        parameters = parameters[self.takes_job :]
+        self._signature = inspect.Signature(parameters)
+        self.defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
+        fields = {each.name: self._hints.get(each.name, Any) for each in parameters}
+        self._names = frozenset(fields)
+        self._required = self._names - self.defaults.keys()
+        self._positional = [each.name for each in parameters if each.kind is each.POSITIONAL_OR_KEYWORD]
+        self._is_plain = all(kind in (str, int, float, bool) for kind in fields.values()) and not any(
+            isinstance(default, FieldInfo) for default in self.defaults.values()
+        )
+        for optional, default in list(self.defaults.items()):
+            if isinstance(default, FieldInfo):
+                fields[optional] = Annotated[fields[optional], self.defaults.pop(optional)]
+            else:
+                fields[optional] = NotRequired[fields[optional]]
+        arguments = TypedDict(name, fields)  # type: ignore[misc]
+        self._arguments = adapter_for(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments), function)
+
+    def check(self) -> None:
+        """Raises if Pydantic cannot handle a type. Only a worker needs the type of the result at once."""
+        self._arguments.rebuild()
+        self._result.adapter.rebuild()
+
+    def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        given = dict(zip(self._positional, args, strict=False), **kwargs)
+        if len(given) != len(args) + len(kwargs) or not self._required <= given.keys() <= self._names:
+            # It is slow, but raises the same errors as a call.
+            given = self._signature.bind(*args, **kwargs).arguments
+        named: dict[str, Any] = self._arguments.validate_python(given, by_name=True)
+        return named
+
+    def encode_job(self, named: dict[str, Any]) -> bytes:
+        """Decodes the arguments as a worker would, to refuse what it would reject or receive changed."""
+        text = to_json(named, self._arguments)
+        if self._is_plain and len(text) < DIGITS_MAX:
+            return self._job_start + text + b"}"
+        received = decode_json(self._arguments, text)
+
+        def compare() -> list[Difference]:
+            return [each for name in named for each in differences(named[name], received.get(name), name)]
+
+        found, unset = compare(), {}
+        if any(each.kind == "unset" for each in found):
+            for located, names in _unset.find(named, received, json.loads(text)):
+                unset[located.pointer] = names
+                _unset.restore(located.model, names)
+            found = compare()
+        report(f"task {self._name!r}", found, refused=("changed", "hidden"))
+        return self._job_start + text + (b',"unset":%s}' % to_json(unset) if unset else b"}")
+
+    def decode_arguments(self, data: Any, unset: Any = None) -> dict[str, Any]:
+        """Takes the `args` and `unset` of a job."""
+        named: dict[str, Any] = decode_json(self._arguments, pydantic_core.to_json(data))
+        if isinstance(unset, dict):
+            for each in _unset.models_in(named, data):
+                _unset.restore(each.model, unset.get(each.pointer))
+        return named
+
+    @cached_property
+    def _result(self) -> Converter:
+        return Converter(self._hints.get("return", Any), self._function)
+
+    def encode_result(self, value: Any) -> bytes:
+        return self._result.encode(value, f"task {self._name!r}", bytes_max=RESULT_BYTES_MAX)
+
+    def decode_result(self, data: Any) -> Any:
+        return self._result.decode(data)

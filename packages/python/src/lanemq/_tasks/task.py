@@ -1,0 +1,386 @@
+"""A task: how its jobs are enqueued, and how a worker runs and retries them."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import inspect
+import random
+import re
+import string
+import time
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from enum import Enum
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Generic,
+    Literal,
+    ParamSpec,
+    Self,
+    TypeAlias,
+    TypedDict,
+    TypeVar,
+    Unpack,
+    overload,
+)
+
+from pydantic import PydanticUserError
+
+from .._base.errors import DeadLetter, LaneError, RetryLater
+from .._base.runtime import log
+from .._client.message import DEFAULT_GROUP, Ack, Handler, Message, RunIn, leaves
+from .._client.push import EncodedJson, Push, new_key
+from .._transport.transport import Request
+from .._values.encoding import Duration, check_options, path, seconds
+from .._worker.failures import Failure
+from . import outbox
+from .job_ref import OUTBOX_HEADER, SEPARATOR, Job, JobAddress, JobRef, current_job, escape_account
+from .signature import Signature, parameters_of
+
+if TYPE_CHECKING:
+    from .app import Queue
+
+P = ParamSpec("P")
+R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
+FailureHandler = TypeVar("FailureHandler", bound=Callable[[Failure], object])
+RetryOn: TypeAlias = type[BaseException] | Sequence[type[BaseException]] | Callable[[BaseException], bool]
+
+DEFAULT_RETRIES = 20
+# A longer key is hashed for the name of a partition, which is limited.
+_KEY_IN_PARTITION_MAX = 64
+
+
+class RunOptions(TypedDict, total=False):
+    """The options of a task that only a worker uses."""
+
+    retries: int
+    """Default: 20, which takes about a quarter of an hour."""
+    backoff: Duration
+    """The delay before the first retry, which then doubles. Default: 1 s."""
+    max_backoff: Duration
+    """Default: a minute, or `backoff` if that is longer."""
+    timeout: Duration
+    """Default: none."""
+    run_in: Literal["thread", "process"]
+    """Default: the event loop for `async def`, and otherwise a thread."""
+    retry_on: RetryOn
+    """The exceptions that are retried, or a function that decides. Others dead-letter the job. Default: all."""
+
+
+class TaskOptions(RunOptions, total=False):
+    name: str
+    """Identifies the task in its queue. Default: the function's name."""
+    account: str
+    """A format string over the arguments, such as `{customer}`. Accounts share the workers fairly."""
+    lane: str
+    """Likewise. The jobs of one account and lane run one at a time, in order, whatever their task."""
+
+
+@functools.cache
+def template_fields(template: str | None) -> set[str]:
+    """The arguments that a format string uses."""
+    names = (name for _, name, _, _ in string.Formatter().parse(template or "") if name is not None)
+    return {re.split(r"[.\[]", name)[0] for name in names}
+
+
+class _Formatter(string.Formatter):
+    def get_field(self, field_name: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        value, name = super().get_field(field_name, args, kwargs)
+        if value is None:
+            raise ValueError(f"the account or lane uses {field_name!r}, which is None")
+        # As in JSON, so that other languages name the same account and lane.
+        return value.value if isinstance(value, Enum) else value, name
+
+
+def format_template(template: str | None, arguments: Mapping[str, Any]) -> str | None:
+    return None if template is None else _Formatter().vformat(template, (), arguments)
+
+
+class Task(Generic[P, R]):
+    """A function with `@queue.task`. Calling it runs the function directly."""
+
+    def __init__(self, queue: Queue, function: Callable[..., Any], **options: Unpack[TaskOptions]) -> None:
+        check_options(options, TaskOptions.__annotations__)
+        functools.update_wrapper(self, function, updated=())
+        self.queue = queue
+        self.function = function
+        self.name = options.get("name") or function.__name__
+        self._options = options
+        self._handler = TaskHandler(self, function, options)
+        self._has_handler = True
+        self._on_failure: Callable[[Failure], object] | None = None
+        self._templates = {"account": options.get("account"), "lane": options.get("lane")}
+        parameters = parameters_of(function)
+        for each in parameters.values():
+            if each.kind not in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY):
+                raise TypeError(f"task {self.name!r}: arguments are sent by name, so it cannot have {each}")
+        if unknown := set().union(*map(template_fields, self._templates.values())) - set(parameters):
+            raise ValueError(f"task {self.name!r} has no argument {min(unknown)!r} for its account or lane")
+
+    @overload
+    def handler(self, function: Callable[..., R | Awaitable[R]], /) -> Self: ...
+    @overload
+    def handler(self, /, **options: Unpack[RunOptions]) -> Callable[[Callable[..., R | Awaitable[R]]], Self]: ...
+
+    def handler(self, function: Callable[..., Any] | None = None, /, **options: Unpack[RunOptions]) -> Any:
+        """Gives a task from `@queue.declare` its function, which may take the `Job` first. Returns the task."""
+        check_options(options, RunOptions.__annotations__)
+        if function is None:
+            return lambda function: self.handler(function, **options)  # type: ignore[call-overload]
+        if self._has_handler:
+            raise ValueError(f"task {self.name!r} already has a handler")
+        self._handler = TaskHandler(self, function, {**self._options, **options})
+        self._has_handler = True
+        return self
+
+    def on_failure(self, function: FailureHandler, /) -> FailureHandler:
+        """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
+        if self._on_failure is not None:
+            raise ValueError(f"task {self.name!r} already has an on_failure handler")
+        check_failure_handler(function)
+        self._on_failure = function
+        return function
+
+    @functools.cached_property
+    def _signature(self) -> Signature:
+        return Signature(self.function, self.name)
+
+    def _check(self, *, is_cron: bool) -> None:
+        """Finds at the start of a worker what would otherwise fail every job."""
+        try:
+            self._signature.check()
+            self._handler.check()
+            if is_cron:
+                self._signature.bind((), {})
+        except (NameError, TypeError, PydanticUserError) as error:
+            raise TypeError(f"task {self.name!r} cannot run: {error}") from error
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        if not self._has_handler:
+            raise TypeError(f"task {self.name!r} is only declared here: enqueue it, or import its handler")
+        return self._handler.function(*args, **kwargs)
+
+    def __repr__(self) -> str:
+        return f"<Task {self.name!r} of queue {self.queue.name!r}>"
+
+    def using(
+        self,
+        database: object = None,
+        *,
+        key: str | None = None,
+        delay: Duration | datetime | None = None,
+        account: str | None = None,
+        lane: str | None = None,
+    ) -> Enqueuer[P, R]:
+        """Sets options for `enqueue`.
+
+        With `database`, the job is written to the outbox in that transaction. It is a SQLAlchemy session or connection,
+        a psycopg or asyncpg connection, or a Django connection or its alias. A second job of this task with the same
+        `key`, account and lane is dropped. A `delay` also holds back the later jobs of the lane.
+        """
+        return Enqueuer(self, database, key, delay, account, lane)
+
+    @functools.cached_property
+    def _without_options(self) -> Enqueuer[P, R]:
+        return self.using()
+
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        """Checks the arguments, and returns once the job is durable."""
+        return self._without_options.enqueue(*args, **kwargs)
+
+    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        return await self._without_options.aenqueue(*args, **kwargs)
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> PreparedJob[R]:
+        """Builds a job for `app.enqueue_many`, `job.gather` or a broker transaction."""
+        return self._without_options.prepare(*args, **kwargs)
+
+    def job(self, job_id: str) -> JobRef[R]:
+        """Like `app.job`, but the result has this task's type."""
+        return self._ref(self.queue.app.job(job_id)._address)
+
+    def _ref(self, address: JobAddress) -> JobRef[R]:
+        return JobRef(self.queue.app.client, address, self._signature.decode_result)
+
+    def _format(self, option: str, named: dict[str, Any]) -> str | None:
+        template = self._templates[option]
+        return None if template is None else format_template(template, self._signature.defaults | named)
+
+
+class PreparedJob(Push, Generic[R_co]):
+    ref: JobRef[R_co]
+    _arguments: dict[str, Any]
+    _random_key: str | None
+    _forget_seconds: int
+
+    def _as_child(self, key: str) -> JobAddress:
+        """Every run of a parent must name the same child, so `key` replaces a random key, also as the lane."""
+        if self.key != self._random_key:
+            return JobAddress(self.queue, self.partition, self.key)
+        account = self.partition.removesuffix(self.key)
+        return JobAddress(self.queue, self.partition if account == self.partition else account + key, key)
+
+
+@dataclass(frozen=True, slots=True)
+class Enqueuer(Generic[P, R]):
+    """A task with the options of `using`."""
+
+    _task: Task[P, R]
+    _database: object
+    _key: str | None
+    _delay: Duration | datetime | None
+    _account: str | None
+    _lane: str | None
+
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        job, client = self._build(args, kwargs), self._task.queue.app.client
+        if self._database is None:
+            client.push_many([job])
+        else:
+            with client._send_span({job.queue}) as trace_headers:
+                outbox.write(self._database, job, trace_headers)
+        return job.ref
+
+    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        job, client = self._build(args, kwargs), self._task.queue.app.client
+        if self._database is None:
+            await client.apush_many([job])
+        else:
+            with client._send_span({job.queue}) as trace_headers:
+                await outbox.awrite(self._database, job, trace_headers)
+        return job.ref
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> PreparedJob[R]:
+        if self._database is not None:
+            raise TypeError("a prepared job goes straight to the broker: call enqueue for each job of a transaction")
+        return self._build(args, kwargs)
+
+    def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> PreparedJob[R]:
+        task = self._task
+        named = task._signature.bind(args, kwargs)
+        payload = task._signature.encode_job(named)
+        if self._key == "":
+            raise ValueError("a deduplication key cannot be empty")
+        key = new_key() if self._key is None else f"{task.name}{SEPARATOR}{self._key}"
+        account = task._format("account", named) if self._account is None else self._account
+        lane = task._format("lane", named) if self._lane is None else self._lane
+        if lane is None:
+            lane = key if len(key) <= _KEY_IN_PARTITION_MAX else hashlib.sha256(key.encode()).hexdigest()
+        until = 0 if self._database is None else int(time.time()) + task.queue._forget_seconds
+        address = JobAddress(task.queue.name, f"{escape_account(account)}{SEPARATOR}{lane}", key, until)
+        job: PreparedJob[R] = PreparedJob(
+            address.queue,
+            EncodedJson(payload),
+            partition=address.partition,
+            key=key,
+            delay=self._delay,
+            headers={OUTBOX_HEADER: str(until)} if until else None,
+        )
+        job.ref = task._ref(address)
+        job._arguments = named
+        job._random_key = key if self._key is None else None
+        job._forget_seconds = task.queue._forget_seconds
+        return job
+
+
+def check_failure_handler(function: Callable[..., Any]) -> None:
+    try:
+        inspect.Signature(list(parameters_of(function).values())).bind(None)
+    except TypeError:
+        raise TypeError("an on_failure handler must take one argument, the Failure") from None
+
+
+def _retry_test(retry_on: RetryOn) -> Callable[[BaseException], bool]:
+    if callable(retry_on) and not isinstance(retry_on, type):
+        return retry_on
+    kinds = tuple(retry_on) if isinstance(retry_on, tuple | list | set | frozenset) else (retry_on,)
+    if not all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in kinds):
+        raise TypeError(f"retry_on takes exception classes or a function, got {retry_on!r}")
+    return lambda error: isinstance(error, kinds)
+
+
+class TaskHandler(Handler):
+    def __init__(self, task: Task[..., Any], function: Callable[..., Any], options: TaskOptions) -> None:
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"task {task.name!r} cannot be a generator")
+        if options.get("run_in", "thread") not in ("thread", "process"):
+            raise ValueError(f"run_in must be 'thread' or 'process', got {options['run_in']!r}")
+        default: RunIn = "loop" if inspect.iscoroutinefunction(function) else "thread"
+        super().__init__(function, task.name, options.get("run_in", default), task.queue.app._hooks)
+        self.task = task
+        self.timeout = seconds(options["timeout"]) if "timeout" in options else None
+        self.retries = options.get("retries", DEFAULT_RETRIES)
+        self._retry_on = _retry_test(options.get("retry_on", BaseException))
+        self._backoff = seconds(options.get("backoff", 1))
+        self._max_backoff = seconds(options.get("max_backoff", max(60, self._backoff)))
+        if not isinstance(self.retries, int) or self.retries < 0 or self.timeout == 0:
+            raise ValueError(f"task {task.name!r}: retries must be a whole number from 0, and a timeout above 0")
+
+    @functools.cached_property
+    def _argument_names(self) -> list[str]:
+        return list(parameters_of(self.task.function))[self.task._signature.takes_job :]
+
+    @functools.cached_property
+    def _takes_job(self) -> bool:
+        """The annotations of a separate handler are not evaluated: the declaration has the types."""
+        first = next(iter(parameters_of(self.function).values()), None)
+        is_positional = first is not None and first.kind in (first.POSITIONAL_ONLY, first.POSITIONAL_OR_KEYWORD)
+        return first is not None and is_positional and first.name not in self._argument_names
+
+    def check(self) -> None:
+        """Raises TypeError if the function does not take the arguments that the task declares."""
+        signature = inspect.Signature(list(parameters_of(self.function).values()))
+        signature.bind(*[None] * self._takes_job, **dict.fromkeys(self._argument_names))
+
+    def is_retriable(self, error: BaseException) -> bool:
+        try:
+            if self._retry_on(error):
+                return True
+            is_group = isinstance(error, BaseExceptionGroup)
+            return is_group and all(isinstance(each, RetryLater) or self._retry_on(each) for each in leaves(error))
+        except BaseException:
+            log.exception("retry_on of task %r failed, so the job is retried", self.name)
+            return True
+
+    def call(self, message: Message) -> Any:
+        signature = self.task._signature
+        try:
+            named = signature.decode_arguments(message.data.get("args", {}), message.data.get("unset"))
+        except ValueError as error:
+            raise DeadLetter(f"invalid arguments: {error}") from None
+        if self.function is not self.task.function:
+            # The declaration has the defaults, as it has the types.
+            named = signature.defaults | named
+        assert isinstance(message, Job)
+        current_job.set(message)
+        return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))
+
+    def encode_result(self, value: Any) -> bytes:
+        return self.task._signature.encode_result(value)
+
+    async def on_failure(self, message: Message, ack: Ack) -> Ack:
+        failures = await self._earlier_failures(message) if ack.is_retriable else self.retries
+        if failures >= self.retries:
+            return replace(ack, status="dlq")
+        delay = min(self._max_backoff, self._backoff * 2 ** min(failures, 64))
+        return replace(ack, delay=delay * random.uniform(0.75, 1))
+
+    async def _earlier_failures(self, message: Message) -> int:
+        """`attempt` also counts deliveries that use no retry, so the broker is asked."""
+        if message.attempt == 1 or self.retries == 0:
+            return 0
+        route = path(
+            "resources/queues/{}/partitions/{}/peek?limit=1&group={}", message.queue, message.partition, DEFAULT_GROUP
+        )
+        try:
+            response = await self.task.queue.app.client._transport.send(
+                Request("GET", route, timeout=5, is_background=True)
+            )
+            return int(response["groups"][0]["retryCount"])
+        except (LaneError, LookupError):
+            # In doubt the job is retried. The queue's own limit still applies.
+            return min(message.attempt, self.retries) - 1

@@ -1,0 +1,1 @@
+"""How values and jobs are written as JSON, and read again."""

@@ -1,0 +1,1 @@
+"""The worker, its child processes and its health server."""

@@ -1,0 +1,141 @@
+"""The main program of a child process; see `processes.py`."""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import functools
+import importlib
+import json
+import logging
+import os
+import resource
+import signal
+import socket
+import sys
+import threading
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+from .._client.consumer import flush_output, handling_signals
+from .._client.message import Ack, Handler, Message, StopReason
+from .._steps.job_log import Appender
+from .._tasks.job_ref import Job
+from .._tasks.task import TaskHandler
+from .processes import handler_in
+from .worker import LOG_FORMAT, Worker
+
+IMPORT_NAME = "__lanemq_main__"
+
+
+def _end_with_parent(lifeline: int) -> None:
+    # On Linux, SIGIO ends the process group even while native code holds the GIL. Elsewhere the thread does it.
+    fcntl.fcntl(lifeline, fcntl.F_SETOWN, -os.getpid())
+    fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
+
+    def watch() -> None:
+        os.read(lifeline, 1)
+        os.killpg(0, signal.SIGKILL)
+
+    threading.Thread(target=watch, daemon=True).start()
+
+
+@functools.cache
+def _load(name: str | None, file: str) -> ModuleType:
+    if name is not None:
+        return importlib.import_module(name)
+    # The worker's main script. Under another name, its `if __name__ == "__main__"` block does not run.
+    module = sys.modules[IMPORT_NAME] = ModuleType(IMPORT_NAME)
+    module.__file__ = file
+    exec(compile(Path(file).read_bytes(), file, "exec", dont_inherit=True), vars(module))
+    return module
+
+
+def _find_handler(place: dict[str, Any]) -> Handler:
+    if place["django"] and not importlib.import_module("django.apps").apps.ready:
+        importlib.import_module("django").setup()
+    for module in place["hooks"]:
+        _load(*module)
+    if "djangoTask" in place:
+        handler: Handler = importlib.import_module("lanemq.django")._find_handler(*place["djangoTask"])
+        return handler
+    return handler_in(_load(*place["module"]), place["function"])
+
+
+def _resident_bytes() -> int:
+    try:
+        return int(Path("/proc/self/statm").read_text().split()[1]) * resource.getpagesize()
+    except OSError:
+        # Other systems report only the peak, and macOS alone reports it in bytes.
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
+
+
+def main(settings: dict[str, int]) -> None:
+    Worker._is_in_child = True
+    # A service manager signals every process, but only the worker knows when the grace time ends.
+    with handling_signals(lambda *_: None):
+        _end_with_parent(settings["lifeline"])
+        _serve(socket.socket(fileno=settings["socket"]), settings["logLevel"])
+
+
+def _serve(connection: socket.socket, log_level: int) -> None:
+    connection.set_inheritable(False)
+    lines = connection.makefile("rb")
+    lock = threading.RLock()
+    running: Job | None = None
+
+    def send(*event: Any) -> None:
+        with lock:
+            connection.sendall(json.dumps(event).encode() + b"\n")
+
+    def send_for(job: Message, *event: Any) -> bool:
+        """The worker takes each event for one of the running job, but an earlier job may have left a thread or task."""
+        with lock:
+            if job is running:
+                send(*event)
+            return job is running
+
+    def report_progress(job: Message, value: bytes) -> None:
+        send_for(job, "progress", value.decode())
+
+    class ChildJob(Job):
+        def _stop(self, reason: StopReason) -> None:
+            # The worker kills this process, unless the job's own ack has ended the lease.
+            if send_for(self, "stop", reason) and not self._is_in_transaction:
+                self._stop_reason = reason
+
+        async def _before_own_ack(self) -> None:
+            await super()._before_own_ack()
+            if send_for(self, "before_own_ack"):
+                lines.readline()
+
+        def _after_own_ack(self, is_applied: bool) -> None:
+            super()._after_own_ack(is_applied)
+            send_for(self, "after_own_ack", is_applied)
+
+    # One event loop serves all jobs, because clients that they share, such as connection pools, are bound to it.
+    # With a factory, it is not the thread's current loop, which a synchronous task might close.
+    runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
+    appender_of = functools.cache(Appender)
+    for line in lines:
+        send("received")
+        request = json.loads(line)
+        try:
+            handler = _find_handler(request["task"])
+        except BaseException as error:
+            send("not_loaded", Ack.of(error).error)
+            continue
+        logging.basicConfig(level=log_level, format=LOG_FORMAT)
+        send("began")
+        running = ChildJob(request["queue"], request["message"], report_progress)
+        assert isinstance(handler, TaskHandler)
+        running._appender = appender_of(handler.task.queue.app.client)
+        ack = handler.run(running, runner)
+        with lock:
+            running = None
+        flush_output()
+        error_text = ack.error and ack.error[:4096]
+        fields = {"status": ack.status, "error": error_text, "delay": ack.delay, "is_retriable": ack.is_retriable}
+        send("ack", fields, ack.result and ack.result.decode(), ack.waits, _resident_bytes())
+    runner.close()

@@ -1,0 +1,222 @@
+"""Runs the handlers for final failures.
+
+Only the DLQ knows of every final failure, whoever caused it. So workers read it, and enqueue one job per dead letter in
+a queue of their own, which older workers do not consume. The TypeScript worker uses the same names, keys and payloads.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+from collections import deque
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlencode
+
+from .._base.clock import monotonic
+from .._base.drivers import run_blocking
+from .._base.errors import LaneError
+from .._base.runtime import log
+from .._client.client import Client
+from .._client.message import DEFAULT_GROUP
+from .._client.push import Push
+from .._tasks.job_ref import SEPARATOR, Job, escape_account
+
+if TYPE_CHECKING:
+    from .._tasks.app import Queue
+    from .._tasks.task import Task
+
+QUEUE_SUFFIX = ".on-failure"
+TASK_SUFFIX = ".on_failure"
+_SWEEP_SECONDS = 5.0
+_SWEEP_SECONDS_MIN = 1.0
+# The shards of a spread queue can commit out of order, so a cursor stays behind for this long.
+_CURSOR_LAG_SECONDS = 5.0
+_FIRST_LOOK_BACK = timedelta(hours=24)
+_CLOCK_KEY = "lanemq:clock"
+_PAGE_ROWS = 200
+
+
+@dataclass(frozen=True, kw_only=True)
+class Failure:
+    """A job that was dead-lettered, as the task's `on_failure` handler receives it."""
+
+    id: str
+    task: str
+    account: str | None
+    args: dict[str, Any]
+    """By name, with their declared types. If they are invalid, they are plain JSON."""
+    error: str
+    """The text of the dead letter: the exception and its traceback, or the broker's reason."""
+    failed_at: datetime
+
+
+def _dlq_route(queue: str, **query: object) -> str:
+    return f"/api/v1/dlq?{urlencode({'queue': queue, 'consumerGroup': DEFAULT_GROUP, **query})}"
+
+
+async def _pages(client: Client, queue: str, filters: dict[str, str]) -> AsyncIterator[list[dict[str, Any]]]:
+    """Newest first. It pages by time, because a redrive or purge would shift the offsets."""
+    offset = 0
+    while True:
+        response = await client.arequest("GET", _dlq_route(queue, **filters, limit=_PAGE_ROWS, offset=offset))
+        rows = response["messages"]
+        yield rows
+        if not rows or offset + len(rows) >= response["total"]:
+            return
+        oldest = rows[-1]["failedAt"]
+        offset = (offset if oldest == filters.get("to") else 0) + sum(row["failedAt"] == oldest for row in rows)
+        filters = filters | {"to": oldest}
+
+
+async def _find(task: Task[..., Any], letter_id: str, partition: str, failed_at: str) -> dict[str, Any] | None:
+    # The time of a dead letter changes if the broker's clock is corrected.
+    for times in ({"from": failed_at, "to": failed_at}, {}):
+        async for rows in _pages(task.queue.app.client, task.queue.name, {"partition": partition, **times}):
+            if found := next((row for row in rows if row["id"] == letter_id), None):
+                return found
+    log.info("the dead letter %s of task %r is gone, so its on_failure handler does not run", letter_id, task.name)
+    return None
+
+
+def _failure_of(task: Task[..., Any], row: dict[str, Any]) -> Failure:
+    job = Job(task.queue.name, row, lambda *_: None)
+    args = job.data.get("args", {})
+    # A validator can raise anything.
+    with contextlib.suppress(Exception):
+        args = task._signature.defaults | task._signature.decode_arguments(args, job.data.get("unset"))
+    return Failure(
+        id=job.id,
+        task=task.name,
+        account=job.account,
+        args=args if isinstance(args, dict) else {},
+        error=row["errorMessage"] or "",
+        failed_at=datetime.fromisoformat(row["failedAt"]),
+    )
+
+
+def failure_task(task: Task[..., Any], handler: Callable[[Failure], object]) -> Callable[..., Any]:
+    """The function of the task that calls a handler. Its job has only a reference, so erasure need not find it."""
+
+    async def in_loop(id: str, partition: str, failed_at: str) -> None:
+        if row := await _find(task, id, partition, failed_at):
+            await finish(handler(_failure_of(task, row)))
+
+    def in_thread(id: str, partition: str, failed_at: str) -> Any:
+        row = run_blocking(_find(task, id, partition, failed_at))
+        value = row and handler(_failure_of(task, row))
+        return finish(value) if inspect.isawaitable(value) else None
+
+    async def finish(work: Any) -> None:
+        await work
+
+    return in_loop if inspect.iscoroutinefunction(handler) else in_thread
+
+
+class Sweeper:
+    """Enqueues a handler's job for each new dead letter of a queue. The job's key deduplicates it among workers.
+
+    Each task has a cursor, because workers may know different tasks. It is the time of the newest dead letter that is
+    known to have its job.
+    """
+
+    def __init__(self, queue: Queue, tasks: list[str]) -> None:
+        self._client = queue.app.client
+        self._queue = queue.name
+        self._tasks = tasks
+        self._namespace = {"name": "lanemq-on-failure", "queue": queue.name + QUEUE_SUFFIX, "partition": "_:cursors"}
+        self._cursors: dict[str, str] = {}
+        self._newest: deque[tuple[float, str]] = deque()
+        """When each recent sweep had seen its newest dead letter, and that one's time."""
+        self._pushed: set[str] = set()
+        self._wanted = asyncio.Event()
+
+    def wake(self) -> None:
+        self._wanted.set()
+
+    async def run(self) -> None:
+        has_failed = False
+        while True:
+            self._wanted.clear()
+            try:
+                await self.sweep()
+                has_failed = False
+            except Exception as error:
+                if not has_failed:
+                    log.error("on_failure handlers of queue %r are delayed: %s", self._queue, error)
+                has_failed = True
+            await asyncio.sleep(_SWEEP_SECONDS_MIN)
+            with contextlib.suppress(TimeoutError):
+                # On Python 3.11, `wait_for` can lose the cancellation of a stop.
+                async with asyncio.timeout(_SWEEP_SECONDS - _SWEEP_SECONDS_MIN):
+                    await self._wanted.wait()
+
+    async def sweep(self) -> None:
+        if not self._cursors:
+            await self._read_cursors()
+        # With a filter, the broker would compare every dead letter of the queue.
+        rows = (await self._client.arequest("GET", _dlq_route(self._queue, limit=1)))["messages"]
+        if not rows or rows[0]["failedAt"] <= min(self._cursors.values()):
+            return
+        now, done = monotonic(), ""
+        while self._newest and self._newest[0][0] <= now - _CURSOR_LAG_SECONDS:
+            done = self._newest.popleft()[1]
+        await self._read_cursors()
+        await self._push_jobs()
+        self._newest.append((now, rows[0]["failedAt"]))
+        for task, cursor in self._cursors.items():
+            if cursor < done:
+                await self._call_keys("put", task, value=done, forever=True)
+                self._cursors[task] = done
+
+    async def _push_jobs(self) -> None:
+        pushed: set[str] = set()
+        async for rows in _pages(self._client, self._queue, {"from": min(self._cursors.values())}):
+            pushes = []
+            for row in rows:
+                task = Job(self._queue, row, lambda *_: None).task
+                if task in self._cursors and row["failedAt"] > self._cursors[task]:
+                    pushed.add(row["id"])
+                    if row["id"] not in self._pushed:
+                        pushes.append(self._push_of(task, row))
+            await self._push(pushes)
+        self._pushed = pushed
+
+    def _push_of(self, task: str, row: dict[str, Any]) -> Push:
+        args = {"id": row["id"], "partition": row["partition"], "failed_at": row["failedAt"]}
+        partition = f"{escape_account(None)}{SEPARATOR}{row['id']}"
+        payload = {"task": task + TASK_SUFFIX, "args": args}
+        return Push(self._queue + QUEUE_SUFFIX, payload, partition=partition, key=row["id"])
+
+    async def _push(self, pushes: list[Push]) -> None:
+        try:
+            if pushes:
+                await self._client.apush_many(pushes)
+        except LaneError as error:
+            if error.status != 413 or len(pushes) == 1:
+                raise
+            await self._push(pushes[: len(pushes) // 2])
+            await self._push(pushes[len(pushes) // 2 :])
+
+    async def _read_cursors(self) -> None:
+        cursors = {}
+        for task in self._tasks:
+            row = await self._call_keys("get", task)
+            if not row["found"]:
+                start = (await self._broker_time() - _FIRST_LOOK_BACK).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+                await self._call_keys("putIfAbsent", task, value=start, forever=True)
+                row = await self._call_keys("get", task)
+            cursors[task] = row["value"]
+        self._cursors = cursors
+
+    async def _broker_time(self) -> datetime:
+        """This machine's clock may be wrong, or frozen by a test."""
+        await self._call_keys("put", _CLOCK_KEY, value=0, ttlSeconds=3600)
+        return datetime.fromisoformat((await self._call_keys("get", _CLOCK_KEY))["updatedAt"])
+
+    async def _call_keys(self, op: str, key: str, **fields: object) -> Any:
+        operation = {"op": op, "ns": self._namespace, "key": key, **fields}
+        return (await self._client.arequest("POST", "/api/v1/kv", {"operations": [operation]}))["results"][0]

@@ -1,0 +1,246 @@
+"""Runs tasks in child processes, which can be killed. Parent and child exchange lines of JSON.
+
+A child is a fresh interpreter, since forking a process with threads is unsafe. It is reused, a job at a time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import operator
+import os
+import signal
+import socket
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from .._base import orm
+from .._base.clock import monotonic
+from .._base.errors import DeadLetter
+from .._base.runtime import log, runtime
+from .._client.executors import OnDone
+from .._client.message import Ack, Handler, Message, Wait
+
+_LINE_BYTES_MAX = 1024 * 1024
+# Time for a child's `atexit` handlers, which may flush logs or error reports.
+_EXIT_SECONDS = 2.0
+# A job's timeout counts from when it begins, so it cannot end a child that has frozen while it was idle.
+_BEGIN_SECONDS = 10.0
+
+
+def _module_of(function: Callable[..., Any]) -> tuple[str | None, str | None] | None:
+    """The name and file of the module whose import defines a function."""
+    module = sys.modules.get(function.__module__)
+    spec, file = getattr(module, "__spec__", None), getattr(module, "__file__", None)
+    return None if "<locals>" in function.__qualname__ or not (spec or file) else (spec and spec.name, file)
+
+
+def handler_in(module: object, qualified_name: str) -> Handler:
+    handler: Handler = operator.attrgetter(f"{qualified_name}._handler")(module)
+    return handler
+
+
+def import_path(handler: Handler) -> dict[str, Any]:
+    """How a child finds a task, and the hooks around it."""
+    function = handler.function
+    around = {
+        "hooks": list(filter(None, map(_module_of, handler.hooks))),
+        "django": orm.is_in_use() and "DJANGO_SETTINGS_MODULE" in os.environ,
+    }
+    if handler.django_task is not None:
+        return {"djangoTask": handler.django_task, **around}
+    with contextlib.suppress(AttributeError, KeyError):
+        module = _module_of(function)
+        if module and handler_in(sys.modules[function.__module__], function.__qualname__) is handler:
+            return {"module": module, "function": function.__qualname__, **around}
+    raise TypeError(
+        f"task {handler.name!r} runs in a process, so it must be a decorated function at the top of a module, "
+        "whose name nothing else has"
+    )
+
+
+class _Child:
+    def __init__(
+        self,
+        process: asyncio.subprocess.Process,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        lifeline: int,
+    ) -> None:
+        self.process = process
+        self.reader = reader
+        self.writer = writer
+        self._lifeline = lifeline
+        self.jobs = 0
+        """How many it has begun."""
+        self.has_received = False
+        """Whether it has read the latest job."""
+        self.memory = 0
+        """Its resident size after the last job, in bytes."""
+        self.ended = runtime().spawn(self._reap())
+
+    @staticmethod
+    async def start() -> _Child:
+        ours, theirs = socket.socketpair()
+        # The child's process group ends when this pipe is closed, also by the death of the worker.
+        watched, lifeline = os.pipe()
+        try:
+            settings = {"socket": theirs.fileno(), "lifeline": watched, "logLevel": logging.getLogger().level}
+            process = await asyncio.create_subprocess_exec(
+                sys.executable,
+                "-c",
+                f"import sys; sys.path[:], sys.argv[:] = {[str(each) for each in sys.path]!r}, {sys.argv!r}\n"
+                f"from lanemq._worker.child import main; main({settings!r})",
+                stdin=asyncio.subprocess.DEVNULL,
+                pass_fds=(theirs.fileno(), watched),
+                start_new_session=True,
+            )
+        except BaseException:
+            ours.close()
+            os.close(lifeline)
+            raise
+        finally:
+            theirs.close()
+            os.close(watched)
+        return _Child(process, *await asyncio.open_connection(sock=ours, limit=_LINE_BYTES_MAX), lifeline)
+
+    def kill(self) -> None:
+        """Also kills the programs that the task has started."""
+        if not self.ended.done():
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self.process.pid, signal.SIGKILL)
+
+    async def retire(self) -> None:
+        """A child exits at the end of its input."""
+        self.writer.close()
+        await asyncio.wait([self.ended], timeout=_EXIT_SECONDS)
+        self.kill()
+
+    async def _reap(self) -> int:
+        code = await self.process.wait()
+        self.kill()
+        self.writer.close()
+        os.close(self._lifeline)
+        return code
+
+
+class ProcessExecutor:
+    """A child is replaced after `max_tasks` jobs, or if a job leaves it above `max_memory`. `exits` counts why."""
+
+    def __init__(self, on_done: OnDone, max_tasks: float, max_memory: float, exits: dict[str, int]) -> None:
+        self._on_done = on_done
+        self._max_tasks = max_tasks
+        self._max_memory = max_memory
+        self._exits = exits
+        self._idle: list[_Child] = []
+        self._busy: dict[Message, _Child] = {}
+
+    def start(self, handler: Handler, message: Message) -> None:
+        runtime().spawn(self._run(handler, message))
+
+    def interrupt(self, message: Message) -> None:
+        if message in self._busy:
+            self._busy[message].kill()
+
+    def close(self) -> None:
+        for child in self._idle:
+            child.kill()
+
+    async def retire_idle(self) -> None:
+        await asyncio.gather(*(child.retire() for child in self._idle))
+
+    async def _run(self, handler: Handler, message: Message) -> None:
+        try:
+            outcome = await self._run_in_child(handler, message)
+        except Exception as error:
+            self.interrupt(message)
+            outcome = error
+        self._busy.pop(message, None)
+        if isinstance(outcome, Exception):
+            try:
+                outcome = await asyncio.to_thread(handler.fail, message, outcome)
+            except RuntimeError as error:
+                outcome = Ack.of(error)
+            # `retry_on` describes the task's errors, not those of a process that could not start or import it.
+            outcome.is_retriable |= message._began_at is None
+        # The job's last progress is still in the mailbox, and must come first.
+        runtime().mailbox.post(self._on_done, message, outcome)
+
+    async def _run_in_child(self, handler: Handler, message: Message) -> Ack | Exception:
+        """An exception is a failure that the hooks in the child have not seen."""
+        self._idle = [child for child in self._idle if not child.ended.done()]
+        child = self._busy[message] = self._idle.pop() if self._idle else await _Child.start()
+
+        def kill_if_frozen() -> None:
+            if child.jobs > 0 and not child.has_received:
+                log.warning("process %d does not respond, so it is replaced", child.process.pid)
+                child.kill()
+
+        watchdog = runtime().loop.call_later(_BEGIN_SECONDS, kill_if_frozen)
+        try:
+            outcome = await self._converse(child, handler, message) if message._stop_reason is None else None
+        finally:
+            watchdog.cancel()
+        if outcome is not None and message._stop_reason is None:
+            self._reuse_or_retire(child)
+            return outcome
+        child.kill()
+        code = await child.ended
+        self._exits["crashed" if message._stop_reason is None else "killed"] += 1
+        if outcome is not None:
+            return outcome
+        if message._stop_reason == "timeout":
+            return handler.timeout_error()
+        if message._stop_reason is not None:
+            return Ack("retry", is_unhandled=message._began_at is None)
+        if message._began_at is None and child.jobs > 0:
+            # It died while it was idle, which is not this job's failure.
+            return await self._run_in_child(handler, message)
+        how = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
+        return ChildProcessError(f"the task's process {how}")
+
+    def _reuse_or_retire(self, child: _Child) -> None:
+        if child.memory <= self._max_memory and child.jobs < self._max_tasks:
+            self._idle.append(child)
+            return
+        self._exits["max_memory" if child.memory > self._max_memory else "max_tasks"] += 1
+        log.info("replacing process %d after %d jobs, at %d MiB", child.process.pid, child.jobs, child.memory >> 20)
+        runtime().spawn(child.retire())
+
+    async def _converse(self, child: _Child, handler: Handler, message: Message) -> Ack | Exception | None:
+        """None: the child has ended."""
+        request = {"task": import_path(handler), "queue": message.queue, "message": message._wire}
+        try:
+            line = json.dumps(request).encode()
+        except (TypeError, RecursionError):
+            return DeadLetter("invalid arguments: they are nested too deeply, or hold too long a number")
+        child.has_received = False
+        child.writer.write(line + b"\n")
+        with contextlib.suppress(ConnectionError):
+            while (line := await child.reader.readline()).endswith(b"\n"):
+                match json.loads(line):
+                    case ["received"]:
+                        child.has_received = True
+                    case ["began"]:
+                        message._began_at = monotonic()
+                        child.jobs += 1
+                    case ["progress", value]:
+                        message._on_progress(message, value.encode())
+                    case ["stop", reason]:
+                        message._stop(reason)
+                    case ["before_own_ack"]:
+                        await message._before_own_ack()
+                        child.writer.write(b"\n")
+                    case ["after_own_ack", is_applied]:
+                        message._after_own_ack(is_applied)
+                    case ["not_loaded", error]:
+                        return ImportError(f"the task's process could not load it: {error}")
+                    case ["ack", fields, result, waits, memory]:
+                        child.memory = memory
+                        return Ack(**fields, result=result and result.encode(), waits=[Wait(*each) for each in waits])
+        # The exit code is lost if the child is killed while it exits.
+        await asyncio.wait([child.ended], timeout=1)
+        return None

@@ -1,0 +1,283 @@
+"""The worker: a consumer that applies an app's declarations, and runs each job's task."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import re
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from .._base.clock import monotonic
+from .._base.errors import LaneError
+from .._base.runtime import log
+from .._client.consumer import Consumer
+from .._client.executors import Executor
+from .._client.leases import Lane
+from .._client.message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
+from .._steps.job_log import Appender
+from .._steps.parents import PARENT_HEADER, Parents
+from .._tasks.app import FORGET_SECONDS_DEFAULT, App, Queue
+from .._tasks.job_ref import Job
+from .._tasks.task import Task
+from .._values.encoding import Duration, seconds
+from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
+from .metrics import CONTENT_TYPE, Metrics, TaskKey
+from .processes import ProcessExecutor, import_path
+from .unknown_tasks import UnknownJobs
+
+if TYPE_CHECKING:
+    from aiohttp import web
+
+T = TypeVar("T")
+
+LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+_OUTCOMES = {"completed": "succeeded", "failed": "failed", "dlq": "dead", "retry": "retry_later"}
+_SIZE_UNITS = {"": 1, "b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
+_HUNG_SECONDS = 5.0
+_UNHEALTHY_BLOCK_SECONDS = 30.0
+
+
+class Worker(Consumer):
+    """Runs the tasks of an app, in all its queues or in those named.
+
+    `concurrency` is the number of jobs at a time, and `grace` how long they may go on after a stop. A job whose task is
+    unknown waits for a newer worker for `unknown_task_wait`. With `health_port`, it serves `/health` and
+    `/metrics`. A child process is replaced after `max_tasks_per_child` jobs, or above `max_memory_per_child`.
+    """
+
+    _message_type = Job
+    _is_in_child = False
+
+    def __init__(
+        self,
+        app: App,
+        *,
+        queues: Sequence[str] | None = None,
+        concurrency: int = 10,
+        grace: Duration = 25,
+        unknown_task_wait: Duration = "15m",
+        health_port: int | None = None,
+        health_host: str = "127.0.0.1",
+        max_tasks_per_child: int | None = None,
+        max_memory_per_child: int | str | None = None,
+    ) -> None:
+        wanted = None if queues is None else [queues] if isinstance(queues, str) else list(dict.fromkeys(queues))
+        app._before_worker(wanted or ())
+        served = [name for name, queue in app.queues.items() if _handled_tasks(queue)]
+        names = served if wanted is None else wanted
+        if not names:
+            raise ValueError("the app has no tasks: import the modules that define them, or their handlers")
+        if unknown := set(names) - set(served):
+            raise ValueError(f"the app has no tasks in a queue {min(unknown)!r}, only in: {', '.join(served)}")
+        if max_tasks_per_child is not None and (not isinstance(max_tasks_per_child, int) or max_tasks_per_child < 1):
+            raise ValueError(f"max_tasks_per_child must be a whole number of at least 1, got {max_tasks_per_child!r}")
+        self._queues = {name: app.queues[name] for name in names}
+        self._sweepers: dict[str, Sweeper] = {}
+        self._failure_queues: set[str] = set()
+        for name in names:
+            self._add_failure_queue(app.queues[name])
+        transport = app.client._transport
+        super().__init__(
+            transport, list(self._queues), self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace
+        )
+        self._appender = Appender(app.client)
+        self._parents = Parents(app.client)
+        self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
+        self._health_address = (health_host, health_port)
+        self._health_server: web.BaseRunner | None = None
+        self._sweeps: list[asyncio.Task[None]] = []
+        tasks = [task for queue in self._queues.values() for task in _handled_tasks(queue)]
+        self._metrics = Metrics((task.queue.name, task.name) for task in tasks)
+        self._processes = ProcessExecutor(
+            self._handler_ended,
+            max_tasks_per_child or math.inf,
+            math.inf if max_memory_per_child is None else _memory_bytes(max_memory_per_child),
+            self._metrics.process_exits,
+        )
+        for queue in self._queues.values():
+            self._result_ttls[queue.name] = queue._forget_seconds
+            if queue._options.get("maxDeliveries"):
+                self._limited_deliveries.add(queue.name)
+        for task in tasks:
+            # The arguments of a Django task's schedule are not the user's.
+            task._check(is_cron=task.name in task.queue._crons and not task.queue._crons[task.name][2])
+            if task._handler.run_in == "process":
+                import_path(task._handler)
+
+    def _add_failure_queue(self, queue: Queue) -> None:
+        handlers = {task: task._on_failure for task in queue.tasks.values() if task._on_failure is not None}
+        if not handlers:
+            return
+        failures = Queue(queue.app, queue.name + QUEUE_SUFFIX)
+        for task, handler in handlers.items():
+            failures.task(name=task.name + TASK_SUFFIX)(failure_task(task, handler))
+        self._queues[failures.name] = failures
+        self._failure_queues.add(failures.name)
+        self._sweepers[queue.name] = Sweeper(queue, [task.name for task in handlers])
+
+    def _create_executors(self) -> dict[RunIn, Executor]:
+        return {**super()._create_executors(), "process": self._processes}
+
+    def _find_task(self, message: Message) -> Handler | Ack:
+        assert isinstance(message, Job)
+        name = message.task
+        if name is None:
+            return Ack("dlq", 'not a job: the payload must be {"task": NAME, "args": {...}}')
+        task = self._queues[message.queue].tasks.get(name)
+        if task is not None and task._has_handler:
+            message._appender = self._appender
+            return task._handler
+        self._metrics.unknown_jobs[message.queue] += 1
+        # An on_failure handler runs at least once, however long its workers are away.
+        may_dead_letter = message.queue not in self._failure_queues
+        return self._unknown_jobs.decide(message, monotonic(), may_dead_letter=may_dead_letter)
+
+    def _start_handler(self, lane: Lane, message: Message) -> None:
+        if PARENT_HEADER in message.headers:
+            self._io.spawn(self._start_child(lane, message))
+        else:
+            super()._start_handler(lane, message)
+
+    async def _start_child(self, lane: Lane, message: Message) -> None:
+        ack = await self._parents.check(message)
+        if ack is None and message._stop_reason is None:
+            super()._start_handler(lane, message)
+        else:
+            self._handler_ended(message, ack or Ack("retry", is_unhandled=True))
+
+    async def _before_acks(self, acks: Iterable[tuple[Message, Ack]]) -> None:
+        await self._parents.before_acks(acks)
+
+    def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
+        outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.status]
+        if ack.waits:
+            outcome = "suspended"
+        has_timed_out = message._stop_reason == "timeout" and outcome != "succeeded"
+        self._metrics.observe((message.queue, handler.name), outcome, seconds, has_timed_out=has_timed_out)
+
+    def _dead_lettered(self, message: Message) -> None:
+        self._parents.dead_lettered(message)
+        if message.queue in self._sweepers:
+            self._sweepers[message.queue].wake()
+
+    async def _prepare(self) -> None:
+        if self._is_in_child:
+            raise RuntimeError('a task\'s process cannot run a worker: start it under `if __name__ == "__main__"`')
+        await self._serve_health()
+        for queue in self._queues.values():
+            await self._declare(queue)
+        self._start_sweeps()
+        tasks = "; ".join(
+            f"{name}: {', '.join(task.name for task in _handled_tasks(queue))}" for name, queue in self._queues.items()
+        )
+        log.info("the worker is ready, with %d slots for %s", self._slots, tasks)
+
+    def _start_sweeps(self) -> None:
+        self._sweeps = [self._io.spawn(sweeper.run()) for sweeper in self._sweepers.values()]
+
+    async def _declare(self, queue: Queue) -> None:
+        await self._declare_options(queue)
+        await self._apply(f"the cron jobs of queue {queue.name!r}", queue._apply_crons)
+
+    async def _declare_options(self, queue: Queue) -> None:
+        options = await self._apply(f"the options of queue {queue.name!r}", queue._apply_options)
+        if options is None:
+            return
+        separator = options.get("accountSeparator")
+        await self._apply(f"the priorities of queue {queue.name!r}", lambda: queue._apply_priorities(separator))
+        self._result_ttls[queue.name] = int(options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
+        if options.get("maxDeliveries"):
+            self._limited_deliveries.add(queue.name)
+        has_dlq = options.get("deadLetterQueue", True) or options.get("dlqAfterMaxRetries", True)
+        expires = options.get("ttl") or options.get("maxWaitTimeSeconds") or options.get("retentionSeconds")
+        if queue.name in self._sweepers and (expires or not has_dlq):
+            log.warning("queue %r can drop a job without a dead letter, and on_failure does not run then", queue.name)
+
+    async def _apply(self, what: str, apply: Callable[[], Awaitable[T]]) -> T | None:
+        while True:
+            try:
+                return await apply()
+            except LaneError as error:
+                if error.status in (403, 409):
+                    log.warning("%s were not applied, and the worker goes on without them: %s", what, error)
+                    return None
+                if not error.retriable:
+                    raise
+                log.warning("the broker is unavailable, and the worker keeps trying: %s", error)
+                await asyncio.sleep(1)
+
+    async def _shut_down(self) -> None:
+        for sweep in self._sweeps:
+            sweep.cancel()
+        await super()._shut_down()
+        closing = [self._processes.retire_idle(), *([self._health_server.cleanup()] if self._health_server else [])]
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(asyncio.gather(*closing), 1.5)
+
+    def _count_running(self, *, only_hung: bool = False) -> Counter[TaskKey]:
+        counts: Counter[TaskKey] = Counter()
+        stopped_before = monotonic() - _HUNG_SECONDS
+        for lane in list(self._running.values()):
+            message = lane.message
+            if message is not None and (not only_hung or (message._stopped_at or math.inf) < stopped_before):
+                counts[message.queue, lane.handler.name] += 1
+        return counts
+
+    def metrics(self) -> str:
+        """What `/metrics` serves, in Prometheus's text format."""
+        hung = self._count_running(only_hung=True)
+        return self._metrics.render(self._count_running(), hung, self._slots, self.problem is None)
+
+    @property
+    def problem(self) -> str | None:
+        """Why the worker is not healthy, or None. `/health` then responds with 503."""
+        if self._error is not None or (self._ended is not None and self._ended.done()):
+            return "it has stopped"
+        if not self._is_ready:
+            return "it is starting"
+        if self._fetcher.outage is not None:
+            return "the broker is unavailable"
+        if self._loop_executor.blocked_for(monotonic()) > _UNHEALTHY_BLOCK_SECONDS:
+            return "its event loop is blocked"
+        if self._count_running(only_hung=True).total() >= self._slots:
+            return "all its slots are held by hung jobs"
+        return None
+
+    async def _serve_health(self) -> None:
+        host, port = self._health_address
+        if port is None:
+            return
+        from aiohttp import web
+
+        async def respond(request: web.BaseRequest) -> web.Response:
+            if request.path == "/metrics":
+                return web.Response(body=self.metrics().encode(), headers={"Content-Type": CONTENT_TYPE})
+            if request.path != "/health":
+                return web.Response(status=404)
+            problem = self.problem
+            body = {"healthy": problem is None, "problem": problem, "running": len(self._running)}
+            return web.json_response(body, status=503 if problem else 200)
+
+        self._health_server = web.ServerRunner(web.Server(respond, access_log=None), shutdown_timeout=1)
+        await self._health_server.setup()
+        # asyncio binds "::" for IPv6 alone, and None for every family. Port 0 would differ between them.
+        await web.TCPSite(self._health_server, None if host == "::" and port else host, port).start()
+        log.info(
+            "serving http://%s:%d/health", f"[{host}]" if ":" in host else host, self._health_server.addresses[0][1]
+        )
+
+
+def _handled_tasks(queue: Queue) -> list[Task[..., Any]]:
+    return [task for task in queue.tasks.values() if task._has_handler]
+
+
+def _memory_bytes(size: int | str) -> float:
+    parts = re.fullmatch(r"(\d+(?:\.\d+)?)\s*([a-z]*)", str(size).lower())
+    value = float(parts[1]) * _SIZE_UNITS.get(parts[2], 0) if parts else 0
+    # A small number is probably in KiB, as in Celery, and would replace the process after every job.
+    if value < 2**20:
+        raise ValueError(f"max_memory_per_child must be at least 1 MiB, in bytes or as in '512MiB', got {size!r}")
+    return value
