@@ -6,7 +6,7 @@ import pytest
 from servers import Broker, beside, until
 from typing_extensions import TypedDict
 
-from lanemq import App, ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker, _children, _parents
+from lanemq import App, ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker
 from lanemq._steps.job_log import log_route
 from lanemq._steps.parents import Parents
 from lanemq._transport.transport import Transport
@@ -39,8 +39,8 @@ def declare_parent(app, prepare, **options):
 @pytest.fixture(autouse=True)
 def _without_timers(monkeypatch):
     """On a slow machine, they would wake a parent early, or drop its children's events."""
-    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 300)
-    monkeypatch.setattr(_parents, "_EVENTS_SECONDS", 60)
+    monkeypatch.setattr("lanemq._steps.gather._POLL_SECONDS_MIN", 300)
+    monkeypatch.setattr("lanemq._steps.parents._EVENTS_SECONDS", 60)
 
 
 @pytest.fixture
@@ -92,7 +92,7 @@ def test_a_parent_raises_once_all_have_ended_and_goes_on_after_a_redrive(lanemq,
 
 
 def test_a_parent_learns_of_children_that_end_without_a_worker(lanemq, app, absent, monkeypatch):
-    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 0.1)
+    monkeypatch.setattr("lanemq._steps.gather._POLL_SECONDS_MIN", 0.1)
     client = lanemq.client
 
     def declare(queue, **options):
@@ -224,7 +224,7 @@ def test_a_parent_that_fails_halfway_enqueues_each_child_once(lanemq, app, monke
         return await send(self, request)
 
     monkeypatch.setattr(Transport, "send", fail_once)
-    monkeypatch.setattr(_children, "_PUSHES_MAX", 2)
+    monkeypatch.setattr("lanemq._steps.gather._PUSHES_MAX", 2)
 
     @app.queue("jobs").task
     def child(n: int) -> int:

@@ -7,7 +7,7 @@ import pytest
 from freezegun import freeze_time
 from servers import beside, until
 
-from lanemq import App, DeadLetter, Job, RetryLater, Worker, _failures
+from lanemq import App, DeadLetter, Job, RetryLater, Worker
 
 
 def dead_letter_by_hand(client, count=1):
@@ -117,7 +117,7 @@ def test_the_handler_gets_the_final_failure_and_is_retried_itself(lanemq, app, i
 
 
 def test_the_handler_runs_for_jobs_that_the_broker_ended_while_no_worker_ran(lanemq, app, monkeypatch):
-    monkeypatch.setattr(_failures, "_PAGE_ROWS", 4)
+    monkeypatch.setattr("lanemq._worker.failures._PAGE_ROWS", 4)
     failures = []
     extract = app.queue("docs").task(name="extract")(lambda n: None)
     extract.on_failure(failures.append)
@@ -137,8 +137,8 @@ def test_the_handler_runs_for_jobs_that_the_broker_ended_while_no_worker_ran(lan
 
 def test_each_task_has_a_cursor_that_outlasts_the_keys_of_its_handlers_jobs(lanemq, monkeypatch):
     for name in ("_SWEEP_SECONDS_MIN", "_CURSOR_LAG_SECONDS"):
-        monkeypatch.setattr(_failures, name, 0.02)
-    monkeypatch.setattr(_failures, "_SWEEP_SECONDS", 0.05)
+        monkeypatch.setattr(f"lanemq._worker.failures.{name}", 0.02)
+    monkeypatch.setattr("lanemq._worker.failures._SWEEP_SECONDS", 0.05)
     failures, apps = [], {"a": App(), "b": App()}
     for name, app in apps.items():
         task = app.queue("docs").task(name=name)(lambda: None)

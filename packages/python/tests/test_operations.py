@@ -19,7 +19,7 @@ from asgiref.sync import sync_to_async
 from prometheus_client.parser import text_string_to_metric_families
 from servers import PROGRAMS, Broker, Process, beside, free_port, is_running, until
 
-from lanemq import App, Job, JobFailed, RetryLater, Worker, _processes, _worker
+from lanemq import App, Job, JobFailed, RetryLater, Worker
 from lanemq._worker.unknown_tasks import UnknownJobs
 
 
@@ -214,7 +214,7 @@ def test_a_thread_that_is_meant_to_outlive_a_successful_job_does_not_hold_it(lan
 
 
 def test_a_child_is_replaced_after_its_jobs_or_above_its_memory(program, tmp_path, monkeypatch):
-    monkeypatch.setattr(_processes, "_EXIT_SECONDS", 60)
+    monkeypatch.setattr("lanemq._worker.processes._EXIT_SECONDS", 60)
     tasks = program("children")
     jobs = [tasks.grow.enqueue(mebibytes) for mebibytes in (0, 0, 0, 200, 0)]
     worker = Worker(tasks.app, max_tasks_per_child=3, max_memory_per_child="190MiB")
@@ -232,7 +232,7 @@ def test_a_child_is_replaced_after_its_jobs_or_above_its_memory(program, tmp_pat
 
 
 def test_a_child_that_freezes_while_it_is_idle_is_replaced_and_fails_no_job(program, monkeypatch):
-    monkeypatch.setattr(_processes, "_BEGIN_SECONDS", 0.3)
+    monkeypatch.setattr("lanemq._worker.processes._BEGIN_SECONDS", 0.3)
     tasks = program("children")
 
     def test():
@@ -285,7 +285,7 @@ def test_hooks_and_retry_on_see_every_failure_of_a_process(lanemq, program, tmp_
 
 
 def test_metrics_count_each_outcome_and_health_fails_when_hung_threads_fill_the_slots(lanemq, app, monkeypatch):
-    monkeypatch.setattr(_worker, "_HUNG_SECONDS", 0.05)
+    monkeypatch.setattr("lanemq._worker.worker._HUNG_SECONDS", 0.05)
     release, port, odd = threading.Event(), free_port(), 'a"b\\c\nd'
     hang = app.queue("docs").task(name="hang", timeout=0.05, retries=0)(lambda: release.wait())
 

@@ -23,9 +23,6 @@ from lanemq import (
     LaneError,
     Suspended,
     Worker,
-    _children,
-    _output,
-    _steps,
 )
 from lanemq._steps.job_log import log_route
 from lanemq._transport.transport import Transport
@@ -472,7 +469,7 @@ def test_much_output_arrives_in_order_and_its_buffer_is_bounded(lanemq, app, mon
     lanemq.drain(app)
     assert [chunk["n"] for chunk in chunks(ref)] == list(range(2000))
     assert len(entries(ref, "output")) < 200
-    monkeypatch.setattr(_output, "_UNSENT_BYTES_MAX", 500)
+    monkeypatch.setattr("lanemq._steps.output_writer._UNSENT_BYTES_MAX", 500)
     work.enqueue(1000)
     assert "BufferError" in lanemq.drain(app).errors[0]
 
@@ -524,7 +521,7 @@ def test_each_step_that_runs_is_a_span(lanemq, monkeypatch):
     provider, exporter = TracerProvider(), InMemorySpanExporter()
     provider.add_span_processor(SimpleSpanProcessor(exporter))
     monkeypatch.setattr(trace, "get_tracer", provider.get_tracer)
-    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 300)
+    monkeypatch.setattr("lanemq._steps.gather._POLL_SECONDS_MIN", 300)
     app = App(tracing=True)
 
     @app.queue("jobs").task
@@ -587,7 +584,7 @@ def test_a_secret_is_refused_rather_than_masked(lanemq, app):
 
 @pytest.mark.parametrize("how", ["gather", "threads"])
 def test_a_wait_does_not_hide_the_failure_of_a_step_beside_it(lanemq, app, how, monkeypatch):
-    monkeypatch.setattr(_steps, "_UNWIND_SECONDS", 60)
+    monkeypatch.setattr("lanemq._steps.step_runner._UNWIND_SECONDS", 60)
 
     def send_mail() -> None:
         raise ConnectionError

@@ -1,29 +1,25 @@
 """A fair, ordered task queue on the LaneMQ broker. Start with `App`."""
 
-from ._base.errors import (
-    ChildrenFailed,
-    ConversionWarning,
-    DeadLetter,
-    EventTimeout,
-    JobFailed,
-    LaneError,
-    RetryLater,
-    Suspended,
-)
-from ._client.client import Client, ClientOptions, Entry, Status
+import sys as _sys
+
+from ._base.durations import Duration
+from ._base.errors import ConversionWarning, DeadLetter, EventTimeout, LaneError, Pushed, RetryLater, Suspended
+from ._client.client import Client, ClientOptions, Entry
 from ._client.consumer import Consumer
 from ._client.message import Message
-from ._client.push import Push, Pushed
+from ._client.push import Push
+from ._client.status import Status
 from ._client.transaction import Transaction
-from ._steps.gather import ChildOutcome
-from ._steps.output_writer import Output, OutputUpdate
+from ._steps.gather import ChildOutcome, ChildrenFailed
 from ._steps.step_calls import SyncSteps
-from ._tasks.app import App, Limits, Queue
-from ._tasks.job_ref import Job, JobRef, Updates
+from ._tasks.app import App
+from ._tasks.errors import Failure, JobFailed
+from ._tasks.job import Job
+from ._tasks.job_ref import JobRef, Updates
+from ._tasks.output import Output, OutputUpdate
+from ._tasks.queue import Limits, Queue
 from ._tasks.task import Enqueuer, PreparedJob, RunOptions, Task, TaskOptions
 from ._transport.credentials import TLS
-from ._values.encoding import Duration
-from ._worker.failures import Failure
 from ._worker.worker import Worker
 
 __all__ = [
@@ -77,3 +73,8 @@ for _exception in (
     Suspended,
 ):
     _exception.__module__ = __name__
+
+# Pickles name a class by its module, and these are the modules of releases 0.6 and 0.7.
+for _module in ("_app", "_children", "_credentials", "_failures", "_output", "_push"):
+    _sys.modules[f"{__name__}.{_module}"] = _sys.modules[__name__]
+vars(_sys.modules[f"{__name__}._client"]).update(Entry=Entry, Status=Status)

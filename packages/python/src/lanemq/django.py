@@ -32,12 +32,16 @@ from django.utils.module_loading import autodiscover_modules
 from pydantic import AfterValidator
 
 from ._base.drivers import run_blocking
+from ._base.durations import Duration
 from ._base.errors import LaneError, RetryLater, Suspended
 from ._base.runtime import log
 from ._client.client import ClientOptions
 from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
-from ._tasks.app import App, Queue
-from ._tasks.job_ref import SEPARATOR, Job, JobAddress, JobRef, escape_account
+from ._tasks.app import App
+from ._tasks.errors import Failure
+from ._tasks.job import Job
+from ._tasks.job_ref import JobRef
+from ._tasks.queue import Queue
 from ._tasks.signature import parameters_of
 from ._tasks.task import (
     Enqueuer,
@@ -52,8 +56,8 @@ from ._tasks.task import (
     template_fields,
 )
 from ._transport.transport import Request
-from ._values.encoding import Duration, check_options, path, to_json
-from ._worker.failures import Failure
+from ._values.encoding import check_options, path, to_json
+from ._values.job_format import SEPARATOR, JobAddress, escape_account
 
 __all__ = ["Backend", "Context", "DjangoTask", "worker_app"]
 

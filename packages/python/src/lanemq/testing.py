@@ -27,18 +27,20 @@ import pytest
 
 from ._base.clock import EventLoop, is_frozen, monotonic
 from ._base.drivers import driver
-from ._base.errors import LaneError
+from ._base.durations import Duration, seconds
+from ._base.errors import LaneError, Wait
 from ._base.runtime import on_io_thread
 from ._client.client import Client
 from ._client.executors import Executor
 from ._client.leases import Lane
-from ._client.message import DEFAULT_GROUP, Ack, Message, RunIn, Wait
+from ._client.message import DEFAULT_GROUP, Ack, Message, RunIn
 from ._django_tests import SharedConnections, write_to_outbox
 from ._steps.job_log import JobLog
 from ._tasks import outbox
-from ._tasks.app import App, Queue
+from ._tasks.app import App
+from ._tasks.queue import Queue
 from ._transport.transport import TEST_BROKER
-from ._values.encoding import Duration, path, seconds
+from ._values.encoding import path
 from ._worker.worker import Worker
 
 __all__ = ["Drained", "LaneMQ", "broker_command"]

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from dataclasses import dataclass
+from typing import Any, NamedTuple
 
-from .._values.encoding import Duration, seconds
-
-if TYPE_CHECKING:
-    from .._client.client import Status
-    from .._client.message import Wait
-    from .._client.push import Pushed
-    from .._steps.gather import ChildOutcome
+from .durations import Duration, seconds
 
 # The 5xx codes that promise that the request had no effect.
 NOT_APPLIED = frozenset(
     {"retry", "stopping", "memory_pressure", "tier_unavailable", "storage_full", "no_leader", "owner_moved", "standby"}
 )
+
+
+@dataclass(frozen=True, slots=True)
+class Pushed:
+    key: str
+    offset: int
+    is_duplicate: bool
 
 
 class LaneError(Exception):
@@ -33,14 +35,6 @@ class LaneError(Exception):
         self._is_foreign = False
         self.stored: list[Pushed | None] = []
         """After a push: for each message, its receipt, or None if it is not known to be stored."""
-
-
-class JobFailed(Exception):
-    """A job has no result: it was dead-lettered, cancelled or forgotten, or its result could not be stored."""
-
-    def __init__(self, message: str, status: Status) -> None:
-        super().__init__(message)
-        self.status = status
 
 
 class ConversionWarning(UserWarning):
@@ -64,12 +58,16 @@ class EventTimeout(DeadLetter):
     """The event of `job.wait_for` did not arrive in time. Unless the task catches it, it dead-letters the job."""
 
 
-class ChildrenFailed(DeadLetter):
-    """A child of `job.gather` did not succeed. `outcomes` has those of all children, in order."""
+class Wait(NamedTuple):
+    """A `sleep`, `event` or `gather` that is not over."""
 
-    def __init__(self, message: str, outcomes: list[ChildOutcome[Any]]) -> None:
-        super().__init__(message)
-        self.outcomes = outcomes
+    kind: str
+    name: str
+    ends_at: float
+    """In Unix time, by the broker's clock."""
+    wake_at: float
+    """By the monotonic clock. A gather wakes before its end, to look at its children."""
+    until_events: int | None
 
 
 class Suspended(BaseException):

@@ -8,50 +8,26 @@ import re
 import ssl
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal, TypedDict, Unpack
+from typing import Any, TypedDict, Unpack
 from urllib.parse import urlencode
 
 from .._base.drivers import blocking
-from .._base.errors import LaneError
+from .._base.durations import Duration, seconds
+from .._base.errors import LaneError, Pushed
 from .._base.runtime import log
 from .._transport.credentials import TLS, TokenSource
 from .._transport.transport import Request, Settings, Transport
-from .._values.encoding import Duration, check_names, check_options, path, result_seconds, seconds, to_json
+from .._values.encoding import check_names, check_options, path, result_seconds, to_json
 from .._values.unset import without_result_keys
 from .consumer import Consumer
 from .message import DEFAULT_GROUP, RESULT_ERROR, Handler, Hook, Message
-from .push import Push, Pushed, push_all
+from .push import Push, SendSpan, push_all
+from .status import Status
 from .transaction import Transaction, incr_operation, key_operation, put_operation
 
 _STATUS_WAIT_MAX = 60.0
-
-
-Outcome = Literal[
-    "succeeded", "failed", "cancelled", "expired", "conflated", "skipped", "dropped", "purged", "replayed", "unknown"
-]
-
-
-@dataclass(frozen=True, slots=True)
-class Status:
-    state: Literal["pending", "delayed", "leased", "retrying", "completed", "dead", "cancelled", "unknown"]
-    final: bool
-    attempts: int = 0
-    error: str | None = None
-    progress: Any = None
-    result: Any = None
-    result_error: str | None = None
-    """Why the worker could not store the result."""
-    offset: int | None = field(default=None, compare=False)
-    progress_version: int = field(default=0, compare=False, repr=False)
-    outcome: Outcome | None = field(default=None, compare=False)
-    """How it has ended; None until it is final, and from a broker before 0.7."""
-
-    @property
-    def succeeded(self) -> bool:
-        """A handler has completed it. `state` is also "completed" if it expired or was skipped, for example."""
-        return self.state == "completed" and self.outcome in (None, "succeeded")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +69,7 @@ class Client:
                 retry_for=seconds(options.get("retry_for", 30)),
             )
         )
-        self._send_span: Callable[[set[str]], AbstractContextManager[Mapping[str, str]]] = lambda _: nullcontext({})
+        self._send_span: SendSpan = lambda _: nullcontext({})
         self._step_span: Callable[[str], AbstractContextManager[object]] = nullcontext
         self._hooks: list[Hook] = []
         if options.get("tracing"):
@@ -131,7 +107,7 @@ class Client:
     async def apush_many(self, pushes: Iterable[Push]) -> list[Pushed]:
         """Pushes in order. If it fails, the error's `stored` tells which messages are stored."""
         pushes = list(pushes)
-        with self._send_span({push.queue for push in pushes}) as trace_headers:
+        with self._send_span(pushes) as trace_headers:
             return await push_all(self._transport, pushes, trace_headers)
 
     def consume(

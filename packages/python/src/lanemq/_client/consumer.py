@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Self
 
+from .._base.durations import Duration, seconds
 from .._base.runtime import log, runtime, until
 from .._transport.transport import Transport
-from .._values.encoding import Duration, seconds
 from .executors import Executor, LoopExecutor, ThreadExecutor
 from .message import Ack, Handler, Message, RunIn
 from .scheduler import Scheduler

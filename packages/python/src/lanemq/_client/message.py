@@ -7,22 +7,19 @@ import contextlib
 import functools
 import time
 import traceback
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, TypeAlias
 
 from .._base import orm
 from .._base.clock import EventLoop, is_frozen, monotonic
 from .._base.drivers import run_blocking
-from .._base.errors import DeadLetter, RetryLater, Suspended
+from .._base.errors import DeadLetter, RetryLater, Suspended, Wait
 from .._base.leftovers import current_tasks, end_leftovers, track_tasks
 from .._base.runtime import log
 from .._base.thread_calls import ThreadCalls, current_calls, track_thread_calls
 from .._values.encoding import to_json, with_field
-
-if TYPE_CHECKING:
-    from .acks import Acks
 
 RunIn: TypeAlias = Literal["loop", "thread", "process"]
 StopReason: TypeAlias = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
@@ -45,7 +42,7 @@ class Message:
     _has_seen_stop = False
     _thread_calls: ThreadCalls | None = None
     _began_at: float | None = None
-    _acks: Acks | None = None
+    _flush_acks: Callable[[Message], Awaitable[None]] | None = None
     _is_in_transaction = False
     _is_acked_by_handler = False
     _has_ended = False
@@ -105,8 +102,8 @@ class Message:
 
     async def _before_own_ack(self) -> None:
         """A transaction is about to ack the message. That ends its lease, which must not interrupt the handler."""
-        if self._acks is not None:
-            await self._acks.flush_before(self)
+        if self._flush_acks is not None:
+            await self._flush_acks(self)
         self._is_in_transaction = True
 
     async def _after_hooks(self) -> None:
@@ -128,18 +125,6 @@ def within(text: bytes, limit: int) -> bytes:
     if len(text) > limit:
         raise ValueError(f"it has {len(text)} bytes of JSON, and the limit is {limit}")
     return text
-
-
-class Wait(NamedTuple):
-    """A `sleep`, `event` or `gather` that is not over."""
-
-    kind: str
-    name: str
-    ends_at: float
-    """In Unix time, by the broker's clock."""
-    wake_at: float
-    """By the monotonic clock. A gather wakes before its end, to look at its children."""
-    until_events: int | None
 
 
 @dataclass(slots=True)

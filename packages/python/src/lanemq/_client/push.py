@@ -5,14 +5,16 @@ from __future__ import annotations
 import json
 import os
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, TypeAlias
 
-from .._base.errors import LaneError
+from .._base.durations import Duration, timing
+from .._base.errors import LaneError, Pushed
 from .._transport.transport import Request, Transport, is_stored_in_part
-from .._values.encoding import Duration, check_names, timing, to_json
+from .._values.encoding import check_names, to_json
 
 # The broker stores a push of up to this many items whole or not at all.
 _PUSH_ITEMS_MAX = 4096
@@ -85,11 +87,8 @@ class EncodedJson:
     text: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Pushed:
-    key: str
-    offset: int
-    is_duplicate: bool
+SendSpan: TypeAlias = Callable[[Sequence[Push]], AbstractContextManager[Mapping[str, str]]]
+"""Traces a push, and yields the headers that carry the trace context."""
 
 
 async def push_all(

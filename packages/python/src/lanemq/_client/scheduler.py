@@ -185,7 +185,7 @@ class Scheduler:
         if isinstance(handler, Ack):
             self._ack_and_end(lane, message, handler)
             return
-        message._acks, message._on_stop = self._acks, self._stop_message
+        message._flush_acks, message._on_stop = self._acks.flush_before, self._stop_message
         lane.message, lane.handler, lane.started_at = message, handler, now
         self._running[lane.partition_id] = lane
         self._fetcher.occupied[message.queue] += 1

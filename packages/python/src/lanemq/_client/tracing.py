@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 
 from opentelemetry import context, propagate, trace
 
 from .._base.errors import RetryLater
 from .message import Message
+from .push import Push
 
 
 def _span(
@@ -46,8 +47,9 @@ def _recording_errors(
 
 
 @contextmanager
-def send_span(queues: set[str]) -> Iterator[dict[str, str]]:
+def send_span(pushes: Sequence[Push]) -> Iterator[dict[str, str]]:
     """Yields the headers that carry the trace context."""
+    queues = {push.queue for push in pushes}
     with _span("send", next(iter(queues)) if len(queues) == 1 else None, trace.SpanKind.PRODUCER, []):
         headers: dict[str, str] = {}
         propagate.inject(headers)

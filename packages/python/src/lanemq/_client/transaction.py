@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Protocol, Self
 
 from .._base.drivers import blocking, driver
+from .._base.durations import Duration, whole_seconds
 from .._base.errors import LaneError
-from .._transport.transport import Request
-from .._values.encoding import Duration, result_seconds, to_json, whole_seconds
+from .._transport.transport import Request, Transport
+from .._values.encoding import result_seconds, to_json
 from .message import RESULT_BYTES_MAX, Ack, Message, within
-from .push import Push
-
-if TYPE_CHECKING:
-    from .client import Client
+from .push import Push, SendSpan
 
 
 def key_operation(op: str, namespace: str, key: str, expect: int | None) -> dict[str, Any]:
@@ -31,10 +29,15 @@ def incr_operation(namespace: str, key: str, delta: int, ttl: Duration | None) -
     return {**key_operation("incr", namespace, key, None), "delta": delta, "required": True, **_lifetime(ttl)}
 
 
+class _Client(Protocol):
+    _transport: Transport
+    _send_span: SendSpan
+
+
 class Transaction:
     """Acks, pushes and key writes that apply together or not at all."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: _Client) -> None:
         self._client = client
         self._messages: list[Message] = []
         self._acks: list[bytes] = []
@@ -69,7 +72,7 @@ class Transaction:
 
     async def acommit(self) -> None:
         """After a rollback it raises LaneError with the code `rolled_back`; `body["reason"]` says why."""
-        with self._client._send_span({push.queue for push in self._pushes}) as trace_headers:
+        with self._client._send_span(self._pushes) as trace_headers:
             operations = list(self._acks)
             if self._pushes:
                 items = b",".join(push._encode(trace_headers) for push in self._pushes)

@@ -7,28 +7,26 @@ import functools
 import hashlib
 import json
 import secrets
-from collections.abc import Iterable, Set
+from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 import pydantic_core
 from pydantic import BaseModel, RootModel
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
-from .._base.errors import ChildrenFailed, DeadLetter, LaneError
-from .._client.message import RESULT_ERROR, Message, Wait
+from .._base.errors import DeadLetter, LaneError, Wait
+from .._client.message import RESULT_ERROR, Message
 from .._client.push import EncodedJson, Push, push_all
+from .._transport.resend import in_parts
 from .._transport.transport import Request
 from .._values.conversion import well_formed, without_values
 from .._values.encoding import to_json
+from .._values.job_format import JobAddress
 from .._values.unset import parts_of
-from .job_log import ENTRIES_MAX, JobLog, in_parts
+from .job_log import ENTRIES_MAX, JobLog
 from .parents import ANCESTORS_HEADER, EVENT_HEADER, PARENT_HEADER, blocked_lanes, lane_digest
-
-if TYPE_CHECKING:
-    from .._tasks.job_ref import JobAddress
-    from .._tasks.task import PreparedJob
 
 T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
@@ -55,10 +53,34 @@ class ChildOutcome(Generic[R_co]):
     error: str | None = None
 
 
+class ChildrenFailed(DeadLetter):
+    """A child of `job.gather` did not succeed. `outcomes` has those of all children, in order."""
+
+    def __init__(self, message: str, outcomes: list[ChildOutcome[Any]]) -> None:
+        super().__init__(message)
+        self.outcomes = outcomes
+
+
+class ChildJob(Push, Generic[R_co]):
+    """What `gather` needs of a `PreparedJob`."""
+
+    _decode_result: Callable[[Any], R_co]
+    _arguments: dict[str, Any]
+    _random_key: str | None
+    _forget_seconds: int
+
+    def _as_child(self, key: str) -> JobAddress:
+        """Every run of a parent must name the same child, so `key` replaces a random key, also as the lane."""
+        if self.key != self._random_key:
+            return JobAddress(self.queue, self.partition, self.key)
+        account = self.partition.removesuffix(self.key)
+        return JobAddress(self.queue, self.partition if account == self.partition else account + key, key)
+
+
 class Gather:
     """One call in one run. An outcome is the broker's name for it, with the stored result or the error's text."""
 
-    def __init__(self, parent: Message, log: JobLog, name: str, jobs: list[PreparedJob[Any]]) -> None:
+    def __init__(self, parent: Message, log: JobLog, name: str, jobs: list[ChildJob[Any]]) -> None:
         self._parent = parent
         self._log = log
         self._name = name
@@ -156,7 +178,7 @@ class Gather:
             if index >= first_notifying:
                 push.headers[EVENT_HEADER] = f"{self._id}:{index}"
             pushes.append(push)
-        with client._send_span({push.queue for push in pushes}) as trace_headers:
+        with client._send_span(pushes) as trace_headers:
 
             async def push_part(part: list[Push]) -> None:
                 parent._raise_if_stopped()
@@ -251,7 +273,7 @@ class Gather:
         if isinstance(value, dict) and value.keys() == {RESULT_ERROR}:
             return ChildOutcome(job_id, False, outcome, error=value[RESULT_ERROR])
         try:
-            return ChildOutcome(job_id, True, outcome, self._jobs[index].ref._decode(value))
+            return ChildOutcome(job_id, True, outcome, self._jobs[index]._decode_result(value))
         except ValueError as error:
             if value is None:
                 return ChildOutcome(job_id, False, outcome, error="its result was not stored or has expired")

@@ -9,18 +9,17 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Literal, NamedTuple, TypeAlias, TypeVar
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
 from .._base.errors import NOT_APPLIED, DeadLetter, LaneError
 from .._base.runtime import log, runtime
+from .._client.client import Client
 from .._client.message import Message
+from .._transport.resend import is_too_large
 from .._transport.transport import Request
 from .._values.encoding import from_json, path
-
-if TYPE_CHECKING:
-    from .._client.client import Client
 
 T = TypeVar("T")
 Kind: TypeAlias = Literal["checkpoint", "event", "output"]
@@ -44,21 +43,6 @@ def log_route(queue: str, partition: str, message: str) -> str:
 
 def encode_entry(kind: Kind, name: str, value: bytes) -> bytes:
     return b'{"kind":"%s","name":%s,"value":%s}' % (kind.encode(), _quote(name).encode(), value)
-
-
-def _is_too_large(error: BaseException | None) -> bool:
-    return isinstance(error, LaneError) and (error.code == "body_too_large" or error.status == 413)
-
-
-async def in_parts(items: list[T], send: Callable[[list[T]], Awaitable[object]]) -> None:
-    """Halves `items` for as long as the broker or a proxy refuses their size."""
-    try:
-        await send(items)
-    except (DeadLetter, LaneError) as error:
-        if len(items) < 2 or not (_is_too_large(error) or _is_too_large(error.__cause__)):
-            raise
-        await in_parts(items[: len(items) // 2], send)
-        await in_parts(items[len(items) // 2 :], send)
 
 
 class LogEntry(NamedTuple):
@@ -255,7 +239,7 @@ class JobLog:
             return outcome
         self._job._raise_if_stopped()
         assert outcome is not None
-        if outcome.code == "log_full" or _is_too_large(outcome):
+        if outcome.code == "log_full" or is_too_large(outcome):
             raise DeadLetter(
                 f"{outcome}. Keep large values elsewhere, and split long jobs into child jobs"
             ) from outcome

@@ -1,4 +1,4 @@
-"""A job's output: how a run writes it to the log, and how a reader follows it."""
+"""Writes a run's output to the job's log."""
 
 from __future__ import annotations
 
@@ -7,20 +7,16 @@ import itertools
 import json
 import secrets
 import threading
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypeAlias
-from urllib.parse import urlencode
+from typing import TypeAlias
 
 from .._base.clock import monotonic
-from .._base.drivers import driver, run_blocking
+from .._base.drivers import driver
 from .._base.runtime import runtime
-from .._transport.transport import Request
+from .._transport.resend import in_parts
 from .._values.encoding import from_json, with_field
-from .job_log import REQUEST_ENTRIES_MAX, VALUE_BYTES_MAX, JobLog, encode_entry, in_parts, log_route
-
-if TYPE_CHECKING:
-    from .._tasks.job_ref import JobRef
+from .job_log import REQUEST_ENTRIES_MAX, VALUE_BYTES_MAX, JobLog, encode_entry
 
 # Leaves room for the other fields of an entry, such as the name of its step.
 CHUNK_BYTES_MAX = VALUE_BYTES_MAX - 2048
@@ -29,7 +25,6 @@ _UNSENT_BYTES_MAX = 16 * 1024 * 1024
 # The interval doubles as the log grows, so that a long stream does not fill it.
 _INTERVAL_SECONDS = 0.06
 _DOUBLING_ENTRIES = 10_000
-_POLL_SECONDS = 20.0
 
 _Write: TypeAlias = tuple[str | None, bytes | None]
 """A step and its chunk. Without a chunk, it voids the earlier ones that this run has not repeated."""
@@ -163,79 +158,3 @@ def _batches(entries: list[_Entry]) -> Iterator[list[_Entry]]:
 def _size(chunk: bytes | None) -> int:
     """Includes the comma that follows the chunk in a JSON array."""
     return len(chunk or b"") + 1
-
-
-@dataclass(frozen=True, slots=True)
-class OutputUpdate:
-    reset: bool
-    """A retry has made earlier chunks void: discard them all. `chunks` then has everything that is still valid."""
-    chunks: list[Any]
-
-
-class Output:
-    """Each iteration starts at the first chunk."""
-
-    def __init__(self, job: JobRef[Any]) -> None:
-        self._job = job
-
-    async def __aiter__(self) -> AsyncIterator[OutputUpdate]:
-        reader = _Reader(self._job)
-        while update := await reader.next():
-            yield update
-
-    def __iter__(self) -> Iterator[OutputUpdate]:
-        reader = _Reader(self._job)
-        while update := run_blocking(reader.next()):
-            yield update
-
-
-class _Reader:
-    def __init__(self, job: JobRef[Any]) -> None:
-        self._job = job
-        self._query: dict[str, Any] = {"kind": "output"}
-        self._chunks: list[tuple[str | None, Any]] = []
-        """The valid ones, with their steps."""
-        self._yielded = 0
-        self._is_reset = False
-        self._is_final = False
-
-    async def next(self) -> OutputUpdate | None:
-        if "from" not in self._query:
-            await self._job._refuse_deadlock()
-        while True:
-            if self._is_final and (status := await self._job._poll_through_outage(0)).final:
-                self._job._check_success(status)
-                return None
-            page = await self._job._through_outage(self._read)
-            self._apply(page)
-            # A late reader catches up first, so that it is not shown what a later page makes void.
-            if page["next"] >= page["length"] and (self._is_reset or self._yielded < len(self._chunks)):
-                first = 0 if self._is_reset else self._yielded
-                update = OutputUpdate(self._is_reset, [chunk for _, chunk in self._chunks[first:]])
-                self._yielded, self._is_reset = len(self._chunks), False
-                return update
-
-    async def _read(self) -> Any:
-        queue, partition, key, _ = self._job._address
-        query = self._query | {"waitIfUnknown": "true"} if self._job._may_be_in_outbox else self._query
-        route = f"{log_route(queue, partition, key)}?{urlencode(query)}&waitMs={{wait}}"
-        return await self._job._client._transport.send(Request("GET", route, wait=_POLL_SECONDS))
-
-    def _apply(self, page: dict[str, Any]) -> None:
-        if page["logId"] is not None:
-            if self._query.get("logId", page["logId"]) != page["logId"]:
-                self._void(set(range(len(self._chunks))))
-            self._query["logId"] = page["logId"]
-        elif self._query.pop("logId", None) is not None and not page["final"]:
-            # After a seek back, there is no log until the job appends again.
-            self._void(set(range(len(self._chunks))))
-        self._query["from"], self._is_final = page["next"], page["final"]
-        for entry in page["entries"]:
-            step, keep = entry["value"]["step"], entry["value"].get("keep")
-            if keep is not None:
-                self._void(set([index for index, each in enumerate(self._chunks) if each[0] == step][keep:]))
-            self._chunks += [(step, chunk) for chunk in entry["value"]["chunks"]]
-
-    def _void(self, indexes: set[int]) -> None:
-        self._is_reset |= any(index < self._yielded for index in indexes)
-        self._chunks = [each for index, each in enumerate(self._chunks) if index not in indexes]

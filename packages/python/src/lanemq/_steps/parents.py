@@ -8,17 +8,16 @@ import hashlib
 import json
 import re
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any, TypeAlias
 
 from .._base.errors import LaneError
 from .._base.runtime import log, runtime
+from .._client.client import Client
 from .._client.message import Ack, Message
+from .._transport.resend import in_parts
 from .._transport.transport import Request
 from .._values.encoding import path
-from .job_log import encode_entry, in_parts, log_route
-
-if TYPE_CHECKING:
-    from .._client.client import Client
+from .job_log import encode_entry, log_route
 
 PARENT_HEADER = "lanemq-parent"
 EVENT_HEADER = "lanemq-parent-event"

@@ -9,19 +9,16 @@ import math
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeAlias, TypeVar, overload
+from typing import Any, Literal, ParamSpec, TypeAlias, TypeVar, overload
 
 from .._base.drivers import run_blocking
+from .._base.durations import Duration, seconds, timing
 from .._base.errors import DeadLetter
 from .._client.message import Message
 from .._values.conversion import converter_for
-from .._values.encoding import Duration, seconds, timing
-from .gather import ChildOutcome, Gather
+from .gather import ChildJob, ChildOutcome, Gather
 from .job_log import Appender
 from .step_runner import Steps, check_name
-
-if TYPE_CHECKING:
-    from .._tasks.task import PreparedJob
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -74,20 +71,20 @@ class StepCalls(Message):
     def gather(
         self,
         name: str,
-        jobs: Iterable[PreparedJob[T]],
+        jobs: Iterable[ChildJob[T]],
         *,
         timeout: Duration = ...,
         return_outcomes: Literal[False] = ...,
     ) -> Async[list[T]]: ...
     @overload
     def gather(
-        self, name: str, jobs: Iterable[PreparedJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
+        self, name: str, jobs: Iterable[ChildJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
     ) -> Async[list[ChildOutcome[T]]]: ...
 
     def gather(
         self,
         name: str,
-        jobs: Iterable[PreparedJob[Any]],
+        jobs: Iterable[ChildJob[Any]],
         *,
         timeout: Duration = _GATHER_TIMEOUT,
         return_outcomes: bool = False,
@@ -132,10 +129,10 @@ class StepCalls(Message):
         return self._steps.wait_for(name, converter_for(kind), _milliseconds(name, timeout))
 
     def _gather(
-        self, name: str, jobs: Iterable[PreparedJob[Any]], timeout: Duration, return_outcomes: bool
+        self, name: str, jobs: Iterable[ChildJob[Any]], timeout: Duration, return_outcomes: bool
     ) -> Async[list[Any]]:
         jobs, milliseconds = list(jobs), _milliseconds(name, timeout)
-        if not all(hasattr(job, "_as_child") for job in jobs):
+        if not all(isinstance(job, ChildJob) for job in jobs):
             raise DeadLetter(f"gather {name!r} takes the jobs that `task.prepare(...)` returns")
         gather = functools.partial(Gather, self, self._steps.log, name, jobs)
         return self._steps.wait(name, lambda: gather().check(milliseconds, return_outcomes=return_outcomes))
@@ -225,20 +222,20 @@ class SyncSteps:
     def gather(
         self,
         name: str,
-        jobs: Iterable[PreparedJob[T]],
+        jobs: Iterable[ChildJob[T]],
         *,
         timeout: Duration = ...,
         return_outcomes: Literal[False] = ...,
     ) -> list[T]: ...
     @overload
     def gather(
-        self, name: str, jobs: Iterable[PreparedJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
+        self, name: str, jobs: Iterable[ChildJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
     ) -> list[ChildOutcome[T]]: ...
 
     def gather(
         self,
         name: str,
-        jobs: Iterable[PreparedJob[Any]],
+        jobs: Iterable[ChildJob[Any]],
         *,
         timeout: Duration = _GATHER_TIMEOUT,
         return_outcomes: bool = False,

@@ -17,8 +17,8 @@ from typing import Any, TypeVar
 from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
-from .._base.errors import DeadLetter, EventTimeout, Suspended
-from .._client.message import Message, Wait, leaves, within
+from .._base.errors import DeadLetter, EventTimeout, Suspended, Wait
+from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import to_json
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog

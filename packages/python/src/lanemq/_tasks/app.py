@@ -2,50 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import inspect
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, Unpack, overload
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, TypeVar, Unpack
 
-from .._base.drivers import blocking, run_blocking
-from .._base.runtime import log
+from .._base.drivers import run_blocking
+from .._base.durations import Duration, whole_seconds
 from .._client.client import Client, ClientOptions
 from .._client.message import Hook
-from .._values.encoding import Duration, path, whole_seconds
-from .job_ref import SEPARATOR, Job, JobAddress, JobRef, escape_account
-from .task import DEFAULT_RETRIES, PreparedJob, Task, TaskOptions
+from .._values.job_format import SEPARATOR, JobAddress
+from .job import Job
+from .job_ref import JobRef
+from .queue import Limits, Queue
+from .task import PreparedJob
 
-P = ParamSpec("P")
 R = TypeVar("R")
-
-FORGET_SECONDS_DEFAULT = 3600
-_DEDUP_SECONDS_DEFAULT = 3600
-
-
-@dataclass(frozen=True, kw_only=True)
-class Limits:
-    """Limits across all workers. None leaves a limit as it is at the broker, and 0 removes it."""
-
-    concurrency: int | None = None
-    per_second: float | None = None
-    backlog: int | None = None
-
-    def _options(self, suffix: str = "") -> dict[str, Any]:
-        options = {"maxLeasedPartitions": self.concurrency, "maxPerSecond": self.per_second, "maxSize": self.backlog}
-        return {name + suffix: value for name, value in options.items() if value is not None}
-
-
-class TaskDecorator(Protocol):
-    @overload
-    def __call__(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
-    @overload
-    def __call__(self, function: Callable[Concatenate[Job, P], R], /) -> Task[P, R]: ...
-    @overload
-    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
-    @overload
-    def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
 
 
 class App:
@@ -122,141 +94,3 @@ class App:
 
     def enqueue_many(self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:
         return run_blocking(self.aenqueue_many(jobs))
-
-
-class Queue:
-    def __init__(self, app: App, name: str) -> None:
-        self.app = app
-        self.name = name
-        self.tasks: dict[str, Task[..., Any]] = {}
-        self._options: dict[str, Any] = {}
-        self._crons: dict[str, tuple[str, str, dict[str, Any]]] = {}
-        """The expression, time zone and arguments, by task."""
-        self._account_priorities: dict[str, int] = {}
-
-    @overload
-    def task(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
-    @overload
-    def task(self, function: Callable[Concatenate[Job, P], R], /) -> Task[P, R]: ...
-    @overload
-    def task(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
-    @overload
-    def task(self, function: Callable[P, R], /) -> Task[P, R]: ...
-    @overload
-    def task(self, /, **options: Unpack[TaskOptions]) -> TaskDecorator: ...
-
-    def task(self, function: Callable[..., Any] | None = None, /, **options: Unpack[TaskOptions]) -> Any:
-        """Declares a task. Its arguments and result are checked against its annotations, and travel as JSON."""
-        if function is None:
-            return lambda function: self._add(function, options)
-        return self._add(function, options)
-
-    @overload
-    def declare(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
-    @overload
-    def declare(self, function: Callable[Concatenate[Job, P], R], /) -> Task[P, R]: ...
-    @overload
-    def declare(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
-    @overload
-    def declare(self, function: Callable[P, R], /) -> Task[P, R]: ...
-    @overload
-    def declare(self, /, **options: Unpack[TaskOptions]) -> TaskDecorator: ...
-
-    def declare(self, function: Callable[..., Any] | None = None, /, **options: Unpack[TaskOptions]) -> Any:
-        """Declares a task by a function without a body. Only the worker imports the module with its `@task.handler`."""
-
-        def decorate(function: Callable[..., Any]) -> Task[..., Any]:
-            task = self._add(function, options)
-            task._has_handler = False
-            return task
-
-        return decorate if function is None else decorate(function)
-
-    def cron(self, expression: str, *, tz: str = "UTC", **options: Unpack[TaskOptions]) -> TaskDecorator:
-        """Declares a task without arguments that runs on a schedule, once however many workers declare it."""
-
-        def decorate(function: Callable[..., Any]) -> Any:
-            # Runs share a lane, so that they never overlap.
-            task = self._add(
-                function, {"lane": f"cron{SEPARATOR}{options.get('name') or function.__name__}", **options}
-            )
-            self._crons[task.name] = (expression, tz, {})
-            return task
-
-        return decorate
-
-    def _add(self, function: Callable[..., Any], options: TaskOptions) -> Task[..., Any]:
-        task: Task[..., Any] = Task(self, function, **options)
-        if task.name in self.tasks:
-            raise ValueError(f"queue {self.name!r} already has a task {task.name!r}: give one of them another name")
-        self.tasks[task.name] = task
-        if "account" in options:
-            self._options["accountSeparator"] = SEPARATOR
-        return task
-
-    def job(self, partition: str, key: str) -> JobRef[Any]:
-        """A job that another language or SQL has enqueued, by its partition and `transactionId`."""
-        return JobRef(self.app.client, JobAddress(self.name, partition, key), lambda result: result)
-
-    async def aconfigure_account(
-        self, account: str, limits: Limits | None = None, *, weight: int | None = None, priority: int | None = None
-    ) -> None:
-        """Overrides `per_account` for one customer, and sets its share of the workers."""
-        settings = {name: value for name, value in (("weight", weight), ("priority", priority)) if value is not None}
-        settings |= (limits or Limits())._options()
-        await self.app.client.aconfigure(self.name, accountSeparator=SEPARATOR)
-        await self.app.client.aconfigure_account(self.name, escape_account(account), **settings)
-
-    configure_account = blocking(aconfigure_account)
-
-    @property
-    def _forget_seconds(self) -> int:
-        return int(self._options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
-
-    async def _apply_options(self) -> dict[str, Any]:
-        """Applies the declared options, and defaults where the broker has none. Returns the options that are set."""
-        client = self.app.client
-        response = await client.aconfigure(self.name, **self._options)
-        defaults: dict[str, int] = {}
-        is_set = set(response["setOptions"]) | set(self._options)
-        if not is_set & {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}:
-            defaults["forgetAfterSeconds"] = FORGET_SECONDS_DEFAULT
-        forget = self._options.get("forgetAfterSeconds") or 0
-        retries = max((task._handler.retries for task in self.tasks.values()), default=0)
-        limit = response["options"]["retryLimit"] if "retryLimit" in is_set else DEFAULT_RETRIES
-        # The broker dead-letters at its own limit, whatever the task allows. One below the default is an operator's.
-        if retries > limit >= DEFAULT_RETRIES and "retryLimit" not in self._options:
-            defaults["retryLimit"] = retries
-        # Keys have a window of their own, which `forgetAfterSeconds` only shortens.
-        window = response["options"]["dedupWindowSeconds"]
-        if forget > window >= _DEDUP_SECONDS_DEFAULT and "dedupWindowSeconds" not in self._options:
-            defaults["dedupWindowSeconds"] = forget
-        if defaults:
-            response = await client.aconfigure(self.name, **defaults)
-        return {name: value for name, value in response["options"].items() if name in response["setOptions"]}
-
-    async def _apply_priorities(self, separator: str | None) -> None:
-        """Keeps what an operator has set. So a worker needs `manage` only if something is missing."""
-        if not self._account_priorities:
-            return
-        if separator and separator != SEPARATOR:
-            log.warning(
-                "queue %r ignores the priorities of tasks: its accountSeparator is not %r", self.name, SEPARATOR
-            )
-            return
-        client = self.app.client
-        if not separator:
-            await client.aconfigure(self.name, accountSeparator=SEPARATOR)
-
-        async def apply(account: str, priority: int) -> None:
-            found = await client.arequest("GET", path("resources/queues/{}/accounts/{}", self.name, account))
-            if "priority" not in found["overridden"]:
-                await client.aconfigure_account(self.name, account, priority=priority)
-
-        await asyncio.gather(*(apply(*each) for each in self._account_priorities.items()))
-
-    async def _apply_crons(self) -> None:
-        for name, (expression, tz, args) in self._crons.items():
-            job = self.tasks[name].prepare(**args)
-            data = {"task": name, "args": args}
-            await self.app.client.aschedule(self.name, name, data, cron=expression, tz=tz, partition=job.partition)

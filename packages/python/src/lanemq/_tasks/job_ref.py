@@ -1,106 +1,37 @@
-"""A job as its task sees it, and as the code that enqueued it does."""
+"""A job as the code that enqueued it sees it."""
 
 from __future__ import annotations
 
-import base64
-import json
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextvars import ContextVar
+from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
-from typing import Any, Generic, NamedTuple, TypeVar
-from urllib.parse import unquote
+from typing import Any, Generic, TypeVar
 
 from .._base.clock import monotonic
 from .._base.drivers import blocking, driver, run_blocking
-from .._base.errors import DeadLetter, JobFailed, LaneError
+from .._base.durations import Duration, seconds
+from .._base.errors import DeadLetter, LaneError
 from .._base.runtime import log
-from .._client.client import Client, Status
+from .._client.client import Client
+from .._client.status import Status
 from .._steps.job_log import encode_entry, log_route
-from .._steps.output_writer import Output
 from .._steps.parents import blocked_lanes, lane_digest
-from .._steps.step_calls import StepCalls
 from .._steps.step_runner import check_name
+from .._transport.resend import through_outage
 from .._transport.transport import Request
 from .._values.conversion import encode_event
-from .._values.encoding import Duration, seconds
+from .._values.job_format import JobAddress, account_of
+from .errors import JobFailed
+from .job import current_job
+from .output import Output
 
-T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
 
-SEPARATOR = ":"
-OUTBOX_HEADER = "lanemq-outbox-until"
-_NO_ACCOUNT = "_"
 _RESULT_POLL_SECONDS = 20.0
 # The broker ends a wait for progress or a final state, but not for another change of state.
 _UPDATE_POLL_SECONDS = 1.0
 _RELAY_SECONDS = 10.0
-
-current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
-
-
-def escape_account(account: str | None) -> str:
-    """Jobs without an account share one, or each of their partitions would get a customer's share of the workers."""
-    if account is None:
-        return _NO_ACCOUNT
-    if not account:
-        raise ValueError("an account cannot be empty")
-    return "%5F" if account == _NO_ACCOUNT else account.replace("%", "%25").replace(SEPARATOR, "%3A")
-
-
-def _account_of(partition: str) -> str | None:
-    account = partition.partition(SEPARATOR)[0]
-    return None if account == _NO_ACCOUNT else unquote(account)
-
-
-class JobAddress(NamedTuple):
-    queue: str
-    partition: str
-    key: str
-    outbox_until: int = 0
-    """Until this Unix time the job cannot have been forgotten, so if the broker lacks it, it is still in the outbox."""
-
-    def encode(self) -> str:
-        text = json.dumps([self.queue, self.partition, self.key, self.outbox_until], separators=(",", ":"))
-        return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
-
-    @staticmethod
-    def decode(job_id: str) -> JobAddress:
-        try:
-            match json.loads(base64.urlsafe_b64decode(job_id + "==")):
-                case [str(queue), str(partition), str(key), int(until)] if queue and partition and key:
-                    return JobAddress(queue, partition, key, until)
-        except (ValueError, RecursionError):
-            pass
-        raise ValueError(f"{job_id[:100]!r} is not a job ID")
-
-
-class Job(StepCalls):
-    """The job that is running. A task receives it if its first parameter has this type."""
-
-    @property
-    def _address(self) -> JobAddress:
-        until = self.headers.get(OUTBOX_HEADER, "")
-        return JobAddress(self.queue, self.partition, self.key, int(until[:20]) if until.isdecimal() else 0)
-
-    @property
-    def id(self) -> str:
-        """The same as that of the reference that `enqueue` returned."""
-        return self._address.encode()
-
-    @property
-    def task(self) -> str | None:
-        """The name of the task; None if the message is not a job."""
-        name = self.data.get("task") if isinstance(self.data, dict) else None
-        return name if isinstance(name, str) else None
-
-    @property
-    def account(self) -> str | None:
-        return _account_of(self.partition)
-
-    def __repr__(self) -> str:
-        return f"task {self.task!r} ({super().__repr__()})"
 
 
 class JobRef(Generic[R_co]):
@@ -118,7 +49,7 @@ class JobRef(Generic[R_co]):
 
     @property
     def account(self) -> str | None:
-        return _account_of(self._address.partition)
+        return account_of(self._address.partition)
 
     def __repr__(self) -> str:
         return f"JobRef({self._address.queue!r}, {self._address.partition!r}, {self._address.key!r})"
@@ -146,17 +77,10 @@ class JobRef(Generic[R_co]):
         return status
 
     async def _poll_through_outage(self, wait: float, progress_after: int | None = None) -> Status:
-        return await self._through_outage(lambda: self._poll(wait, progress_after))
+        return await through_outage(lambda: self._poll(wait, progress_after), self._log_outage, pause=1)
 
-    async def _through_outage(self, call: Callable[[], Awaitable[T]]) -> T:
-        while True:
-            try:
-                return await call()
-            except LaneError as error:
-                if not error.retriable:
-                    raise
-                log.warning("still waiting for %s: %s", self, error)
-                await driver().sleep(error.retry_after or 1)
+    def _log_outage(self, error: LaneError) -> None:
+        log.warning("still waiting for %s: %s", self, error)
 
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Waits for the result. Raises JobFailed if there will be none, and TimeoutError after `timeout`."""

@@ -19,7 +19,7 @@ from .._values.annotations import real_date_classes, signature_of, type_hints
 from .._values.conversion import DIGITS_MAX, Converter, adapter_for, decode_json, report
 from .._values.differences import Difference, differences
 from .._values.encoding import JSON_CONFIG, to_json
-from .job_ref import Job
+from .job import Job
 
 
 def parameters_of(function: Callable[..., Any]) -> dict[str, inspect.Parameter]:

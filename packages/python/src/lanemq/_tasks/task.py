@@ -29,19 +29,23 @@ from typing import (
 
 from pydantic import PydanticUserError
 
+from .._base.durations import Duration, seconds
 from .._base.errors import DeadLetter, LaneError, RetryLater
 from .._base.runtime import log
 from .._client.message import DEFAULT_GROUP, Ack, Handler, Message, RunIn, leaves
-from .._client.push import EncodedJson, Push, new_key
+from .._client.push import EncodedJson, new_key
+from .._steps.gather import ChildJob
 from .._transport.transport import Request
-from .._values.encoding import Duration, check_options, path, seconds
-from .._worker.failures import Failure
+from .._values.encoding import check_options, path
+from .._values.job_format import OUTBOX_HEADER, SEPARATOR, JobAddress, escape_account
 from . import outbox
-from .job_ref import OUTBOX_HEADER, SEPARATOR, Job, JobAddress, JobRef, current_job, escape_account
+from .errors import Failure
+from .job import Job, current_job
+from .job_ref import JobRef
 from .signature import Signature, parameters_of
 
 if TYPE_CHECKING:
-    from .app import Queue
+    from .queue import Queue
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -211,18 +215,8 @@ class Task(Generic[P, R]):
         return None if template is None else format_template(template, self._signature.defaults | named)
 
 
-class PreparedJob(Push, Generic[R_co]):
+class PreparedJob(ChildJob[R_co]):
     ref: JobRef[R_co]
-    _arguments: dict[str, Any]
-    _random_key: str | None
-    _forget_seconds: int
-
-    def _as_child(self, key: str) -> JobAddress:
-        """Every run of a parent must name the same child, so `key` replaces a random key, also as the lane."""
-        if self.key != self._random_key:
-            return JobAddress(self.queue, self.partition, self.key)
-        account = self.partition.removesuffix(self.key)
-        return JobAddress(self.queue, self.partition if account == self.partition else account + key, key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,7 +235,7 @@ class Enqueuer(Generic[P, R]):
         if self._database is None:
             client.push_many([job])
         else:
-            with client._send_span({job.queue}) as trace_headers:
+            with client._send_span([job]) as trace_headers:
                 outbox.write(self._database, job, trace_headers)
         return job.ref
 
@@ -250,7 +244,7 @@ class Enqueuer(Generic[P, R]):
         if self._database is None:
             await client.apush_many([job])
         else:
-            with client._send_span({job.queue}) as trace_headers:
+            with client._send_span([job]) as trace_headers:
                 await outbox.awrite(self._database, job, trace_headers)
         return job.ref
 
@@ -281,6 +275,7 @@ class Enqueuer(Generic[P, R]):
             headers={OUTBOX_HEADER: str(until)} if until else None,
         )
         job.ref = task._ref(address)
+        job._decode_result = job.ref._decode
         job._arguments = named
         job._random_key = key if self._key is None else None
         job._forget_seconds = task.queue._forget_seconds

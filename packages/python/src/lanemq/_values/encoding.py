@@ -3,57 +3,22 @@
 from __future__ import annotations
 
 import json
-import math
 import re
 from collections import deque
 from collections.abc import Collection, Mapping
-from datetime import datetime, timedelta
 from decimal import Decimal
 from functools import cache
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import quote
 
 import pydantic_core
 from pydantic import ConfigDict, TypeAdapter
 
-Duration: TypeAlias = float | str | timedelta
-"""Seconds, a `timedelta`, or a string such as `250ms`, `15m` or `1h30m`."""
+from .._base.durations import Duration, whole_seconds
 
 JSON_CONFIG = ConfigDict(ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants")
 
 _RESULT_SECONDS_MAX = 100 * 366 * 86_400
-_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
-_PART = r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d|w)\s*"
-
-
-def seconds(duration: Duration, *, clamp: bool = False) -> float:
-    """With `clamp`, a negative duration counts as zero."""
-    if isinstance(duration, timedelta):
-        value = duration.total_seconds()
-    elif not isinstance(duration, str):
-        value = float(duration)
-    elif re.fullmatch(f"(?:{_PART})+", duration):
-        value = sum(float(count) * _UNITS[unit] for count, unit in re.findall(_PART, duration))
-    else:
-        value = float(duration) if re.fullmatch(r"\d+(\.\d+)?", duration) else math.nan
-    if not math.isfinite(value) or (value < 0 and not clamp):
-        raise ValueError(f"{duration!r} is not a duration: use seconds, a timedelta, or a string such as '1h30m'")
-    return max(0.0, value)
-
-
-def whole_seconds(duration: Duration) -> int:
-    return math.ceil(seconds(duration))
-
-
-def timing(delay: Duration | datetime | None) -> dict[str, int]:
-    """The fields that delay a message."""
-    if delay is None:
-        return {}
-    if not isinstance(delay, datetime):
-        return {"delayMs": math.ceil(seconds(delay) * 1000)}
-    if delay.utcoffset() is None:
-        raise ValueError(f"{delay!r} needs a time zone")
-    return {"dueAt": math.ceil(delay.timestamp() * 1000)}
 
 
 def check_options(given: Collection[str], known: Collection[str]) -> None:

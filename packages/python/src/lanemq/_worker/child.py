@@ -21,7 +21,7 @@ from typing import Any
 from .._client.consumer import flush_output, handling_signals
 from .._client.message import Ack, Handler, Message, StopReason
 from .._steps.job_log import Appender
-from .._tasks.job_ref import Job
+from .._tasks.job import Job
 from .._tasks.task import TaskHandler
 from .processes import handler_in
 from .worker import LOG_FORMAT, Worker
@@ -99,7 +99,7 @@ def _serve(connection: socket.socket, log_level: int) -> None:
     def report_progress(job: Message, value: bytes) -> None:
         send_for(job, "progress", value.decode())
 
-    class ChildJob(Job):
+    class ProcessJob(Job):
         def _stop(self, reason: StopReason) -> None:
             # The worker kills this process, unless the job's own ack has ended the lease.
             if send_for(self, "stop", reason) and not self._is_in_transaction:
@@ -128,7 +128,7 @@ def _serve(connection: socket.socket, log_level: int) -> None:
             continue
         logging.basicConfig(level=log_level, format=LOG_FORMAT)
         send("began")
-        running = ChildJob(request["queue"], request["message"], report_progress)
+        running = ProcessJob(request["queue"], request["message"], report_progress)
         assert isinstance(handler, TaskHandler)
         running._appender = appender_of(handler.task.queue.app.client)
         ack = handler.run(running, runner)

@@ -11,9 +11,8 @@ import contextlib
 import inspect
 from collections import deque
 from collections.abc import AsyncIterator, Callable
-from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlencode
 
 from .._base.clock import monotonic
@@ -23,11 +22,11 @@ from .._base.runtime import log
 from .._client.client import Client
 from .._client.message import DEFAULT_GROUP
 from .._client.push import Push
-from .._tasks.job_ref import SEPARATOR, Job, escape_account
-
-if TYPE_CHECKING:
-    from .._tasks.app import Queue
-    from .._tasks.task import Task
+from .._tasks.errors import Failure
+from .._tasks.job import Job
+from .._tasks.queue import Queue
+from .._tasks.task import Task
+from .._values.job_format import SEPARATOR, escape_account
 
 QUEUE_SUFFIX = ".on-failure"
 TASK_SUFFIX = ".on_failure"
@@ -38,20 +37,6 @@ _CURSOR_LAG_SECONDS = 5.0
 _FIRST_LOOK_BACK = timedelta(hours=24)
 _CLOCK_KEY = "lanemq:clock"
 _PAGE_ROWS = 200
-
-
-@dataclass(frozen=True, kw_only=True)
-class Failure:
-    """A job that was dead-lettered, as the task's `on_failure` handler receives it."""
-
-    id: str
-    task: str
-    account: str | None
-    args: dict[str, Any]
-    """By name, with their declared types. If they are invalid, they are plain JSON."""
-    error: str
-    """The text of the dead letter: the exception and its traceback, or the broker's reason."""
-    failed_at: datetime
 
 
 def _dlq_route(queue: str, **query: object) -> str:

@@ -19,10 +19,10 @@ from typing import Any
 
 from .._base import orm
 from .._base.clock import monotonic
-from .._base.errors import DeadLetter
+from .._base.errors import DeadLetter, Wait
 from .._base.runtime import log, runtime
 from .._client.executors import OnDone
-from .._client.message import Ack, Handler, Message, Wait
+from .._client.message import Ack, Handler, Message
 
 _LINE_BYTES_MAX = 1024 * 1024
 # Time for a child's `atexit` handlers, which may flush logs or error reports.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from .._base.runtime import log
 from .._client.message import Ack
-from .._tasks.job_ref import Job
+from .._tasks.job import Job
 
 _DELAY_MAX = 5.0
 # In a large fleet, a job can pass many old workers before it reaches a canary.

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._base.clock import monotonic
+from .._base.durations import Duration, seconds
 from .._base.errors import LaneError
 from .._base.runtime import log
 from .._client.consumer import Consumer
@@ -19,10 +20,10 @@ from .._client.leases import Lane
 from .._client.message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
 from .._steps.job_log import Appender
 from .._steps.parents import PARENT_HEADER, Parents
-from .._tasks.app import FORGET_SECONDS_DEFAULT, App, Queue
-from .._tasks.job_ref import Job
+from .._tasks.app import App
+from .._tasks.job import Job
+from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task
-from .._values.encoding import Duration, seconds
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
 from .processes import ProcessExecutor, import_path

@@ -1,0 +1,37 @@
+"""A job as its task sees it."""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+
+from .._steps.step_calls import StepCalls
+from .._values.job_format import OUTBOX_HEADER, JobAddress, account_of
+
+current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
+
+
+class Job(StepCalls):
+    """The job that is running. A task receives it if its first parameter has this type."""
+
+    @property
+    def _address(self) -> JobAddress:
+        until = self.headers.get(OUTBOX_HEADER, "")
+        return JobAddress(self.queue, self.partition, self.key, int(until[:20]) if until.isdecimal() else 0)
+
+    @property
+    def id(self) -> str:
+        """The same as that of the reference that `enqueue` returned."""
+        return self._address.encode()
+
+    @property
+    def task(self) -> str | None:
+        """The name of the task; None if the message is not a job."""
+        name = self.data.get("task") if isinstance(self.data, dict) else None
+        return name if isinstance(name, str) else None
+
+    @property
+    def account(self) -> str | None:
+        return account_of(self.partition)
+
+    def __repr__(self) -> str:
+        return f"task {self.task!r} ({super().__repr__()})"

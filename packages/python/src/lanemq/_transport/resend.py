@@ -1,0 +1,41 @@
+"""What callers do once the transport has given up: split a batch that is too large, or wait out an outage."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from .._base.drivers import driver
+from .._base.errors import DeadLetter, LaneError
+
+T = TypeVar("T")
+
+
+def is_too_large(error: BaseException | None) -> bool:
+    return isinstance(error, LaneError) and (error.code == "body_too_large" or error.status == 413)
+
+
+async def in_parts(items: list[T], send: Callable[[list[T]], Awaitable[object]]) -> None:
+    """Halves `items` for as long as the broker or a proxy refuses their size."""
+    try:
+        await send(items)
+    except (DeadLetter, LaneError) as error:
+        if len(items) < 2 or not (is_too_large(error) or is_too_large(error.__cause__)):
+            raise
+        await in_parts(items[: len(items) // 2], send)
+        await in_parts(items[len(items) // 2 :], send)
+
+
+async def through_outage(
+    call: Callable[[], Awaitable[T]], on_error: Callable[[LaneError], None] | None = None, *, pause: float = 0.25
+) -> T:
+    """Repeats `call` after each retriable error. `on_error` sees the error first, and can raise to end the wait."""
+    while True:
+        try:
+            return await call()
+        except LaneError as error:
+            if not error.retriable:
+                raise
+            if on_error is not None:
+                on_error(error)
+            await driver().sleep(error.retry_after or pause)

@@ -1,0 +1,48 @@
+"""How a job's account and ID are stored."""
+
+from __future__ import annotations
+
+import base64
+import json
+from typing import NamedTuple
+from urllib.parse import unquote
+
+SEPARATOR = ":"
+OUTBOX_HEADER = "lanemq-outbox-until"
+_NO_ACCOUNT = "_"
+
+
+def escape_account(account: str | None) -> str:
+    """Jobs without an account share one, or each of their partitions would get a customer's share of the workers."""
+    if account is None:
+        return _NO_ACCOUNT
+    if not account:
+        raise ValueError("an account cannot be empty")
+    return "%5F" if account == _NO_ACCOUNT else account.replace("%", "%25").replace(SEPARATOR, "%3A")
+
+
+def account_of(partition: str) -> str | None:
+    account = partition.partition(SEPARATOR)[0]
+    return None if account == _NO_ACCOUNT else unquote(account)
+
+
+class JobAddress(NamedTuple):
+    queue: str
+    partition: str
+    key: str
+    outbox_until: int = 0
+    """Until this Unix time the job cannot have been forgotten, so if the broker lacks it, it is still in the outbox."""
+
+    def encode(self) -> str:
+        text = json.dumps([self.queue, self.partition, self.key, self.outbox_until], separators=(",", ":"))
+        return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
+
+    @staticmethod
+    def decode(job_id: str) -> JobAddress:
+        try:
+            match json.loads(base64.urlsafe_b64decode(job_id + "==")):
+                case [str(queue), str(partition), str(key), int(until)] if queue and partition and key:
+                    return JobAddress(queue, partition, key, until)
+        except (ValueError, RecursionError):
+            pass
+        raise ValueError(f"{job_id[:100]!r} is not a job ID")

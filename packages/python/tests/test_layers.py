@@ -1,0 +1,53 @@
+"""Imports go only downwards, also those for types and those inside functions."""
+
+import ast
+import graphlib
+import pickle
+import subprocess
+import sys
+from importlib.util import resolve_name
+from pathlib import Path
+
+import lanemq
+
+# The lowest first. The modules at the top of the package are above them all.
+LAYERS = ["_base", "_values", "_transport", "_client", "_steps", "_tasks", "_worker"]
+# The types of the public attributes `task.queue` and `queue.app`.
+BACK_REFERENCES = {("lanemq._tasks.task", "lanemq._tasks.queue"), ("lanemq._tasks.queue", "lanemq._tasks.app")}
+PACKAGE = Path(lanemq.__file__).parent
+SOURCES = {
+    ".".join(file.relative_to(PACKAGE.parent).with_suffix("").parts): file.read_text() for file in PACKAGE.rglob("*.py")
+}
+
+
+def imports_of(module):
+    names = set()
+    for node in ast.walk(ast.parse(SOURCES[module])):
+        if isinstance(node, ast.Import):
+            names |= {each.name for each in node.names}
+        elif isinstance(node, ast.ImportFrom):
+            base = resolve_name("." * node.level + (node.module or ""), module.rpartition(".")[0])
+            names |= {name if (name := f"{base}.{each.name}") in SOURCES else base for each in node.names}
+    return {name if name in SOURCES else f"{name}.__init__" for name in names} & SOURCES.keys()
+
+
+def level(module):
+    return LAYERS.index(module.split(".")[1]) if module.count(".") > 1 else len(LAYERS)
+
+
+def test_no_layer_imports_a_higher_one():
+    assert [(module, other) for module in SOURCES for other in imports_of(module) if level(other) > level(module)] == []
+
+
+def test_modules_form_no_cycle():
+    graph = {each: {other for other in imports_of(each) if (each, other) not in BACK_REFERENCES} for each in SOURCES}
+    assert graph["lanemq._worker.worker"]
+    graphlib.TopologicalSorter(graph).prepare()
+
+
+def test_pickles_of_releases_find_their_classes():
+    places = "_push.Push _push.Pushed _client.Status _client.Entry _app.Limits _children.ChildOutcome _credentials.TLS"
+    for place in [*places.split(), "_failures.Failure", "_output.OutputUpdate"]:
+        module, name = place.split(".")
+        assert pickle.loads(f"clanemq.{module}\n{name}\n.".encode()) is getattr(lanemq, name)
+    subprocess.run([sys.executable, "-c", r"import pickle; pickle.loads(b'clanemq._push\nPush\n.')"], check=True)
