@@ -11,7 +11,7 @@ const { chooseSeed } = await import('../crash/seeded-random.ts');
 const { ackOf } = await import('../e2e/broker-client.ts');
 const { brokerMain, soakTest } = await import('../e2e/broker-process.ts');
 const { eventually } = await import('../e2e/clock.ts');
-const { buildRelease, latestRelease, mainOf, release05 } = await import('../install/release-build.ts');
+const { buildRelease, latestRelease, mainOf, release05, release06 } = await import('../install/release-build.ts');
 const { BrokerCluster } = await import('./broker-cluster.ts');
 const { ClusterLoad } = await import('./cluster-load.ts');
 const { EphemeralLoad } = await import('./ephemeral-load.ts');
@@ -68,7 +68,10 @@ async function usePeerProtocol({ client, main, operator, url }: BrokerProcess): 
   await eventually(streams, patienceMs, 'the message arrives as an event');
   await send(client, 'POST', '/api/v1/ephemeral/push', { json: { queue: tenant, messages: [{ payload: 'brief' }] } });
   assert.match(await send(client, 'GET', `/api/v1/ephemeral/pop?queue=${tenant}&autoAck=true`), /brief/);
-  if (main === brokerMain || [latestRelease, release05, 'dfd9ba6b'].some((release) => main.includes(release)))
+  if (
+    main === brokerMain ||
+    [latestRelease, release06, release05, 'dfd9ba6b'].some((release) => main.includes(release))
+  )
     await sendTransactionBatch(client);
   await send(client, 'POST', '/api/v1/push', { json, headers: { 'x-queen-tenant': tenant } });
   await send(operator, 'POST', '/api/v1/resources/quota', { json: { tenant, maxQueues: 77 } });
@@ -237,10 +240,8 @@ const handOvers = [
   [2, 'b3'],
 ] as const;
 
-test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders nothing`, {
-  skip: withoutNats,
-}, async (t) => {
-  const { cluster, brokers, load, upgrade, lead } = await begin(t, latestRelease);
+async function assertUpgradesFrom(release: string, t: TestContext): Promise<void> {
+  const { cluster, brokers, load, upgrade, lead } = await begin(t, release);
   const stream = await beginStream(t, brokers);
   for (const broker of brokers) await eventually(() => honoursKeys(broker), patienceMs, 'keys are honoured');
   const keys = ['before'];
@@ -267,7 +268,16 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
   await brokers[0].restart();
   await cluster.ready();
   await ephemeral.audit();
-});
+}
+
+for (const [release, declare] of [
+  [latestRelease, test],
+  [release06, soakTest],
+] as const) {
+  declare(`a rolling upgrade from ${release} loses, duplicates and reorders nothing`, { skip: withoutNats }, (t) =>
+    assertUpgradesFrom(release, t),
+  );
+}
 
 soakTest(`a rolling upgrade from ${release05} holds back keys and forgetting`, { skip: withoutNats }, async (t) => {
   const { brokers, load, upgrade, lead } = await begin(t, release05);

@@ -10,12 +10,13 @@ import { pathToFileURL } from 'node:url';
 import type { LaneClient } from '@lanemq/client';
 import { BrokerProcess, soakTest } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
-import { buildRelease, latestRelease, mainOf, release05 } from './release-build.ts';
+import { buildRelease, latestRelease, mainOf, release05, release06 } from './release-build.ts';
 import { checkout, environment } from './sandbox.ts';
 
 const withoutFilters = await buildRelease('63253c20');
 const withoutControls = await buildRelease('1a8a4eaa');
 const withoutKeys = await buildRelease(release05);
+const withoutLogs = await buildRelease(release06);
 const latest = await buildRelease(latestRelease);
 const scratch = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 after(() => rm(scratch, { recursive: true, force: true }));
@@ -128,6 +129,8 @@ for (const [name, sdkRoot, brokerRoot, declare = test] of [
   ['the SDK of 1a8a4eaa works with this broker', withoutControls, checkout],
   [`this SDK works with the broker of ${release05}`, checkout, withoutKeys, soakTest],
   [`the SDK of ${release05} works with this broker`, withoutKeys, checkout, soakTest],
+  [`this SDK works with the broker of ${release06}`, checkout, withoutLogs, soakTest],
+  [`the SDK of ${release06} works with this broker`, withoutLogs, checkout, soakTest],
   [`this SDK works with the broker of ${latestRelease}`, checkout, latest],
   [`the SDK of ${latestRelease} works with this broker`, latest, checkout],
 ] as const) {

@@ -5,10 +5,11 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { checkout, run } from './sandbox.ts';
 
-export const latestRelease = 'cc8aaaff';
+export const latestRelease = '82522daf';
+export const release06 = 'cc8aaaff';
 export const release05 = 'cf95fe0d';
 /** The latest first. */
-export const builtReleases = [latestRelease, release05, 'dfd9ba6b', '1a8a4eaa', '63253c20'];
+export const builtReleases = [latestRelease, release06, release05, 'dfd9ba6b', '1a8a4eaa', '63253c20'];
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lanemq-releases');
 

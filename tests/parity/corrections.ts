@@ -30,14 +30,4 @@ export const corrections: readonly Correction[] = [
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,
   },
-  {
-    reason: "A queue's details count its partitions",
-    request: /^GET \/api\/v1\/(resources|status)\/queues\//,
-    accepts: /^\/body\/partitionsTotal: /,
-  },
-  {
-    reason: 'A final status has an outcome',
-    request: /^GET \S+\/messages\/\S+\/status/,
-    accepts: /^\/body\/outcome: was absent/,
-  },
 ];

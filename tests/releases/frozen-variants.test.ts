@@ -2,11 +2,19 @@
 import { soakTest } from '../e2e/broker-process.ts';
 import { opensWhole } from './opens-whole.ts';
 
-for (const name of ['942754bc-log', 'dfd9ba6b-tiered', 'cc8aaaff-tiered', 'cc8aaaff-member']) opensWhole(name, 1);
-for (const name of ['63253c20-backup', 'cc8aaaff-backup']) opensWhole(name, 3);
+for (const name of ['942754bc-log', 'dfd9ba6b-tiered', '82522daf-tiered', '82522daf-member']) opensWhole(name, 1);
+for (const name of ['63253c20-backup', '82522daf-backup']) opensWhole(name, 3);
 
 // Each format and each kind of directory above, in the other combinations.
-for (const name of ['63253c20-member', '1a8a4eaa-member', 'dfd9ba6b-member', 'cf95fe0d-member', 'cf95fe0d-tiered'])
+for (const name of [
+  '63253c20-member',
+  '1a8a4eaa-member',
+  'dfd9ba6b-member',
+  'cf95fe0d-member',
+  'cf95fe0d-tiered',
+  'cc8aaaff-member',
+  'cc8aaaff-tiered',
+])
   opensWhole(name, 1, soakTest);
 for (const name of [
   '63253c20-shards',
@@ -18,6 +26,8 @@ for (const name of [
   'cf95fe0d-shards',
   'cf95fe0d-backup',
   'cc8aaaff-shards',
+  'cc8aaaff-backup',
+  '82522daf-shards',
 ]) {
   opensWhole(name, 3, soakTest);
 }

@@ -8,5 +8,6 @@ for (const name of [
   'dfd9ba6b-compacted',
   'cf95fe0d-compacted',
   'cc8aaaff-compacted',
+  '82522daf-compacted',
 ])
   opensWhole(name, 1);

@@ -15,8 +15,8 @@ const root = fileURLToPath(new URL('../../../', import.meta.url));
 const unlisted = ['flag serve --encryption-key'];
 
 it('keeps every export, method, command, flag, variable and route of every release', async () => {
-  const frozen = ['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b', 'cf95fe0d', 'cc8aaaff'].flatMap((release) =>
-    readFileSync(`${root}tests/releases/${release}.surface`, 'utf8').trim().split('\n'),
+  const frozen = ['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b', 'cf95fe0d', 'cc8aaaff', '82522daf'].flatMap(
+    (release) => readFileSync(`${root}tests/releases/${release}.surface`, 'utf8').trim().split('\n'),
   );
   const current = new Set([...(await publicSurface(root)), ...unlisted]);
   const missing = frozen.filter((name) => !current.has(name));

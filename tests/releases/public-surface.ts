@@ -3,6 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
+/** Marked `@internal`, so the declarations lack them. */
+const internal = /tasks\S* (loadApp|App#(createClient|traceHeaders)|JobRef#decode|Queue#(addOptions|forgetSeconds))\b/;
+
 const load = (path: string) => import(pathToFileURL(path).href);
 
 /** Own and inherited members, without those that every object, function or error has. */
@@ -74,7 +77,7 @@ export async function publicSurface(checkout: string): Promise<string[]> {
     names.push(`option ${name}`, `variable ${variable}`, `variable ${alias ?? variable}`);
   }
   for (const { method, path } of (await broker('app/routes.js')).routes) names.push(`route ${method} ${path}`);
-  return [...new Set(names)].sort();
+  return [...new Set(names)].filter((name) => !internal.test(name)).sort();
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -128,6 +128,40 @@ export class Workload {
     this.reads.push([status(redriven, 'dead')], [status(redriven, 'retried')]);
   }
 
+  /** Messages with logs: suspended until a time, suspended until an event, dead, purged, cancelled and completed. */
+  async logsAndOutcomes(tag: string, options: object): Promise<void> {
+    const queue = `logs-${tag}`;
+    const job = (partition: string) => `${api}/resources/queues/${queue}/partitions/${partition}/messages/job`;
+    const acks = {
+      sleeping: { status: 'retry', suspend: true, delayMs: dayMs },
+      waiting: { status: 'retry', suspend: true, untilEvents: 2 },
+      cancelled: { status: 'retry', suspend: true, untilEvents: 2 },
+      dead: { status: 'dlq', error: 'card declined' },
+      purged: { status: 'dlq', error: 'card declined' },
+      completed: { status: 'completed', result: { url: 'ü' } },
+    };
+    const event = (partition: string, name: string): Probe => [
+      `${job(partition)}/log?group=billing`,
+      { entries: [{ name, value: true }] },
+    ];
+    await this.#configure(queue, { forgetAfterSeconds: 86_400, encryptionEnabled: tag === 'late', ...options });
+    for (const [partition, fields] of Object.entries(acks)) {
+      await this.#push([{ queue, partition, transactionId: 'job', payload: 1 }]);
+      const [{ partitionId, leaseId, offset }] = (await this.#send(pop(queue, partition, 1))).messages;
+      const lease = { partitionId, leaseId };
+      const entries = ['checkpoint', 'output'].map((kind) => ({ kind, name: 'draft', value: { partition } }));
+      await this.#send(`${api}/log`, { appends: [{ ...lease, offset, entries }] });
+      await this.#send(...event(partition, 'first'));
+      await this.#send(`${api}/ack`, { ...lease, consumerGroup: 'billing', transactionId: 'job', ...fields });
+      if (partition === 'purged') await this.#send(`DELETE ${api}/messages/${partitionId}/job`);
+      if (partition === 'cancelled') await this.#send(`DELETE ${job(partition)}`);
+      this.reads.push([`${job(partition)}/status?group=billing`], [`${job(partition)}/log?group=billing`]);
+    }
+    this.#probeQueue(queue, Object.keys(acks));
+    const pops = ['sleeping', 'waiting'].map((partition): Probe => [pop(queue, partition, 1)]);
+    this.writes.push(event('waiting', 'first'), ...pops, event('waiting', 'second'), ...pops);
+  }
+
   /**
    * Requests with plain keys and in sessions. If a key were lost, its request would count or store a second time.
    * @param keepsResponses false if the broker erases responses so soon that a repetition gets 409

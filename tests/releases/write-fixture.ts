@@ -35,6 +35,7 @@ const isCompacted = ['compacted', 'shards', 'backoff', 'tiered', 'member'].inclu
 const isSharded = ['shards', 'backoff'].includes(kind);
 const hasAccounts = !['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b'].includes(release);
 const hasIdempotencyKeys = hasAccounts && release !== 'cf95fe0d';
+const hasLogs = hasIdempotencyKeys && release !== 'cc8aaaff';
 const bucket = kind === 'tiered' ? await S3Mock.start() : undefined;
 const args = [
   ...['--data', data, '--port', String(port), '--segment-bytes', '65536'],
@@ -91,6 +92,7 @@ for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
     await workload.finishedJobs(tag, options);
     await workload.idempotencyKeys(tag, options, bucket === undefined);
   }
+  if (hasLogs) await workload.logsAndOutcomes(tag, options);
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);
@@ -120,7 +122,7 @@ end = await serve();
 const positions: Probe = ['/api/v1/consumer-groups/positions', { consumerGroup: 'billing' }];
 const reads = await record([...workload.reads, positions], /^(now|safeTime|segments|workerSeconds)$/);
 const writes = [
-  ...(await record(workload.writes, /^lease(Id|ExpiresAt)$/)),
+  ...(await record(workload.writes, /^(now|leaseId|leaseExpiresAt)$/)),
   ...(await record(workload.newWrites, /^message_id$/)),
 ];
 await end('SIGTERM');

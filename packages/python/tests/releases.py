@@ -2,25 +2,31 @@
 
 python releases.py surface > RELEASE-python.surface
 LANEMQ_URL=... python releases.py jobs > RELEASE.jobs    # needs an empty broker
+python releases.py tasks RELEASE                         # writes RELEASE-tasks.tar.xz
 """
 
+import contextlib
 import dis
 import importlib
 import inspect
 import json
 import re
+import shutil
 import subprocess
 import sys
+import tarfile
+import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 
 import django
-from servers import PROGRAMS, ROOT
+from servers import PROGRAMS, ROOT, Process, until
 
-from lanemq import Client
+from lanemq import App, Client
 
 FIXTURES = ROOT / "tests/releases"
 # The latest last.
-RELEASES = ["cc8aaaff"]
+RELEASES = ["cc8aaaff", "82522daf"]
 HAS_DJANGO_TASKS = django.VERSION >= (6, 1)
 _PUBLIC = re.compile(r"[^_].*|__(init|call|a?enter|a?exit|a?iter|a?next)__")
 
@@ -84,9 +90,76 @@ def stored_messages(client: Client) -> list[dict]:
     return items
 
 
+def built(release: str) -> Path:
+    script = "import('./dist/tests/install/release-build.js').then((m) => m.buildRelease(process.argv[1]))"
+    return Path(
+        subprocess.check_output(["node", "-e", f"{script}.then(console.log)", release], cwd=ROOT, text=True).strip()
+    )
+
+
+@contextlib.contextmanager
+def broker_at(time: str, root: Path, data: Path) -> Iterator[str]:
+    """Yields the URL of a broker whose clock starts at a time of the fixtures' day, just after a boot."""
+    clock = data.with_name("clock.cjs")
+    clock.write_text(
+        f"const {{ now }} = Date, shift = Date.parse('2026-06-01T{time}Z') - now();"
+        "Date.now = () => now() + shift; require('os').uptime = process.uptime;"
+    )
+    command = ["node", "--require", clock, root / "packages/broker/bin/lanemq.js", "serve", "--data", data]
+    with contextlib.closing(
+        Process([*command, "--port", 0, "--segment-bytes", "1MiB", "--disk-full-share", 1])
+    ) as broker:
+        yield broker.wait_for(r"listening on (\S+) ")[1]
+
+
+@contextlib.contextmanager
+def frozen_workers(root: Path, url: str, label: str) -> Iterator[None]:
+    """Runs `frozen_steps` in both languages, with the SDKs of a built checkout."""
+    env = {"LANEMQ_URL": url, "PYTHONPATH": str(root / "packages/python/src"), "LABEL": label}
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        Path(folder, "node_modules").mkdir()
+        Path(folder, "node_modules/lanemq").symlink_to(root / "packages/broker")
+        for program in PROGRAMS.glob("frozen_steps.*"):
+            shutil.copy(program, folder)
+        for command in (
+            [sys.executable, "-m", "lanemq", "worker", "frozen_steps:app"],
+            ["node", root / "packages/broker/bin/lanemq.js", "worker", "frozen_steps.mjs"],
+        ):
+            worker = stack.enter_context(contextlib.closing(Process(command, env, cwd=folder)))
+            stack.callback(lambda worker=worker: print(worker.output()))
+        yield
+
+
+def write_tasks(root: Path, folder: Path) -> None:
+    """Leaves `data`, with ended and suspended jobs of both languages, and their IDs in `jobs.json`."""
+    with broker_at("12:00", root, folder / "data") as url, frozen_workers(root, url, "first"):
+        app, jobs = App(url), {}
+        for language in ("python", "typescript"):
+
+            @app.queue(language).declare
+            def start() -> dict[str, str]: ...
+
+            jobs[language] = start.enqueue().result(60)
+            for ref in map(app.job, jobs[language].values()):
+                until(lambda ref=ref: ref.status().state in ("delayed", "completed", "dead"), ref.status)
+            assert app.job(jobs[language]["cancelled"]).cancel()
+        for language in jobs:
+            log = f"/api/v1/resources/queues/{language}/partitions/acme:gather/messages/flow:gather/log"
+            until(lambda log=log: (page := Client(url).request("GET", log))["events"] and page["state"] == "delayed")
+    (folder / "jobs.json").write_text(json.dumps(jobs))
+
+
 if __name__ == "__main__":
     if sys.argv[1] == "surface":
         print("\n".join(surface()))
+    elif sys.argv[1] == "tasks":
+        with tempfile.TemporaryDirectory() as scratch:
+            write_tasks(built(sys.argv[2]), Path(scratch))
+            with tarfile.open(FIXTURES / f"{sys.argv[2]}-tasks.tar.xz", "x:xz") as archive:
+                for name in ("data", "jobs.json"):
+                    archive.add(
+                        Path(scratch, name), name, filter=lambda each: None if each.name == "data/lock" else each
+                    )
     else:
         ids = run_frozen_jobs()
         for job_id, message, result in zip(ids, stored_messages(Client()), run_frozen_jobs(*ids), strict=True):

@@ -1,15 +1,28 @@
 """Programs, stored jobs and workers of earlier releases keep working. Needs the git history."""
 
 import json
+import shlex
 import signal
 import subprocess
 import sys
+import tarfile
 
 import pytest
-from releases import FIXTURES, HAS_DJANGO_TASKS, RELEASES, run_frozen_jobs, stored_messages, surface
+from releases import (
+    FIXTURES,
+    HAS_DJANGO_TASKS,
+    RELEASES,
+    broker_at,
+    built,
+    frozen_workers,
+    run_frozen_jobs,
+    stored_messages,
+    surface,
+    write_tasks,
+)
 from servers import ROOT, WorkerProgram, beside, until
 
-from lanemq import App, Push, Worker
+from lanemq import App, Client, Push, Worker
 
 
 def frozen_lines(file):
@@ -41,6 +54,45 @@ def test_jobs_are_stored_as_the_latest_release_stores_them(lanemq):
         assert message == job["message"]
 
 
+def finish_tasks(root, folder):
+    """Has the workers of a checkout finish what `write_tasks` left, half an hour later."""
+    with broker_at("12:30", ROOT, folder / "data") as url, frozen_workers(root, url, "second"):
+        app = App(url)
+        for language, ids in json.loads((folder / "jobs.json").read_text()).items():
+            queue = app.queue(language)
+            refs = {mode: app.job(job_id) for mode, job_id in ids.items()}
+            assert refs["wait"].send("review", "approved")
+            draft = {"by": "first", "due": "2030-01-02T03:04:05+01:00", "note": None}
+            done, slept = ({"draft": draft, "got": None, "by": by} for by in ("first", "second"))
+            results = {"done": done, "sleep": slept, "wait": slept | {"got": "approved"}}
+            for mode, result in (results | {"gather": slept | {"got": [done, slept]}}).items():
+                assert refs[mode].result(60) == result
+                assert [chunk for update in refs[mode].output() for chunk in update.chunks] == ["first", "end"]
+            assert [refs[mode].status().outcome for mode in ("failed", "cancelled")] == ["failed", "cancelled"]
+            until(
+                lambda language=language: Client(url).request("GET", f"/api/v1/messages?queue=cron-{language}")[
+                    "messages"
+                ]
+            )
+
+            @queue.declare
+            def start() -> dict[str, str]: ...
+
+            assert start.enqueue().result(60) == ids
+
+
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_new_workers_finish_the_suspended_jobs_and_cron_jobs_of_a_release(release, tmp_path):
+    with tarfile.open(FIXTURES / f"{release}-tasks.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    finish_tasks(ROOT, tmp_path)
+
+
+def test_workers_of_the_latest_release_finish_the_jobs_that_new_ones_suspended(tmp_path):
+    write_tasks(ROOT, tmp_path)
+    finish_tasks(built(RELEASES[-1]), tmp_path)
+
+
 def test_returned_objects_are_accepted_back(lanemq):
     client = lanemq.client
     configured = client.configure("q", ttl=60)
@@ -50,13 +102,18 @@ def test_returned_objects_are_accepted_back(lanemq):
 
 
 @pytest.fixture
-def start_released_worker(tmp_path, own):
-    archive = subprocess.check_output(["git", "archive", f"{RELEASES[-1]}:packages/python"], cwd=ROOT)
-    subprocess.run(["tar", "-x"], input=archive, cwd=tmp_path, check=True)
-    env = {"PYTHONPATH": str(tmp_path / "src")}
+def start_released_worker(own, monkeypatch):
+    root = built(RELEASES[-1])
+    env = {"PYTHONPATH": str(root / "packages/python/src")}
     find = "import importlib.util; print(importlib.util.find_spec('lanemq').origin)"
-    assert subprocess.check_output([sys.executable, "-c", find], env=env, text=True).startswith(str(tmp_path))
-    return lambda **options: own(WorkerProgram("python", env=env, programs=tmp_path / "tests/programs", **options))
+    assert subprocess.check_output([sys.executable, "-c", find], env=env, text=True).startswith(str(root))
+
+    def start(language, **options):
+        with monkeypatch.context() as patch:
+            patch.setenv("LANEMQ_COMMAND", shlex.join(["node", str(root / "packages/broker/bin/lanemq.js")]))
+            return own(WorkerProgram(language, env=env, programs=root / "packages/python/tests/programs", **options))
+
+    return start
 
 
 def test_a_job_that_a_worker_of_the_latest_release_dead_letters_reaches_on_failure(lanemq, start_released_worker):
@@ -67,14 +124,17 @@ def test_a_job_that_a_worker_of_the_latest_release_dead_letters_reaches_on_failu
 
     fail.on_failure(failures.append)
     app.queue("jobs").task(name="other")(lambda: None)
-    start_released_worker()
+    start_released_worker("python")
     job = fail.enqueue(5)
     until(lambda: job.status().state == "dead")
     beside([Worker(app)], lambda: until(lambda: failures))
     assert [(each.id, each.args) for each in failures] == [(job.id, {"n": 5})]
 
 
-def test_a_worker_of_the_latest_release_shares_a_queue_and_hands_over(lanemq, start_released_worker, own, tmp_path):
+@pytest.mark.parametrize("language", ["python", "tasks"])
+def test_a_worker_of_the_latest_release_shares_a_queue_and_hands_over(
+    language, lanemq, start_released_worker, own, tmp_path
+):
     client, pushes = lanemq.client, {}
 
     def add(n, lane, task="work", **args):
@@ -88,7 +148,10 @@ def test_a_worker_of_the_latest_release_shares_a_queue_and_hands_over(lanemq, st
     for n in range(20):
         add(n, n % 2, gate=str(tmp_path / "first"), reports=True)
     add(20, 0, task="fail")
-    workers = old, new = start_released_worker(concurrency=1, grace=0), own(WorkerProgram("python", concurrency=1))
+    workers = old, new = (
+        start_released_worker(language, concurrency=1, grace=0),
+        own(WorkerProgram(language, concurrency=1)),
+    )
     for worker in workers:
         until(lambda worker=worker: worker.jobs("start"), worker.output)
     (tmp_path / "first").touch()
