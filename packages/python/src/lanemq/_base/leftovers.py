@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import inspect
 from contextvars import ContextVar
 from typing import Any
 
-_GATHER_CALLBACK = "gather.<locals>._done_callback"
-_SHIELD_CALLBACK = "shield.<locals>._inner_done_callback"
+from .internals import is_left_over
+
 # A task that was being cancelled by its own `asyncio.timeout` goes on afterwards.
 _CANCEL_AGAIN_SECONDS = 0.1
 
@@ -41,28 +40,10 @@ def track_tasks(loop: asyncio.AbstractEventLoop) -> None:
             loop.create_task = _CreateTask(loop)  # type: ignore[method-assign]
 
 
-def _is_left_over(task: asyncio.Task[Any]) -> bool:
-    """Its `gather` has ended, and nothing else waits for it, as another job may for a shared download.
-
-    asyncio has no public link from a task to those that wait for it. Their callbacks are the only one.
-    """
-    has_outlived_gather = False
-    for callback, _ in getattr(task, "_callbacks", None) or ():
-        name = getattr(callback, "__qualname__", None)
-        if name in (_GATHER_CALLBACK, _SHIELD_CALLBACK):
-            outer = inspect.getclosurevars(callback).nonlocals.get("outer")
-            if outer is None or not outer.done():
-                return False
-            has_outlived_gather |= name == _GATHER_CALLBACK
-        elif isinstance(getattr(callback, "__self__", None), asyncio.Task):
-            return False
-    return has_outlived_gather
-
-
 async def end_leftovers(tasks: set[asyncio.Task[Any]]) -> None:
     """Cancels them, as a `TaskGroup` does. One that is left to finish could wait forever for the one that failed."""
     # One that ends may leave those of its own `gather` behind.
-    while leftovers := [task for task in tasks if _is_left_over(task)]:
+    while leftovers := [task for task in tasks if is_left_over(task)]:
         for task in leftovers:
             # A second cancellation would interrupt its clean-up.
             if not task.cancelling():

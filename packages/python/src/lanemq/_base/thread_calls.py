@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import sys
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Executor, Future
-from contextvars import Context, ContextVar
-from types import FrameType
+from contextvars import ContextVar
 from typing import Any
 
 from . import orm
-
-_ANYIO = "anyio._backends._asyncio"
+from .internals import has_anyio_call
 
 
 class ThreadCalls:
@@ -30,22 +27,7 @@ class ThreadCalls:
         """After a success only cancelled calls count, because a task may start one that is meant to outlive it."""
         if has_succeeded:
             return any(awaited.cancelled() for awaited in list(self._calls.values()))
-        return bool(self._calls) or (
-            _ANYIO in sys.modules and any(map(self._is_anyio_call, sys._current_frames().values()))
-        )
-
-    def _is_anyio_call(self, frame: FrameType | None) -> bool:
-        """AnyIO, and so Starlette's `run_in_threadpool`, has its own threads, which run in the caller's context."""
-        callee = None
-        while frame is not None:
-            module = frame.f_globals.get("__name__")
-            # In some versions, an idle thread still holds the context of its last call.
-            if module == _ANYIO and callee != "queue":
-                context = frame.f_locals.get("context")
-                if isinstance(context, Context) and context.get(current_calls) is self:
-                    return True
-            callee, frame = module, frame.f_back
-        return False
+        return bool(self._calls) or has_anyio_call(current_calls, self)
 
 
 current_calls: ContextVar[ThreadCalls | None] = ContextVar("current_calls", default=None)

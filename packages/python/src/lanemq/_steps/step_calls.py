@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from datetime import datetime
 from typing import Any, Literal, ParamSpec, TypeAlias, TypeVar, overload
 
-from .._base.drivers import run_blocking
+from .._base.drivers import is_in_event_loop, run_blocking
 from .._base.durations import Duration, seconds, timing
 from .._base.errors import DeadLetter
 from .._client.message import Message
@@ -246,9 +246,9 @@ class SyncSteps:
 
 def _check_form(call: str, *, is_async: bool) -> None:
     """Otherwise a plain `def` would skip the call without a sign, and a coroutine would block its loop."""
-    if is_async and asyncio._get_running_loop() is None:
+    if is_async and not is_in_event_loop():
         raise DeadLetter(f"job.{call} is for coroutines: in a plain def, call job.sync.{call}")
-    if not is_async and asyncio._get_running_loop() is not None:
+    if not is_async and is_in_event_loop():
         raise DeadLetter(f"job.sync.{call} would block the event loop: in a coroutine, await job.{call}")
 
 

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 from .._base import orm
 from .._base.clock import monotonic
-from .._base.drivers import BlockingDriver, driver
+from .._base.drivers import BlockingDriver, driver, is_in_event_loop
 from .._base.errors import DeadLetter, EventTimeout, Suspended, Wait
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
@@ -329,7 +329,7 @@ class Steps:
 
 
 def _current_task() -> asyncio.Task[Any] | None:
-    return asyncio.current_task() if asyncio._get_running_loop() else None
+    return asyncio.current_task() if is_in_event_loop() else None
 
 
 async def _call(name: str, call: functools.partial[Any]) -> Any:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import math
 import re
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from .._base.clock import monotonic
 from .._base.durations import Duration, seconds
@@ -25,12 +26,10 @@ from .._tasks.job import Job
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
+from .health_server import Page, serve_pages
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
 from .processes import ProcessExecutor, import_path
 from .unknown_tasks import UnknownJobs
-
-if TYPE_CHECKING:
-    from aiohttp import web
 
 T = TypeVar("T")
 
@@ -88,7 +87,7 @@ class Worker(Consumer):
         self._parents = Parents(app.client)
         self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
         self._health_address = (health_host, health_port)
-        self._health_server: web.BaseRunner | None = None
+        self._health_server: asyncio.Server | None = None
         self._sweeps: list[asyncio.Task[None]] = []
         tasks = [task for queue in self._queues.values() for task in _handled_tasks(queue)]
         self._metrics = Metrics((task.queue.name, task.name) for task in tasks)
@@ -214,9 +213,10 @@ class Worker(Consumer):
         for sweep in self._sweeps:
             sweep.cancel()
         await super()._shut_down()
-        closing = [self._processes.retire_idle(), *([self._health_server.cleanup()] if self._health_server else [])]
+        if self._health_server is not None:
+            self._health_server.close()
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(asyncio.gather(*closing), 1.5)
+            await asyncio.wait_for(self._processes.retire_idle(), 1.5)
 
     def _count_running(self, *, only_hung: bool = False) -> Counter[TaskKey]:
         counts: Counter[TaskKey] = Counter()
@@ -249,26 +249,14 @@ class Worker(Consumer):
 
     async def _serve_health(self) -> None:
         host, port = self._health_address
-        if port is None:
-            return
-        from aiohttp import web
+        if port is not None:
+            pages = {"/health": self._health_page, "/metrics": lambda: Page(200, CONTENT_TYPE, self.metrics())}
+            self._health_server = await serve_pages(host, port, pages)
 
-        async def respond(request: web.BaseRequest) -> web.Response:
-            if request.path == "/metrics":
-                return web.Response(body=self.metrics().encode(), headers={"Content-Type": CONTENT_TYPE})
-            if request.path != "/health":
-                return web.Response(status=404)
-            problem = self.problem
-            body = {"healthy": problem is None, "problem": problem, "running": len(self._running)}
-            return web.json_response(body, status=503 if problem else 200)
-
-        self._health_server = web.ServerRunner(web.Server(respond, access_log=None), shutdown_timeout=1)
-        await self._health_server.setup()
-        # asyncio binds "::" for IPv6 alone, and None for every family. Port 0 would differ between them.
-        await web.TCPSite(self._health_server, None if host == "::" and port else host, port).start()
-        log.info(
-            "serving http://%s:%d/health", f"[{host}]" if ":" in host else host, self._health_server.addresses[0][1]
-        )
+    def _health_page(self) -> Page:
+        problem = self.problem
+        body = {"healthy": problem is None, "problem": problem, "running": len(self._running)}
+        return Page(503 if problem else 200, "application/json; charset=utf-8", json.dumps(body))
 
 
 def _handled_tasks(queue: Queue) -> list[Task[..., Any]]:

@@ -1,0 +1,74 @@
+"""All code that reads the private parts of asyncio and AnyIO, which any of their versions may change.
+
+Each check then returns False. So nothing is cancelled or waited for by mistake, and the job keeps its own outcome.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+from collections.abc import Callable
+from contextvars import Context, ContextVar
+from types import FrameType
+from typing import Any, ParamSpec, cast
+
+from .runtime import log
+
+P = ParamSpec("P")
+
+_GATHER_CALLBACK = "gather.<locals>._done_callback"
+_SHIELD_CALLBACK = "shield.<locals>._inner_done_callback"
+_ANYIO = "anyio._backends._asyncio"
+
+
+def _false_on_error(check: Callable[P, bool]) -> Callable[P, bool]:
+    has_warned = False
+
+    def guarded(*args: P.args, **kwargs: P.kwargs) -> bool:
+        nonlocal has_warned
+        try:
+            return check(*args, **kwargs)
+        except Exception as error:
+            if not has_warned:
+                has_warned = True
+                log.warning("with this asyncio or AnyIO, work that a failed job leaves behind may go on: %r", error)
+            return False
+
+    return guarded
+
+
+@_false_on_error
+def is_left_over(task: asyncio.Task[Any]) -> bool:
+    """Its `gather` has ended, and nothing else waits for it, as another job may for a shared download.
+
+    asyncio has no public link from a task to those that wait for it. Their callbacks are the only one.
+    """
+    has_outlived_gather = False
+    for callback, _ in cast(Any, task)._callbacks or ():
+        name = getattr(callback, "__qualname__", None)
+        if name in (_GATHER_CALLBACK, _SHIELD_CALLBACK):
+            outer = inspect.getclosurevars(callback).nonlocals.get("outer")
+            if outer is None or not outer.done():
+                return False
+            has_outlived_gather |= name == _GATHER_CALLBACK
+        elif isinstance(getattr(callback, "__self__", None), asyncio.Task):
+            return False
+    return has_outlived_gather
+
+
+@_false_on_error
+def has_anyio_call(variable: ContextVar[Any], value: object) -> bool:
+    """Whether one of AnyIO's threads, as for Starlette's `run_in_threadpool`, runs in a context with this value."""
+    frame: FrameType | None
+    for frame in sys._current_frames().values() if _ANYIO in sys.modules else ():
+        callee = None
+        while frame is not None:
+            module = frame.f_globals.get("__name__")
+            # In some versions, an idle thread still holds the context of its last call.
+            if module == _ANYIO and callee != "queue":
+                context = frame.f_locals.get("context")
+                if isinstance(context, Context) and context.get(variable) is value:
+                    return True
+            callee, frame = module, frame.f_back
+    return False
