@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._base.runtime import log, runtime, until
+from .._transport.resend import in_parts, is_too_large, through_outage
 from .._transport.transport import Request, Transport
 from .._values.encoding import to_json, with_field
 from .message import RESULT_ERROR, Ack, Message
@@ -99,27 +100,38 @@ class Acks:
             self._sender = None
 
     async def _send(self, batch: list[_Entry]) -> list[dict[str, Any]]:
+        rows: list[dict[str, Any]] = []
+
+        def give_up_if_old(error: LaneError) -> None:
+            if monotonic() - batch[0].added_at > _RETRY_SECONDS:
+                raise error
+
+        async def send(part: list[_Entry]) -> None:
+            try:
+                rows.extend(await through_outage(lambda: self._post(part), give_up_if_old))
+            except LaneError as error:
+                if is_too_large(error) and len(part) > 1:
+                    # The broker or a proxy has a lower limit than the default.
+                    self._request_bytes_max = min(self._request_bytes_max, sum(len(each.text) for each in part) // 2)
+                    raise
+                if is_too_large(error) and len((short := _shortened(part[0])).text) < len(part[0].text):
+                    log.error("the result or error of %s was not stored whole: %s", short.message, error)
+                    await send([short])
+                else:
+                    rows.extend([{"success": False, "error": str(error)}] * len(part))
+
+        await in_parts(batch, send)
+        return rows
+
+    async def _post(self, batch: list[_Entry]) -> list[dict[str, Any]]:
         items = b"[%s]" % b",".join(entry.text for entry in batch)
         body = with_field({"consumerGroup": self._group}, "acknowledgments", items)
         has_text = any(entry.ack.error or entry.ack.result for entry in batch)
         request = Request("POST", "/api/v1/ack/batch", body, is_background=True, has_handler_text=has_text)
-        while True:
-            try:
-                rows = await self._transport.send(request)
-                if isinstance(rows, list) and len(rows) == len(batch):
-                    return rows
-                raise LaneError("the response to an ack has the wrong form", "bad_response")
-            except LaneError as error:
-                if error.status == 413 and len(batch) > 1:
-                    # The broker or a proxy has a lower limit than the default.
-                    self._request_bytes_max = min(self._request_bytes_max, len(body) // 2)
-                    return await self._send(batch[: len(batch) // 2]) + await self._send(batch[len(batch) // 2 :])
-                if error.status == 413 and len((short := _shortened(batch[0])).text) < len(batch[0].text):
-                    log.error("the result or error of %s was not stored whole: %s", short.message, error)
-                    return await self._send([short])
-                if not error.retriable or monotonic() - batch[0].added_at > _RETRY_SECONDS:
-                    return [{"success": False, "error": str(error)}] * len(batch)
-                await asyncio.sleep(error.retry_after or 0.25)
+        rows = await self._transport.send(request)
+        if not isinstance(rows, list) or len(rows) != len(batch):
+            raise LaneError("the response to an ack has the wrong form", "bad_response")
+        return rows
 
 
 def _shortened(entry: _Entry) -> _Entry:

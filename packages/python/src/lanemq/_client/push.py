@@ -13,6 +13,7 @@ from typing import Any, TypeAlias
 
 from .._base.durations import Duration, timing
 from .._base.errors import LaneError, Pushed
+from .._transport.resend import in_parts
 from .._transport.transport import Request, Transport, is_stored_in_part
 from .._values.encoding import check_names, to_json
 
@@ -103,7 +104,7 @@ async def push_all(
     stored: list[Pushed | None] = [None] * len(items)
     try:
         for indexes in _requests_for(items):
-            await _push_items(transport, options, items, is_new, indexes, stored)
+            await in_parts(indexes, lambda part: _push_items(transport, options, items, is_new, part, stored))
     except LaneError as error:
         error.stored = stored
         if any(stored):

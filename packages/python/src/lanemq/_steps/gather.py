@@ -179,14 +179,10 @@ class Gather:
                 push.headers[EVENT_HEADER] = f"{self._id}:{index}"
             pushes.append(push)
         with client._send_span(pushes) as trace_headers:
-
-            async def push_part(part: list[Push]) -> None:
-                parent._raise_if_stopped()
-                send = functools.partial(push_all, client._transport, part, trace_headers, ignore_max_size=True)
-                await self._log.through_outage(send)
-
             for batch in _batches(pushes, _PUSHES_MAX):
-                await in_parts(batch, push_part)
+                parent._raise_if_stopped()
+                send = functools.partial(push_all, client._transport, batch, trace_headers, ignore_max_size=True)
+                await self._log.through_outage(send)
         listed = [self._address(index)[:3] for index in range(min(len(self._jobs), _LISTED_CHILDREN))]
         await self._log.put(f"enqueued:{self._name}", to_json({"children": listed}))
 

@@ -17,7 +17,7 @@ from .._base.errors import NOT_APPLIED, DeadLetter, LaneError
 from .._base.runtime import log, runtime
 from .._client.client import Client
 from .._client.message import Message
-from .._transport.resend import is_too_large
+from .._transport.resend import in_parts, is_too_large, through_outage
 from .._transport.transport import Request
 from .._values.encoding import from_json, path
 
@@ -117,7 +117,8 @@ class Appender:
                     if batch and (size > _REQUEST_BYTES_MAX or entries > REQUEST_ENTRIES_MAX):
                         break
                     batch.append(self._appends.popleft())
-                await self._send(batch)
+                # One job's value must not fail the other jobs, so any refusal splits the batch.
+                await in_parts(batch, self._send, lambda _: True)
         finally:
             self._is_sending = False
 
@@ -128,9 +129,7 @@ class Appender:
             if error.retriable:
                 runtime().loop.call_later(error.retry_after or _RETRY_SECONDS, self._retry, batch)
             elif len(batch) > 1:
-                # One job's value, or a proxy's limit, must not fail the other jobs.
-                await self._send(batch[: len(batch) // 2])
-                await self._send(batch[len(batch) // 2 :])
+                raise
             else:
                 batch[0].outcome = error
                 batch[0].on_done()
@@ -246,12 +245,8 @@ class JobLog:
         raise outcome
 
     async def through_outage(self, call: Callable[[], Awaitable[T]]) -> T:
-        while True:
-            try:
-                return await call()
-            except LaneError as error:
-                if not error.retriable:
-                    raise
-                log.debug("%s waits for the broker: %s", self._job, error)
-                await driver().sleep(error.retry_after or _RETRY_SECONDS)
+        def end_if_stopped(error: LaneError) -> None:
+            log.debug("%s waits for the broker: %s", self._job, error)
             self._job._raise_if_stopped()
+
+        return await through_outage(call, end_if_stopped)

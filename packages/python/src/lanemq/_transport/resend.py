@@ -12,18 +12,25 @@ T = TypeVar("T")
 
 
 def is_too_large(error: BaseException | None) -> bool:
+    if isinstance(error, DeadLetter):
+        error = error.__cause__
     return isinstance(error, LaneError) and (error.code == "body_too_large" or error.status == 413)
 
 
-async def in_parts(items: list[T], send: Callable[[list[T]], Awaitable[object]]) -> None:
-    """Halves `items` for as long as the broker or a proxy refuses their size."""
+async def in_parts(
+    items: list[T],
+    send: Callable[[list[T]], Awaitable[object]],
+    should_split: Callable[[Exception], bool] = is_too_large,
+) -> None:
+    """Sends `items` in order, and halves them for as long as the broker or a proxy refuses their size."""
     try:
         await send(items)
+        return
     except (DeadLetter, LaneError) as error:
-        if len(items) < 2 or not (is_too_large(error) or is_too_large(error.__cause__)):
+        if len(items) < 2 or not should_split(error):
             raise
-        await in_parts(items[: len(items) // 2], send)
-        await in_parts(items[len(items) // 2 :], send)
+    await in_parts(items[: len(items) // 2], send, should_split)
+    await in_parts(items[len(items) // 2 :], send, should_split)
 
 
 async def through_outage(

@@ -17,7 +17,6 @@ from urllib.parse import urlencode
 
 from .._base.clock import monotonic
 from .._base.drivers import run_blocking
-from .._base.errors import LaneError
 from .._base.runtime import log
 from .._client.client import Client
 from .._client.message import DEFAULT_GROUP
@@ -167,7 +166,7 @@ class Sweeper:
                     pushed.add(row["id"])
                     if row["id"] not in self._pushed:
                         pushes.append(self._push_of(task, row))
-            await self._push(pushes)
+            await self._client.apush_many(pushes)
         self._pushed = pushed
 
     def _push_of(self, task: str, row: dict[str, Any]) -> Push:
@@ -175,16 +174,6 @@ class Sweeper:
         partition = f"{escape_account(None)}{SEPARATOR}{row['id']}"
         payload = {"task": task + TASK_SUFFIX, "args": args}
         return Push(self._queue + QUEUE_SUFFIX, payload, partition=partition, key=row["id"])
-
-    async def _push(self, pushes: list[Push]) -> None:
-        try:
-            if pushes:
-                await self._client.apush_many(pushes)
-        except LaneError as error:
-            if error.status != 413 or len(pushes) == 1:
-                raise
-            await self._push(pushes[: len(pushes) // 2])
-            await self._push(pushes[len(pushes) // 2 :])
 
     async def _read_cursors(self) -> None:
         cursors = {}
