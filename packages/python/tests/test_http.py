@@ -17,7 +17,14 @@ from lanemq import App, Client, LaneError
 
 OK = b"HTTP/1.1 200 OK\r\nCache-Control: no-store\r\n"
 WHOLE = OK + b"Content-Length: 7\r\n\r\n" + b'{"a":1}'
+CHUNKED = OK + b"Transfer-Encoding: chunked\r\n\r\n"
+FIELDS = [b"X: a\r\n b\r\n\tc\r\n", b"X:\r\n", b"X: \xe9\r\n", b"Cache-Control: private\r\n"]
+GZIPPED = gzip.compress(b'{"a":1}')
 ENCODED = [
+    (b"identity", b'{"a":1}'),
+    (b"x-gzip", GZIPPED),
+    (b"gzip,\r\n deflate", zlib.compress(GZIPPED)),
+    (b"gzip\r\nContent-Encoding: deflate", zlib.compress(GZIPPED)),
     (b"gzip", gzip.compress(b'{"a":1}')),
     (b"GZip", gzip.compress(b'{"a"') + gzip.compress(b":1}")),
     (b"deflate", zlib.compress(b'{"a":1}')),
@@ -70,13 +77,32 @@ def test_each_form_of_response_is_read(own, call):
         b"HTTP/1.1 103 Early Hints\r\nContent-Encoding: gzip\r\n\r\n" + WHOLE,
         OK + b'Transfer-Encoding: chunked\r\n\r\n3\r\n{"a\r\n4\r\n":1}\r\n0\r\n\r\n',
         *(OK + b"Content-Encoding: %s\r\nContent-Length: %d\r\n\r\n%s" % (n, len(b), b) for n, b in ENCODED),
+        *(OK + field + WHOLE.removeprefix(OK) for field in FIELDS),
+        WHOLE.replace(b"\r\n", b"\n"),
+        WHOLE.replace(b"200 OK", b"200 "),
+        WHOLE.replace(b"Length: 7", b"Length:\r\n 7 "),
+        b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 199 Other\r\n\r\n" + WHOLE,
+        CHUNKED + b'3;a=b;c="d;"\r\n{"a\r\n04 ;e\r\n":1}\r\n0\r\nContent-Encoding: gzip\r\nX: a\r\n b\r\n\r\n',
+        OK + b"Transfer-Encoding: gzip, Chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(GZIPPED), GZIPPED),
         OK + b'\r\n{"a":1}',
     ]
     client = Client(own(Server(responses)).url, retry_for=0, timeout=10)
     assert [call(client, "request", "GET", "/x") for _ in responses] == [{"a": 1}] * len(responses)
 
 
-@pytest.mark.parametrize("response", [b"", WHOLE[:20], WHOLE[:-1], b"SSH-2.0\r\n"])
+@pytest.mark.parametrize(
+    "response",
+    [
+        b"",
+        WHOLE[:20],
+        WHOLE[:-1],
+        b"SSH-2.0\r\n",
+        CHUNKED + b"2\r\n{}\r\n",
+        OK + b"Content-Length: 2\r\nContent-Length: 3\r\n\r\n{} ",
+        OK + b"Content-Length: -2\r\n\r\n{}",
+        b"HTTP/1.1 101 Switching\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n",
+    ],
+)
 def test_a_broken_response_is_a_network_error(own, call, response):
     with pytest.raises(LaneError) as failure:
         call(Client(own(Server([response])).url, retry_for=0), "push", "q", 1)
@@ -173,3 +199,19 @@ def test_a_cancelled_call_leaves_no_response_for_the_next(lanemq):
 
     lanemq.client.configure("q")
     assert asyncio.run(main()).key == "k"
+
+
+def test_the_end_of_a_body_follows_rfc_9112(own):
+    empty = b"HTTP/1.1 204 No Content\r\nCache-Control: no-store\r\nContent-Length: 7\r\n\r\n"
+    server = own(Server([empty, OK + b"Transfer-Encoding: gzip\r\n\r\n" + GZIPPED], [WHOLE.replace(b"1.1", b"1.0")]))
+    client = Client(server.url, retry_for=0)
+    assert [client.request("GET", "/x") for _ in range(3)] == [None, {"a": 1}, {"a": 1}]
+
+
+@pytest.mark.parametrize(("status", "code"), [(200, "network"), (413, "body_too_large")])
+def test_a_coding_that_the_client_has_not_asked_for_is_named(own, status, code):
+    server = own(Server([b"HTTP/1.1 %d X\r\nContent-Encoding: br\r\nContent-Length: 1\r\n\r\n;" % status]))
+    with pytest.raises(LaneError, match="coding 'br'") as failure:
+        Client(server.url, retry_for=0).request("GET", "/x")
+    assert failure.value.code == code
+    assert "Accept-Encoding: identity" in server.heads[0]

@@ -571,3 +571,32 @@ def test_a_job_and_those_who_wait_for_it_outlast_a_long_outage(tmp_path, own, ca
             assert (await waiting)[0] == "done"
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("status", [200, 404, 502, 503])
+def test_a_worker_and_a_consumer_start_during_the_outage_of_a_proxy(broker, own, status):
+    proxies, name, received = [own(Proxy(broker.url)) for _ in range(2)], f"early-{status}", []
+    for proxy in proxies:
+        proxy.page = (status, {}, b"<html>no route</html>")
+    app = App(proxies[0].url, retry_for=0)
+    task = app.queue(name, lease=7).task(name="work")(lambda: "done")
+
+    def test():
+        for proxy in proxies:
+            until(lambda proxy=proxy: proxy.pages_sent >= 2)
+            proxy.page = None
+        assert task.enqueue().result(60) == "done"
+        until(lambda: received)
+
+    beside([Worker(app), Client(proxies[1].url).consume(name, received.append, group="other")], test)
+    assert app.client.configure(name)["options"]["leaseTime"] == 7
+
+
+def test_enqueue_many_keeps_its_order_under_a_lowered_body_limit(own, tmp_path):
+    app = App(own(Broker(tmp_path, "--max-body-bytes", "2KiB")).url)
+    task = app.queue("docs").task(name="work", lane="a")(lambda text: None)
+    jobs = app.enqueue_many(task.prepare("x" * 300) for _ in range(30))
+    assert [job.status().offset for job in jobs] == list(range(30))
+    with pytest.raises(LaneError) as failure:
+        app.enqueue_many(task.prepare("x" * size) for size in (1, 3000, 1))
+    assert (failure.value.status, list(map(bool, failure.value.stored))) == (413, [True, False, False])

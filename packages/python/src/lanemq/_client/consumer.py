@@ -96,7 +96,8 @@ class Consumer(Scheduler):
 
     def _start(self) -> Future[None]:
         if self._ended is not None:
-            raise RuntimeError("a worker can run only once")
+            raise RuntimeError("a worker can run only once: create a new one for each start of the application")
+        self._transport.has_consumer = True
         self._io = runtime()
         self._loop_executor = LoopExecutor(self._handler_ended)
         self._executors = self._create_executors()

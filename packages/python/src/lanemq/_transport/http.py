@@ -25,6 +25,8 @@ _NEXT_IP_SECONDS = 2.0
 _IDLE_SECONDS = 15.0
 _ABANDON_CHECK_SECONDS = 0.25
 _READ_BYTES = 64 * 1024
+# In the order in which a recipient removes their codings.
+_CODING_FIELDS = ("transfer-encoding", "content-encoding")
 
 
 def is_from_signal_handler(error: OSError) -> bool:
@@ -63,8 +65,27 @@ class Deadline(NamedTuple):
 
 @functools.lru_cache(maxsize=16)
 def _decode_headers(lines: tuple[tuple[bytes, bytes], ...]) -> Mapping[str, str]:
-    """Most responses have the headers of the one before."""
-    return {name.decode("latin-1").lower(): value.decode("latin-1").strip() for name, value in lines}
+    """Most responses have the headers of the one before. Of a repeated field the first counts, except for codings."""
+    headers: dict[str, str] = {}
+    for raw_name, raw_value in lines:
+        name, value = raw_name.decode("latin-1").lower().strip(), raw_value.decode("latin-1").strip()
+        if name not in headers:
+            headers[name] = value
+        elif name in _CODING_FIELDS:
+            headers[name] += f",{value}"
+    return headers
+
+
+def _decompress(body: bytes, coding: str) -> bytes:
+    if coding in ("gzip", "x-gzip"):
+        return gzip.decompress(body)
+    if coding == "deflate" and body:
+        # Some servers leave out the header of the zlib format.
+        return zlib.decompress(body, zlib.MAX_WBITS if body[0] & 0x0F == zlib.DEFLATED else -zlib.MAX_WBITS)
+    if coding in ("br", "zstd", "compress", "x-compress"):
+        raise ValueError(f"the coding {coding!r} is not supported, so turn it off in the proxy")
+    # The parser has removed `chunked`, and some servers name a character set here.
+    return body
 
 
 class Response:
@@ -78,11 +99,14 @@ class Response:
     def __init__(self, *, has_body: bool) -> None:
         self.headers: Mapping[str, str] = {}
         self._has_body = has_body
-        self._header_lines: dict[bytes, bytes] = {}
+        self._header_lines: list[tuple[bytes, bytes]] = []
         self._chunks: list[bytes] = []
-        self.on_header = self._header_lines.setdefault
         self.on_body = self._chunks.append
         self._parser = httptools.HttpResponseParser(self)
+        # RFC 9112 has a client accept folded fields, and lets it accept a bare LF. They endanger only intermediaries.
+        self._parser.set_dangerous_leniencies(
+            lenient_headers=True, lenient_optional_cr_before_lf=True, lenient_spaces_after_chunk_size=True
+        )
 
     def feed(self, data: bytes) -> None:
         """Empty data means that the connection has ended."""
@@ -97,7 +121,11 @@ class Response:
                     raise raised from None
                 if not self.is_complete:
                     raise ConnectionError(f"the response is not valid HTTP: {error}") from None
-        elif self.status < 200 or "content-length" in self.headers or "transfer-encoding" in self.headers:
+        elif (
+            self.status < 200
+            or "content-length" in self.headers
+            or self._codings("transfer-encoding")[:1] == ["chunked"]
+        ):
             raise ConnectionError("the server closed the connection")
         else:
             self.is_complete = True
@@ -105,17 +133,24 @@ class Response:
             del self._parser  # It refers back to this object.
             self.body = self._decoded(b"".join(self._chunks))
 
+    def _codings(self, field: str) -> list[str]:
+        """The last applied comes first."""
+        return self.headers[field].lower().replace(",", " ").split()[::-1] if field in self.headers else []
+
     def _decoded(self, body: bytes) -> bytes:
-        encoding = self.headers.get("content-encoding", "").lower()
-        if not body or encoding not in ("gzip", "deflate"):
-            return body
         try:
-            if encoding == "gzip":
-                return gzip.decompress(body)
-            # Some servers leave out the header of the zlib format.
-            return zlib.decompress(body, zlib.MAX_WBITS if body[0] & 0x0F == zlib.DEFLATED else -zlib.MAX_WBITS)
-        except (zlib.error, gzip.BadGzipFile, EOFError) as error:
-            raise ConnectionError(f"the response cannot be decompressed: {error}") from None
+            for field in _CODING_FIELDS if body else ():
+                body = functools.reduce(_decompress, self._codings(field), body)
+        except (zlib.error, gzip.BadGzipFile, EOFError, ValueError) as error:
+            reason = f"the response cannot be decompressed: {error}"
+            if self.status < 300:
+                raise ConnectionError(reason) from None
+            # The status, such as 413, still says what to do.
+            return reason.encode()
+        return body
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        self._header_lines.append((name, value))
 
     def on_message_begin(self) -> None:
         if self.is_complete:
@@ -124,7 +159,7 @@ class Response:
     def on_headers_complete(self) -> None:
         self.status = self._parser.get_status_code()
         self.is_complete = self.status >= 200 and not self._has_body
-        self.headers = _decode_headers(tuple(self._header_lines.items()))
+        self.headers = _decode_headers(tuple(self._header_lines))
         # After an interim response, such as 103, the final one follows.
         self._header_lines.clear()
 

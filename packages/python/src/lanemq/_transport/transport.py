@@ -35,6 +35,10 @@ _WARNINGS_MAX = 100
 # A long poll that fails after this time had been accepted, so its token was valid.
 _PARKED_SECONDS = 0.5
 _FIRST_STEP = Step()
+# Without Accept-Encoding, a proxy may choose any coding.
+_DEFAULT_HEADERS = {"Content-Type": "application/json", "Accept-Encoding": "identity", "User-Agent": "lanemq-python"}
+# From a proxy, these point to the client's settings, and waiting would not help.
+_MISCONFIGURED_STATUSES = (301, 308, 400, 401, 403)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -81,6 +85,8 @@ class Transport:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._current: tuple[object, _Sender] | None = None
+        self.has_consumer = False
+        """If so, a proxy's page counts as an outage, not as a wrong URL, even before a broker has responded."""
 
     async def send(self, request: Request) -> Any:
         """Returns the parsed body of a 2xx response."""
@@ -88,6 +94,7 @@ class Transport:
         scope, current = (os.getpid(), test_broker), self._current
         if current is None or current[0] != scope:
             current = self._current = (scope, _Sender(self._settings, test_broker))
+        current[1].has_consumer = self.has_consumer
         return await current[1].send(request)
 
 
@@ -124,6 +131,8 @@ class _Tries:
 class _Sender:
     """Threads and event loops share it. What it remembers about the broker is a hint, and needs no lock."""
 
+    has_consumer = False
+
     def __init__(self, settings: Settings, test_broker: str | None) -> None:
         url, token = test_broker.split() if test_broker else (settings.url, settings.token)
         if url is None:
@@ -135,9 +144,7 @@ class _Sender:
         self._tls: TLSContext | ssl.SSLContext | None = None
         if any("https:" in each.lower() for each in urls):
             self._tls = settings.tls if isinstance(settings.tls, ssl.SSLContext) else TLSContext(settings.tls)
-        self._headers = _header_lines(
-            {"Content-Type": "application/json", "User-Agent": "lanemq-python", **settings.headers}
-        )
+        self._headers = _header_lines({**_DEFAULT_HEADERS, **settings.headers})
         self._calls = Limit(_CONCURRENT_CALLS_MAX)
         self._sessions: list[_Session] = []
         self._clock_offset = 0.0
@@ -247,7 +254,7 @@ class _Sender:
     ) -> tuple[LaneError, Literal["url", "request"] | None]:
         """Finds the cause of a response that is not a broker's: a wrong URL, a blocked request, or a lost route."""
         status = error.status
-        if not self._has_reached_broker:
+        if not self._has_reached_broker and (not self.has_consumer or status in _MISCONFIGURED_STATUSES):
             error.args = (f"no broker responded at {address.url}, so check the URL and any proxy: {error}",)
             error.outcome_unknown = status < 300 or status == 303 or (status >= 400 and status != 401)
             return error, "url"
