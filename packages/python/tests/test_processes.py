@@ -82,6 +82,8 @@ def test_a_task_that_a_process_would_not_find_is_refused(tasks):
     [
         (["missing:app"], "no module 'missing'"),
         (["processes:queue"], "no lanemq.App"),
+        (["processes", "--queue-concurrency", "brief"], "such as imports=2"),
+        (["processes", "--strict-order", "--queue-concurrency", "brief=1,mail=2"], "names 'mail'"),
         (["processes", "--grace", "x"], "not a duration"),
     ],
 )

@@ -19,6 +19,13 @@ from ._worker.reload import Reloader
 from ._worker.worker import LOG_FORMAT, Worker
 
 
+def _counts(text: str) -> list[tuple[str, int]]:
+    pairs = [part.rpartition("=") for part in text.split(",")]
+    if not all(name and count.isdecimal() for name, _, count in pairs):
+        raise argparse.ArgumentTypeError(f"expected a list such as imports=2,mail=50, got {text!r}")
+    return [(name, int(count)) for name, _, count in pairs]
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m lanemq")
     worker = parser.add_subparsers(required=True, metavar="worker").add_parser(
@@ -31,6 +38,8 @@ def _parser() -> argparse.ArgumentParser:
     add("app", metavar="MODULE:APP", help="the App, such as myapp.tasks:app")
     add("--concurrency", type=int, metavar="N", help="jobs at a time (default 10)")
     add("--queues", type=lambda names: names.split(","), metavar="A,B", help="default: every queue that has tasks")
+    add("--queue-concurrency", type=_counts, action="extend", metavar="A=N,B=N", help="give queues slots of their own")
+    add("--strict-order", action="store_true", help="give a free shared slot to the first queue that has a ready job")
     add("--grace", metavar="TIME", help="how long running jobs may go on after a signal (default 25s)")
     add("--unknown-task-wait", metavar="TIME", help="how long a job waits for a worker that has its task (default 15m)")
     add("--health-port", type=int, metavar="PORT", help="serve /health and /metrics on this port")

@@ -160,6 +160,9 @@ class Backend(BaseTaskBackend):
         client: Any = {name: value for name, value in self.options.items() if name in ClientOptions.__annotations__}
         self.app = _apps.setdefault((alias, repr(params)), _DjangoApp(self.options.get("url"), **client))
         self.app.backend = self
+        # Django keeps the queues in a set, but `strict_order` needs their order.
+        for name in params.get("QUEUES", ()):
+            self._queue(name)
         for task in list(_declared.values()):
             if task.backend == alias:
                 self._register(task)

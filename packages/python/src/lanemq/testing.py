@@ -164,7 +164,8 @@ class _Suspensions:
 class _DrainingWorker(Worker):
     def __init__(self, app: App, concurrency: int, suspensions: _Suspensions, *, shares_connections: bool) -> None:
         super().__init__(app, concurrency=1 if shares_connections else concurrency, grace=0, unknown_task_wait=0)
-        self._fetcher.long_poll_seconds = 0.02
+        for pool in self._pools:
+            pool.fetcher.long_poll_seconds = 0.02
         self._shares_connections = shares_connections
         self._suspensions = suspensions
         self._runs = 0

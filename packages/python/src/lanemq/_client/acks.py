@@ -51,6 +51,8 @@ class Acks:
         self._request_bytes_max = _REQUEST_BYTES_MAX
         self._entries: deque[_Entry] = deque()
         self._sender: asyncio.Task[None] | None = None
+        self._sent = 0
+        self._has_sent = asyncio.Event()
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -65,6 +67,13 @@ class Acks:
         self._entries.append(_Entry(ack.encode(message), message, ack, on_response, monotonic()))
         if self._sender is None:
             self._sender = runtime().spawn(self._send_all())
+
+    async def flush(self) -> None:
+        """Waits for the acks that have been added so far."""
+        target = self._sent + len(self._entries)
+        while self._sent < target:
+            self._has_sent.clear()
+            await self._has_sent.wait()
 
     async def flush_before(self, message: Message) -> None:
         """Waits for the acks of earlier messages in the partition, whose results a later ack would drop."""
@@ -93,6 +102,8 @@ class Acks:
                     entry.on_response(row["success"])
                     if row.get("dlq"):
                         self._on_dead_letter(entry.message)
+                self._sent += len(batch)
+                self._has_sent.set()
                 self._on_sent()
                 if 0 < len(self._entries) < _BATCH_SMALL:
                     await asyncio.sleep(_LINGER_SECONDS)

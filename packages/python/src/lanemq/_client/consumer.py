@@ -22,6 +22,7 @@ from .._base.runtime import log, runtime, until
 from .._transport.transport import Transport
 from .executors import Executor, LoopExecutor, ThreadExecutor
 from .message import Ack, Handler, Message, RunIn
+from .pools import Slots
 from .scheduler import Scheduler
 
 _STOP_CHECK_SECONDS = 0.05
@@ -48,7 +49,7 @@ class Consumer(Scheduler):
         grace: Duration,
         result_ttl: int = 3600,
     ) -> None:
-        super().__init__(transport, queues, route, group, concurrency, result_ttl)
+        super().__init__(transport, self._divide_slots(queues, concurrency), route, group, result_ttl)
         self._grace = seconds(grace)
         self._ended: Future[None] | None = None
         self._exit: Callable[[int], object] | None = None
@@ -147,6 +148,8 @@ class Consumer(Scheduler):
             while not self._is_stopping:
                 await asyncio.sleep(_STOP_CHECK_SECONDS)
             preparing.cancel()
+            for pool in self._pools:
+                pool.stop()
             if self._exit is not None:
                 # It needs no GIL, and also ends the wait for threads and `atexit` handlers that tasks have left behind.
                 with contextlib.suppress(OSError, ValueError, OverflowError, RuntimeError):
@@ -181,12 +184,15 @@ class Consumer(Scheduler):
             self._interrupt(lane, "shutdown")
         await until(lambda: not self._running, _CLEANUP_SECONDS)
         await until(lambda: not self._acks, _CLEANUP_SECONDS)
-        await self._fetcher.close()
+        await asyncio.gather(*(pool.fetcher.close() for pool in self._pools))
         await until(lambda: not self._acks, _CLEANUP_SECONDS / 4)
         for lane in self._running.values():
             log.error("%s is still running; once it or this process ends, it may be delivered again", lane.message)
 
     # What a task worker overrides
+
+    def _divide_slots(self, queues: Sequence[str], concurrency: int) -> list[Slots]:
+        return [Slots(concurrency, queues)]
 
     def _create_executors(self) -> dict[RunIn, Executor]:
         return {"loop": self._loop_executor, "thread": ThreadExecutor(self._handler_ended)}

@@ -1,4 +1,4 @@
-"""Pops for all slots and queues of a consumer, and takes only what can start soon."""
+"""Pops for the queues that share a pool of slots, and takes only what can start soon."""
 
 from __future__ import annotations
 
@@ -84,15 +84,28 @@ class Fetcher:
                 return
             self._sources.remove(source)
             self._sources.append(source)
-            self._start(source, min(capacity, _PARTITIONS_MAX), per_lane)
+            # After a failure no pop waits, so that the first response shows the end of an outage.
+            wait = 0 if source.has_backlog or self._has_failed else self.long_poll_seconds
+            self._start(source, min(capacity, _PARTITIONS_MAX), per_lane, wait, waits=not source.has_backlog)
+
+    def pop_now(self, queue: str, lanes: int) -> asyncio.Task[None]:
+        source = next(each for each in self._sources if each.queue == queue)
+        return self._start(source, min(lanes, _PARTITIONS_MAX), 1, 0, waits=False)
+
+    def unwatched(self) -> list[_Source]:
+        """The queues that have no long poll, and may get one."""
+        return [each for each in self._sources if not each.is_parked and monotonic() >= each.retry_at]
+
+    def watch_all(self) -> None:
+        for source in self.unwatched():
+            self._start(source, 1, 1, self.long_poll_seconds, waits=True)
 
     def _may_pop(self, source: _Source, now: float) -> bool:
         if now < source.retry_at:
             return False
         return self._prompt_pops < _CONCURRENT_POPS_MAX if source.has_backlog else not source.is_parked
 
-    def _start(self, source: _Source, width: int, per_lane: int) -> None:
-        waits = not source.has_backlog
+    def _start(self, source: _Source, width: int, per_lane: int, wait: float, *, waits: bool) -> asyncio.Task[None]:
         if waits:
             source.is_parked = True
         else:
@@ -110,11 +123,10 @@ class Fetcher:
                 self.occupied[source.queue] -= width
             self._on_pop_ended()
 
-        # After a failure no pop waits, so that the first response shows the end of an outage.
-        wait = self.long_poll_seconds if waits and not self._has_failed else 0
         pop = runtime().spawn(self._pop(source, width, per_lane, wait))
         self._pops.add(pop)
         pop.add_done_callback(ended)
+        return pop
 
     async def _pop(self, source: _Source, width: int, per_lane: int, wait: float) -> None:
         batch = min(width * per_lane, _AHEAD_MESSAGES_MAX)

@@ -9,7 +9,6 @@ import logging
 import math
 import os
 import socket
-from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
@@ -22,6 +21,7 @@ from .executors import Executor, LoopExecutor
 from .fetcher import Fetcher
 from .leases import Lane, Lease, ProgressReporter
 from .message import Ack, Handler, Message, RunIn, StopReason
+from .pools import Pool, Slots, StrictPool
 
 _TICK_SECONDS = 0.1
 # A message that has waited this long for its slot goes back to the broker, for another worker.
@@ -42,41 +42,42 @@ class Scheduler:
     def __init__(
         self,
         transport: Transport,
-        queues: Sequence[str],
+        slots: Sequence[Slots],
         route: Callable[[Message], Handler | Ack],
         group: str,
-        concurrency: int,
         result_ttl: int,
     ) -> None:
-        if not isinstance(concurrency, int) or concurrency < 1:
-            raise ValueError(f"concurrency must be a whole number of at least 1, got {concurrency!r}")
         self._transport = transport
         self._route = route
         """Gives the handler of a message, or the ack of one that cannot run."""
-        self._slots = concurrency
-        self._result_ttls = dict.fromkeys(queues, result_ttl)
+        self._slots = sum(each.count for each in slots)
         self._limited_deliveries: set[str] = set()
         """The queues that are known to have `maxDeliveries`."""
         self._acks = Acks(transport, group, self._before_acks, self._schedule, self._dead_lettered)
-        self._fetcher = Fetcher(
-            transport,
-            queues,
+        self._pools = [self._create_pool(each, group) for each in slots]
+        self._pool_of = {queue: pool for pool in self._pools for queue in pool.slots.queues}
+        self._result_ttls = dict.fromkeys(self._pool_of, result_ttl)
+        self._leases: set[Lease] = set()
+        self._running: dict[str, Lane] = {}
+        """By partition ID."""
+        self._redeliveries = 0
+        self._is_scheduled = False
+        self._is_ready = False
+        self._is_stopping = False
+        self._error: Exception | None = None
+
+    def _create_pool(self, slots: Slots, group: str) -> Pool:
+        fetcher = Fetcher(
+            self._transport,
+            slots.queues,
             {"consumerGroup": group, "subscriptionMode": "all", "consumer": f"{socket.gethostname()}:{os.getpid()}"},
             on_messages=self._accept,
             on_pop_ended=self._schedule,
             on_fatal=self._fail,
         )
-        self._leases: set[Lease] = set()
-        self._waiting: deque[Lane] = deque()
-        self._running: dict[str, Lane] = {}
-        """By partition ID, oldest first."""
-        self._redeliveries = 0
-        self._job_seconds = math.inf
-        """A moving average; infinite until it is measured."""
-        self._is_scheduled = False
-        self._is_ready = False
-        self._is_stopping = False
-        self._error: Exception | None = None
+        if slots.is_strict and len(slots.queues) > 1:
+            return StrictPool(slots, fetcher, self._begin, self._acks, self._schedule)
+        return Pool(slots, fetcher, self._begin)
 
     def stop(self) -> None:
         """Releases what has not started, and lets the rest finish within the grace time. Any thread may call it."""
@@ -116,16 +117,12 @@ class Scheduler:
     def _advance(self) -> None:
         self._is_scheduled = False
         now = monotonic()
-        while self._waiting and len(self._running) < self._slots:
-            self._begin(self._waiting.popleft(), now)
-        if self._is_stopping or not self._is_ready or self._acks.is_lagging:
-            return
-        oldest = next(iter(self._running.values()), None)
-        # A long job makes it uncertain when a slot is free, and a redelivered one may crash the process.
-        job_seconds = (
-            math.inf if self._redeliveries else max(self._job_seconds, now - oldest.started_at if oldest else 0)
-        )
-        self._fetcher.fetch(self._slots, self._slots - len(self._running) - len(self._waiting), job_seconds)
+        for pool in self._pools:
+            pool.start_waiting(now)
+        if self._is_ready and not self._is_stopping and not self._acks.is_lagging:
+            for pool in self._pools:
+                # A redelivered job may crash the process.
+                pool.fetch(now, may_prefetch=not self._redeliveries)
 
     async def _accept(self, queue: str, response: dict[str, Any], asked_at: float) -> None:
         global _suspect
@@ -138,7 +135,8 @@ class Scheduler:
                 lane = lease.lanes[partition_id] = Lane(lease, partition_id, now)
             wire["resultTtlSeconds"] = result_ttl
             lane.messages.append(self._message_type(queue, wire, self._post_progress))
-        is_refused = False
+        pool, is_refused = self._pool_of[queue], False
+        pool.arriving += 1
         try:
             if response.get("suspect"):
                 is_refused = _suspect is not None and bool(_suspect.lanes) and _suspect.is_live(now)
@@ -149,6 +147,7 @@ class Scheduler:
             if not self._is_stopping:
                 await lease.confirm()
         finally:
+            pool.arriving -= 1
             self._leases.add(lease)
             now = monotonic()
             for lane in list(lease.lanes.values()):
@@ -156,12 +155,14 @@ class Scheduler:
                 if is_refused or self._is_stopping:
                     self._end(lane, delay=1 if is_refused else None)
                 else:
-                    self._waiting.append(lane)
+                    pool.waiting.append(lane)
 
     def _release_waiting(self, before: float) -> None:
-        while self._waiting and self._waiting[0].since < before:
-            self._end(self._waiting.popleft())
-            self._job_seconds = math.inf
+        for pool in self._pools:
+            waiting = pool.waiting
+            while waiting and waiting[0].since < before and (self._is_stopping or pool.is_passed_over(waiting[0])):
+                self._end(waiting.popleft())
+                pool.job_seconds = math.inf
 
     # Running
 
@@ -188,7 +189,9 @@ class Scheduler:
         message._flush_acks, message._on_stop = self._acks.flush_before, self._stop_message
         lane.message, lane.handler, lane.started_at = message, handler, now
         self._running[lane.partition_id] = lane
-        self._fetcher.occupied[message.queue] += 1
+        pool = self._pool_of[message.queue]
+        pool.running[lane] = None
+        pool.fetcher.occupied[message.queue] += 1
         self._redeliveries += message._wire["deliveryAttempt"] > 1
         self._start_handler(lane, message)
 
@@ -270,13 +273,12 @@ class Scheduler:
 
     def _finish(self, lane: Lane, message: Message, ack: Ack) -> None:
         now = monotonic()
-        took = now - lane.started_at
-        self._job_seconds = (
-            took if self._job_seconds == math.inf else self._job_seconds + (took - self._job_seconds) / 8
-        )
+        pool, took = self._pool_of[message.queue], now - lane.started_at
+        pool.job_seconds = took if pool.job_seconds == math.inf else pool.job_seconds + (took - pool.job_seconds) / 8
         self._redeliveries -= message._wire["deliveryAttempt"] > 1
         del self._running[lane.partition_id]
-        self._fetcher.occupied[message.queue] -= 1
+        del pool.running[lane]
+        pool.fetcher.occupied[message.queue] -= 1
         lane.message = lane.reporter = None
         if message._is_acked_by_handler:
             if ack.status in ("failed", "dlq"):

@@ -8,17 +8,18 @@ import json
 import math
 import re
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from .._base.clock import monotonic
 from .._base.durations import Duration, seconds
 from .._base.errors import LaneError
-from .._base.runtime import log
+from .._base.runtime import log, warn_unused
 from .._client.consumer import Consumer
 from .._client.executors import Executor
 from .._client.leases import Lane
 from .._client.message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
+from .._client.pools import Slots
 from .._steps.job_log import Appender
 from .._steps.parents import PARENT_HEADER, Parents
 from .._tasks.app import App
@@ -36,6 +37,7 @@ T = TypeVar("T")
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _OUTCOMES = {"completed": "succeeded", "failed": "failed", "dlq": "dead", "retry": "retry_later"}
 _SIZE_UNITS = {"": 1, "b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
+_CONCURRENCY_DEFAULT = 10
 _HUNG_SECONDS = 5.0
 _UNHEALTHY_BLOCK_SECONDS = 30.0
 
@@ -46,6 +48,9 @@ class Worker(Consumer):
     `concurrency` is the number of jobs at a time, and `grace` how long they may go on after a stop. A job whose task is
     unknown waits for a newer worker for `unknown_task_wait`. With `health_port`, it serves `/health` and
     `/metrics`. A child process is replaced after `max_tasks_per_child` jobs, or above `max_memory_per_child`.
+
+    `queue_concurrency` gives queues slots of their own, beside the `concurrency` that the others share. With
+    `strict_order`, a free shared slot goes to the first of `queues` that has a ready job.
     """
 
     _message_type = Job
@@ -56,7 +61,9 @@ class Worker(Consumer):
         app: App,
         *,
         queues: Sequence[str] | None = None,
-        concurrency: int = 10,
+        concurrency: int = _CONCURRENCY_DEFAULT,
+        queue_concurrency: Mapping[str, int] | None = None,
+        strict_order: bool = False,
         grace: Duration = 25,
         unknown_task_wait: Duration = "15m",
         health_port: int | None = None,
@@ -74,15 +81,16 @@ class Worker(Consumer):
             raise ValueError(f"the app has no tasks in a queue {min(unknown)!r}, only in: {', '.join(served)}")
         if max_tasks_per_child is not None and (not isinstance(max_tasks_per_child, int) or max_tasks_per_child < 1):
             raise ValueError(f"max_tasks_per_child must be a whole number of at least 1, got {max_tasks_per_child!r}")
+        self._queue_concurrency, self._is_strict = dict(queue_concurrency or {}), strict_order
+        if unknown := self._queue_concurrency.keys() - names:
+            raise ValueError(f"queue_concurrency names {min(unknown)!r}, but the worker serves: {', '.join(names)}")
         self._queues = {name: app.queues[name] for name in names}
         self._sweepers: dict[str, Sweeper] = {}
         self._failure_queues: set[str] = set()
         for name in names:
             self._add_failure_queue(app.queues[name])
         transport = app.client._transport
-        super().__init__(
-            transport, list(self._queues), self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace
-        )
+        super().__init__(transport, names, self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace)
         self._appender = Appender(app.client)
         self._parents = Parents(app.client)
         self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
@@ -117,6 +125,19 @@ class Worker(Consumer):
         self._queues[failures.name] = failures
         self._failure_queues.add(failures.name)
         self._sweepers[queue.name] = Sweeper(queue, [task.name for task in handlers])
+
+    def _divide_slots(self, queues: Sequence[str], concurrency: int) -> list[Slots]:
+        def slots(count: int, names: list[str]) -> Slots:
+            ranked = []
+            for name in names:
+                ranked += [name + QUEUE_SUFFIX, name] if name in self._sweepers else [name]
+            return Slots(count, ranked, self._is_strict)
+
+        own = [slots(count, [name]) for name, count in self._queue_concurrency.items()]
+        shared = slots(concurrency, [name for name in queues if name not in self._queue_concurrency])
+        if not shared.queues and concurrency != _CONCURRENCY_DEFAULT:
+            warn_unused("concurrency", "every queue has slots of its own")
+        return [shared, *own] if shared.queues else own
 
     def _create_executors(self) -> dict[RunIn, Executor]:
         return {**super()._create_executors(), "process": self._processes}
@@ -239,7 +260,7 @@ class Worker(Consumer):
             return "it has stopped"
         if not self._is_ready:
             return "it is starting"
-        if self._fetcher.outage is not None:
+        if any(pool.fetcher.outage for pool in self._pools):
             return "the broker is unavailable"
         if self._loop_executor.blocked_for(monotonic()) > _UNHEALTHY_BLOCK_SECONDS:
             return "its event loop is blocked"

@@ -1,0 +1,113 @@
+"""Queues with slots of their own, and strict order."""
+
+import threading
+import time
+from collections import Counter
+
+import pytest
+from servers import beside, until
+
+from lanemq import Limits, Worker
+
+
+def recording(app, names, ran, then=lambda name: None):
+    def declare(name):
+        @app.queue(name).task(retries=0)
+        def work() -> None:
+            ran.append(name)
+            then(name)
+
+        return work
+
+    return map(declare, names)
+
+
+def is_idle(worker):
+    return not worker._leases and not any(pool.fetcher.unwatched() for pool in worker._pools)
+
+
+@pytest.mark.parametrize("strict_order", [False, True])
+def test_a_queue_has_its_own_slots_beside_the_shared_ones(app, strict_order):
+    ran, gate = [], threading.Event()
+    tasks = recording(app, ["imports", "a", "b"], ran, lambda _: gate.wait(60))
+    app.enqueue_many(task.prepare() for task in tasks for _ in range(8))
+    worker = Worker(app, concurrency=3, queue_concurrency={"imports": 2}, strict_order=strict_order)
+
+    def test():
+        until(lambda: len(ran) >= 5)
+        time.sleep(0.3)
+        started = Counter(ran)
+        gate.set()
+        assert (started["imports"], started.total()) == (2, 5)
+        until(lambda: len(ran) == 24)
+
+    beside([worker], test)
+    assert "lanemq_worker_slots 5\n" in worker.metrics()
+    for counts, reason in [({"b": 1}, "names 'b'"), ({"a": 0}, "at least 1")]:
+        with pytest.raises(ValueError, match=reason):
+            Worker(app, queues=["a"], queue_concurrency=counts)
+
+
+@pytest.mark.parametrize(("queues", "lane"), [(None, None), (["c", "a", "b"], "one")])
+def test_strict_order_holds_at_the_start_and_after_long_polls(app, queues, lane):
+    ran = []
+    tasks = list(recording(app, "abc", ran))
+    worker = Worker(app, concurrency=1, queues=queues, strict_order=True)
+
+    def enqueue():
+        app.enqueue_many(task.using(lane=lane).prepare() for task in tasks[::-1] for _ in range(5))
+
+    def test():
+        for _ in range(3):
+            until(lambda: len(ran) == 15 and is_idle(worker))
+            assert ran == [name for name in queues or "abc" for _ in range(5)]
+            ran.clear()
+            enqueue()
+
+    enqueue()
+    beside([worker], test)
+
+
+def test_an_urgent_job_overtakes_a_backlog_of_quick_ones(app):
+    ran = []
+    high, low = recording(app, ["high", "low"], ran, lambda name: name == "low" and high.enqueue())
+    worker = Worker(app, concurrency=1, strict_order=True)
+
+    def test():
+        until(lambda: is_idle(worker))
+        app.enqueue_many(low.prepare() for _ in range(20))
+        until(lambda: len(ran) == 40)
+
+    beside([worker], test)
+    assert ran == ["low", "high"] * 20
+
+
+def test_a_first_queue_at_its_limit_leaves_the_slots_to_the_next(app):
+    ran, gate = [], threading.Event()
+    app.queue("high", limits=Limits(concurrency=1))
+    tasks = recording(app, ["high", "low"], ran, lambda name: name == "high" and gate.wait(60))
+    app.enqueue_many(task.prepare() for task in tasks for _ in range(3))
+
+    def test():
+        until(lambda: Counter(ran) == {"high": 1, "low": 3})
+        gate.set()
+
+    beside([Worker(app, concurrency=2, strict_order=True)], test)
+
+
+@pytest.mark.parametrize("options", [{"concurrency": 1}, {"queue_concurrency": {"docs": 1}}])
+def test_a_failure_handler_has_the_slots_of_its_queue_and_goes_first(lanemq, app, options):
+    ran = []
+
+    def run(_):
+        if len(ran) == 1:
+            raise KeyError
+        until(lambda: lanemq.client.request("GET", "/api/v1/messages?queue=docs.on-failure")["messages"])
+
+    [work] = recording(app, ["docs"], ran, run)
+    work.on_failure(lambda failure: ran.append("failure"))
+    app.enqueue_many(work.prepare() for _ in range(5))
+    worker = Worker(app, strict_order=True, **options)
+    beside([worker], lambda: until(lambda: len(ran) == 6))
+    assert ran.index("failure") <= 2
+    assert "lanemq_worker_slots 1\n" in worker.metrics()
