@@ -19,6 +19,8 @@ export interface AckItem {
   readonly unhandled?: true;
   /** With `failed` or `retry`: milliseconds until the group's next delivery from this partition. Replaces the retry delay. */
   readonly delayMs?: number;
+  /** With `failed`: the number of retries that this message may have, in place of the queue's `retryLimit`. */
+  readonly retryLimit?: number;
   /**
    * With `retry`: suspends the message for `delayMs`, or until its log has `untilEvents` events, whichever comes first.
    * Its retries and deliveries then count from the start again.

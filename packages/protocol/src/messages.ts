@@ -139,6 +139,8 @@ export interface PeekGroup {
   readonly retryCount: number;
   /** Retries before the message is dead-lettered; null if failures are not counted. */
   readonly retryLimit: number | null;
+  /** The delay after the next failure, by the queue's `retrySchedule` or `retryDelay`; null if neither is set. */
+  readonly nextRetryDelayMs?: number | null;
   /** Deliveries of the group's next message. */
   readonly deliveryAttempts: number;
   /** Expired leases of the group's next message, under the retry policy `backoff`. */

@@ -8,7 +8,7 @@
  *
  * A property that is read may occur only once in its object. The caller has checked that the body is UTF-8.
  */
-import { type AckBody, type AckItem, limits } from '@lanemq/protocol';
+import { type AckBody, type AckItem, limits, queueOptionTable } from '@lanemq/protocol';
 import {
   type AckItems,
   type AckStatus,
@@ -60,6 +60,7 @@ export const ackFields = [
   'delayMs',
   'suspend',
   'untilEvents',
+  'retryLimit',
   'result',
   'resultTtlSeconds',
   'consumerGroup',
@@ -77,15 +78,17 @@ const property = {
   delayMs: 6,
   suspend: 7,
   untilEvents: 8,
-  result: 9,
-  resultTtlSeconds: 10,
-  consumerGroup: 11,
-  acknowledgments: 12,
-  answer: 13,
+  retryLimit: 9,
+  result: 10,
+  resultTtlSeconds: 11,
+  consumerGroup: 12,
+  acknowledgments: 13,
+  answer: 14,
 } as const;
 
 const delayName = asciiBytes('delayMs');
 const eventsName = asciiBytes('untilEvents');
+const limitName = asciiBytes('retryLimit');
 const resultName = asciiBytes('result');
 const countsWord = asciiBytes('"counts"');
 
@@ -123,6 +126,8 @@ interface OpenItem {
   /** −1 = none. */
   untilEvents: number;
   /** −1 = none. */
+  retryLimit: number;
+  /** −1 = none. */
   resultStart: number;
   resultEnd: number;
   resultTtlSeconds: number;
@@ -141,6 +146,7 @@ function openItem(): OpenItem {
     delayMs: -1,
     suspendAt: -1,
     untilEvents: -1,
+    retryLimit: -1,
     resultStart: -1,
     resultEnd: 0,
     resultTtlSeconds: limits.resultTtlSecondsDefault,
@@ -159,6 +165,7 @@ function clearItem(item: OpenItem): void {
   item.delayMs = -1;
   item.suspendAt = -1;
   item.untilEvents = -1;
+  item.retryLimit = -1;
   item.resultStart = -1;
   item.resultTtlSeconds = limits.resultTtlSecondsDefault;
 }
@@ -192,6 +199,8 @@ export class AckScan {
   private delaysMs: number[] | null = null;
   /** Null until an item suspends. */
   private suspensions: number[] | null = null;
+  /** Null until an item has a retry limit. */
+  private retryLimits: number[] | null = null;
   /** Null until an item has a result. */
   private results: (SentResult | null)[] | null = null;
 
@@ -296,6 +305,7 @@ export class AckScan {
       errors: this.errors,
       ...(this.delaysMs !== null && { delaysMs: this.delaysMs }),
       ...(this.suspensions !== null && { suspensions: this.suspensions }),
+      ...(this.retryLimits !== null && { retryLimits: this.retryLimits }),
       ...(this.results !== null && { results: this.results }),
       offsets: null,
     };
@@ -324,10 +334,11 @@ export class AckScan {
         p = scanner.value(p, depth);
         item.delayMs = readDelay(scanner.bytes, valueAt, p);
         if (depth === 1 && item.delayMs >= 0) [ownStart, ownEnd] = [nameAt, names.after - 1];
-      } else if (name === property.suspend || name === property.untilEvents) {
+      } else if (name === property.suspend || name === property.untilEvents || name === property.retryLimit) {
         const valueAt = p;
         p = scanner.value(p, depth);
-        if (name === property.untilEvents) item.untilEvents = readEvents(scanner.bytes, valueAt, p);
+        if (name === property.untilEvents) item.untilEvents = readCount(scanner.bytes, valueAt, p, 'untilEvents');
+        else if (name === property.retryLimit) item.retryLimit = readCount(scanner.bytes, valueAt, p, 'retryLimit');
         else if (scanner.bytes[valueAt] === ascii.lowerT) item.suspendAt = valueAt;
         if (depth === 1 && scanner.bytes[valueAt] !== ascii.lowerN) [ownStart, ownEnd] = [nameAt, names.after - 1];
       } else if (name === property.result || name === property.resultTtlSeconds) {
@@ -440,6 +451,10 @@ export class AckScan {
     if (defers) this.delaysMs ??= new Array<number>(i).fill(-1);
     else if (item.delayMs >= 0) this.unread.note(delayName, 0, delayName.length);
     this.delaysMs?.push(defers ? item.delayMs : -1);
+    const hasLimit = item.retryLimit >= 0 && item.status === ackStatus.failed;
+    if (hasLimit) this.retryLimits ??= new Array<number>(i).fill(-1);
+    else if (item.retryLimit >= 0) this.unread.note(limitName, 0, limitName.length);
+    this.retryLimits?.push(hasLimit ? item.retryLimit : -1);
     const hasResult = item.resultStart >= 0 && item.status === ackStatus.completed;
     if (hasResult) this.results ??= new Array<SentResult | null>(i).fill(null);
     else if (item.resultStart >= 0) this.unread.note(resultName, 0, resultName.length);
@@ -537,6 +552,7 @@ export class AckScan {
     this.delaysMs = null;
     this.results = null;
     this.suspensions = null;
+    this.retryLimits = null;
   }
 
   private allocate(size: number): void {
@@ -561,12 +577,14 @@ function readDelay(bytes: Uint8Array, from: number, to: number): number {
   throw new JsonError('value', from, `"delayMs" must be a number from 0 to ${limits.dueDelayMsMax}`);
 }
 
+const countsMax = { untilEvents: limits.logEntriesMax, retryLimit: queueOptionTable.retryLimit.max };
+
 /** −1 for null. */
-function readEvents(bytes: Uint8Array, from: number, to: number): number {
+function readCount(bytes: Uint8Array, from: number, to: number, name: keyof typeof countsMax): number {
   if (bytes[from] === ascii.lowerN) return -1;
-  const events = Number(textOf(bytes, from, to));
-  if (Number.isInteger(events) && events >= 0 && events <= limits.logEntriesMax) return Math.abs(events);
-  throw new JsonError('value', from, `"untilEvents" must be a whole number from 0 to ${limits.logEntriesMax}`);
+  const count = Number(textOf(bytes, from, to));
+  if (Number.isInteger(count) && count >= 0 && count <= countsMax[name]) return Math.abs(count);
+  throw new JsonError('value', from, `"${name}" must be a whole number from 0 to ${countsMax[name]}`);
 }
 
 function readTtl(bytes: Uint8Array, from: number, to: number): number {

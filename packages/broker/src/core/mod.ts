@@ -192,7 +192,7 @@ export {
   isWhollyExpired,
   type Trim,
 } from './decisions/retention.ts';
-export { isGivenUpText, retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';
+export { configuredWaitMs, isGivenUpText, retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';
 export { exceedsShare, freeMultiple } from './decisions/shared-bounds.ts';
 export { atomicRule, otherShard, unequalSeparators, unequalWidths, widthOf } from './decisions/spread.ts';
 export { cycleItemsRefusal, streamQueueRefusal, streamShardRefusal } from './decisions/spread-streams.ts';

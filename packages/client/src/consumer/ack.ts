@@ -36,7 +36,9 @@ export interface AckContext {
   /** Kept with the message if it becomes a dead letter. */
   readonly error?: string | Error;
   /** With `failed` or `retry`: the partition waits this long for its next delivery, instead of the queue's backoff. */
-  readonly delayMs?: number;
+  readonly delayMs?: number | undefined;
+  /** With `failed`: the number of retries that this message may have, in place of the queue's `retryLimit`. */
+  readonly retryLimit?: number | undefined;
   /** With `retry`: the delivery is not counted, because no handler has worked on the message. */
   readonly unhandled?: boolean;
   /** With `retry`: suspends the message for `delayMs`, or until its log has `untilEvents` events. */
@@ -95,7 +97,10 @@ export async function ackMessages(
   for (const item of items) client.leases.find(item.leaseId)?.ackedByProgram(item, answered);
   const outcome = await answered;
   warnOfRefused(client, group, items, outcome.results);
-  const dead = items.filter((item, index) => item.status === 'failed' && outcome.results[index].dlq);
+  // A caller that sets the limit expects the dead letter.
+  const dead = items.filter(
+    (item, index) => item.status === 'failed' && item.retryLimit === undefined && outcome.results[index].dlq,
+  );
   for (const { transactionId, partitionId, error = 'no reason was given' } of dead) {
     const text = `message ${transactionId} of group ${group} has no retries left and is a dead letter now: ${error}`;
     client.log.error('message.dead', text, { group, transactionId, partitionId, error });
@@ -179,7 +184,7 @@ export function ackItems(
   log: Log,
   messages: readonly Ackable[],
   status: AckStatus | boolean,
-  { error, delayMs, unhandled, suspend, untilEvents, result, resultTtl }: AckContext,
+  { error, delayMs, retryLimit, unhandled, suspend, untilEvents, result, resultTtl }: AckContext,
 ): OutgoingAck[] {
   const settings = resultSettings(resultTtl === undefined ? {} : { ttl: resultTtl });
   const items = messages.map((message) => {
@@ -190,6 +195,7 @@ export function ackItems(
     );
     if (suspend && item.status === 'retry')
       return { ...item, suspend, ...(untilEvents !== undefined && { untilEvents }) };
+    if (retryLimit !== undefined && item.status === 'failed') return { ...item, retryLimit };
     if (unhandled && item.status === 'retry') return { ...item, unhandled };
     return item.status === 'completed' ? withResult(log, item, message._result ?? result, settings) : item;
   });

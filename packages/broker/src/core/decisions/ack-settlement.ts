@@ -158,7 +158,7 @@ export class Settlement {
     const { cursor } = this;
     const { queue } = this.#subscription;
     const failures = !cursor.backoff || cursor.attemptOffset === offset ? cursor.retryCount : 0;
-    const hasRetry = nack.status === ackStatus.failed && failures < retriesMax(queue, cursor.backoff);
+    const hasRetry = nack.status === ackStatus.failed && failures < this.#retriesMax(nack);
     this.#nack = nack;
     if ((!hasRetry && nack.status !== ackStatus.retry) || this.#isCancelled(offset)) {
       this.#deadLetter(statuses, offset, { message: nack, error: nack.error ?? noText, retryCount: failures });
@@ -168,6 +168,10 @@ export class Settlement {
       const error = `${nack.error ?? noTextGivenBack} (${bound})`;
       this.#deadLetter(statuses, offset, { message: nack, error, retryCount: failures, wasLastDelivery: true });
     } else if (hasRetry) this.#charge(offset);
+  }
+
+  #retriesMax({ retryLimit }: MessageStatus): number {
+    return retryLimit >= 0 ? retryLimit : retriesMax(this.#subscription.queue, this.cursor.backoff);
   }
 
   /** Charges a failure. Under `backoff` the partition waits even when a message before the failed one comes first. */
@@ -213,12 +217,13 @@ export class Settlement {
     const { backoff, leaseEnd } = this.cursor;
     // Under `backoff` these messages have failed once, now. Otherwise failures belong to the cursor.
     const retryCount = backoff ? 0 : letter.retryCount;
-    const isExhausted = retryCount >= retriesMax(queue, backoff) || (backoff && queue.deliveriesMax === 1);
+    const isExhausted = (message: MessageStatus): boolean =>
+      retryCount >= this.#retriesMax(message) || (backoff && queue.deliveriesMax === 1);
     const lastCompleted = statuses.lastCompletedBelow(Number.POSITIVE_INFINITY);
     for (let offset = first + 1; offset <= leaseEnd; offset++) {
       const message = statuses.byOffset.get(offset);
       const isCompleted = message === undefined ? offset <= lastCompleted : message.status === ackStatus.completed;
-      if (message?.status === ackStatus.dlq || (message?.status === ackStatus.failed && isExhausted)) {
+      if (message?.status === ackStatus.dlq || (message?.status === ackStatus.failed && isExhausted(message))) {
         this.#file(offset, { message, error: message.error ?? letter.message.error ?? noText, retryCount });
       } else if (!isCompleted && !this.#isCancelled(offset)) return offset;
     }

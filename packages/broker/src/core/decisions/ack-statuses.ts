@@ -23,6 +23,8 @@ export interface MessageStatus {
   error: string | null;
   /** What a `retry` with `suspend` waits for. */
   suspension?: Suspension | undefined;
+  /** Replaces the queue's limit for this failure; −1 = none. */
+  retryLimit: number;
 }
 
 export class AckStatuses {
@@ -86,6 +88,7 @@ export class AckStatuses {
     const known = this.byOffset.get(offset);
     const delayMs = items.delaysMs?.[item] ?? -1;
     const events = items.suspensions?.[item] ?? -1;
+    const retryLimit = items.retryLimits?.[item] ?? -1;
     const suspension = events < 0 ? undefined : { delayMs, events };
     if (suspension === undefined) this.delayMs = Math.max(this.delayMs, delayMs);
     if (known === undefined) {
@@ -95,10 +98,12 @@ export class AckStatuses {
         status,
         error,
         suspension,
+        retryLimit,
       });
     } else if (byStrength.indexOf(status) > byStrength.indexOf(known.status)) {
       known.status = status;
       known.suspension = suspension;
+      known.retryLimit = retryLimit;
       known.error = error ?? known.error;
     } else known.error ??= error;
   }

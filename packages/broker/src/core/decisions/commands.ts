@@ -112,6 +112,8 @@ export interface AckItems {
   readonly delaysMs?: readonly number[];
   /** For each item that suspends its message, the number of events that ends the wait; else −1. Absent if none does. */
   readonly suspensions?: readonly number[];
+  /** `retryLimit` of each item; −1 = it has none. Absent if no item has one. */
+  readonly retryLimits?: readonly number[];
   /** The result of each item; null = it has none. Absent if no item has one. */
   readonly results?: readonly (SentResult | null)[];
   /** Offsets of the messages, whose ids are then not needed; null = the ids name them. */

@@ -49,6 +49,12 @@ export function nackWaitUs(queue: Queue, backoff: boolean, failures: number, isQ
   return retrySchedule[Math.min(failures, retrySchedule.length) - 1] * usPerMs;
 }
 
+/** The wait after a nack, in milliseconds, if an option of the queue sets it; null if it is the default. */
+export function configuredWaitMs(queue: Queue, backoff: boolean, failures: number): number | null {
+  const isSet = queue.retrySchedule.length > 0 || queue.isSet('retryDelay');
+  return isSet ? nackWaitUs(queue, backoff, failures, false) / usPerMs : null;
+}
+
 /** True when a message is given up after this many deliveries, and this many leases that ended without an answer. */
 export function isGivenUp(queue: Queue, deliveries: number, lostLeases: number): boolean {
   if (queue.deliveriesMax > 0 && deliveries >= queue.deliveriesMax) return true;

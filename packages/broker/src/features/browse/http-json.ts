@@ -114,6 +114,7 @@ function peekGroupJson({ group, lease, ...facts }: PeekGroup, times: Times): Jso
           },
     retryCount: facts.retryCount,
     retryLimit: facts.retriesMax,
+    nextRetryDelayMs: facts.nextRetryDelayMs,
     deliveryAttempts: facts.attemptCount,
     lostLeases: facts.lostCount,
     oneByOneThrough: facts.aloneThrough < 0 ? null : facts.aloneThrough,

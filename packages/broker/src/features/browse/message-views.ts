@@ -360,6 +360,7 @@ function viewGroup(state: BrokerState, group: string, standing: GroupStanding, b
           },
     retryCount: standing.retryCount,
     retriesMax: standing.retriesMax,
+    nextRetryDelayMs: standing.nextRetryDelayMs,
     attemptCount: standing.attemptCount,
     lostCount: standing.lostCount,
     aloneThrough: standing.aloneThrough,

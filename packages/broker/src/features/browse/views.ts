@@ -89,6 +89,7 @@ export interface PeekGroup {
   readonly retryCount: number;
   /** Charged failures after which the next one makes a dead letter; null = nothing is leased, charged or held back. */
   readonly retriesMax: number | null;
+  readonly nextRetryDelayMs: number | null;
   readonly attemptCount: number;
   /** Leases of the next message that ended without an answer, under the retry policy `backoff`. */
   readonly lostCount: number;

@@ -80,7 +80,9 @@ export const explanations: Readonly<Record<HoldKind, (lane: Lane) => ReasonView>
     ...workerOf(session, head),
     offset: claimedOffset(head),
     failures: standing.retryCount + standing.lostCount,
-    failuresMax: standing.retriesMax === null ? null : standing.retriesMax + 1,
+    // An ack's own `retryLimit` can take a message beyond the queue's.
+    failuresMax:
+      standing.retriesMax === null || standing.retryCount > standing.retriesMax ? null : standing.retriesMax + 1,
     lastError: session.schedule.notes.errorOf(head.row),
   }),
   damaged({ session, head, offset }) {

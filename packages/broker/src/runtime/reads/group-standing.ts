@@ -7,6 +7,7 @@ import type { BrokerState, HoldKind, Queue, Schedule, Subscription } from '../..
 import {
   accountHolds,
   claimBit,
+  configuredWaitMs,
   cursorBit,
   delayedUntilUs,
   groupHolds,
@@ -46,6 +47,7 @@ export interface GroupStanding {
    * Failures after which the next one makes the group give the message up; null = nothing is leased, charged or held.
    */
   readonly retriesMax: number | null;
+  readonly nextRetryDelayMs: number | null;
   readonly attemptCount: number;
   /** Leases of the next message that ended without an answer; counted under the retry policy `backoff`. */
   readonly lostCount: number;
@@ -180,13 +182,15 @@ export function standingOf(
     ready -= state.due.cancelledIn(pid, committed + 1, committed + ready);
   }
   if (lease === null && freeAtUs <= nowUs && heldUntilUs === 0) ready += again;
+  const retryCount = counts ? cursors.retryCount[claim] : 0;
   return {
     committed,
     comesAgain: (offset) => subscription !== undefined && again > 0 && revisits.holds(subscription.number, pid, offset),
     pending,
     processing,
     lease,
-    retryCount: counts ? cursors.retryCount[claim] : 0,
+    retryCount,
+    nextRetryDelayMs: configuredWaitMs(queue, backoff, retryCount + 1),
     retriesMax: claim < 0 ? null : retriesMax(queue, backoff),
     attemptCount: counts ? cursors.attemptCount[claim] : 0,
     lostCount: counts ? cursors.lostCount[claim] + lostLease : lostLease,
