@@ -36,13 +36,14 @@ export const LockOperationBodyShape: Shape = { fields: { op: 'string', name: 'st
 export const CallOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] } } };
 export const PushItemShape: Shape = { fields: { payload: 'any', data: 'any', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const BufferOptionsShape: Shape = { fields: { messageCount: 'Infinity number', timeMillis: 'Infinity number', maxSize: 'Infinity number', retryDelayMillis: 'number' } };
-export const QueenAckContextShape: Shape = { fields: { consumerGroup: 'string', group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } };
+export const QueenAckContextShape: Shape = { fields: { consumerGroup: 'string', group: 'string', error: 'Error string', delayMs: 'number', retryLimit: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } };
 export const PushOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string', signal: { has: ['addEventListener'] } } };
 export const PushEntryShape: Shape = { fields: { value: 'any', partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const ReadFromOptionsShape: Shape = { fields: { partitionBy: 'string', start: 'string' } };
 export const ResultOptionsShape: Shape = { fields: { ttl: 'string', asText: 'boolean' } };
 export const ConfigureSettingsShape: Shape = { fields: { mode: 'string' } };
-export const ConsumeOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function' } };
+export const PoolOptionsShape: Shape = { fields: { strictOrder: 'boolean' } };
+export const ConsumeOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function', pool: PoolOptionsShape } };
 export const FetchOptionsShape: Shape = { fields: { offsets: { fields: {}, values: 'number' }, after: { fields: {}, values: { fields: { offset: 'number', ts: 'string' } } }, maxBytes: 'number', waitMillis: 'number', once: 'boolean', signal: { has: ['addEventListener'] } } };
 export const FollowOptionsShape: Shape = { fields: { from: 'number string', onMissed: 'function', signal: { has: ['addEventListener'] } } };
 export const DueFilterShape: Shape = { fields: { from: 'number string', until: 'number string', limit: 'number', after: 'string' } };
@@ -56,7 +57,7 @@ export const ConsumeV1OptionsShape: Shape = { fields: { signal: { has: ['addEven
 export const JoinOptionsShape: Shape = { fields: { within: 'number', idleFlushMs: 'number' } };
 export const RunOptionsShape: Shape = { fields: { queryId: 'string', batchSize: 'number', maxPartitions: 'number', maxWaitMillis: 'number', subscriptionMode: 'string', subscriptionFrom: 'string', conflation: 'boolean', reset: 'boolean', consumerGroup: 'string', onError: 'function', abortSignal: { has: ['addEventListener'] }, url: 'string', bearerToken: 'string' } };
 export const SinkOptionsShape: Shape = { fields: { partition: 'function string' } };
-export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } };
+export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number', retryLimit: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } };
 export const MessageOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const CommitOptionsShape: Shape = { fields: { onDuplicate: 'string', signal: { has: ['addEventListener'] } } };
 
@@ -142,7 +143,7 @@ export const BrokerClient = {
   v1: [{ namespace: 'string' }],
   lock: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
   semaphore: [{ name: 'string', limit: 'number', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
-  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } } }, 'Promise', ['dryRun']],
+  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', retryLimit: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } } }, 'Promise', ['dryRun']],
   renew: [{ lease: { or: 'string', list: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'seconds?': 'number' }, 'Promise'],
   deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
   updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', narrowing],

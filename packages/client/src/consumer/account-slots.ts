@@ -14,16 +14,11 @@ export interface AccountTask {
 const longJobMillis = 200;
 
 export class AccountSlots {
-  readonly #slots: number;
   readonly #running = new Map<string, number>();
   readonly #shares = new Map<string, number>();
   /** When each running task began, oldest first. */
   readonly #beganAtMs = new Map<AccountTask, number>();
   #longUntilMs = 0;
-
-  constructor(slots: number) {
-    this.#slots = slots;
-  }
 
   /** True while a long job runs, and for as long again: other accounts catch up in that time. */
   get hasLongJobs(): boolean {
@@ -34,7 +29,7 @@ export class AccountSlots {
   }
 
   /** Sets the shares from the leases that are held now. They are rounded up, so every free slot can then be filled. */
-  divide(waiting: readonly AccountTask[]): void {
+  divide(slots: number, waiting: readonly AccountTask[]): void {
     const shares = this.#shares;
     shares.clear();
     let total = 0;
@@ -44,7 +39,7 @@ export class AccountSlots {
       total++;
     }
     for (const running of this.#running.values()) total += running;
-    for (const [account, leases] of shares) shares.set(account, Math.ceil((this.#slots * leases) / total));
+    for (const [account, leases] of shares) shares.set(account, Math.ceil((slots * leases) / total));
   }
 
   /** Removes and returns the oldest task whose account is below its share. Call `ended` when it has run. */

@@ -27,7 +27,6 @@
 
 import { accountOf, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
-import { afterTurn } from '../host.ts';
 import type { StandardSchema } from '../queues/schema.ts';
 import { AccountSlots, type AccountTask } from './account-slots.ts';
 import { ConsumerVoice } from './consumer-voice.ts';
@@ -39,6 +38,7 @@ import type { Message } from './message.ts';
 import type { PopSettings, PopTarget } from './pop.ts';
 import { batchMillis, rateLimited } from './pop-sizer.ts';
 import type { ResultSettings } from './results.ts';
+import { type PoolMember, type PoolOptions, SlotPool } from './slot-pool.ts';
 import { suspectPause } from './suspects.ts';
 
 /** Handles the messages of one pop. */
@@ -70,6 +70,8 @@ export interface ConsumeOptions {
    * unreachable broker. Default: the logger.
    */
   readonly onTrouble?: (error: unknown, messages: readonly WireMessage[]) => void;
+  /** @internal For the task worker. Consumers that are given the same object share their `concurrency`. */
+  readonly pool?: PoolOptions | undefined;
 }
 
 /** Callbacks for each handled message, or for each batch without `each()`. */
@@ -92,6 +94,8 @@ export interface ConsumerJob<T> {
 
 /** Time after which a partition gives up its slot, when the fetcher has overestimated the handler's speed. */
 const sliceMillis = 2 * batchMillis;
+/** How long a partition without a reserved slot may wait for one, before it goes back to the broker for other workers. */
+const unreservedMillis = 25;
 
 /**
  * Resolves when the consumer was stopped; rejects when the broker refuses for good (4xx, an answer of unknown shape).
@@ -129,7 +133,10 @@ interface Task<T> extends AccountTask {
   readonly messages: readonly WireMessage[];
 }
 
-class Consumer<T> {
+class Consumer<T> implements PoolMember {
+  slots: number;
+  running = 0;
+  readonly #pool: SlotPool;
   readonly #job: ConsumerJob<T>;
   readonly #state: ConsumerState;
   readonly #voice: ConsumerVoice;
@@ -140,13 +147,11 @@ class Consumer<T> {
   /** One watch per slot, created when the slot is first used. */
   readonly #watches: HandlerWatch[] = [];
   readonly #freeWatches: HandlerWatch[] = [];
-  #freeSlots: number;
-  readonly #accounts: AccountSlots;
+  readonly #accounts = new AccountSlots();
   /** Open deliveries that only wait for their acks. */
   #acking = 0;
   #redeliveries = 0;
   #lastMessageAtMs = 0;
-  #isScheduled = false;
   #fault: { readonly error: unknown } | null = null;
   #onEnded = () => {};
 
@@ -155,27 +160,49 @@ class Consumer<T> {
     const unlimited = Number.POSITIVE_INFINITY;
     this.#job = job;
     this.#state = { isStopped: false, isHurried: false, closesAtMs: unlimited, left: Math.floor(limit ?? unlimited) };
-    this.#freeSlots = Math.max(1, Math.floor(concurrency));
-    this.#accounts = new AccountSlots(this.#freeSlots);
+    const slots = Math.max(1, Math.floor(concurrency));
+    this.#pool = SlotPool.of(slots, job.options.pool);
+    this.slots = this.#pool.isShared ? 0 : slots;
     this.#voice = new ConsumerVoice(job.context, job.target, job.options.onTrouble);
     this.#fetcher = new Fetcher(job, this.#voice, {
       onFetched: (fetched) => this.#accept(fetched),
       onFatal: this.#fail,
       onPollEnded: () => {
-        if (this.#reservedSlots > 0) this.#fillSlots();
-        this.#schedule();
+        if (this.#reservedSlots > 0) this.fillSlots();
+        this.#pool.schedule();
       },
     });
   }
 
+  get committed(): number {
+    return this.running + this.#ready.length + this.#fetcher.expected;
+  }
+
+  get wanted(): number {
+    const mayPop = !this.#state.isStopped && this.#acking <= this.#job.settings.concurrency;
+    return mayPop && this.#fetcher.mayHaveBacklog ? Number.POSITIVE_INFINITY : this.committed;
+  }
+
+  get isFast(): boolean {
+    return this.#fetcher.sizer.prefetch(1) > 0;
+  }
+
+  get #freeSlots(): number {
+    return this.slots - this.running;
+  }
+
   async run(): Promise<void> {
     if (this.#state.left <= 0) return;
-    await this.#fetcher.checkStart();
+    // The check would make the members join in any order.
+    if (!this.#pool.isShared) await this.#fetcher.checkStart();
+    this.#pool.members.add(this);
     this.#lastMessageAtMs = performance.now();
     await new Promise<void>((resolve) => {
       this.#onEnded = resolve;
-      this.#advance();
+      this.advance();
+      if (this.#pool.isShared) this.#pool.schedule();
     });
+    this.#pool.members.delete(this);
     for (const watch of this.#watches) watch.close();
     if (this.#fault !== null) throw this.#fault.error;
   }
@@ -185,7 +212,7 @@ class Consumer<T> {
     for (const poll of this.#fetcher.polls) poll.stop();
     this.#giveBack(this.#ready.splice(0));
     this.#cutPolls();
-    this.#schedule();
+    this.#pool.schedule();
   }
 
   /** Stops because the client closes, which waits for handlers until `closesAtMs`. */
@@ -223,17 +250,7 @@ class Consumer<T> {
     }
   }
 
-  /** Advances at the end of the turn, so that slots freed together share a pop. */
-  #schedule(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    afterTurn(() => {
-      this.#isScheduled = false;
-      this.#advance();
-    });
-  }
-
-  #advance(): void {
+  advance(): void {
     const { isStopped, left } = this.#state;
     const { idleMillis, concurrency } = this.#job.settings;
     const { hasLongJobs } = this.#accounts;
@@ -243,13 +260,14 @@ class Consumer<T> {
     if (isStopped) {
       if (isQuiet) this.#onEnded();
     } else if (isIdle || (left <= 0 && this.#open.size === 0)) this.stop();
-    else if (this.#reservedSlots > 0 && left <= this.#ready.length) this.#fillSlots();
+    else if (this.#reservedSlots > 0 && left <= this.#ready.length) this.fillSlots();
     else if (this.#acking <= concurrency) {
       this.#fetcher.fetch({
+        slots: this.slots,
         free: this.#freeSlots - this.#ready.length,
         reserved: this.#reservedSlots,
         allowed: left - this.#ready.length,
-        mayPrefetch: this.#redeliveries === 0 && !hasLongJobs,
+        mayPrefetch: this.#redeliveries === 0 && !hasLongJobs && this.#pool.allowsPrefetch,
         timeoutMillis: this.#pollTimeoutMillis(),
       });
     }
@@ -260,8 +278,8 @@ class Consumer<T> {
     return this.#ready.length > 0 ? this.#freeSlots : 0;
   }
 
-  #fillSlots(): void {
-    this.#accounts.divide(this.#ready);
+  fillSlots(): void {
+    this.#accounts.divide(this.slots, this.#ready);
     while (this.#freeSlots > 0) {
       const task = this.#accounts.take(this.#ready);
       if (task === undefined) return;
@@ -295,10 +313,12 @@ class Consumer<T> {
       this.#ready.push({ open, messages, account: separator ? accountOf(messages[0].partition, separator) : null });
     }
     if (this.#state.isStopped) this.#giveBack(this.#ready.splice(0));
-    this.#fillSlots();
+    this.#pool.assignSlots();
+    this.fillSlots();
     // Without renewals, the end of the lease frees the partitions for other workers.
     if (this.#ready.length === 0 || !(renewLease || fetched.isRateLimited)) return;
-    const waitMillis = fetched.isRateLimited ? rateLimited.slotMillis : batchMillis;
+    const isReserved = fetched.isReserved && !this.#pool.isStrict;
+    const waitMillis = fetched.isRateLimited ? rateLimited.slotMillis : isReserved ? batchMillis : unreservedMillis;
     open.returnTimer = setTimeout(() => this.#returnWaiting(open), waitMillis);
   }
 
@@ -329,7 +349,7 @@ class Consumer<T> {
   async #runSlot(first: Task<T>): Promise<void> {
     const { sizer, choosesBatch, choosesWidth } = this.#fetcher;
     const watch = this.#freeWatches.pop() ?? this.#newWatch();
-    this.#freeSlots -= 1;
+    this.running += 1;
     for (let task: Task<T> | undefined = first; task !== undefined; task = this.#accounts.take(this.#ready)) {
       const { open, messages } = task;
       const { delivery } = open;
@@ -348,13 +368,18 @@ class Consumer<T> {
       if (--open.tasks === 0) {
         const finished = this.#finish(open);
         const runsAheadOfAcks = choosesBatch && choosesWidth && this.#fetcher.waitsAtBroker && !open.isRedelivery;
-        if (!runsAheadOfAcks) await finished;
+        // In strict order, the slot is due to the partition's next message, which only the ack makes ready.
+        if (!runsAheadOfAcks || this.#pool.isStrict) await finished;
       }
       this.#accounts.ended(task);
       this.#returnLate();
-      this.#schedule();
+      this.#pool.schedule();
+      if (this.#pool.reclaimsSlotOf(this)) {
+        this.slots -= 1;
+        break;
+      }
     }
-    this.#freeSlots += 1;
+    this.running -= 1;
     this.#freeWatches.push(watch);
   }
 
@@ -375,6 +400,6 @@ class Consumer<T> {
     this.#lastMessageAtMs = performance.now();
     this.#fetcher.released();
     this.#cutPolls();
-    this.#schedule();
+    this.#pool.schedule();
   }
 }

@@ -1,6 +1,9 @@
 /**
  * Fetches for all slots of a consumer. One poll, the main one, waits at the broker while a slot is free. Each full
  * response allows two further pops that do not wait, so the number of pops in flight grows with the backlog.
+ *
+ * In a shared pool (slot-pool.ts), a poll that waits cannot reserve slots, or empty queues would hold them all. So the main
+ * poll is sent only to a queue that was found empty, and asks for one partition.
  */
 import type { WireMessage } from '@lanemq/protocol';
 import { isLaneError, LaneError } from '../errors.ts';
@@ -21,10 +24,13 @@ export interface Fetched {
   readonly leaseMillis: number | null;
   readonly isRateLimited: boolean;
   readonly accountSeparator: string | null;
+  /** False if the consumer may have no slot for them. */
+  readonly isReserved: boolean;
 }
 
 /** What a consumer can take, in tasks: a task is a partition with `each()`, else a whole pop. */
 export interface Demand {
+  readonly slots: number;
   /** Free slots, less the tasks that wait for one. */
   readonly free: number;
   /** Free slots that wait for the next response, in case it brings partitions of other accounts. */
@@ -44,6 +50,8 @@ export interface FetcherEvents {
 const emptyPollPauseMillis = 100;
 const emptyPollPauseMillisMax = 1000;
 const unreachablePauseMillis = 1000;
+/** A pop that takes longer loses its slots of a shared pool, so that an unavailable queue does not stop the others. */
+const reservationMillis = 1000;
 
 export class Fetcher<T> {
   readonly sizer = new PopSizer();
@@ -57,13 +65,14 @@ export class Fetcher<T> {
   readonly #job: ConsumerJob<T>;
   readonly #voice: ConsumerVoice;
   readonly #events: FetcherEvents;
+  readonly #isShared: boolean;
   #hasMainPoll = false;
   /** Polls under way beside the main one. They never wait at the broker. */
   #promptPolls = 0;
   /** Pops that may start beside the main poll. */
   #credits = 0;
   /** Tasks expected from the polls under way. */
-  #expected = 0;
+  expected = 0;
   #lastTasks = 1;
   /** Pops send `each` only once it matters, because an older broker warns of the parameter. */
   #sharesRetries = false;
@@ -88,6 +97,13 @@ export class Fetcher<T> {
     this.choosesBatch = isAdaptive && pop.batch === 0;
     this.choosesWidth = isAdaptive && pop.partitions === null && target.partition === null;
     this.waitsAtBroker = pop.wait;
+    this.#isShared = job.options.pool !== undefined;
+    if (this.#isShared) this.#credits = 1;
+  }
+
+  /** True until a response has shown that the queue has nothing more to deliver. */
+  get mayHaveBacklog(): boolean {
+    return this.#credits > 0 || this.#promptPolls > 0;
   }
 
   async checkStart(): Promise<void> {
@@ -107,65 +123,86 @@ export class Fetcher<T> {
   }
 
   /** Starts the pops that the demand calls for. */
-  fetch({ free, reserved, allowed, mayPrefetch, timeoutMillis }: Demand): void {
+  fetch({ slots, free, reserved, allowed, mayPrefetch, timeoutMillis }: Demand): void {
     const { pop, settings, target } = this.#job;
     const isPaced = this.#isRateLimited && settings.each;
     const narrows = this.choosesWidth || (isPaced && target.partition === null);
     // An explicit batch size also bounds what the application wants leased at a time.
     const prefetches = mayPrefetch && this.choosesWidth && this.choosesBatch;
-    const prefetch = prefetches ? this.sizer.prefetch(Math.floor(settings.concurrency), isPaced) : 0;
+    const prefetch = prefetches ? this.sizer.prefetch(slots, isPaced) : 0;
+    if (this.#isShared && !this.#hasMainPoll && !this.mayHaveBacklog) {
+      void this.#poll(this.#settingsOf(1, true, timeoutMillis), true, 0);
+    }
     // At most one pop per slot: a consumer with one slot then never holds two redelivered messages.
-    while (this.polls.size < Math.floor(settings.concurrency)) {
-      let room = Math.min(free + prefetch, allowed) - this.#expected;
+    while ((this.#isShared ? this.#promptPolls : this.polls.size) < Math.floor(settings.concurrency)) {
+      let room = Math.min(free + prefetch, allowed) - this.expected;
       // Reserved slots need a response at once, even an empty one.
       const isUrgent = reserved > 0 && this.#promptPolls === 0;
-      const isMain = !this.#hasMainPoll && free > 0 && !isUrgent;
+      const isMain = !this.#isShared && !this.#hasMainPoll && free > 0 && !isUrgent;
       if (isUrgent) room = Math.max(room, Math.min(reserved, allowed));
       else if (room <= 0 || (!isMain && this.#credits === 0)) return;
       // While the slots have work, wait until a wide pop is possible.
-      else if (free <= this.#expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
+      else if (free <= this.expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
       const width = narrows ? Math.min(room, pop.partitions ?? this.sizer.width) : null;
-      const batch = this.choosesBatch ? Math.max(width ?? 1, this.sizer.batch) : pop.batch;
-      const wait = isMain && pop.wait && !this.#needsName;
-      const asked = {
-        ...pop,
-        batch,
-        partitions: width ?? pop.partitions,
-        wait,
-        timeoutMillis,
-        sharesRetries: this.#sharesRetries,
-        perPartition: isPaced ? this.sizer.burst : null,
-      };
-      void this.#poll(asked, isMain, width ?? this.#lastTasks);
+      void this.#poll(this.#settingsOf(width, isMain, timeoutMillis), isMain, width ?? this.#lastTasks);
     }
+  }
+
+  #settingsOf(width: number | null, isMain: boolean, timeoutMillis: number): PopSettings {
+    const { pop, settings, options } = this.#job;
+    const isPaced = this.#isRateLimited && settings.each;
+    return {
+      ...pop,
+      batch: this.choosesBatch ? Math.max(width ?? 1, this.sizer.batch) : pop.batch,
+      partitions: width ?? pop.partitions,
+      wait: isMain && pop.wait && !this.#needsName,
+      timeoutMillis,
+      sharesRetries: this.#sharesRetries,
+      perPartition: options.pool?.strictOrder ? 1 : isPaced ? this.sizer.burst : null,
+    };
   }
 
   async #poll(asked: PopSettings, isMain: boolean, tasks: number): Promise<void> {
     const poll = new PopStop(asked.wait);
     this.polls.add(poll);
-    this.#expected += tasks;
+    this.expected += tasks;
     this.#credits = Math.max(0, this.#credits - 1);
     if (isMain) this.#hasMainPoll = true;
     else this.#promptPolls += 1;
+    let isCounted = true;
+    const uncount = (): void => {
+      if (!isCounted) return;
+      isCounted = false;
+      if (isMain) this.#hasMainPoll = false;
+      else this.#promptPolls -= 1;
+      this.expected -= tasks;
+    };
+    const expire = (): void => {
+      uncount();
+      this.#credits = 0;
+      this.#events.onPollEnded();
+    };
+    const timer = this.#isShared && !isMain ? setTimeout(expire, reservationMillis) : undefined;
     try {
-      const fetched = await this.#pop(asked, isMain, poll);
-      if (fetched !== null) {
+      const popped = await this.#pop(asked, isMain, poll);
+      if (popped !== null) {
+        const fetched = { ...popped, isReserved: isCounted && tasks > 0 };
+        uncount();
         this.#learn(asked, fetched);
         this.#events.onFetched(fetched);
       }
     } catch (error) {
       if (!isLaneError(error, 'aborted')) this.#events.onFatal(error);
     }
-    if (isMain) this.#hasMainPoll = false;
-    else this.#promptPolls -= 1;
-    this.#expected -= tasks;
+    if (timer !== undefined) clearTimeout(timer);
+    uncount();
     poll.hold();
     this.polls.delete(poll);
     this.#events.onPollEnded();
   }
 
   /** Null when the queue had no messages or the broker was unreachable. */
-  async #pop(asked: PopSettings, isMain: boolean, poll: PopStop): Promise<Fetched | null> {
+  async #pop(asked: PopSettings, isMain: boolean, poll: PopStop): Promise<Omit<Fetched, 'isReserved'> | null> {
     const { context, target } = this.#job;
     const askedAtMs = performance.now();
     try {
