@@ -23,6 +23,7 @@ import {
 import { createImageStore, createMinimalContainer, importNodeImage } from './podman.ts';
 import { checkout, createSandbox, environment, run, type Sandbox } from './sandbox.ts';
 import { checkTasks } from './tasks.ts';
+import { checkMixedImports, checkTasksAlone } from './tasks-package.ts';
 
 const readSource = (path: string): string => readFileSync(join(checkout, path), 'utf8');
 const { version } = JSON.parse(readSource('package.json'));
@@ -123,6 +124,13 @@ describe('the release', { skip }, () => {
     assert.deepEqual(packedUntracked(installed), []);
     // npm refuses to publish a private package.
     assert.equal(JSON.parse(await readFile(join(installed, 'package.json'), 'utf8')).private, undefined);
+  });
+
+  it('has an npm package of the tasks, which works alone and beside that of the broker', async () => {
+    const project = await sandbox.project(artifact(`lanemq-tasks-${version}.tgz`));
+    await checkTasksAlone(project);
+    await run(project, ['npm', 'install', artifact(`lanemq-${version}.tgz`)]);
+    await checkMixedImports(project);
   });
 
   it('has npm packages of the client and the protocol, which need no other package', async () => {

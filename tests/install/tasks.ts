@@ -116,6 +116,11 @@ const tasks = [
   task('throws', { runIn: 'process' }, () => Promise.reject(new RangeError())),
   task('crashes', { runIn: 'process' }, () => process.exit(1)),
   task('slow', { timeout: 10 }, (_, { signal }) => sleep(60000, null, { signal })),
+  task('with_user', {}, () => {
+    Sentry.setUser({ id: 'customer-1' });
+    throw new Error();
+  }),
+  task('without_user', {}, () => Promise.reject(new Error())),
   task('later', {}, (_, job) => job.attempt > 1 || Promise.reject(new RetryLater(1))),
   task('cancelled', {}, async (_, { id, signal, progress }) => {
     await app.job(id).cancel();
@@ -136,13 +141,15 @@ async function checkSentry(cwd: string): Promise<void> {
   await symlink(toolPackage('@sentry'), join(cwd, 'node_modules/@sentry'));
   const reported: string[] = [];
   const server = createServer(async (request, response) => {
-    reported.push(...((await textOf(request)).match(/(?<="task":")\w+/g) ?? []));
+    const text = await textOf(request);
+    const [task] = /(?<="task":")\w+/.exec(text) ?? [];
+    if (task !== undefined) reported.push(text.includes('"id":"customer-1"') ? `${task} of customer-1` : task);
     response.end('{}');
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const SENTRY_DSN = `http://key@127.0.0.1:${server.address().port}/1`;
   await run(cwd, [process.execPath, 'sentry.mjs'], { ...quiet, SENTRY_DSN }).finally(() => server.close());
-  assert.deepEqual(reported.sort(), ['crashes', 'slow', 'throws']);
+  assert.deepEqual(reported.sort(), ['crashes', 'slow', 'throws', 'with_user of customer-1', 'without_user']);
 }
 
 /** `project` has `lanemq` installed. */

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
 import { App } from 'lanemq/tasks';
 import { killPrograms, lanemq, Program } from '../connectors/command.ts';
 import { without } from '../deploy/programs.ts';
@@ -135,6 +136,64 @@ test('a busy child ends with its worker, whether that is stopped or killed', asy
   }
 });
 
+test('the programs of running jobs end with a worker that is killed', async () => {
+  for (const name of ['convert', 'convert-in-child']) {
+    const { worker, enqueue } = start();
+    await enqueue(name);
+    const [, pid] = await worker.printed(/converting in (\d+)\n/);
+    await (await enqueue('secret')).result();
+    worker.child.kill('SIGKILL');
+    await until(async () => !isRunning(pid), `the program of ${name} has ended`);
+  }
+});
+
+test('a program that a finished job has left running outlives the worker', async (t) => {
+  const { worker, enqueue } = start();
+  const pid = await (await enqueue('daemon')).result();
+  t.after(() => process.kill(pid));
+  await worker.stop();
+  await start().worker.printed(/is ready/);
+  assert.ok(isRunning(pid));
+});
+
+test('a child streams its output while it computes', async () => {
+  const until = join(directory, 'seen');
+  const seen = [];
+  for await (const { chunks } of (await start().enqueue('render', { until })).output()) {
+    if (seen.push(...chunks) === 3) await writeFile(until, '');
+  }
+  assert.deepEqual(seen, ['é'.repeat(300_000), 'a\u2028b\r', 'last']);
+});
+
+test("lanemq-worker takes the same flags, and its children get Node's flags without the debugger's", async () => {
+  const node = [process.execPath, '--inspect-port', '9230', '--require', 'node:os', '--inspect-publish-uid', 'http'];
+  const command = [...node, 'packages/tasks/bin/lanemq-worker.js'];
+  const flags = ['--queue-concurrency', 'own=3', '--strict-order'];
+  const worker = new Program([...command, tasks, ...flags], { LANEMQ_URL: broker.url, QUEUE: 'own' });
+  await worker.printed(/is ready, with 3 slots/);
+  await (await new App(broker.url).queue('own').declare({ name: 'pid' }).enqueue()).result();
+  await worker.stop();
+  assert.match(await new Program([...command, '--help']).output(), /--max-tasks-per-child <count>/);
+  assert.equal(await new Program([...command, tasks, '--slots=1']).exitCode, 2);
+});
+
+test('a bundled worker with process tasks says what to leave out of the bundle', async () => {
+  const contents = `import { App } from 'lanemq/tasks'; import { Worker } from 'lanemq/tasks/worker';
+    const app = new App(); app.queue('a').task({ name: 'a', runIn: 'process' }, () => {});
+    new Worker(app, { module: 'tasks.js' }).run();`;
+  for (const [format, name] of [
+    ['cjs', 'bundle.cjs'],
+    ['esm', 'bundle.mjs'],
+  ] as const) {
+    const outfile = join(directory, name);
+    const stdin = { contents, resolveDir: import.meta.dirname };
+    await build({ stdin, outfile, format, bundle: true, platform: 'node', logLevel: 'error' });
+    const worker = new Program([process.execPath, outfile], { LANEMQ_URL: broker.url });
+    assert.equal(await worker.exitCode, 1);
+    assert.match(worker.stderr, /mark lanemq and @lanemq\/tasks as external/);
+  }
+});
+
 test('a child that cannot start stops the worker, and costs the job nothing', async () => {
   const BROKEN = join(directory, 'broken');
   const { worker, enqueue } = start(['--max-tasks-per-child', '1'], { BROKEN });
@@ -202,6 +261,8 @@ test('mistakes are named', async () => {
     [[], join(directory, 'missing.js'), 2, /there is no file/],
     [[], empty, 1, /must export one App/],
     [['--queues', 'other'], tasks, 1, /no handlers in a queue other/],
+    [['--queue-concurrency', 'other=1'], tasks, 1, /queue other has a concurrency, but/],
+    [['--queue-concurrency', '5'], tasks, 2, /takes QUEUE=COUNT/],
     [['--max-memory-per-child', '200000'], tasks, 2, /at least 1MiB/],
   ];
   for (const [flags, module, code, text] of mistakes) {

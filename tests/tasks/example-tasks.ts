@@ -1,4 +1,6 @@
 /** The module that the tests of `lanemq worker` run. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { App, ChildProcessError } from 'lanemq/tasks';
 
@@ -41,5 +43,17 @@ async function buffer({ name }) {
 }
 queue.task({ name: 'buffer' }, buffer);
 queue.task({ name: 'buffer-in-child', ...inProcess }, buffer);
+const convert = () =>
+  once(spawn('sh', ['-c', 'sleep 600 >/dev/null 2>&1 & echo "converting in $!"; wait'], { stdio: 'inherit' }), 'exit');
+queue.task({ name: 'convert' }, convert);
+queue.task({ name: 'convert-in-child', ...inProcess }, convert);
+queue.task({ name: 'daemon' }, () => spawn('sleep', ['600'], { stdio: 'ignore' }).pid);
+queue.task({ name: 'render', ...inProcess }, ({ until }, job) =>
+  job.step('render', () => {
+    // More than a pipe holds.
+    for (const chunk of ['é'.repeat(300_000), 'a\u2028b\r', 'last']) job.write(chunk);
+    while (!existsSync(until)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  }),
+);
 queue.task({ name: 'secret' }, () => process.env['JWT_SECRET']);
 queue.task({ name: 'deaf' }, () => new Promise(() => say('ignoring the signal')));

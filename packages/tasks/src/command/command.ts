@@ -2,6 +2,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import { parseDuration } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
@@ -11,6 +13,8 @@ interface Flag {
   /** Names the value in the help. A switch has none. */
   readonly value?: string;
   readonly meaning: string;
+  /** The flag can be given several times. Each value is then a line of its text. */
+  readonly repeats?: boolean;
   /** Converts the text for the worker's option of the same name. */
   readonly parse?: (flag: string, text: string) => unknown;
 }
@@ -35,13 +39,26 @@ export const flags: readonly Flag[] = [
     flag: '--concurrency',
     value: 'count',
     parse: slots,
-    meaning: 'Jobs at a time, of all queues together. Default 10.',
+    meaning: 'Jobs at a time, of the queues that share slots. Default 10.',
   },
   {
     flag: '--queues',
     value: 'names',
-    parse: (_, text) => text.split(','),
+    parse: (_, text) => text.split(/[,\n]/),
+    repeats: true,
     meaning: 'Queues to serve, comma-separated. Default: all that have a handler.',
+  },
+  {
+    flag: '--queue-concurrency',
+    value: 'list',
+    parse: slotsByQueue,
+    repeats: true,
+    meaning: 'Give queues slots of their own, as in imports=2,mail=50.',
+  },
+  {
+    flag: '--strict-order',
+    parse: () => true,
+    meaning: 'Give a free slot to the first of --queues that has a job ready.',
   },
   {
     flag: '--grace',
@@ -80,6 +97,15 @@ function duration(flag: string, text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined) return ms;
   throw new TypeError(`${flag} is ${JSON.stringify(text)}, but must be a duration such as 30s, 1h30m or 1w`);
+}
+
+function slotsByQueue(flag: string, text: string): Record<string, number> {
+  const entries = text.split(/[,\n]/).map((entry) => {
+    const [, name, count] = /^(.+)=(.*)$/.exec(entry) ?? [];
+    if (name === undefined) throw new TypeError(`${flag} has ${JSON.stringify(entry)}, but takes QUEUE=COUNT`);
+    return [name, slots(`${flag} of ${name}`, count)];
+  });
+  return Object.fromEntries(entries);
 }
 
 function optionsOf(values: Values): Record<string, unknown> {
@@ -123,7 +149,10 @@ export async function runWorker(command: readonly string[], values: Values): Pro
     }
     return new Error(`${module} could not be loaded`, { cause });
   }
-  return await new Worker(app, options).run().then(
+  // A global command may be newer than the application's package. The client of 0.7 cannot share slots among queues.
+  const isOlder = [...app.queues.values()].some((queue) => queue.registrations === undefined);
+  const Matching: typeof Worker = isOlder ? createRequire(resolve(module))('lanemq/tasks/worker').Worker : Worker;
+  return await new Matching(app, options).run().then(
     () => null,
     (error: Error) => error,
   );

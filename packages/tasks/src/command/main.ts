@@ -19,7 +19,10 @@ function help(): string {
 /** Resolves with the exit code. */
 async function main(): Promise<number> {
   const options = Object.fromEntries(
-    flags.map(({ flag, value }) => [flag.slice(2), { type: value === undefined ? 'boolean' : 'string' } as const]),
+    flags.map(({ flag, value, repeats = false }) => [
+      flag.slice(2),
+      { type: value === undefined ? 'boolean' : 'string', multiple: repeats } as const,
+    ]),
   );
   try {
     const { values, positionals } = parseArgs({
@@ -32,9 +35,9 @@ async function main(): Promise<number> {
     }
     if (positionals.length !== 1) throw new TypeError(`exactly one <${operand.name}> is required`);
     const given = new Map([[operand.name, positionals[0]]]);
-    for (const [flag, value] of Object.entries<string | boolean>(values)) {
+    for (const [flag, value] of Object.entries<unknown>(values)) {
       if (value === '') throw new TypeError(`--${flag} needs a value`);
-      given.set(`--${flag}`, typeof value === 'string' ? value : '');
+      given.set(`--${flag}`, value === true ? '' : [value].flat().join('\n'));
     }
     return (await runWorker([name], given)) === null ? 0 : 1;
   } catch (error) {

@@ -2,14 +2,13 @@
 import { type LaneClient, LaneError, type MessageName } from '@lanemq/client';
 import type { LogEntry, NewLogEntry } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
+import { throughOutage } from '../tasks/outage.ts';
 import { Output, type OutputEntry } from '../tasks/output.ts';
 import { isLaneError } from '../values/classes.ts';
-import { sleep } from '../values/time.ts';
 import type { JobRun } from './job-run.ts';
 
 export type Entry = Pick<LogEntry, 'at' | 'outside' | 'value'>;
 
-const outagePauseMs = 500;
 /** An append waits this long for a tenant that is at its quota, since a failure makes the step run again. */
 const quotaWaitMs = 300_000;
 
@@ -106,17 +105,13 @@ export class JobLog {
   }
 
   /** Repeats a request until the broker is back or the job is interrupted, and for `atQuotaMs` if the tenant is at its quota. */
-  async throughOutage<T>(request: () => Promise<T>, atQuotaMs = 0): Promise<T> {
-    for (const endMs = performance.now() + atQuotaMs; ; ) {
-      try {
-        return await request();
-      } catch (error) {
-        if (!isLaneError(error)) throw error;
-        if (!(error.retriable || (error.code === 'storage_quota_exceeded' && performance.now() < endMs))) throw error;
-        this.#job.throwIfInterrupted();
-        await sleep(outagePauseMs);
-      }
-    }
+  throughOutage<T>(request: () => Promise<T>, atQuotaMs = 0): Promise<T> {
+    const endMs = performance.now() + atQuotaMs;
+    return throughOutage(request, ({ retriable, code }) => {
+      const waits = retriable || (code === 'storage_quota_exceeded' && performance.now() < endMs);
+      if (waits) this.#job.throwIfInterrupted();
+      return waits;
+    });
   }
 
   async #read(isFirst: boolean): Promise<void> {

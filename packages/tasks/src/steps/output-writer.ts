@@ -18,6 +18,16 @@ const unsentBytesMax = 16 * 1024 * 1024;
 const chunkBytesMax = limits.logValueBytesMax - 2048;
 const entryBytesMax = 256 * 1024;
 
+/** Takes the output of a run: the writer itself, or in a child process the pipe to it. */
+export type OutputSink = Pick<OutputWriter, 'write' | 'startStep' | 'flush' | 'finish'>;
+
+export function chunkText(chunk: unknown): string {
+  const text = storable(chunk, true, 'a chunk of output');
+  const bytes = Buffer.byteLength(text);
+  if (bytes > chunkBytesMax) throw new DeadLetter(`a chunk has ${bytes} bytes, and the limit is ${chunkBytesMax}`);
+  return text;
+}
+
 export class OutputWriter {
   readonly #log: JobLog;
   readonly #run = randomBytes(6).toString('hex');
@@ -41,11 +51,9 @@ export class OutputWriter {
     this.#log = log;
   }
 
-  write(step: string | null, chunk: unknown): void {
+  write(step: string | null, text: string): void {
     if (this.#failure !== null) throw this.#failure.error;
-    const text = storable(chunk, true, 'a chunk of output');
     const bytes = Buffer.byteLength(text);
-    if (bytes > chunkBytesMax) throw new DeadLetter(`a chunk has ${bytes} bytes, and the limit is ${chunkBytesMax}`);
     if (this.#unsentBytes + bytes > unsentBytesMax) {
       this.#failure = { error: new Error('the job has written 16 MiB of output that is not stored yet') };
       throw this.#failure.error;

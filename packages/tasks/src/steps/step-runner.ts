@@ -14,7 +14,7 @@ import { type Duration, millis, sleep, startTimer } from '../values/time.ts';
 import { Gather } from './gather.ts';
 import { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
-import { OutputWriter } from './output-writer.ts';
+import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
 import { decoded, storable } from './stored-values.ts';
 
 /** A wait that is not over. */
@@ -92,7 +92,8 @@ export class StepRunner {
   readonly #names = new Map<string, readonly string[]>();
   /** Each with the function that resumes its call. */
   readonly #waits = new Map<Wait, () => void>();
-  #output: OutputWriter | null = null;
+  readonly #sink: OutputSink | undefined;
+  #output: OutputSink | null = null;
   #calls = 0;
   #cleanup: ReturnType<typeof setTimeout> | undefined;
   #onIdle: (() => void) | null = null;
@@ -100,7 +101,8 @@ export class StepRunner {
   #isEnding = false;
   #hasEnded = false;
 
-  constructor(app: App, job: JobRun) {
+  constructor(app: App, job: JobRun, sink?: OutputSink) {
+    this.#sink = sink;
     this.#app = app;
     this.#job = job;
     this.#log = new JobLog(app.client, job);
@@ -176,7 +178,8 @@ export class StepRunner {
     if ((this.#hasEnded && !this.#job.isInHooks) || this.suspension !== null) return;
     // A step that has failed may have left work behind.
     const steps = this.#steps();
-    if (steps.length === 0 || this.#names.get(steps[0]) === steps) this.#writer().write(steps[0] ?? null, chunk);
+    if (steps.length === 0 || this.#names.get(steps[0]) === steps)
+      this.#writer().write(steps[0] ?? null, chunkText(chunk));
   }
 
   /** Waits for the calls in progress, and stores the output. No call starts from now on. */
@@ -198,8 +201,8 @@ export class StepRunner {
     return context?.job === this.#job ? context.steps : [];
   }
 
-  #writer(): OutputWriter {
-    this.#output ??= new OutputWriter(this.#log);
+  #writer(): OutputSink {
+    this.#output ??= this.#sink ?? new OutputWriter(this.#log);
     return this.#output;
   }
 

@@ -1,7 +1,7 @@
 /** Lets `drain` end the waits of suspended jobs, in the order in which they would end. */
 import type { LaneClient } from '@lanemq/client';
+import { defaultGroup } from '../tasks/job-format.ts';
 import type { Job } from '../tasks/task.ts';
-import { defaultGroup } from '../worker/failures.ts';
 import type { Wait } from './step-runner.ts';
 
 /** Waits that end this close together are skipped together. */

@@ -19,7 +19,7 @@ export class App {
   /** @internal */
   readonly queues = new Map<string, Queue>();
   /** @internal */
-  readonly hooks: Hook[] = [];
+  hooks: Hook[] = [];
   /** @internal */
   readonly options: LaneClientOptions;
   /** @internal Overrides the options during a test. */
@@ -45,10 +45,14 @@ export class App {
     return queue;
   }
 
-  /** Adds a hook around every job, in the job's own process. The first hook is the outermost. */
-  hook(hook: Hook): void {
+  /** Adds a hook around every job, in the job's own process. The first hook is the outermost. Returns a function that removes it. */
+  hook(hook: Hook): () => void {
     if (typeof hook !== 'function') throw new TypeError('a hook must be a function (job, next)');
     this.hooks.push(hook);
+    return () => {
+      // Running jobs keep the list that they started with.
+      this.hooks = this.hooks.filter((each) => each !== hook);
+    };
   }
 
   /** The job with this ID; its result is plain JSON. Throws a TypeError unless the ID names a declared queue. */

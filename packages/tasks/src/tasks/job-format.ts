@@ -1,6 +1,7 @@
 /** How a job is named as a message, and its ID. The Python SDK writes the same bytes. */
 import type { DeliveryStatus, MessageHeaders, MessageName } from '@lanemq/client';
 
+export const defaultGroup = '__QUEUE_MODE__';
 export const separator = ':';
 export const outboxHeader = 'lanemq-outbox-until';
 /** The only key of the result that stands for an unusable one. */

@@ -1,7 +1,7 @@
 /** A job as the code that enqueued it sees it. */
 import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
 import type { LogPage } from '@lanemq/protocol';
-import { isLaneError } from '../values/classes.ts';
+import { isLaneError, shareClass } from '../values/classes.ts';
 import { toJson, validateStored } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, sleep, startTimer } from '../values/time.ts';
@@ -17,6 +17,7 @@ import {
   removeUnsetKeys,
   resultErrorKey,
 } from './job-format.ts';
+import { throughOutage } from './outage.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
 
 const resultPollMs = 20_000;
@@ -28,16 +29,8 @@ const timeoutMarginMs = 2000;
 /** How long `send` waits for a job that may be in the outbox. */
 const outboxWaitMs = 10_000;
 
-async function throughOutage<T>(signal: AbortSignal | undefined, request: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await request();
-    } catch (error) {
-      if (signal?.aborted || !(isLaneError(error) && error.retriable)) throw error;
-      await sleep(1000);
-    }
-  }
-}
+const untilAborted = <T>(signal: AbortSignal | undefined, request: () => Promise<T>): Promise<T> =>
+  throughOutage(request, ({ retriable }) => retriable && !signal?.aborted);
 
 /** Runs `work` with a controller that also aborts with `signal`. Rejects with the reason of an abort. */
 async function withController<T>(
@@ -148,7 +141,7 @@ export class JobRef<Result = unknown> {
         signal,
       } as const;
       const askedAtMs = performance.now();
-      const page: LogPage = await throughOutage(signal, () =>
+      const page: LogPage = await untilAborted(signal, () =>
         this.#app.client.jobs.readLog(messageNameOf(this.address), options),
       ).catch((error: unknown) => Promise.reject(signal?.aborted ? signal.reason : error));
       const isForgotten = logId !== null && page.logId === null && page.final;
@@ -246,7 +239,7 @@ export class JobRef<Result = unknown> {
   }
 
   #pollThroughOutage(options: StatusOptions): Promise<JobStatus> {
-    return throughOutage(options.signal, () => this.#poll(options));
+    return untilAborted(options.signal, () => this.#poll(options));
   }
 
   /** Waits for a change. The client's `status` keeps waiting after a progress report, so it is aborted on new progress. */
@@ -276,3 +269,4 @@ export class JobRef<Result = unknown> {
     if (!(await this.status()).final) throw ownLaneError(this.address);
   }
 }
+shareClass(JobRef, 'JobRef');

@@ -8,7 +8,8 @@ import type { App } from './app.ts';
 import { CallOrder } from './call-order.ts';
 import { escapeAccount, forgetSecondsDefault, separator } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
-import { type Declaration, type Handler, type RunOptions, Task, type TaskOptions } from './task.ts';
+import { Registrations } from './registrations.ts';
+import { type Declaration, type Handler, type RunOptions, runnableOf, Task, type TaskOptions } from './task.ts';
 
 /** Limits across all workers. A missing one stays as it is at the broker, and 0 removes it. */
 export interface Limits {
@@ -58,6 +59,8 @@ export class Queue {
   readonly options: QueueOptionChanges = {};
   /** @internal Shared by all lanes, because a job's lane is known only after its schema has run. */
   readonly callOrder = new CallOrder();
+  /** @internal */
+  readonly registrations = new Registrations();
 
   /** @internal */
   constructor(app: App, name: string) {
@@ -102,7 +105,7 @@ export class Queue {
     handler: Handler<Args, Returned>,
   ): Task<Input, Json<Returned>, Args, Returned>;
   task(options: Declaration, handler: Handler<unknown, unknown>): unknown {
-    return this.#add(new Task(this, options).handler(handler));
+    return this.#add(options, handler).handler(handler);
   }
 
   /** Declares a task without its handler, for code that only enqueues. The worker's code calls `task.handler`. */
@@ -110,7 +113,7 @@ export class Queue {
     options: TaskOptions<Args, Input> & Partial<WithOutput<Returned, Result>>,
   ): Task<Input, Result, Args, Returned>;
   declare(options: Declaration): unknown {
-    return this.#add(new Task(this, options));
+    return this.#add(options);
   }
 
   /** Declares a task without arguments that runs on a schedule, once however many workers declare it. */
@@ -120,7 +123,7 @@ export class Queue {
     handler: Handler<void, Returned>,
   ): Task<void, Json<Returned>, void, Returned> {
     // Runs share a lane, so that they never overlap.
-    const task = this.task({ ...options, lane: () => `cron${separator}${options.name}` }, handler);
+    const task = this.task({ lane: () => `cron${separator}${options.name}`, ...options }, handler);
     this.crons.set(task.name, { cron: expression, timeZone });
     return task;
   }
@@ -142,8 +145,15 @@ export class Queue {
     await queue.account(escapeAccount(account)).configure(settings);
   }
 
-  #add(task: Task): Task {
-    if (this.tasks.has(task.name)) throw new TypeError(`queue ${this.name} already has a task ${task.name}`);
+  #add(options: Declaration, handler?: Handler<unknown, unknown>): Task {
+    const declared = new Task(this, options);
+    // Checks the remaining options before the name is taken.
+    if (handler !== undefined) runnableOf(options, handler);
+    if (!this.registrations.add(`task ${declared.name}`, handler ?? Object.keys(options))) {
+      throw new TypeError(`queue ${this.name} already has a task ${declared.name}`);
+    }
+    const task = this.tasks.get(declared.name) ?? declared;
+    task.declaration = declared.declaration;
     if (task.declaration.account !== undefined) this.addOptions({ perAccount: {} });
     this.tasks.set(task.name, task);
     return task;

@@ -7,6 +7,7 @@ import {
   type StandardSchema,
   type Transaction,
 } from '@lanemq/client';
+import { queueOptionTable } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { checkedValue, isValidator, toJson, typed } from '../values/json.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
@@ -52,11 +53,11 @@ export interface Failure<Args = unknown> {
 type ErrorClass = abstract new (...args: never[]) => Error;
 
 export interface RunOptions {
-  /** Default: 20, which takes about a quarter of an hour. */
+  /** Default: as set on the queue, or else 20, which takes about a quarter of an hour. */
   readonly retries?: number;
-  /** The delay before the first retry, which then doubles. Default: 1 s. */
+  /** The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s. */
   readonly backoff?: Duration;
-  /** Default: a minute, or `backoff` if that is longer. */
+  /** The longest delay, also among the queue's. Without it, doubling ends at a minute. */
   readonly maxBackoff?: Duration;
   /** The errors that are retried; any other dead-letters the job. Default: all. */
   readonly retryOn?: ErrorClass | readonly ErrorClass[] | ((error: unknown) => boolean);
@@ -106,9 +107,9 @@ export interface Runnable {
   readonly input?: StandardSchema | undefined;
   readonly output?: StandardSchema | undefined;
   readonly handler: Handler<unknown, unknown>;
-  readonly retries: number;
-  readonly backoffMs: number;
-  readonly maxBackoffMs: number;
+  readonly retries: number | undefined;
+  readonly backoffMs: number | undefined;
+  readonly maxBackoffMs: number | undefined;
   readonly retryOn: RunOptions['retryOn'];
   readonly timeoutMs: number | null;
   readonly isInProcess: boolean;
@@ -119,13 +120,12 @@ export type Declaration = TaskOptions<unknown> & { readonly output?: StandardSch
 
 const unchecked = typed();
 
-export const retriesDefault = 20;
 export const runOptionNames = ['retries', 'backoff', 'maxBackoff', 'retryOn', 'timeout', 'runIn'];
 
 /** @internal */
 export function runnableOf(options: Declaration, handler: Runnable['handler']): Runnable {
   const { name, input, output, retryOn, runIn, timeout } = options;
-  const backoffMs = millis('backoff', options.backoff ?? 1000);
+  const backoffMs = options.backoff == null ? undefined : millis('backoff', options.backoff);
   const timeoutMs = timeout === undefined ? null : millis('timeout', timeout);
   if (typeof handler !== 'function') throw new TypeError(`task ${name}: the handler must be a function`);
   if (timeoutMs === 0) throw new TypeError(`task ${name}: a timeout must be above 0`);
@@ -133,8 +133,11 @@ export function runnableOf(options: Declaration, handler: Runnable['handler']): 
   if ([retryOn ?? []].flat().some((each) => typeof each !== 'function')) {
     throw new TypeError(`task ${name}: retryOn must be a class, a list of classes or a function`);
   }
-  const retries = wholeNumber('retries', options.retries ?? retriesDefault, 0);
-  const maxBackoffMs = millis('maxBackoff', options.maxBackoff ?? Math.max(60_000, backoffMs));
+  const retries =
+    options.retries == null
+      ? undefined
+      : Math.min(wholeNumber('retries', options.retries, 0), queueOptionTable.retryLimit.max);
+  const maxBackoffMs = options.maxBackoff == null ? undefined : millis('maxBackoff', options.maxBackoff);
   const isInProcess = runIn === 'process';
   return { name, input, output, handler, retries, backoffMs, maxBackoffMs, retryOn, timeoutMs, isInProcess };
 }
@@ -155,7 +158,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   /** @internal */
   failureHandler: ((failure: Failure) => unknown) | null = null;
   /** @internal */
-  readonly declaration: Declaration;
+  declaration: Declaration;
 
   /** @internal */
   constructor(queue: Queue, options: Declaration) {
@@ -176,15 +179,19 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   /** Gives a task from `queue.declare` its handler. `options` override those of the declaration. */
   handler(handler: Handler<Args, Returned>, options: RunOptions = {}): this {
     checkOptions('handler()', options, runOptionNames);
-    if (this.runnable !== null) throw new TypeError(`task ${this.name} already has a handler`);
-    this.runnable = runnableOf({ ...this.declaration, ...options }, handler as Runnable['handler']);
+    const given = Object.entries(options).filter(([, value]) => value !== undefined);
+    const runnable = runnableOf({ ...this.declaration, ...Object.fromEntries(given) }, handler as Runnable['handler']);
+    if (!this.queue.registrations.add(`handler ${this.name}`, handler))
+      throw new TypeError(`task ${this.name} already has a handler`);
+    this.runnable = runnable;
     return this;
   }
 
   /** Runs at least once for each job of this task that is dead-lettered, by a worker or by the broker. */
   onFailure(handler: (failure: Failure<Args>) => unknown): this {
     if (typeof handler !== 'function') throw new TypeError(`task ${this.name}: onFailure needs a function`);
-    if (this.failureHandler !== null) throw new TypeError(`task ${this.name} already has a failure handler`);
+    if (!this.queue.registrations.add(`failure ${this.name}`, handler))
+      throw new TypeError(`task ${this.name} already has a failure handler`);
     this.failureHandler = handler as (failure: Failure) => unknown;
     return this;
   }

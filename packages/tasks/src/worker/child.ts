@@ -3,6 +3,7 @@ import { Worker as Thread } from 'node:worker_threads';
 import type { App } from '../tasks/app.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { within } from '../values/time.ts';
+import { ChildOutput } from './child-output.ts';
 import { childMark, loadApp } from './load-app.ts';
 import type { ChildEvent, ChildRequest } from './processes.ts';
 import { ProgressThrottle } from './progress-throttle.ts';
@@ -20,9 +21,11 @@ function progress(value: unknown): void {
 }
 
 let app: App;
+const output = new ChildOutput();
 
 async function serve(request: ChildRequest): Promise<void> {
   if (request.type === 'ping') return send({ type: 'ready' });
+  if (request.type === 'stored') return output.onReply(request);
   if (request.type === 'load') {
     app = await loadApp(request.module);
     app.testConnection = request.testConnection;
@@ -38,6 +41,7 @@ async function serve(request: ChildRequest): Promise<void> {
     // An interruption kills the process, so the signal never aborts.
     signal: new AbortController().signal,
     progress: (value) => throttle.report(value),
+    output,
   });
   const { tracing } = app.options;
   const start = () => run(task, job, app.hooks);
@@ -48,11 +52,17 @@ async function serve(request: ChildRequest): Promise<void> {
   send({ type: 'outcome', outcome: sent, rssBytes: process.memoryUsage.rss() });
 }
 
+/** A worker that was killed cannot end the programs that jobs have started, so the last exit handler does. */
+function exit(): void {
+  if (process.platform !== 'win32') process.on('exit', () => process.kill(-process.pid, 'SIGKILL'));
+  process.exit();
+}
+
 Reflect.set(globalThis, childMark, true);
 // A service manager signals every process, but only the worker knows when the grace time ends.
 process.on('SIGTERM', () => {}).on('SIGINT', () => {});
 // Closing the app sends the messages that jobs have buffered. The worker kills the child after two seconds.
-process.on('disconnect', () => void within(1750, Promise.resolve(app?.close())).then(() => process.exit()));
+process.on('disconnect', () => void within(1750, Promise.resolve(app?.close())).then(exit));
 process.on('message', (request: ChildRequest) => {
   serve(request).catch((error: unknown) => send({ type: 'error', error: describe(error) }));
 });

@@ -1,33 +1,37 @@
 /** Applies the options and cron jobs of a queue at the broker. */
 import type { LaneClient, QueueConfiguration, QueueOptionChanges } from '@lanemq/client';
-import { forgetSecondsDefault } from '../tasks/job-format.ts';
+import { forgetSecondsDefault, separator } from '../tasks/job-format.ts';
 import type { Queue } from '../tasks/queue.ts';
-import { retriesDefault } from '../tasks/task.ts';
 
 const dedupSecondsDefault = 3600;
 const retentionOptions = ['forgetAfterSeconds', 'retentionSeconds', 'completedRetentionSeconds'];
 
-/** Applies the declared options, and defaults where the broker has none. `retries` is the most that a task has. */
+/** Applies the declared options, and defaults where the broker has none. */
 export async function applyOptions(
   client: LaneClient,
   name: string,
   declared: QueueOptionChanges,
-  retries: number,
 ): Promise<QueueConfiguration['options']> {
   const queue = client.queue(name);
   const { options, setOptions = [] } = await queue.configure(declared);
   const isSet = (option: string): boolean => setOptions.includes(option) || option in declared;
   const defaults: Record<string, number> = {};
   if (!retentionOptions.some(isSet)) defaults['forgetAfterSeconds'] = forgetSecondsDefault;
-  // The broker dead-letters at its own limit, whatever the task allows. One below the default is an operator's.
-  const limit = isSet('retryLimit') ? options.retryLimit : retriesDefault;
-  if (retries > limit && limit >= retriesDefault && !('retryLimit' in declared)) defaults['retryLimit'] = retries;
   // Keys have a window of their own, which `forgetAfterSeconds` only shortens.
   const [forget, window] = [Number(declared.forgetAfterSeconds), options.dedupWindowSeconds];
   if (forget > window && window >= dedupSecondsDefault && !('dedupWindowSeconds' in declared)) {
     defaults['dedupWindowSeconds'] = forget;
   }
   return Object.keys(defaults).length === 0 ? options : (await queue.configure(defaults)).options;
+}
+
+/** Any job can name an account, whether or not its task does. Resolves with the separator that the queue has. */
+export async function applyAccounts(client: LaneClient, name: string): Promise<string> {
+  const queue = client.queue(name);
+  const { options, setOptions = [] } = await queue.configure();
+  if (setOptions.includes('accountSeparator') || options.accountSeparator) return options.accountSeparator ?? '';
+  await queue.configure({ accountSeparator: separator });
+  return separator;
 }
 
 /** Scheduling the same timer again keeps its next run. */

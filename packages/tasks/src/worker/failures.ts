@@ -3,13 +3,11 @@
  * pushes a reference to each new dead letter to `QUEUE.on-failure`. The Python worker shares that queue and the cursors.
  */
 import type { DeadLetter, KvEntry, LaneClient } from '@lanemq/client';
-import { accountOf, addressOf, encodeId } from '../tasks/job-format.ts';
+import { accountOf, addressOf, defaultGroup, encodeId } from '../tasks/job-format.ts';
 import { pushInBatches } from '../tasks/push-in-batches.ts';
 import type { Queue } from '../tasks/queue.ts';
 import { type Runnable, runnableOf, type Task } from '../tasks/task.ts';
 import { isValidator, validate } from '../values/json.ts';
-
-export const defaultGroup = '__QUEUE_MODE__';
 
 const namespace = 'lanemq-on-failure';
 const clockKey = 'lanemq:clock';

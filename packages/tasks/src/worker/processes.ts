@@ -1,14 +1,20 @@
 /** Runs jobs in child processes, which can be killed. A child is started on demand and reused, a job at a time. */
 import { type ChildProcess, fork } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { JobLog } from '../steps/job-log.ts';
+import { type OutputSink, OutputWriter } from '../steps/output-writer.ts';
 import type { App, Connection } from '../tasks/app.ts';
 import { ChildProcessError } from '../tasks/errors.ts';
 import type { Job } from '../tasks/task.ts';
+import { applyOutputCall, type OutputReply, outputFd } from './child-output.ts';
 import { programPath } from './program-path.ts';
 import type { Outcome } from './run.ts';
 import type { RunningJob } from './running-job.ts';
 
 export type ChildRequest =
   | { readonly type: 'ping' }
+  | OutputReply
   | {
       readonly type: 'load';
       readonly module: string;
@@ -48,20 +54,26 @@ export class Child {
   jobs = 0;
   /** Why the process is ending; null while it should live. */
   reason: ExitReason | 'stopped' | null = null;
+  /** Gives the writer of the running job's output. */
+  output: (() => Promise<OutputSink>) | null = null;
   readonly #process: ChildProcess;
+  #replies: Promise<unknown> = Promise.resolve();
   #onEvent: (event: ChildEvent) => void = () => {};
   #onExit: (how: string) => void = () => {};
 
   constructor() {
-    // The flags carry TypeScript loaders over. A second debugger could not have the same port.
-    const execArgv = process.execArgv.filter(
-      (flag, at, all) => !/^--(inspect|input-type)/.test(flag) && ![flag, all[at - 1]].some(isEvalFlag),
-    );
+    const execArgv = inheritedFlags(process.execArgv);
     const main = programPath('./child.js');
     // In its own process group, the child misses a terminal's Ctrl-C, and is killed with the programs that it starts.
     const detached = process.platform !== 'win32';
-    const child = fork(main, [String(process.pid)], { execArgv, detached, stdio: ['ignore', 1, 2, 'ipc'] });
+    const child = fork(main, [String(process.pid)], { execArgv, detached, stdio: ['ignore', 1, 2, 'ipc', 'pipe'] });
     this.#process = child;
+    // A process that could not be started may have no pipes.
+    const input = child.stdio?.[outputFd] as Readable | undefined;
+    if (input)
+      createInterface({ input })
+        .on('line', (line) => this.#onOutput(line))
+        .on('error', () => {});
     child.on('message', (message: { readonly lanemq?: ChildEvent } | null) => {
       if (message?.lanemq !== undefined) this.#onEvent(message.lanemq);
       // Under `node --watch`, the child reports the files that it imports.
@@ -110,6 +122,12 @@ export class Child {
     void this.exited.then(() => clearTimeout(timer));
   }
 
+  #onOutput(line: string): void {
+    if (this.output === null) return;
+    const applied = applyOutputCall(line, this.output);
+    this.#replies = this.#replies.then(() => applied).then((reply) => reply && this.#process.send(reply, () => {}));
+  }
+
   #killGroup(): void {
     try {
       process.kill(-(this.#process.pid as number), 'SIGKILL');
@@ -119,7 +137,16 @@ export class Child {
   }
 }
 
-const isEvalFlag = (flag: string | undefined): boolean => /^(-e|-p|-pe|--eval|--print)$/.test(flag ?? '');
+/** Node's flags carry TypeScript loaders over. Those that name the program or start a debugger are the worker's alone. */
+function inheritedFlags(execArgv: readonly string[]): string[] {
+  let isKept = true;
+  return execArgv.filter((word) => {
+    // Any other word is the value of the flag before it.
+    if (word.startsWith('-'))
+      isKept = !/^(-e|-p|-pe|--eval|--print|--input[-_]type|--debug[-_]port|--inspect[\w-]*)(=|$)/.test(word);
+    return isKept;
+  });
+}
 
 export class ProcessPool {
   readonly #app: App;
@@ -179,17 +206,23 @@ export class ProcessPool {
   /** Rejects with a ChildProcessError if the child crashes, or is killed because the job is interrupted. */
   async run(child: Child, job: RunningJob): Promise<Outcome> {
     const message = { ...job.message, queue: job.message.queue };
+    const log = new JobLog(this.#app.client, job);
+    let writer: Promise<OutputSink> | undefined;
+    child.output = () => (writer ??= log.load().then(() => new OutputWriter(log)));
     const reply = child.ask(
       { type: 'run', task: job.task, message, traceHeaders: this.#app.traceHeaders() },
       job.progress,
     );
     job.onInterrupt = () => child.kill();
     job.watchLease();
-    const event = await reply.catch((error: unknown) => {
+    const event = await reply.catch(async (error: unknown) => {
       child.kill('crashed');
+      child.output = null;
+      await writer?.then((output) => output.flush()).catch(() => {});
       throw error;
     });
     job.onInterrupt = null;
+    child.output = null;
     child.jobs += 1;
     if (event.type !== 'outcome') {
       child.kill('crashed');

@@ -1,5 +1,5 @@
 /** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
-import type { Ackable, AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
+import type { Ackable, AckContext, AckStatus, HandlerContext, LaneClient, LaneError, Message } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import { Parents, parentHeader } from '../steps/parents.ts';
 import type { Suspension } from '../steps/step-runner.ts';
@@ -7,15 +7,16 @@ import type { WaitingJobs } from '../steps/waiting-jobs.ts';
 import type { App } from '../tasks/app.ts';
 import { TimeoutError } from '../tasks/errors.ts';
 import { forgetSecondsDefault } from '../tasks/job-format.ts';
+import { throughOutage } from '../tasks/outage.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
-import { sleep, startTimer } from '../values/time.ts';
-import { defaultGroup } from './failures.ts';
+import { startTimer } from '../values/time.ts';
 import { type RunResult, TaskMetrics } from './metrics.ts';
 import type { Child, ProcessPool } from './processes.ts';
+import { RetryPolicy } from './retry-policy.ts';
 import { describe, type Outcome, run } from './run.ts';
 import { RunningJob } from './running-job.ts';
-import type { Share, Slots } from './slots.ts';
+import type { Slots } from './scheduler.ts';
 import type { UnknownTasks } from './unknown-tasks.ts';
 
 export type Log = (level: 'info' | 'warn' | 'error', text: string) => void;
@@ -25,8 +26,6 @@ export interface RunnerContext {
   readonly app: App;
   /** For requests that a stop may cut off. */
   readonly control: LaneClient;
-  readonly concurrency: number;
-  readonly slots: Slots;
   readonly stopping: AbortSignal;
   readonly unknownTasks: UnknownTasks;
   /** Null: every task runs in the worker's own process. */
@@ -62,6 +61,7 @@ const subjectOf = (task: unknown, { queue, partition, transactionId }: RunningJo
 export class QueueRunner {
   readonly name: string;
   readonly isFailureQueue: boolean;
+  readonly slots: Slots;
   readonly tasks: ReadonlyMap<string, { readonly task: Runnable; readonly metrics: TaskMetrics }>;
   readonly running = new Set<RunningJob>();
   /** The names of the tasks that have run in the event loop since the worker last cleared it. */
@@ -74,23 +74,24 @@ export class QueueRunner {
   hasMaxDeliveries = false;
   readonly #context: RunnerContext;
   readonly #client: LaneClient;
-  readonly #share: Share;
+  readonly #retryPolicy: RetryPolicy;
   readonly #parents: Parents;
   #startFailures = 0;
 
-  constructor(context: RunnerContext, name: string, tasks: readonly Runnable[], isFailureQueue: boolean) {
+  constructor(context: RunnerContext, name: string, tasks: readonly Runnable[], slots: Slots, isFailureQueue: boolean) {
     this.name = name;
     this.isFailureQueue = isFailureQueue;
     this.tasks = new Map(tasks.map((task) => [task.name, { task, metrics: new TaskMetrics(name, task.name) }]));
     this.#context = context;
     this.#client = context.app.client;
-    this.#share = context.slots.addQueue();
+    this.slots = slots;
+    this.#retryPolicy = new RetryPolicy(context.control);
     this.#parents = new Parents(this.#client, (text) => context.log('warn', `queue ${name}: ${text}`));
   }
 
   /** Resolves after a stop, once the running jobs are acked. */
   async consume(): Promise<void> {
-    const { concurrency, stopping, log, onOutage } = this.#context;
+    const { stopping, log, onOutage } = this.#context;
     const onTrouble = (error: unknown, messages: readonly unknown[]): void => {
       if (error instanceof Settled || !isLaneError(error)) return;
       if (messages.length === 0 || error.retriable) onOutage(error);
@@ -98,11 +99,15 @@ export class QueueRunner {
     };
     await this.#client
       .queue(this.name)
-      .concurrency(concurrency)
+      .concurrency(this.slots.count)
       .each()
       .keepResults({ ttl: `${this.resultSeconds}s`, asText: true })
       .abortOnCancel()
-      .consume((message, lease) => this.#handle(message, lease), { signal: stopping, onTrouble });
+      .consume((message, lease) => this.#handle(message, lease), {
+        signal: stopping,
+        onTrouble,
+        pool: this.slots.pool,
+      });
   }
 
   /** Returns the running jobs of a process that is about to exit. The delay keeps their next runs from overlapping. */
@@ -116,13 +121,9 @@ export class QueueRunner {
     const known = this.tasks.get(name as string);
     if (known === undefined) return await this.#handleUnknown(name, message, lease);
     const { task, metrics } = known;
-    const { app, processes, slots, waitingJobs, onRun, log } = this.#context;
+    const { app, processes, waitingJobs, onRun, log } = this.#context;
     const isChild = message.headers?.[parentHeader] !== undefined;
-    if (!slots.take(this.#share) && !(await this.#waitForSlot(message, lease))) return undefined;
-    if (isChild && !(await this.#isAwaited(message, lease))) {
-      slots.release(this.#share);
-      return undefined;
-    }
+    if (isChild && !(await this.#isAwaited(message, lease))) return undefined;
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
     const job = new RunningJob(app, task.name, message, lease);
@@ -131,7 +132,6 @@ export class QueueRunner {
     if (child === null) this.recent.add(task.name);
     const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
     this.running.delete(job);
-    slots.release(this.#share);
     if (timer !== undefined) clearTimeout(timer);
     metrics.observe((performance.now() - job.startedAtMs) / 1000);
     if (outcome.type === 'completed') {
@@ -199,6 +199,12 @@ export class QueueRunner {
     if (isDead || lease.signal.aborted) await this.#parents.notify(message, 'failed');
     const subject = `${subjectOf(name, message)}, attempt ${job.attempt},`;
     if (result === 'dead') log('error', `${subject} was dead-lettered: ${outcome.error}`);
+    if (isDead && intended === 'failed' && task.retries !== undefined) {
+      log(
+        'warn',
+        `${subject} may have had retries left: maxDeliveries ends them, as does the queue's retryLimit on a broker before 0.8`,
+      );
+    }
     if (result === 'failed') log('warn', `${subject} failed and will be retried: ${outcome.error}`);
     if (result === 'interrupted')
       log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message ?? outcome.error}`);
@@ -214,20 +220,9 @@ export class QueueRunner {
     }, timeoutMs);
   }
 
-  /** Resolves false if the job was returned instead. */
-  async #waitForSlot(message: Message, lease: HandlerContext): Promise<boolean> {
-    const { slots } = this.#context;
-    const hasSlot = await slots.wait(this.#share);
-    if (hasSlot && !lease.signal.aborted) return true;
-    if (hasSlot) slots.release(this.#share);
-    await this.#nack(message, notStarted, lease);
-    await slots.waitForTurn(this.#share);
-    return false;
-  }
-
   /** A child that cannot start is not the job's fault. Repeated failures stop the worker. */
   async #acquire(processes: ProcessPool, message: Message, lease: HandlerContext): Promise<Child> {
-    const { slots, stopping, log, onFatal } = this.#context;
+    const { stopping, log, onFatal } = this.#context;
     try {
       const child = await processes.acquire();
       this.#startFailures = 0;
@@ -238,7 +233,6 @@ export class QueueRunner {
       if (!stopping.aborted) log('error', (error as Error).message);
       if (!stopping.aborted && this.#startFailures >= startFailuresMax) onFatal(error);
     }
-    slots.release(this.#share);
     await this.#nack(message, { ...notStarted, delayMs: stopping.aborted ? 0 : 1000 }, lease);
     throw new Settled(notStarted.error);
   }
@@ -274,18 +268,11 @@ export class QueueRunner {
     if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
     // The stop may be the cause, as when it has closed a connection pool.
     if (this.#context.stopping.aborted) return ['interrupted', { status: 'retry', error, delayMs: 1000, unhandled }];
-    const failures = await this.#earlierFailures(task, job);
-    const delayMs = Math.min(task.maxBackoffMs, task.backoffMs * 2 ** Math.min(failures, 64)) * (1 - Math.random() / 4);
-    if (!outcome.isRetried || failures >= task.retries) return ['dead', { status: 'dlq', error }];
-    return ['failed', { status: 'failed', error, delayMs }];
-  }
-
-  /** `attempt` also counts deliveries that use no retry, so the broker is asked. */
-  async #earlierFailures({ retries }: Runnable, { attempt, message }: RunningJob): Promise<number> {
-    if (attempt === 1 || retries === 0) return 0;
-    const peeked = this.#context.control.admin.peek(this.name, message.partition, { limit: 1, group: defaultGroup });
-    // In doubt the job is retried. The queue's own limit still applies.
-    return await peeked.then(({ groups }) => groups[0].retryCount).catch(() => Math.min(attempt, retries) - 1);
+    if (!outcome.isRetried) return ['dead', { status: 'dlq', error }];
+    const { isExhausted, ...retry } = await this.#retryPolicy.retryOf(task, job.message);
+    // A broker before 0.8 ignores `retryLimit`, and would retry up to the queue's.
+    if (isExhausted && task.retries !== undefined) return ['dead', { status: 'dlq', error }];
+    return [isExhausted ? 'dead' : 'failed', { status: 'failed', error, ...retry }];
   }
 
   async #handleUnknown(name: unknown, message: Message, lease: HandlerContext): Promise<undefined> {
@@ -315,28 +302,22 @@ export class QueueRunner {
   /** Resolves true if the job is a dead letter now. Outlasts an outage for as long as the lease may. */
   async #nack(message: Ackable, { status, delayMs, ...rest }: Nack, lease: HandlerContext): Promise<boolean> {
     const { stopping, skipsDelays, log, onOutage } = this.#context;
-    const delay =
-      skipsDelays && !rest.unhandled && !rest.suspend ? 0 : Math.min(Math.round(delayMs ?? 0), limits.dueDelayMsMax);
-    for (;;) {
-      try {
-        const ack = await this.#client.ack(message, status, status === 'dlq' ? rest : { ...rest, delayMs: delay });
-        return ack.success && (ack.dlq || status === 'dlq');
-      } catch (error) {
-        const isOutage = isLaneError(error) && error.retriable;
-        if (isOutage) onOutage(error);
-        if (isLaneError(error) && error.status === 413 && rest.error && rest.error.length > shortErrorLength) {
-          return await this.#nack(
-            message,
-            { status, ...rest, delayMs: delay, error: rest.error.slice(0, shortErrorLength) },
-            lease,
-          );
-        }
-        if (!isOutage || stopping.aborted || lease.signal.aborted) {
-          log('warn', `a job of queue ${this.name} runs again when its lease expires: ${describe(error)}`);
-          return false;
-        }
-        await sleep(500);
+    const isSkipped = skipsDelays && status !== 'dlq' && !rest.unhandled && !rest.suspend;
+    const asked = isSkipped ? 0 : (delayMs ?? (status === 'retry' ? 0 : undefined));
+    const context = { ...rest, delayMs: asked && Math.min(Math.round(asked), limits.dueDelayMsMax) };
+    const waits = (error: LaneError): boolean => {
+      if (error.retriable) onOutage(error);
+      return error.retriable && !stopping.aborted && !lease.signal.aborted;
+    };
+    try {
+      const ack = await throughOutage(() => this.#client.ack(message, status, context), waits);
+      return ack.success && (ack.dlq || status === 'dlq');
+    } catch (error) {
+      if (isLaneError(error) && error.status === 413 && rest.error && rest.error.length > shortErrorLength) {
+        return await this.#nack(message, { status, ...context, error: rest.error.slice(0, shortErrorLength) }, lease);
       }
+      log('warn', `a job of queue ${this.name} runs again when its lease expires: ${describe(error)}`);
+      return false;
     }
   }
 }

@@ -1,6 +1,7 @@
 /** The `Job` that a handler gets, in the worker or in a child process. */
 import { createHash } from 'node:crypto';
 import type { MessageHeaders } from '@lanemq/client';
+import type { OutputSink } from '../steps/output-writer.ts';
 import { heldLanes, laneHash } from '../steps/parents.ts';
 import { StepRunner, type Suspension } from '../steps/step-runner.ts';
 import type { App } from '../tasks/app.ts';
@@ -12,6 +13,8 @@ export interface JobHost {
   /** Aborts when the job is cancelled or its lease is lost. */
   readonly signal: AbortSignal;
   readonly progress: (value: unknown) => unknown;
+  /** Default: the job stores its output itself. */
+  readonly output?: OutputSink;
 }
 
 /** Signals are created only on demand, since one costs more than the rest of an empty job. */
@@ -137,7 +140,7 @@ export class RunningJob implements Job {
 
   #runner(): StepRunner {
     if (this.steps !== null) return this.steps;
-    this.steps = new StepRunner(this.#app, this);
+    this.steps = new StepRunner(this.#app, this, this.#host.output);
     if (this.hasEnded) void this.steps.end(false);
     return this.steps;
   }

@@ -1,33 +1,32 @@
 /** `@lanemq/tasks/worker`: runs the tasks of an app, from its start to its stop. */
-import { once } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { constants } from 'node:os';
 import { type LaneClient, LaneError } from '@lanemq/client';
 import { parseSize } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
+import { separator } from '../tasks/job-format.ts';
+import { throughOutage } from '../tasks/outage.ts';
 import type { Queue } from '../tasks/queue.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
-import { type Duration, millis, sleep, within } from '../values/time.ts';
-import { applyCrons, applyOptions } from './declarations.ts';
+import { type Duration, millis, within } from '../values/time.ts';
+import { applyAccounts, applyCrons, applyOptions } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
 import { ProcessPool } from './processes.ts';
 import { type Log, QueueRunner, type RunnerContext } from './queue-runner.ts';
+import { Reaper } from './reaper.ts';
 import type { RunningJob } from './running-job.ts';
-import { Slots } from './slots.ts';
+import { runnablesOf, Scheduler, type SchedulerOptions, type Slots } from './scheduler.ts';
 import { UnknownTasks } from './unknown-tasks.ts';
 
 export { loadApp } from './load-app.ts';
 
-export interface WorkerOptions {
-  /** Jobs at a time, of all queues together. Default: 10. */
-  readonly concurrency?: number | undefined;
-  /** Default: every queue that has a handler. */
-  readonly queues?: readonly string[] | undefined;
+export interface WorkerOptions extends SchedulerOptions {
   /** How long running jobs may go on after a stop. Default: 25 s. */
   readonly grace?: Duration | undefined;
   /** How long a job waits for a worker that has its task, before it is dead-lettered. Default: 15 min. */
@@ -45,13 +44,23 @@ export interface WorkerOptions {
 }
 
 const optionNames = [
-  ...['concurrency', 'queues', 'grace', 'unknownTaskWait', 'healthPort', 'healthHost'],
+  ...[
+    'concurrency',
+    'queueConcurrency',
+    'queues',
+    'strictOrder',
+    'grace',
+    'unknownTaskWait',
+    'healthPort',
+    'healthHost',
+  ],
   ...['module', 'maxTasksPerChild', 'maxMemoryPerChild'],
 ];
 const tickMs = 1000;
 const sweepMs = 5000;
 /** A job counts as hung if it still runs this long after its interruption. */
 const hungMs = 5000;
+const outageWarningMs = 30_000;
 const closeMs = 2000;
 const unhealthyBlockMs = 30_000;
 const signals = ['SIGTERM', 'SIGINT'] as const;
@@ -62,7 +71,13 @@ function memoryBytes(size: number | string | undefined): number {
   throw new TypeError(`maxMemoryPerChild must be a size of at least 1MiB, such as 512MiB, got ${size}`);
 }
 
-const runnablesOf = ({ tasks }: Queue): Runnable[] => [...tasks.values()].flatMap(({ runnable }) => runnable ?? []);
+/** To a client that has never reached the broker, a proxy's error page is a wrong URL. A worker waits for the route to return. */
+const isUnavailable = ({ retriable, request, status }: LaneError): boolean =>
+  retriable || (request !== null && status !== 0 && status !== 401);
+
+const declarationsOf = ({ tasks, options }: Queue): number =>
+  [...tasks.values()].flatMap((task) => [task.runnable, task.failureHandler]).filter(Boolean).length +
+  Object.keys(options).length;
 
 const isHung = ({ interruption }: RunningJob): boolean =>
   interruption !== null && performance.now() - interruption.atMs > hungMs;
@@ -80,14 +95,17 @@ export class Worker {
   readonly stopped: Promise<Error | null>;
   readonly #app: App;
   readonly #options: WorkerOptions;
-  readonly #concurrency: number;
+  readonly #scheduler: Scheduler;
   readonly #graceMs: number;
   readonly #unknownTasks: UnknownTasks;
   readonly #childLimits: { readonly maxTasks: number; readonly maxMemoryBytes: number };
   readonly #control: LaneClient;
   readonly #stopping = new AbortController();
   readonly #exits = { max_tasks: 0, max_memory: 0, crashed: 0, killed: 0 };
+  /** By queue: the number of its handlers and options. */
+  readonly #declared = new Map<string, number>();
   #processes: ProcessPool | null = null;
+  #reaper: Reaper | null = null;
   #server: Server | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #started: Promise<void> | null = null;
@@ -105,7 +123,7 @@ export class Worker {
     const { maxTasksPerChild: maxTasks } = options;
     this.#app = app;
     this.#options = { ...options };
-    this.#concurrency = wholeNumber('concurrency', options.concurrency ?? 10, 1);
+    this.#scheduler = new Scheduler(options);
     this.#graceMs = millis('grace', options.grace ?? '25s');
     this.#unknownTasks = new UnknownTasks(millis('unknownTaskWait', options.unknownTaskWait ?? '15m'));
     this.#childLimits = {
@@ -113,6 +131,8 @@ export class Worker {
       maxMemoryBytes: memoryBytes(options.maxMemoryPerChild),
     };
     this.#control = app.createClient();
+    // Each queue has a listener.
+    setMaxListeners(0, this.#stopping.signal);
     this.stopped = once(this.#stopping.signal, 'abort').then(() => this.#shutDown());
   }
 
@@ -159,7 +179,8 @@ export class Worker {
     if (this.#isInOutage) return 'the broker is unavailable';
     const blockedMs = Math.max(this.#blockedForMs, performance.now() - this.#tickedAtMs);
     if (blockedMs > unhealthyBlockMs) return 'its event loop is blocked';
-    const isStuck = this.#running().filter(isHung).length >= this.#concurrency;
+    const hung = this.runners.flatMap(({ running, slots }) => [...running].filter(isHung).map(() => slots));
+    const isStuck = this.runners.some(({ slots }) => hung.filter((each) => each === slots).length >= slots.count);
     return isStuck ? 'all its slots are held by hung jobs' : null;
   }
 
@@ -172,39 +193,57 @@ export class Worker {
       }),
     );
     const unknown = this.runners.map(({ name, unknownJobs }) => [name, unknownJobs] as const);
-    const slots = this.#concurrency;
+    const slots = this.#scheduler.slots;
     return metricsText({ tasks, unknown, exits: this.#exits, slots, isHealthy: this.problem === null });
   }
 
   async #start(): Promise<void> {
     if (childMark in globalThis) throw new TypeError('the module of a child process must not start a worker');
-    const queues = this.#servedQueues();
+    const queues = this.#scheduler.assign(this.#app);
     this.#stopping.signal.throwIfAborted();
-    this.#processes = this.#createPool(queues);
+    this.#processes = this.#createPool([...queues.keys()]);
+    this.#warnOfUnusedOptions();
     await this.#serveHealth();
     this.#stopping.signal.throwIfAborted();
     // A module that a child cannot load fails the start, before any job is taken.
     this.#processes?.release(await this.#processes.acquire());
     const context = this.#runnerContext();
-    for (const queue of queues) await this.#declare(queue, context);
+    for (const [queue, slots] of queues) await this.#declare(queue, slots, context);
+    // Once the app's client has reached the broker, it takes a proxy's error page for an outage.
+    await this.#whenAvailable(() => this.#probe(this.#app.client)).catch(() => {});
     this.#stopping.signal.throwIfAborted();
+    this.#reaper = new Reaper((job) => this.runners.some(({ running }) => running.has(job as RunningJob)));
     const consumers = this.runners.map((runner) => runner.consume().then(() => this.#stopping.abort(), this.#fail));
     this.#consumers = Promise.all(consumers);
     this.#state = 'ready';
     this.#tickedAtMs = performance.now();
     this.#tick();
     const tasks = this.runners.map(({ name, tasks }) => `${name}: ${[...tasks.keys()].join(', ')}`);
-    this.#log('info', `the worker is ready, with ${this.#concurrency} slots (${tasks.join('; ')})`);
+    this.#log('info', `the worker is ready, with ${this.#scheduler.slots} slots (${tasks.join('; ')})`);
   }
 
-  #servedQueues(): Queue[] {
-    const served = [...this.#app.queues.values()].filter((queue) => runnablesOf(queue).length > 0);
-    const names = served.map(({ name }) => name);
-    const { queues = names } = this.#options;
-    if (queues.length === 0) throw new TypeError('the app has no handlers: import the modules that define them');
-    const unknown = queues.find((name) => !names.includes(name));
-    if (unknown !== undefined) throw new TypeError(`the app has no handlers in a queue ${unknown}, only in: ${names}`);
-    return served.filter(({ name }) => queues.includes(name));
+  #warnOfUnusedOptions(): void {
+    const { healthHost, healthPort, maxTasksPerChild, maxMemoryPerChild } = this.#options;
+    if (healthHost !== undefined && healthPort === undefined)
+      this.#log('warn', 'healthHost has no effect without healthPort');
+    if ((maxTasksPerChild ?? maxMemoryPerChild) !== undefined && this.#processes === null) {
+      this.#log('warn', "the limits per child have no effect, since no task has runIn: 'process'");
+    }
+    if (this.#app.options.handleSignals) this.#log('warn', 'handleSignals has no effect on an App: use worker.run()');
+  }
+
+  /** A worker keeps the handlers and the queue options that it has started with. */
+  #warnOfLateDeclarations(): void {
+    for (const queue of this.#app.queues.values()) {
+      const declared = declarationsOf(queue);
+      const isServed = this.#options.queues?.includes(queue.name) ?? runnablesOf(queue).length > 0;
+      if (!isServed || declared === this.#declared.get(queue.name)) continue;
+      this.#declared.set(queue.name, declared);
+      this.#log(
+        'warn',
+        `queue ${queue.name} got handlers or options after the worker had started: add them before start()`,
+      );
+    }
   }
 
   #createPool(queues: readonly Queue[]): ProcessPool | null {
@@ -223,8 +262,6 @@ export class Worker {
     return {
       app: this.#app,
       control: this.#control,
-      concurrency: this.#concurrency,
-      slots: new Slots(this.#concurrency, this.#stopping.signal),
       stopping: this.#stopping.signal,
       unknownTasks: this.#unknownTasks,
       processes: this.#processes,
@@ -240,19 +277,26 @@ export class Worker {
     };
   }
 
-  async #declare(queue: Queue, context: RunnerContext): Promise<void> {
+  async #declare(queue: Queue, slots: Slots, context: RunnerContext): Promise<void> {
+    this.#declared.set(queue.name, declarationsOf(queue));
+    const rank = this.runners.length;
     const add = async (name: string, tasks: readonly Runnable[], source: Queue | null) => {
-      const runner = new QueueRunner(context, name, tasks, source === null);
-      const retries = Math.max(...tasks.map((task) => task.retries));
+      const runner = new QueueRunner(context, name, tasks, slots, source === null);
       const options = await this.#apply(`the options of queue ${name}`, () =>
-        applyOptions(this.#control, name, source?.options ?? {}, retries),
+        applyOptions(this.#control, name, source?.options ?? {}),
       );
       runner.resultSeconds = options?.forgetAfterSeconds || queue.forgetSeconds;
       runner.hasMaxDeliveries = Number((options ?? source?.options)?.maxDeliveries) > 0;
-      this.runners.push(runner);
+      // Failure handlers rank before their queue, whose backlog would otherwise starve them in strict order.
+      this.runners.splice(rank, 0, runner);
       return options;
     };
     const options = await add(queue.name, runnablesOf(queue), queue);
+    const accounts = `the fair shares of accounts in queue ${queue.name}`;
+    const found =
+      options?.accountSeparator || (await this.#apply(accounts, () => applyAccounts(this.#control, queue.name)));
+    if ((found ?? separator) !== separator)
+      this.#log('warn', `${accounts} are off, since its accountSeparator is not '${separator}'`);
     if (this.observer === null)
       await this.#apply(`the cron jobs of queue ${queue.name}`, () => applyCrons(this.#control, queue));
     const sweep = new FailureSweep(this.#control, queue);
@@ -268,20 +312,29 @@ export class Worker {
   }
 
   async #apply<T>(what: string, apply: () => Promise<T>): Promise<T | undefined> {
-    for (;;) {
-      try {
-        return await apply();
-      } catch (error) {
-        if (!isLaneError(error) || this.#stopping.signal.aborted) throw error;
-        if (error.status === 403 || error.status === 409) {
-          this.#log('warn', `${what} were not applied, and the worker goes on without them: ${error.message}`);
-          return undefined;
-        }
-        if (!error.retriable) throw error;
-        this.#log('warn', `the broker is unavailable, and the worker keeps trying: ${error.message}`);
-        await sleep(1000);
-      }
+    try {
+      return await this.#whenAvailable(apply);
+    } catch (error) {
+      if (!isLaneError(error) || ![403, 409].includes(error.status) || this.#stopping.signal.aborted) throw error;
+      this.#log('warn', `${what} were not applied, and the worker goes on without them: ${error.message}`);
+      return undefined;
     }
+  }
+
+  #whenAvailable<T>(request: () => Promise<T>): Promise<T> {
+    let warnAtMs = 0;
+    return throughOutage(request, (error) => {
+      if (!isUnavailable(error) || this.#stopping.signal.aborted) return false;
+      if (performance.now() >= warnAtMs) {
+        this.#log('warn', `the broker is unavailable, and the worker keeps trying: ${error.message}`);
+        warnAtMs = performance.now() + outageWarningMs;
+      }
+      return true;
+    });
+  }
+
+  #probe(client: LaneClient): Promise<unknown> {
+    return client.admin.getQueueDepth(this.runners[0].name, undefined, { partitionsLimit: 1 });
   }
 
   async #serveHealth(): Promise<void> {
@@ -316,6 +369,8 @@ export class Worker {
         if (!tasks.get(job.task)?.task.isInProcess) recent.add(job.task);
       }
     }
+    this.#reaper?.update();
+    this.#warnOfLateDeclarations();
     if (nowMs >= this.#sweepAtMs && this.observer === null) void this.#sweep();
     this.#timer = setTimeout(() => this.#tick(), tickMs);
   }
@@ -337,9 +392,7 @@ export class Worker {
     if (this.#isInOutage) return;
     this.#isInOutage = true;
     this.#log('warn', `the broker is unavailable, and the worker keeps trying: ${(cause as Error).message}`);
-    const isDown = (error: unknown): boolean => isLaneError(error) && error.retriable;
-    const probe = () => this.#control.admin.getQueueDepth(this.runners[0].name, undefined, { partitionsLimit: 1 });
-    while (await probe().then(() => false, isDown)) await sleep(1000);
+    await throughOutage(() => this.#probe(this.#control), isUnavailable).catch(() => {});
     this.#isInOutage = false;
     if (this.#state !== 'stopped') this.#log('info', 'the broker is available again');
   }
@@ -364,6 +417,7 @@ export class Worker {
     for (const { task } of this.#running()) this.#log('error', `a job of task ${task} ignores its signal, and goes on`);
     this.#state = 'stopped';
     clearTimeout(this.#timer);
+    this.#reaper?.close();
     await Promise.all([this.#control.close(), this.#processes?.close()]);
     await within(tickMs, Promise.resolve(this.#started));
     this.#server?.close().closeAllConnections();

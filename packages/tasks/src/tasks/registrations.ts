@@ -1,0 +1,20 @@
+/**
+ * Tells a duplicate name from an application that boots again, as NestJS does for each test. Such an application runs the
+ * same code a second time, with new instances in its closures.
+ */
+export class Registrations {
+  /** By name: the source text of what was registered. */
+  readonly #sources = new Map<string, string>();
+  /** Registered since the last `await`. A loop can give one name to several closures of the same function. */
+  readonly #recent = new Set<string>();
+
+  /** False if the name is taken by other code. */
+  add(name: string, code: unknown): boolean {
+    const source = String(code);
+    if (this.#recent.has(name) || (this.#sources.get(name) ?? source) !== source) return false;
+    if (this.#recent.size === 0) queueMicrotask(() => this.#recent.clear());
+    this.#recent.add(name);
+    this.#sources.set(name, source);
+    return true;
+  }
+}

@@ -1,0 +1,151 @@
+/** How a TypeScript worker starts, and how it reserves slots. What both SDKs share is in scenarios.json. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { after, before, type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { App } from '@lanemq/tasks';
+import { Worker, type WorkerOptions } from '@lanemq/tasks/worker';
+import { FaultyProxy } from '../client/faulty-proxy.ts';
+import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+
+let broker: BrokerProcess;
+before(async () => {
+  broker = await BrokerProcess.start();
+});
+after(() => broker.dispose());
+
+function setUp(t: TestContext, options = {}) {
+  const warnings: string[] = [];
+  const warn = (line: string) => warnings.push(line);
+  const app = new App({ url: broker.url, logger: { info() {}, warn, error: warn }, ...options });
+  const start = async (workerOptions: WorkerOptions = {}) => {
+    const worker = new Worker(app, { grace: 0, ...workerOptions });
+    t.after(() => worker.stop());
+    await worker.start();
+    return worker;
+  };
+  return { app, warnings, start };
+}
+
+const range = (length: number) => Array.from({ length }, (_, n) => n);
+
+test('a worker with many queues pops only for its free slots, and warns of nothing', async (t) => {
+  const { app, warnings, start } = setUp(t);
+  const emitted = t.mock.method(process, 'emitWarning');
+  const send = fetch;
+  const asked: number[] = [];
+  t.mock.method(globalThis, 'fetch', (url, init) => {
+    if (url.includes('/pop/')) asked.push(Number(new URL(url).searchParams.get('partitions')));
+    return send(url, init);
+  });
+  let running = 0;
+  const tasks = range(12).map((n) =>
+    app.queue(`many-${n}`).task({ name: 'hold' }, (_, { signal }) => {
+      running += 1;
+      return once(signal, 'abort');
+    }),
+  );
+  await app.enqueueMany(range(30).flatMap(() => tasks.map((task) => task.prepare())));
+  await start({ concurrency: 24 });
+  await until(async () => running === 24, 'all slots are in use');
+  assert.deepEqual([asked.slice(0, 12), warnings, emitted.mock.callCount()], [Array(12).fill(2), [], 0]);
+});
+
+test('a queue whose pops hang does not keep the slots from the others', async (t) => {
+  const { app, start } = setUp(t);
+  const send = fetch;
+  t.mock.method(globalThis, 'fetch', (url, init) =>
+    url.includes('/pop/queue/hanging') ? once(init.signal, 'abort').then(() => send(url, init)) : send(url, init),
+  );
+  const [, task] = ['hanging', 'healthy'].map((name) => app.queue(name).task({ name }, () => name));
+  await start({ concurrency: 1, strictOrder: true });
+  for (const _ of range(3)) assert.equal(await (await task.enqueue()).result(), 'healthy');
+});
+
+for (const [concurrency, strictOrder] of [
+  [1, false],
+  [7, false],
+  [7, true],
+] as const) {
+  test(`${concurrency} slots run every job once and in order, with strictOrder ${strictOrder}`, async (t) => {
+    const { app, start } = setUp(t);
+    let [running, most] = [0, 0];
+    const runs = range(40).map(() => []);
+    const tasks = range(4).map((queue) =>
+      app.queue(`mixed-${concurrency}-${strictOrder}-${queue}`).task({ name: 'run' }, async ({ n }) => {
+        most = Math.max(most, ++running);
+        if (queue > 1) await sleep(n % 5);
+        runs[n % 40].push(n);
+        running -= 1;
+      }),
+    );
+    await start({ concurrency, strictOrder });
+    for (const burst of range(4)) {
+      const numbers = range(60).map((n) => burst * 60 + n);
+      await app.enqueueMany(numbers.map((n) => tasks[n % 4].prepare({ n }, { account: n % 5, lane: n % 40 })));
+    }
+    await until(async () => runs.flat().length >= 240, 'all have run');
+    assert.deepEqual(
+      runs,
+      range(40).map((lane) => range(6).map((n) => lane + 40 * n)),
+    );
+    assert.ok(most <= concurrency);
+  });
+}
+
+for (const status of [404, 403, 502, 200]) {
+  test(`a worker that starts while a proxy responds with ${status} waits, and then applies its options`, async (t) => {
+    using proxy = await FaultyProxy.start(broker.url);
+    const { app, warnings, start } = setUp(t, { url: proxy.url, retryAttempts: 1 });
+    const task = app.queue(`proxy-${status}`, { lease: '33s' }).task({ name: 'one' }, () => 1);
+    proxy.page = { status, body: '<html>no route</html>' };
+    const starting = start();
+    await until(async () => /keeps trying/.test(warnings.join()), 'it has met the outage');
+    proxy.page = null;
+    const worker = await starting;
+    assert.equal(await (await task.enqueue()).result(), 1);
+    assert.equal((await app.client.queue(task.queue.name).configure()).options.leaseTime, 33);
+    await worker.stop();
+  });
+}
+
+test('an application that boots again gets its new handlers, and other code cannot take a name', async (t) => {
+  const { app, start } = setUp(t);
+  const queue = app.queue('boots');
+  const declared = queue.declare({ name: 'declared' });
+  const hooked = [];
+  for (const instance of [1, 2]) {
+    declared.handler(() => instance).onFailure(() => instance);
+    const own = queue.task({ name: 'own' }, () => instance);
+    queue.cron('0 0 29 2 *', { name: 'leap' }, () => instance);
+    const removeHook = app.hook((_, next) => next().then(() => hooked.push(instance)));
+    const worker = await start();
+    for (const task of [declared, own]) assert.equal(await (await task.enqueue()).result(), instance);
+    await worker.stop();
+    removeHook();
+  }
+  assert.deepEqual(hooked, [1, 1, 2, 2]);
+  assert.throws(() => declared.handler(() => 'other'), /already has a handler/);
+  assert.throws(() => queue.task({ name: 'own' }, () => 'other'), /already has a task/);
+});
+
+test('options and handlers that can have no effect are reported', async (t) => {
+  const { app, warnings, start } = setUp(t, { handleSignals: true });
+  await app.client.queue('unused').configure({ accountSeparator: '/' });
+  app.queue('unused').task({ name: 'early' }, () => {});
+  await start({ healthHost: '127.0.0.1', maxTasksPerChild: 1 });
+  app.queue('late').task({ name: 'late' }, () => {});
+  await until(async () => warnings.length === 5, 'the late queue is noticed');
+  assert.match(warnings.join(), /healthHost.*per child.*handleSignals.*accountSeparator.*queue late got handlers/);
+});
+
+test("a cron job takes a lane, and an undefined option leaves the declaration's", async (t) => {
+  const { app, start } = setUp(t);
+  const queue = app.queue('options');
+  const cron = queue.cron('0 0 29 2 *', { name: 'leap', lane: () => 'reports' }, () => {});
+  assert.equal((await cron.prepare()).ref.address.partition, '_:reports');
+  const task = queue.declare({ name: 'once', retries: 0 }).handler(() => assert.fail(), { retries: undefined });
+  await start();
+  await assert.rejects((await task.enqueue()).result({ timeout: '1m' }), /dead-lettered/);
+});
