@@ -5,9 +5,9 @@ import subprocess
 import sys
 
 import pytest
-from servers import PROGRAMS, Process, is_running, until
+from servers import PROGRAMS, Broker, Process, beside, is_running, until
 
-from lanemq import App, Worker
+from lanemq import App, JobFailed, Worker
 
 
 @pytest.fixture
@@ -111,3 +111,27 @@ def test_retry_on_does_not_apply_to_a_process_that_could_not_start(lanemq, tmp_p
     picky.work.enqueue()
     drained = lanemq.drain(picky.app)
     assert (drained.retried, drained.dead) == (2, 1)
+
+
+def test_output_streams_while_the_gil_is_held_and_programs_end_with_a_killed_worker(tasks, own):
+    worker = own(Process([sys.executable, PROGRAMS / "processes.py", "0"]))
+    bystander = own(Process(["sleep", "600"]))
+    jobs = [tasks.start_in_thread.enqueue(), tasks.start_in_process.enqueue()]
+    pids = [next(each.chunks[-1] for each in job.output() if each.chunks != ["started"]) for job in jobs]
+    worker.kill()
+    for attached, detached in pids:
+        until(lambda pid=attached: not is_running(pid))
+        assert is_running(detached)
+        os.kill(detached, signal.SIGKILL)
+    assert bystander.exit_code is None
+
+
+def test_a_process_learns_whether_its_output_is_stored(tasks, own, tmp_path, monkeypatch):
+    monkeypatch.setenv("LANEMQ_TEST_BROKER", f"{own(Broker(tmp_path, '--max-body-bytes', '900KiB')).url} unused")
+
+    def test():
+        with pytest.raises(JobFailed, match="Keep large values elsewhere"):
+            tasks.write.enqueue(500_000).result(60)
+        assert [each.chunks for each in tasks.write.enqueue(400_000).output()] == [["é" * 400_000]]
+
+    beside([Worker(tasks.app, concurrency=1)], test)

@@ -1,6 +1,7 @@
 """Tasks that run in child processes. As a script, it is its own worker."""
 
 import asyncio
+import ctypes
 import multiprocessing
 import os
 import re
@@ -44,6 +45,31 @@ def spin_briefly(job: Job) -> None:
 @queue.task(run_in="process")
 def spin_forever(job: Job) -> None:
     spin(job)
+
+
+def start_programs(job: Job) -> None:
+    signal_ignored = subprocess.Popen(["sh", "-c", "trap '' IO; echo; exec sleep 600"], stdout=subprocess.PIPE)
+    signal_ignored.stdout.readline()
+    job.write("started")
+    job.write([signal_ignored.pid, subprocess.Popen(["sleep", "600"], start_new_session=True).pid])
+
+
+@queue.task
+def start_in_thread(job: Job) -> None:
+    start_programs(job)
+    time.sleep(600)
+
+
+@queue.task(run_in="process")
+def start_in_process(job: Job) -> None:
+    start_programs(job)
+    # PyDLL keeps the GIL, as a computation in native code does.
+    ctypes.PyDLL(None).sleep(600)
+
+
+@queue.task(run_in="process")
+def write(job: Job, size: int) -> None:
+    job.write("é" * size)
 
 
 @queue.task

@@ -7,9 +7,9 @@ import itertools
 import json
 import secrets
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import TypeAlias
+from typing import Protocol, TypeAlias
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
@@ -38,10 +38,22 @@ class _Entry:
     size: int = 0
 
 
+class Writer(Protocol):
+    def add(self, step: str | None, chunk: bytes | None) -> None: ...
+    async def flush(self) -> None: ...
+
+
+def check_unsent(size: int) -> None:
+    if size > _UNSENT_BYTES_MAX:
+        raise BufferError("16 MiB of output have not reached the broker yet: write less, or more slowly")
+
+
 class OutputWriter:
     """Any thread adds chunks, and the I/O thread sends them in order."""
 
-    def __init__(self, log: JobLog) -> None:
+    def __init__(self, log: JobLog, on_sent: Callable[[int | BaseException], None] = lambda _: None) -> None:
+        """`on_sent` gets the size of the chunks that have been stored, or the error that ends the output."""
+        self._on_sent = on_sent
         self._log = log
         self._run = secrets.token_hex(6)
         self._numbers = itertools.count()
@@ -57,10 +69,9 @@ class OutputWriter:
     def add(self, step: str | None, chunk: bytes | None) -> None:
         if self._error is not None:
             raise self._error
-        size = _size(chunk)
+        size = chunk_size(chunk)
         with self._lock:
-            if self._unsent_bytes + size > _UNSENT_BYTES_MAX:
-                raise BufferError("16 MiB of output have not reached the broker yet: write less, or more slowly")
+            check_unsent(self._unsent_bytes + size)
             self._unsent_bytes += size
             self._writes.append((step, chunk))
             was_pacing, self._is_pacing = self._is_pacing, True
@@ -96,10 +107,13 @@ class OutputWriter:
                     writes, self._writes = self._writes, []
                 for entries in _batches(self._entries(writes)):
                     await in_parts(entries, self._append)
-                with self._lock:
-                    self._unsent_bytes -= sum(_size(chunk) for _, chunk in writes)
+                if size := sum(chunk_size(chunk) for _, chunk in writes):
+                    with self._lock:
+                        self._unsent_bytes -= size
+                    self._on_sent(size)
             except (Exception, asyncio.CancelledError) as error:
                 self._error = error
+                self._on_sent(error)
 
     def _entries(self, writes: list[_Write]) -> list[_Entry]:
         entries: list[_Entry] = []
@@ -116,11 +130,11 @@ class OutputWriter:
             if chunk is None and keep is None:
                 continue
             last = entries[-1] if entries else None
-            if last is None or last.step != step or keep is not None or last.size + _size(chunk) > _APPEND_BYTES:
+            if last is None or last.step != step or keep is not None or last.size + chunk_size(chunk) > _APPEND_BYTES:
                 entries.append(last := _Entry(step, keep))
             if chunk is not None:
                 last.chunks.append(chunk)
-                last.size += _size(chunk)
+                last.size += chunk_size(chunk)
         return entries
 
     async def _append(self, entries: list[_Entry]) -> None:
@@ -155,6 +169,6 @@ def _batches(entries: list[_Entry]) -> Iterator[list[_Entry]]:
         yield batch
 
 
-def _size(chunk: bytes | None) -> int:
+def chunk_size(chunk: bytes | None) -> int:
     """Includes the comma that follows the chunk in a JSON array."""
     return len(chunk or b"") + 1

@@ -17,7 +17,8 @@ from .._base.errors import DeadLetter
 from .._client.message import Message
 from .._values.conversion import converter_for
 from .gather import ChildJob, ChildOutcome, Gather
-from .job_log import Appender
+from .job_log import Appender, JobLog
+from .output_writer import OutputWriter, Writer
 from .step_runner import Steps, check_name
 
 P = ParamSpec("P")
@@ -115,8 +116,11 @@ class StepCalls(Message):
     def _steps(self) -> Steps:
         if self._started_steps is None:
             with _creating:
-                self._started_steps = self._started_steps or Steps(self, self._appender)
+                self._started_steps = self._started_steps or Steps(self, self._appender, self._create_writer)
         return self._started_steps
+
+    def _create_writer(self, log: JobLog) -> Writer:
+        return OutputWriter(log)
 
     def _sleep(self, name: str, duration: Duration | None, until: datetime | None) -> Async[None]:
         if duration is not None and until is None:

@@ -22,7 +22,7 @@ from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import to_json
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog
-from .output_writer import CHUNK_BYTES_MAX, OutputWriter
+from .output_writer import CHUNK_BYTES_MAX, Writer
 
 T = TypeVar("T")
 
@@ -62,7 +62,8 @@ _current_step: contextvars.ContextVar[_Step | None] = contextvars.ContextVar("la
 class Steps:
     """The job's coroutines and threads share it. It waits only through `driver()`, so each call has both forms."""
 
-    def __init__(self, job: Message, appender: Appender) -> None:
+    def __init__(self, job: Message, appender: Appender, create_writer: Callable[[JobLog], Writer]) -> None:
+        self._create_writer = create_writer
         self.log = JobLog(job, appender)
         self._job = job
         self._lock = threading.Lock()
@@ -78,7 +79,7 @@ class Steps:
         """The asyncio tasks whose last call was such a step."""
         self._is_suspended = False
         self._is_ending = False
-        self._output: OutputWriter | None = None
+        self._output: Writer | None = None
         self._steps_with_output: set[str | None] = set()
 
     # Steps and output
@@ -158,9 +159,9 @@ class Steps:
         if self._output is not None:
             await self._output.flush()
 
-    def _writer(self) -> OutputWriter:
+    def _writer(self) -> Writer:
         with self._lock:
-            self._output = self._output or OutputWriter(self.log)
+            self._output = self._output or self._create_writer(self.log)
             return self._output
 
     def _running_step(self) -> _Step | None:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import fcntl
 import functools
 import importlib
 import json
 import logging
 import os
+import queue
 import resource
 import signal
 import socket
@@ -20,9 +22,11 @@ from typing import Any
 
 from .._client.consumer import flush_output, handling_signals
 from .._client.message import Ack, Handler, Message, StopReason
-from .._steps.job_log import Appender
+from .._steps.job_log import Appender, JobLog
+from .._steps.output_writer import Writer
 from .._tasks.job import Job
 from .._tasks.task import TaskHandler
+from .child_output import ChildOutput
 from .processes import handler_in
 from .worker import LOG_FORMAT, Worker
 
@@ -30,8 +34,11 @@ IMPORT_NAME = "__lanemq_main__"
 
 
 def _end_with_parent(lifeline: int) -> None:
-    # On Linux, SIGIO ends the process group even while native code holds the GIL. Elsewhere the thread does it.
+    # On Linux, the kernel ends the process group even while native code holds the GIL. Elsewhere the thread does it.
     fcntl.fcntl(lifeline, fcntl.F_SETOWN, -os.getpid())
+    if sys.platform == "linux":
+        # Many programs, such as all in Go, ignore the default, SIGIO.
+        fcntl.fcntl(lifeline, fcntl.F_SETSIG, signal.SIGKILL)
     fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
 
     def watch() -> None:
@@ -81,9 +88,19 @@ def main(settings: dict[str, int]) -> None:
 
 def _serve(connection: socket.socket, log_level: int) -> None:
     connection.set_inheritable(False)
-    lines = connection.makefile("rb")
+    inbox: queue.SimpleQueue[bytes] = queue.SimpleQueue()
     lock = threading.RLock()
     running: Job | None = None
+    output: ChildOutput | None = None
+
+    def receive() -> None:
+        with contextlib.suppress(OSError):
+            for line in connection.makefile("rb"):
+                if not line.startswith(b'["output"'):
+                    inbox.put(line)
+                elif output is not None:
+                    output.on_report(json.loads(line)[1])
+        inbox.put(b"")
 
     def send(*event: Any) -> None:
         with lock:
@@ -100,6 +117,13 @@ def _serve(connection: socket.socket, log_level: int) -> None:
         send_for(job, "progress", value.decode())
 
     class ProcessJob(Job):
+        def _create_writer(self, log: JobLog) -> Writer:
+            nonlocal output
+            writer = ChildOutput(functools.partial(send_for, self))
+            if self is running:
+                output = writer
+            return writer
+
         def _stop(self, reason: StopReason) -> None:
             # The worker kills this process, unless the job's own ack has ended the lease.
             if send_for(self, "stop", reason) and not self._is_in_transaction:
@@ -108,7 +132,7 @@ def _serve(connection: socket.socket, log_level: int) -> None:
         async def _before_own_ack(self) -> None:
             await super()._before_own_ack()
             if send_for(self, "before_own_ack"):
-                lines.readline()
+                inbox.get()
 
         def _after_own_ack(self, is_applied: bool) -> None:
             super()._after_own_ack(is_applied)
@@ -118,7 +142,8 @@ def _serve(connection: socket.socket, log_level: int) -> None:
     # With a factory, it is not the thread's current loop, which a synchronous task might close.
     runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
     appender_of = functools.cache(Appender)
-    for line in lines:
+    threading.Thread(target=receive, name="lanemq-receive", daemon=True).start()
+    for line in iter(inbox.get, b""):
         send("received")
         request = json.loads(line)
         try:

@@ -23,8 +23,11 @@ from .._base.errors import DeadLetter, Wait
 from .._base.runtime import log, runtime
 from .._client.executors import OnDone
 from .._client.message import Ack, Handler, Message
+from .._tasks.job import Job
+from .child_output import OutputRelay
 
-_LINE_BYTES_MAX = 1024 * 1024
+# Escaping can triple the size of a chunk of output.
+_LINE_BYTES_MAX = 4 * 1024 * 1024
 # Time for a child's `atexit` handlers, which may flush logs or error reports.
 _EXIT_SECONDS = 2.0
 # A job's timeout counts from when it begins, so it cannot end a child that has frozen while it was idle.
@@ -107,6 +110,10 @@ class _Child:
             os.close(watched)
         return _Child(process, *await asyncio.open_connection(sock=ours, limit=_LINE_BYTES_MAX), lifeline)
 
+    def send(self, *event: object) -> None:
+        if not self.writer.is_closing():
+            self.writer.write(json.dumps(event).encode() + b"\n")
+
     def kill(self) -> None:
         """Also kills the programs that the task has started."""
         if not self.ended.done():
@@ -179,11 +186,15 @@ class ProcessExecutor:
                 log.warning("process %d does not respond, so it is replaced", child.process.pid)
                 child.kill()
 
+        assert isinstance(message, Job)
+        output = OutputRelay(message, child.send)
         watchdog = runtime().loop.call_later(_BEGIN_SECONDS, kill_if_frozen)
         try:
-            outcome = await self._converse(child, handler, message) if message._stop_reason is None else None
+            outcome = await self._converse(child, handler, message, output) if message._stop_reason is None else None
         finally:
             watchdog.cancel()
+        # Also after a crash, and before any output of the hooks.
+        await output.flush()
         if outcome is not None and message._stop_reason is None:
             self._reuse_or_retire(child)
             return outcome
@@ -210,7 +221,9 @@ class ProcessExecutor:
         log.info("replacing process %d after %d jobs, at %d MiB", child.process.pid, child.jobs, child.memory >> 20)
         runtime().spawn(child.retire())
 
-    async def _converse(self, child: _Child, handler: Handler, message: Message) -> Ack | Exception | None:
+    async def _converse(
+        self, child: _Child, handler: Handler, message: Message, output: OutputRelay
+    ) -> Ack | Exception | None:
         """None: the child has ended."""
         request = {"task": import_path(handler), "queue": message.queue, "message": message._wire}
         try:
@@ -229,6 +242,10 @@ class ProcessExecutor:
                         child.jobs += 1
                     case ["progress", value]:
                         message._on_progress(message, value.encode())
+                    case ["output", step, chunk]:
+                        output.add(step, chunk)
+                    case ["flush"]:
+                        runtime().spawn(output.flush())
                     case ["stop", reason]:
                         message._stop(reason)
                     case ["before_own_ack"]:

@@ -29,6 +29,7 @@ from .._tasks.task import Task
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
+from .orphans import killing_orphans
 from .processes import ProcessExecutor, import_path
 from .unknown_tasks import UnknownJobs
 
@@ -125,6 +126,10 @@ class Worker(Consumer):
         self._queues[failures.name] = failures
         self._failure_queues.add(failures.name)
         self._sweepers[queue.name] = Sweeper(queue, [task.name for task in handlers])
+
+    def _run(self, exit_process: Callable[[int], object]) -> None:
+        with killing_orphans():
+            super()._run(exit_process)
 
     def _divide_slots(self, queues: Sequence[str], concurrency: int) -> list[Slots]:
         def slots(count: int, names: list[str]) -> Slots:
