@@ -1,12 +1,16 @@
 """Imports go only downwards, also those for types and those inside functions."""
 
 import ast
+import asyncio
 import graphlib
 import pickle
+import re
 import subprocess
 import sys
 from importlib.util import resolve_name
 from pathlib import Path
+
+import pytest
 
 import lanemq
 
@@ -51,3 +55,24 @@ def test_pickles_of_releases_find_their_classes():
         module, name = place.split(".")
         assert pickle.loads(f"clanemq.{module}\n{name}\n.".encode()) is getattr(lanemq, name)
     subprocess.run([sys.executable, "-c", r"import pickle; pickle.loads(b'clanemq._push\nPush\n.')"], check=True)
+
+
+def test_one_module_reads_the_private_parts_of_asyncio_and_anyio():
+    pattern = r"(asyncio|anyio|loop)\._|\b_callbacks\b|f_locals|getclosurevars"
+    assert [module for module, text in SOURCES.items() if re.search(pattern, text)] == ["lanemq._base.internals"]
+
+
+@pytest.mark.parametrize("broken", ["inspect", "sys"])
+def test_a_job_keeps_its_outcome_if_those_parts_cannot_be_read(request, app, monkeypatch, caplog, broken):
+    async def fail():
+        raise KeyError("own")
+
+    @app.queue("docs").task(retries=0)
+    async def work() -> None:
+        await asyncio.gather(fail(), asyncio.sleep(600))
+
+    monkeypatch.setattr(f"lanemq._base.internals.{broken}", None)
+    work.enqueue()
+    [error] = request.getfixturevalue("lanemq").drain(app).errors
+    assert error.startswith("KeyError: 'own'")
+    assert "with this asyncio or AnyIO" in caplog.text

@@ -23,15 +23,17 @@ def test_the_first_task_and_its_test(lanemq, own, tmp_path):
         assert expected in program.output()
 
 
-def test_the_sentry_recipe_reports_each_failure_once(lanemq, own, tmp_path):
-    events = []
+def test_the_sentry_recipe_reports_each_failure_once_with_its_own_user(lanemq, own, tmp_path):
+    events, users = [], []
 
     class Sentry(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
             text = gzip.decompress(body) if self.headers["Content-Encoding"] == "gzip" else body
             for event in map(json.loads, text.splitlines()):
-                if "level" in event:
+                if "level" in event and (error := event["exception"]["values"][-1])["type"] == "PermissionError":
+                    users.append((error["value"], event.get("user", {}).get("id", "")))
+                elif "level" in event:
                     events.append((event["tags"]["task"], event["exception"]["values"][-1]["type"]))
             self.send_response(200)
             self.end_headers()
@@ -39,17 +41,23 @@ def test_the_sentry_recipe_reports_each_failure_once(lanemq, own, tmp_path):
     [recipe] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python-workers.md").read_text(), re.DOTALL)
     (tmp_path / "worker.py").write_text(recipe)
     (tmp_path / "tasks.py").write_text((ROOT / "packages/python/tests/programs/reported.py").read_text())
+    for user in ("ann", "bob"):
+        lanemq.client.push("docs", {"task": "overlap", "args": {"user": user}}, partition=f"_:{user}")
+    for name in ("in_thread", "in_process"):
+        for user in (name, ""):
+            lanemq.client.push("docs", {"task": name, "args": {"user": user}}, partition="_:a")
     for name in ("defer", "hang", "raise_in_process", "crash"):
         lanemq.client.push("docs", {"task": name}, partition="_:a")
     with http.server.HTTPServer(("127.0.0.1", 0), Sentry) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         env = {"SENTRY_DSN": f"http://key@127.0.0.1:{server.server_port}/1", "no_proxy": "127.0.0.1"}
-        command = [sys.executable, "-m", "lanemq", "worker", "worker:app", "--max-tasks-per-child", 1]
+        command = [sys.executable, "-m", "lanemq", "worker", "worker:app", "--max-tasks-per-child", 3]
         worker = own(Process(command, env, cwd=tmp_path))
         try:
-            until(lambda: len(events) >= 3, worker.output)
+            until(lambda: len(events) >= 3 and len(users) >= 6, worker.output)
         finally:
             server.shutdown()
+    assert sorted(users) == [(user, user) for user in ("", "", "ann", "bob", "in_process", "in_thread")]
     assert sorted(events) == [
         ("crash", "ChildProcessError"),
         ("hang", "TimeoutError"),

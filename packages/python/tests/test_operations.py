@@ -5,6 +5,7 @@ import importlib
 import json
 import os
 import signal
+import socket
 import sys
 import threading
 import time
@@ -478,3 +479,34 @@ def test_a_declared_task_runs_only_where_it_has_a_handler(lanemq):
     declare(mismatched := App()).handler(lambda customer, day: day)
     with pytest.raises(TypeError, match=r"cannot run.*pages"):
         Worker(mismatched)
+
+
+def test_an_application_boots_twice_in_one_process(app):
+    port = free_port()
+
+    @app.queue("docs").declare
+    def work() -> int: ...
+
+    def ask(request):
+        with socket.create_connection(("127.0.0.1", port)) as connection, connection.makefile("rb") as response:
+            connection.sendall(request + b"\r\n\r\n")
+            return response.read()
+
+    def test():
+        result = work.enqueue().result(60)
+        requests = [
+            b"GET /health?a HTTP/1.0",
+            b"GET /health HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c",
+            b"GET / HTTP/1.1",
+            b"\x16\x03",
+        ]
+        assert [int(ask(each).split()[1]) for each in requests] == [200, 200, 404, 400]
+        assert ask(b"HEAD /metrics HTTP/1.1").endswith(b"\r\n\r\n")
+        return result
+
+    def boot(number):
+        work.handler(lambda: number)
+        work.on_failure(lambda failure: number)
+        return beside([Worker(app, health_port=port)], test)
+
+    assert [boot(1), boot(2)] == [1, 2]

@@ -536,7 +536,7 @@ def test_each_step_that_runs_is_a_span(lanemq, monkeypatch):
     lanemq.drain(app)
     spans = exporter.get_finished_spans()
     [step] = [span for span in spans if span.name == "step split"]
-    runs = [span for span in spans if span.name == "process jobs"]
+    runs = [span for span in spans if span.name in ("process jobs work", "process jobs child")]
     assert (step.attributes, step.parent.span_id) == ({"lanemq.step": "split", "inside": True}, runs[0].context.span_id)
     assert len(runs) == 3 and len({span.context.trace_id for span in spans}) == 1
     assert all(span.status.is_ok and not span.events for span in spans)

@@ -13,6 +13,7 @@ import traceback
 from typing import Any, NoReturn
 
 from ._base.errors import LaneError
+from ._base.runtime import log
 from ._client.consumer import exit_now, handling_signals
 from ._tasks.app import App
 from ._worker.reload import Reloader
@@ -48,7 +49,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--max-memory-per-child", metavar="SIZE", help="replace a child process that a job leaves above, say, 512MiB")
     add("--reload", action="store_true", help="for development: restart when a Python file here changes")
     levels = ["debug", "info", "warning", "error"]
-    add("--log-level", choices=levels, default="info", help="unless the app configures logging (default info)")
+    add("--log-level", choices=levels, help="default: what the app configures, or info")
     return parser
 
 
@@ -63,7 +64,11 @@ def _load_worker(parser: argparse.ArgumentParser, options: dict[str, Any]) -> Wo
     app = getattr(module, name or "app", None)
     if not isinstance(app, App):
         parser.error(f"{module_name} has no lanemq.App named {name or 'app'!r}")
-    logging.basicConfig(level=options.pop("log_level").upper(), format=LOG_FORMAT)
+    level = options.pop("log_level", "").upper()
+    logging.basicConfig(level=level or "INFO", format=LOG_FORMAT)
+    if level:
+        # basicConfig does nothing if the app has configured logging.
+        log.setLevel(level)
     try:
         return Worker(app, **options)
     except (TypeError, ValueError) as error:

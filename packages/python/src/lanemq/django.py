@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import bisect
 import contextlib
+import functools
 import hashlib
 import importlib
 import inspect
@@ -12,7 +13,7 @@ import os
 import re
 import socket
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Annotated, Any, Literal
@@ -34,7 +35,7 @@ from pydantic import AfterValidator
 from ._base.drivers import run_blocking
 from ._base.durations import Duration
 from ._base.errors import LaneError, RetryLater, Suspended
-from ._base.runtime import log
+from ._base.runtime import log, warn_unused
 from ._client.client import ClientOptions
 from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
 from ._tasks.app import App
@@ -65,6 +66,8 @@ _OPTIONS = ["database", "imports", "queue_options", "url", *RunOptions.__annotat
 _PRIORITY_ACCOUNT = "lanemq-priority"
 # Django's priorities reach 100, and those of accounts 10. These are the highest of Django's for each level.
 _PRIORITY_LEVELS = (0, 1, 2, 3, 4, 5, 10, 25, 50, 75, 100)
+_PRIORITY_HEADER = "lanemq-django-priority"
+_RUN_AFTER_HEADER = "lanemq-django-run-after"
 _RUNS_NAMESPACE = "lanemq-django-runs"
 _STATUSES = {
     "leased": TaskResultStatus.RUNNING,
@@ -81,6 +84,8 @@ def _plain_json(value: Any) -> Any:
 
 _ReturnValue = Annotated[Any, AfterValidator(_plain_json)]
 
+# Django validates a task again at each `using` and `enqueue`.
+_warn_once = functools.cache(warn_unused)
 # Django creates a backend for each thread, and again when a test overrides the settings.
 _apps: dict[tuple[str, str], _DjangoApp] = {}
 # By module path. A worker runs only these, and never imports what a message names.
@@ -160,6 +165,9 @@ class Backend(BaseTaskBackend):
         client: Any = {name: value for name, value in self.options.items() if name in ClientOptions.__annotations__}
         self.app = _apps.setdefault((alias, repr(params)), _DjangoApp(self.options.get("url"), **client))
         self.app.backend = self
+        for name in self.options.get("queue_options", {}):
+            if self.queues and name not in self.queues:
+                _warn_once(f"queue_options[{name!r}]", "that queue is not in QUEUES")
         # Django keeps the queues in a set, but `strict_order` needs their order.
         for name in params.get("QUEUES", ()):
             self._queue(name)
@@ -177,6 +185,14 @@ class Backend(BaseTaskBackend):
                 _bind(task, [], {})
             except TypeError:
                 raise InvalidTask(f"{task.module_path} has a cron schedule, so it cannot need arguments.") from None
+        if task.priority and not _priority_level(task):
+            _warn_once(f"priority of {task.module_path}", "the task has an account, a lane or a cron schedule")
+        if getattr(task, "tz", "UTC") != "UTC" and getattr(task, "cron", None) is None:
+            _warn_once(f"tz of {task.module_path}", "the task has no cron schedule")
+        if getattr(task, "retries", None) is None and "retries" not in self.options:
+            for name in ("backoff", "max_backoff", "retry_on"):
+                if getattr(task, name, None) is not None:
+                    _warn_once(f"{name} of {task.module_path}", "a Django task has no retries unless you set `retries`")
         _declared.setdefault(task.module_path, task)
         self._register(task)
 
@@ -190,7 +206,7 @@ class Backend(BaseTaskBackend):
             if task.module_path not in queue.tasks:
                 queue.tasks[task.module_path] = self._wrap(queue, task)
             if getattr(task, "account", None) is not None:
-                self.app.queue(name, options={"accountSeparator": SEPARATOR})
+                queue._has_account_tasks = True
         declared = _declared[task.module_path]
         if (cron := getattr(declared, "cron", None)) is not None and declared.backend == self.alias:
             args: dict[str, Any] = {"args": [], "kwargs": {}}
@@ -205,7 +221,15 @@ class Backend(BaseTaskBackend):
         options: TaskOptions = {"name": task.module_path, "retries": 0}
         options.update(given)
         if getattr(task, "cron", None) is not None:
-            options["lane"] = f"cron{SEPARATOR}{task.module_path}"
+            # These apply to scheduled runs, whose arguments are the defaults.
+            account = lane = None
+            with contextlib.suppress(TypeError, ValueError, LookupError, AttributeError):
+                account, lane = (
+                    each and re.sub("[{}]", r"\g<0>\g<0>", each) for each in _account_and_lane(task, [], {})
+                )
+            options["lane"] = lane or f"cron{SEPARATOR}{task.module_path}"
+            if account:
+                options["account"] = account
 
         def run(job: Job, args: list[Any], kwargs: dict[str, Any]) -> _ReturnValue:
             run = _Run(self, task, job, args, kwargs)
@@ -257,14 +281,17 @@ class Backend(BaseTaskBackend):
 
     def _enqueuer(self, task: tasks.Task[Any, Any], database: object, args: Any, kwargs: Any) -> Enqueuer[..., Any]:
         self.validate_task(task)
-        named = _bind(task, args, kwargs)
-        account, lane = (format_template(getattr(task, name, None), named) for name in ("account", "lane"))
+        account, lane = _account_and_lane(task, args, kwargs)
         if level := _priority_level(task):
             account = _priority_account(level)
         # Without USE_TZ it is in local time.
         run_after = task.run_after and task.run_after.astimezone()
         ours = self.app.queues[task.queue_name].tasks[task.module_path]
-        return ours.using(database, delay=run_after, account=account, lane=lane)
+        headers = {_RUN_AFTER_HEADER: run_after.isoformat()} if run_after else {}
+        if task.priority or _declared[task.module_path].priority:
+            headers[_PRIORITY_HEADER] = str(int(task.priority))
+        enqueuer = ours.using(database, delay=run_after, account=account, lane=lane)
+        return replace(enqueuer, _headers=tuple(headers.items()))
 
     def get_result(self, result_id: str) -> TaskResult[Any, Any]:
         self._import_tasks()
@@ -280,6 +307,7 @@ class Backend(BaseTaskBackend):
         # A job in the outbox, or a dead letter whose message is forgotten, has no record.
         record = next((each for each in records if each["transactionId"] == address.key), None)
         given = record["data"]["args"] if record else {"args": [], "kwargs": {}}
+        task = _as_enqueued(task, (record or {}).get("headers") or {})
         is_lost = status.state == "completed" and not status.succeeded
         state = _STATUSES.get("dead" if is_lost or status.result_error else status.state, TaskResultStatus.READY)
         enqueued_at = _time(record["createdAt"]) if record else self._outbox_time(address)
@@ -371,7 +399,7 @@ class _Run:
     ) -> None:
         self._backend = backend
         self._job = job
-        task = task.using(queue_name=job.queue, backend=backend.alias)
+        task = _as_enqueued(task.using(queue_name=job.queue, backend=backend.alias), job.headers)
         enqueued_at, now = _time(job._wire["createdAt"]), timezone.now()
         result = backend._result(task, job._address, TaskResultStatus.RUNNING, args, kwargs, enqueued_at)
         self._result = replace(result, started_at=now, last_attempted_at=now)
@@ -430,11 +458,39 @@ def _run_operation(op: str, address: JobAddress, **fields: object) -> dict[str, 
     return {"operations": [{"op": op, "ns": namespace, "key": key, **fields}]}
 
 
+def _as_enqueued(task: tasks.Task[Any, Any], headers: Mapping[str, str]) -> tasks.Task[Any, Any]:
+    """Restores what `using(...)` had set."""
+    declared = _declared[task.module_path]
+    with contextlib.suppress(ValueError, InvalidTask):
+        run_after = _time(headers[_RUN_AFTER_HEADER]) if _RUN_AFTER_HEADER in headers else None
+        return replace(task, priority=int(headers.get(_PRIORITY_HEADER, declared.priority)), run_after=run_after)
+    return task
+
+
 def _bind(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:
-    signature = inspect.Signature(list(parameters_of(task.func).values()))
-    bound = signature.bind(*[None] * task.takes_context, *args, **kwargs)
+    """The arguments by name. Raises TypeError if they cannot fit."""
+    parameters = parameters_of(task.func)
+    try:
+        bound = inspect.Signature(list(parameters.values())).bind(*[None] * task.takes_context, *args, **kwargs)
+    except TypeError:
+        if not hasattr(task.func, "__wrapped__"):
+            raise
+        # A decorator may add or remove arguments at any position, so positional ones have no certain names.
+        defaults = {name: each.default for name, each in parameters.items() if each.default is not each.empty}
+        return ({"args": list(args)} if args else defaults) | kwargs
     bound.apply_defaults()
     return dict(list(bound.arguments.items())[task.takes_context :])
+
+
+def _account_and_lane(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> list[str | None]:
+    named = _bind(task, args, kwargs)
+    templates = [getattr(task, name, None) for name in ("account", "lane")]
+    if missing := set().union(*map(template_fields, templates)) - named.keys():
+        raise TypeError(
+            f"a decorator changes the arguments of {task.module_path}, "
+            f"so pass {min(missing)!r} by name for its account or lane"
+        )
+    return [format_template(template, named) for template in templates]
 
 
 def _with_django_failure(task: tasks.Task[Any, Any], handler: Callable[[Failure], Any]) -> Callable[[Failure], object]:

@@ -3,6 +3,8 @@
 import asyncio
 import os
 
+import sentry_sdk
+
 from lanemq import App, Job, RetryLater
 
 app = App()
@@ -28,3 +30,29 @@ def raise_in_process() -> None:
 @docs.task(retries=0, run_in="process")
 def crash() -> None:
     os._exit(7)
+
+
+both_have_users = asyncio.Barrier(2)
+
+
+@docs.task(retries=0)
+async def overlap(user: str) -> None:
+    sentry_sdk.set_user({"id": user})
+    await both_have_users.wait()
+    raise PermissionError(user)
+
+
+def identify(user: str) -> None:
+    if user:
+        sentry_sdk.set_user({"id": user})
+    raise PermissionError(user)
+
+
+@docs.task(retries=0)
+def in_thread(user: str) -> None:
+    identify(user)
+
+
+@docs.task(retries=0, run_in="process")
+def in_process(user: str) -> None:
+    identify(user)

@@ -195,12 +195,15 @@ def _utf8(text: str) -> bytes:
     return text.encode(errors="backslashreplace")
 
 
+def class_name(error: BaseException) -> str:
+    kind = type(error)
+    return kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
+
+
 def _describe(error: BaseException) -> str:
     """The exception comes first, for lists of dead letters. A long traceback keeps its end."""
     described = traceback.TracebackException.from_exception(error)
-    kind = type(error)
-    name = kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
-    head = _utf8(f"{name}: {described}")[:500] + b"\n\n"
+    head = _utf8(f"{class_name(error)}: {described}")[:500] + b"\n\n"
     stack = b"".join(_utf8(part)[:1000].rstrip() + b"\n" for part in described.format())
     return (head + stack[len(head) - _ERROR_BYTES_MAX :]).decode(errors="ignore")
 

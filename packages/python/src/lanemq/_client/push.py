@@ -46,6 +46,7 @@ def new_key() -> str:
 class Push:
     """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
 
+    _task_name: str | None = None
     _unsent_key: object = None  # An instance that release 0.6 has pickled lacks it.
 
     def __init__(

@@ -2,26 +2,40 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
+from typing import Any
 
 from opentelemetry import context, propagate, trace
 
-from .._base.errors import RetryLater
-from .message import Message
+from .._base.errors import RetryLater, Suspended
+from .._values.job_format import address_of
+from .message import DEFAULT_GROUP, Message, class_name, leaves
 from .push import Push
 
 
+def _attributes(message: Message | Push, task: str | None) -> dict[str, Any]:
+    attributes = {"messaging.destination.name": message.queue, "messaging.destination.partition.id": message.partition}
+    if task is not None:
+        attributes["lanemq.task"] = task
+        attributes["lanemq.job.id"] = address_of(
+            message.queue, message.partition, message.key, message.headers
+        ).encode()
+    return attributes
+
+
 def _span(
-    operation: str, queue: str | None, kind: trace.SpanKind, links: list[trace.Link]
+    operation: str, attributes: dict[str, Any], kind: trace.SpanKind, links: list[trace.Link]
 ) -> AbstractContextManager[trace.Span]:
-    attributes = {
+    queue = attributes.get("messaging.destination.name")
+    name = " ".join(filter(None, [operation, queue, queue and attributes.get("lanemq.task")]))
+    common = {
         "messaging.system": "lanemq",
         "messaging.operation.name": operation,
         "messaging.operation.type": operation,
-        **({"messaging.destination.name": queue} if queue else {}),
     }
-    return _recording_errors(f"{operation} {queue}" if queue else operation, kind, attributes, links)
+    return _recording_errors(name, kind, common | attributes, links)
 
 
 def step_span(name: str) -> AbstractContextManager[trace.Span]:
@@ -37,20 +51,25 @@ def _recording_errors(
     ) as span:
         try:
             yield span
-        except RetryLater:
-            raise
-        except Exception as error:
-            span.record_exception(error)
-            span.set_attribute("error.type", type(error).__name__)
-            span.set_status(trace.StatusCode.ERROR)
+        except BaseException as error:
+            if not all(isinstance(each, RetryLater | Suspended | asyncio.CancelledError) for each in leaves(error)):
+                span.record_exception(error)
+                span.set_attribute("error.type", class_name(error))
+                span.set_status(trace.StatusCode.ERROR)
             raise
 
 
 @contextmanager
 def send_span(pushes: Sequence[Push]) -> Iterator[dict[str, str]]:
     """Yields the headers that carry the trace context."""
-    queues = {push.queue for push in pushes}
-    with _span("send", next(iter(queues)) if len(queues) == 1 else None, trace.SpanKind.PRODUCER, []):
+    if not pushes:
+        yield {}
+        return
+    first, *others = (_attributes(push, push._task_name) for push in pushes)
+    shared = {name: value for name, value in first.items() if all(each.get(name) == value for each in others)}
+    if others:
+        shared["messaging.batch.message_count"] = len(pushes)
+    with _span("send", shared, trace.SpanKind.PRODUCER, []):
         headers: dict[str, str] = {}
         propagate.inject(headers)
         yield headers
@@ -62,10 +81,11 @@ def process_span(message: Message) -> Iterator[None]:
     token = context.attach(propagate.extract(message.headers))
     producer = trace.get_current_span().get_span_context()
     links = [trace.Link(producer)] if producer.is_valid else []
+    attributes = _attributes(message, getattr(message, "task", None)) | {"messaging.message.id": message._wire["id"]}
+    if (group := message._wire["consumerGroup"]) != DEFAULT_GROUP:
+        attributes["messaging.consumer.group.name"] = group
     try:
-        with _span("process", message.queue, trace.SpanKind.CONSUMER, links) as span:
-            span.set_attribute("messaging.destination.partition.id", message.partition)
-            span.set_attribute("messaging.message.id", message._wire["id"])
+        with _span("process", attributes, trace.SpanKind.CONSUMER, links):
             yield
     finally:
         context.detach(token)

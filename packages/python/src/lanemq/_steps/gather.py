@@ -174,7 +174,7 @@ class Gather:
         for index in indexes:
             job, (queue, partition, key, _) = self._jobs[index], self._address(index)
             push = Push(queue, EncodedJson(job._payload), partition=partition, key=key, headers=job.headers | headers)
-            push._timing = job._timing
+            push._timing, push._task_name = job._timing, job._task_name
             if index >= first_notifying:
                 push.headers[EVENT_HEADER] = f"{self._id}:{index}"
             pushes.append(push)

@@ -9,6 +9,7 @@ from typing import Any, TypeVar, Unpack
 
 from .._base.drivers import run_blocking
 from .._base.durations import Duration, whole_seconds
+from .._base.runtime import warn_unused
 from .._client.client import Client, ClientOptions
 from .._client.message import Hook
 from .._values.job_format import SEPARATOR, JobAddress
@@ -46,11 +47,8 @@ class App:
         """
         if not isinstance(name, str) or not name:
             raise ValueError(f"a queue needs a name, got {name!r}")
-        declared = {
-            **(limits or Limits())._options(),
-            **(per_account or Limits())._options("PerAccount"),
-            **(options or {}),
-        }
+        limited = (limits or Limits())._options() | (per_account or Limits())._options("PerAccount")
+        declared = {**limited, **(options or {})}
         if per_account is not None:
             declared["accountSeparator"] = SEPARATOR
         if lease is not None:
@@ -59,6 +57,9 @@ class App:
             declared["forgetAfterSeconds"] = whole_seconds(forget_after)
         if declared.get("accountSeparator", SEPARATOR) != SEPARATOR:
             raise ValueError(f"the account separator of a task queue is always {SEPARATOR!r}")
+        for option, value in [*limited.items(), *(options or {}).items()]:
+            if declared[option] != value:
+                warn_unused(f"{option}={value!r} of queue {name!r}", f"another argument sets {declared[option]!r}")
         queue = self.queues.setdefault(name, Queue(self, name))
         for option, value in declared.items():
             if queue._options.setdefault(option, value) != value:

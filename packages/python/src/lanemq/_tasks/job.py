@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextvars import ContextVar
 
 from .._steps.step_calls import StepCalls
-from .._values.job_format import OUTBOX_HEADER, JobAddress, account_of
+from .._values.job_format import JobAddress, account_of, address_of
 
 current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 
@@ -15,8 +15,7 @@ class Job(StepCalls):
 
     @property
     def _address(self) -> JobAddress:
-        until = self.headers.get(OUTBOX_HEADER, "")
-        return JobAddress(self.queue, self.partition, self.key, int(until[:20]) if until.isdecimal() else 0)
+        return address_of(self.queue, self.partition, self.key, self.headers)
 
     @property
     def id(self) -> str:

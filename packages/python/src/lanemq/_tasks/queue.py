@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from .._base.drivers import blocking
-from .._base.runtime import log
-from .._values.encoding import path
 from .._values.job_format import SEPARATOR, JobAddress, escape_account
 from .job import Job
 from .job_ref import JobRef
-from .task import DEFAULT_RETRIES, Task, TaskOptions
+from .task import Task, TaskOptions
 
 if TYPE_CHECKING:
     from .app import App
@@ -22,7 +19,6 @@ R = TypeVar("R")
 P = ParamSpec("P")
 
 FORGET_SECONDS_DEFAULT = 3600
-_DEDUP_SECONDS_DEFAULT = 3600
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,6 +53,7 @@ class Queue:
         self._options: dict[str, Any] = {}
         self._crons: dict[str, tuple[str, str, dict[str, Any]]] = {}
         """The expression, time zone and arguments, by task."""
+        self._has_account_tasks = False
         self._account_priorities: dict[str, int] = {}
 
     @overload
@@ -115,8 +112,7 @@ class Queue:
         if task.name in self.tasks:
             raise ValueError(f"queue {self.name!r} already has a task {task.name!r}: give one of them another name")
         self.tasks[task.name] = task
-        if "account" in options:
-            self._options["accountSeparator"] = SEPARATOR
+        self._has_account_tasks |= "account" in options
         return task
 
     def job(self, partition: str, key: str) -> JobRef[Any]:
@@ -137,51 +133,3 @@ class Queue:
     @property
     def _forget_seconds(self) -> int:
         return int(self._options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
-
-    async def _apply_options(self) -> dict[str, Any]:
-        """Applies the declared options, and defaults where the broker has none. Returns the options that are set."""
-        client = self.app.client
-        response = await client.aconfigure(self.name, **self._options)
-        defaults: dict[str, int] = {}
-        is_set = set(response["setOptions"]) | set(self._options)
-        if not is_set & {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}:
-            defaults["forgetAfterSeconds"] = FORGET_SECONDS_DEFAULT
-        forget = self._options.get("forgetAfterSeconds") or 0
-        retries = max((task._handler.retries for task in self.tasks.values()), default=0)
-        limit = response["options"]["retryLimit"] if "retryLimit" in is_set else DEFAULT_RETRIES
-        # The broker dead-letters at its own limit, whatever the task allows. One below the default is an operator's.
-        if retries > limit >= DEFAULT_RETRIES and "retryLimit" not in self._options:
-            defaults["retryLimit"] = retries
-        # Keys have a window of their own, which `forgetAfterSeconds` only shortens.
-        window = response["options"]["dedupWindowSeconds"]
-        if forget > window >= _DEDUP_SECONDS_DEFAULT and "dedupWindowSeconds" not in self._options:
-            defaults["dedupWindowSeconds"] = forget
-        if defaults:
-            response = await client.aconfigure(self.name, **defaults)
-        return {name: value for name, value in response["options"].items() if name in response["setOptions"]}
-
-    async def _apply_priorities(self, separator: str | None) -> None:
-        """Keeps what an operator has set. So a worker needs `manage` only if something is missing."""
-        if not self._account_priorities:
-            return
-        if separator and separator != SEPARATOR:
-            log.warning(
-                "queue %r ignores the priorities of tasks: its accountSeparator is not %r", self.name, SEPARATOR
-            )
-            return
-        client = self.app.client
-        if not separator:
-            await client.aconfigure(self.name, accountSeparator=SEPARATOR)
-
-        async def apply(account: str, priority: int) -> None:
-            found = await client.arequest("GET", path("resources/queues/{}/accounts/{}", self.name, account))
-            if "priority" not in found["overridden"]:
-                await client.aconfigure_account(self.name, account, priority=priority)
-
-        await asyncio.gather(*(apply(*each) for each in self._account_priorities.items()))
-
-    async def _apply_crons(self) -> None:
-        for name, (expression, tz, args) in self._crons.items():
-            job = self.tasks[name].prepare(**args)
-            data = {"task": name, "args": args}
-            await self.app.client.aschedule(self.name, name, data, cron=expression, tz=tz, partition=job.partition)

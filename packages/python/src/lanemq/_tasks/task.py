@@ -135,7 +135,7 @@ class Task(Generic[P, R]):
         check_options(options, RunOptions.__annotations__)
         if function is None:
             return lambda function: self.handler(function, **options)  # type: ignore[call-overload]
-        if self._has_handler:
+        if self._has_handler and not _is_redefinition(function, self._handler.function):
             raise ValueError(f"task {self.name!r} already has a handler")
         self._handler = TaskHandler(self, function, {**self._options, **options})
         self._has_handler = True
@@ -143,7 +143,7 @@ class Task(Generic[P, R]):
 
     def on_failure(self, function: FailureHandler, /) -> FailureHandler:
         """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
-        if self._on_failure is not None:
+        if self._on_failure is not None and not _is_redefinition(function, self._on_failure):
             raise ValueError(f"task {self.name!r} already has an on_failure handler")
         check_failure_handler(function)
         self._on_failure = function
@@ -229,6 +229,7 @@ class Enqueuer(Generic[P, R]):
     _delay: Duration | datetime | None
     _account: str | None
     _lane: str | None
+    _headers: tuple[tuple[str, str], ...] = ()
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
         job, client = self._build(args, kwargs), self._task.queue.app.client
@@ -274,12 +275,20 @@ class Enqueuer(Generic[P, R]):
             delay=self._delay,
             headers={OUTBOX_HEADER: str(until)} if until else None,
         )
+        job.headers.update(self._headers)
+        job._task_name = task.name
         job.ref = task._ref(address)
         job._decode_result = job.ref._decode
         job._arguments = named
         job._random_key = key if self._key is None else None
         job._forget_seconds = task.queue._forget_seconds
         return job
+
+
+def _is_redefinition(new: Callable[..., Any], old: Callable[..., Any]) -> bool:
+    """An application factory that runs again, as in tests, supplies the same code with new dependencies."""
+    new_code, old_code = (getattr(inspect.unwrap(getattr(each, "func", each)), "__code__", None) for each in (new, old))
+    return new_code is not None and new_code is old_code
 
 
 def check_failure_handler(function: Callable[..., Any]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+from collections.abc import Mapping
 from typing import NamedTuple
 from urllib.parse import unquote
 
@@ -46,3 +47,8 @@ class JobAddress(NamedTuple):
         except (ValueError, RecursionError):
             pass
         raise ValueError(f"{job_id[:100]!r} is not a job ID")
+
+
+def address_of(queue: str, partition: str, key: str, headers: Mapping[str, str]) -> JobAddress:
+    until = headers.get(OUTBOX_HEADER, "")
+    return JobAddress(queue, partition, key, int(until[:20]) if until.isdecimal() else 0)

@@ -12,8 +12,8 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
-from datetime import time
 from pathlib import Path
 
 _VARIABLE = "_LANEMQ_WORKER"

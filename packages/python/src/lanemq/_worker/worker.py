@@ -8,12 +8,11 @@ import json
 import math
 import re
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from typing import Any, TypeVar
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
 
 from .._base.clock import monotonic
 from .._base.durations import Duration, seconds
-from .._base.errors import LaneError
 from .._base.runtime import log, warn_unused
 from .._client.consumer import Consumer
 from .._client.executors import Executor
@@ -26,6 +25,7 @@ from .._tasks.app import App
 from .._tasks.job import Job
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task
+from .declarations import declare_crons, declare_options
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
@@ -33,12 +33,11 @@ from .orphans import killing_orphans
 from .processes import ProcessExecutor, import_path
 from .unknown_tasks import UnknownJobs
 
-T = TypeVar("T")
-
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _OUTCOMES = {"completed": "succeeded", "failed": "failed", "dlq": "dead", "retry": "retry_later"}
 _SIZE_UNITS = {"": 1, "b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
 _CONCURRENCY_DEFAULT = 10
+_HEALTH_HOST_DEFAULT = "127.0.0.1"
 _HUNG_SECONDS = 5.0
 _UNHEALTHY_BLOCK_SECONDS = 30.0
 
@@ -68,7 +67,7 @@ class Worker(Consumer):
         grace: Duration = 25,
         unknown_task_wait: Duration = "15m",
         health_port: int | None = None,
-        health_host: str = "127.0.0.1",
+        health_host: str = _HEALTH_HOST_DEFAULT,
         max_tasks_per_child: int | None = None,
         max_memory_per_child: int | str | None = None,
     ) -> None:
@@ -115,12 +114,24 @@ class Worker(Consumer):
             task._check(is_cron=task.name in task.queue._crons and not task.queue._crons[task.name][2])
             if task._handler.run_in == "process":
                 import_path(task._handler)
+        if (max_tasks_per_child or max_memory_per_child) and all(task._handler.run_in != "process" for task in tasks):
+            option = "max_tasks_per_child" if max_tasks_per_child else "max_memory_per_child"
+            warn_unused(option, 'no task of this worker has run_in="process"')
+        if health_port is None and health_host != _HEALTH_HOST_DEFAULT:
+            warn_unused("health_host", "there is no health_port")
+        for name, queue in app.queues.items():
+            if wanted is None and name not in served and any(task._on_failure for task in queue.tasks.values()):
+                warn_unused(f"on_failure in queue {name!r}", "this worker has no handler of a task in that queue")
+            if name in names and queue._options.get("priority"):
+                warn_unused(f"the priority of queue {name!r}", "a worker ranks its queues only with strict_order")
 
     def _add_failure_queue(self, queue: Queue) -> None:
         handlers = {task: task._on_failure for task in queue.tasks.values() if task._on_failure is not None}
         if not handlers:
             return
         failures = Queue(queue.app, queue.name + QUEUE_SUFFIX)
+        if failures.name in queue.app.queues:
+            failures._options = queue.app.queues[failures.name]._options
         for task, handler in handlers.items():
             failures.task(name=task.name + TASK_SUFFIX)(failure_task(task, handler))
         self._queues[failures.name] = failures
@@ -206,14 +217,12 @@ class Worker(Consumer):
 
     async def _declare(self, queue: Queue) -> None:
         await self._declare_options(queue)
-        await self._apply(f"the cron jobs of queue {queue.name!r}", queue._apply_crons)
+        await declare_crons(queue)
 
     async def _declare_options(self, queue: Queue) -> None:
-        options = await self._apply(f"the options of queue {queue.name!r}", queue._apply_options)
+        options = await declare_options(queue)
         if options is None:
             return
-        separator = options.get("accountSeparator")
-        await self._apply(f"the priorities of queue {queue.name!r}", lambda: queue._apply_priorities(separator))
         self._result_ttls[queue.name] = int(options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
         if options.get("maxDeliveries"):
             self._limited_deliveries.add(queue.name)
@@ -221,19 +230,6 @@ class Worker(Consumer):
         expires = options.get("ttl") or options.get("maxWaitTimeSeconds") or options.get("retentionSeconds")
         if queue.name in self._sweepers and (expires or not has_dlq):
             log.warning("queue %r can drop a job without a dead letter, and on_failure does not run then", queue.name)
-
-    async def _apply(self, what: str, apply: Callable[[], Awaitable[T]]) -> T | None:
-        while True:
-            try:
-                return await apply()
-            except LaneError as error:
-                if error.status in (403, 409):
-                    log.warning("%s were not applied, and the worker goes on without them: %s", what, error)
-                    return None
-                if not error.retriable:
-                    raise
-                log.warning("the broker is unavailable, and the worker keeps trying: %s", error)
-                await asyncio.sleep(1)
 
     async def _shut_down(self) -> None:
         for sweep in self._sweeps:

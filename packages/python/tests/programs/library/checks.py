@@ -5,11 +5,14 @@ Those of the backend have the assertions of Django's tests for its immediate and
 
 import contextlib
 import pickle
+from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from django.db import transaction
 from django.tasks import TaskResultStatus, task_backends
 from django.tasks.signals import task_finished
+from django.utils import timezone
 from django.utils.safestring import SafeString
 
 from lanemq import Worker
@@ -161,3 +164,35 @@ def test_a_step_cannot_write_in_a_transaction_that_outlasts_it(lanemq):
     lanemq.drain(worker_app(), skip_sleeps=True)
     assert tasks.reserve.get_result(inside.id).return_value == 1
     assert "step 'create' writes" in tasks.reserve.job(around.id).status().error
+
+
+def test_a_decorator_can_supply_an_argument(lanemq):
+    assert finished(lanemq, tasks.shelve.enqueue("Emma")).return_value == ["shelf", "Emma"]
+    assert tasks.lend.job(tasks.lend.enqueue(reader="ann").id).account == "ann"
+    with pytest.raises(TypeError, match="'reader' by name"):
+        tasks.lend.enqueue("ann")
+
+
+@pytest.mark.parametrize("priority", [0, 20])
+def test_a_result_keeps_its_priority_and_run_after(lanemq, priority):
+    task = tasks.own_priority.using(priority=priority, run_after=timezone.now() + timedelta(hours=1))
+    result = task.enqueue()
+    for delayed in (False, True):
+        lanemq.drain(worker_app(), delayed=delayed)
+        assert tasks.own_priority.get_result(result.id).task == task
+    assert task.get_result(result.id).return_value == priority
+
+
+def test_a_scheduled_run_has_the_account_and_lane_of_its_task():
+    assert worker_app().queues["loans"].tasks[tasks.remind.module_path].prepare([], {}).partition == "{all}:fines"
+
+
+def test_an_option_without_an_effect_is_logged(caplog, settings):
+    options = {"priority": 1, "tz": "Europe/Rome", "backoff": 1, "max_backoff": 2, "retry_on": KeyError}
+    replace(tasks.lend, **options)
+    assert all(f" {name} of library.tasks.lend has no effect" in caplog.text for name in options)
+    queues = list("qwertyu")
+    other = {"BACKEND": "lanemq.django.Backend", "QUEUES": queues, "OPTIONS": {"queue_options": {"typo": {}}}}
+    settings.TASKS = settings.TASKS | {"other": other}
+    assert list(worker_app("other").queues) == queues
+    assert "queue_options['typo'] has no effect" in caplog.text

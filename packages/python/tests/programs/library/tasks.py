@@ -1,5 +1,6 @@
 import asyncio
 import contextlib
+import functools
 import os
 import time
 
@@ -107,3 +108,32 @@ def reserve(context, is_inside_step):
         key = job.sync.step("create", create)
         job.sync.sleep("nap", "1h")
     return Book.objects.filter(pk=key).count()
+
+
+def with_shelf(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function("shelf", *args, **kwargs)
+
+    return call
+
+
+@task
+@with_shelf
+def shelve(shelf, title):
+    return [shelf, title]
+
+
+@task(account="{reader}", queue_name="loans")
+@with_shelf
+def lend(shelf, reader):
+    return [shelf, reader]
+
+
+@task(cron="0 0 1 1 *", account="{reader}", lane="fines", queue_name="loans")
+def remind(reader="{all}"): ...
+
+
+@task(takes_context=True, priority=3)
+def own_priority(context):
+    return context.task_result.task.priority
