@@ -13,13 +13,13 @@ const encoder = new TextEncoder();
 /** The body; null when the form has no place for some of the items. */
 export function binaryPush(items: readonly OutgoingItem[]): Uint8Array<ArrayBuffer> | null {
   const body = new PushBody(items);
-  let group = '';
+  let group: OutgoingItem['item'] | null = null;
   for (const { item, payloadText } of items) {
     const { queue = '', partition, transactionId, traceId, headers, delayMs, dueAt } = item;
     if ((traceId ?? headers ?? delayMs ?? dueAt) !== undefined) return null;
-    if (partition !== group || body.groups === 0) {
+    if (group === null || partition !== group.partition || item.queue !== group.queue) {
       if (!body.beginGroup(queue, partition)) return null;
-      group = partition;
+      group = item;
     }
     if (!body.add(transactionId, payloadText)) return null;
   }

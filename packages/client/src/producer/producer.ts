@@ -1,13 +1,15 @@
-/** Sends pushes. Concurrent pushes to a queue share requests, and each partition stores them in call order. */
+/** Sends pushes. Concurrent pushes share requests, and each partition stores them in call order. */
 import { binaryForms, type MessageHeaders, type PushResult } from '@lanemq/protocol';
 import { afterLostAnswer, LaneError } from '../errors.ts';
 import type { Tracing } from '../tracing.ts';
 import { arrayIn } from '../transport/answers.ts';
 import { sendInBestForm } from '../transport/binary-fallback.ts';
-import { type MergedCall, Merger, type RequestOptions } from '../transport/merger.ts';
-import type { Answer, Call, Transport } from '../transport/transport.ts';
+import { type MergedCall, Merger } from '../transport/merger.ts';
+import type { Answer, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
+import { fullAccountOf } from './full-accounts.ts';
 import { itemText, type OutgoingItem } from './push.ts';
+import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pushes.ts';
 
 /** Smaller pushes gain nothing from the binary form. */
 const binaryItemsMin = 8;
@@ -18,11 +20,13 @@ export class Producer {
   readonly #transport: Transport;
   readonly #tracing: Tracing | null;
   #usesBinary: boolean;
+  readonly #shared = new SharedPushes((items, options) => this.#request(items, options));
   readonly #merger = new Merger<OutgoingItem, PushResult>({
-    itemsMax: 1000,
+    itemsMax: pushItemsMax,
     requestsMax: 8,
     isPipelined: true,
-    send: (items, options) => this.#request(items, options),
+    send: (items, options, facts) => this.#shared.send(items, options, facts),
+    mayHaveCaused,
     knownResult: (item) => this.#storedResult(item),
   });
   /** Items that were stored although their request was refused. They are never sent again. */
@@ -125,14 +129,11 @@ export class Producer {
     return this.#stored?.get(item.original ?? item);
   }
 
-  async #request(
-    items: readonly OutgoingItem[],
-    options: RequestOptions & Pick<Call, 'callerRepeats' | 'identity'>,
-  ): Promise<PushResult[]> {
+  async #request(items: readonly OutgoingItem[], options: PushRequestOptions): Promise<PushResult[]> {
     const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
     try {
       const answer = unsent.length === 0 ? null : await this.#post(unsent, options);
-      if (answer !== null) this.#transport.shards.learn(items[0].item.queue, answer);
+      if (answer !== null) this.#transport.shards.learn(unsent[0].item.queue, answer);
       const results =
         answer === null
           ? []
@@ -154,6 +155,7 @@ export class Producer {
         const result = outcomeOf(item, error.results[index]);
         if (result.status !== 'error') this.#stored.set(item.original ?? item, result);
       }
+      if (options.handlesError?.(error, error.outcomeUnknown)) throw error;
       return await this.#request(items, options).catch((next: unknown) => {
         const mayBeStored = error.outcomeUnknown || options.callerRepeats === true;
         throw mayBeStored && next instanceof LaneError ? afterLostAnswer(next) : next;
@@ -163,7 +165,7 @@ export class Producer {
 
   #post(
     items: readonly OutgoingItem[],
-    { signal, retriesRefusal, callerRepeats, identity }: RequestOptions & Pick<Call, 'callerRepeats' | 'identity'>,
+    { signal, retriesRefusal, handlesError, callerRepeats, identity }: PushRequestOptions,
   ): Promise<Answer> {
     const affinityKey = `${items[0].item.queue}:${commonPartition(items) ?? '*'}:__QUEUE_MODE__`;
     const path = '/api/v1/push';
@@ -172,7 +174,17 @@ export class Producer {
     const more = items[0].ignoresMaxSize ? ',"ignoreMaxSize":true' : '';
     const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]${more}}`;
     const bodyBytes = this.#usesBinary && more === '' && items.length >= binaryItemsMin ? binaryPush(items) : null;
-    const call = { method: 'POST', path, affinityKey, shard, signal, retriesRefusal, callerRepeats, identity } as const;
+    const call = {
+      method: 'POST',
+      path,
+      affinityKey,
+      shard,
+      signal,
+      retriesRefusal,
+      handlesError,
+      callerRepeats,
+      identity,
+    } as const;
     const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
     const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
     return sendInBestForm(this.#transport, call, binary, json, () => {
@@ -184,6 +196,11 @@ export class Producer {
 /** Only an earlier attempt can have stored a generated ID. The broker knows that only if it honours the idempotency key. */
 function outcomeOf({ hasGeneratedId }: OutgoingItem, result: PushResult): PushResult {
   return hasGeneratedId && result.status === 'duplicate' ? { ...result, status: 'queued' } : result;
+}
+
+function mayHaveCaused(error: unknown, { items }: MergedCall<OutgoingItem>): boolean {
+  const account = fullAccountOf(error, items[0].item.queue);
+  return account === null || items.some(({ item }) => item.partition.startsWith(account));
 }
 
 function mergedCall(

@@ -34,6 +34,13 @@ export interface MergedCall<Item> {
 /** Options that the merger sets on a request. */
 export type RequestOptions = Pick<Call, 'signal' | 'retriesRefusal' | 'repeatable'>;
 
+/** The sums of the calls in a request, and their shard. */
+export interface BatchFacts {
+  readonly calls: number;
+  readonly size: number;
+  readonly shard: number | undefined;
+}
+
 /** A route that takes a list. */
 export interface MergedRoute<Item, Result> {
   readonly itemsMax: number;
@@ -42,7 +49,9 @@ export interface MergedRoute<Item, Result> {
   /** Sends a burst as two requests, so that the broker works on one while the application prepares the other. */
   readonly isPipelined?: boolean;
   /** Resolves with one result per item. */
-  readonly send: (items: readonly Item[], options: RequestOptions) => Promise<Result[]>;
+  readonly send: (items: readonly Item[], options: RequestOptions, facts: BatchFacts) => Promise<Result[]>;
+  /** False if the refusal names a cause that the call has no part in. Such calls are sent again together. */
+  readonly mayHaveCaused?: (error: unknown, call: MergedCall<Item>) => boolean;
   /** False if a call may not share a request with the previous call that has one of its keys. */
   readonly mayFollow?: (call: MergedCall<Item>, previous: MergedCall<Item>) => boolean;
   /** True for a result that another call with the same key may have caused: its call is sent again alone. */
@@ -63,6 +72,8 @@ interface Pending<Item, Result> {
   outcomeUnknown: boolean;
   /** It was refused alone for lack of capacity. */
   isRefused: boolean;
+  /** A refusal has singled it out. It shares a request only with others like it. */
+  isSuspect: boolean;
   isDone: boolean;
   /** Set while the call is in flight. */
   onAbort: (() => void) | null;
@@ -71,7 +82,7 @@ interface Pending<Item, Result> {
 /** At most 768 KiB as UTF-8, below nginx's default body limit of 1 MiB. */
 export const mergedSizeMax = 256 * 1024;
 /** Fewer calls do not pay for a request of their own. */
-const pipelinedCallsMin = 32;
+export const pipelinedCallsMin = 32;
 /** Bounds the search for calls that can overtake blocked ones. */
 const skippedMax = 2048;
 /** Codes of retriable refusals that a part of the request might not get. */
@@ -81,6 +92,7 @@ const none: readonly string[] = [];
 export class Merger<Item, Result extends object> {
   readonly #route: MergedRoute<Item, Result>;
   readonly #channels = new Map<string, Channel<Item, Result>>();
+  readonly #flushes: (() => void)[] = [];
 
   constructor(route: MergedRoute<Item, Result>) {
     this.#route = route;
@@ -91,15 +103,29 @@ export class Merger<Item, Result extends object> {
     if (call.signal?.aborted) return Promise.reject(abortedError());
     let channel = this.#channels.get(channelName);
     if (channel === undefined) {
-      channel = new Channel(this.#route, () => this.#channels.delete(channelName));
+      channel = new Channel(
+        this.#route,
+        (flush) => this.#afterTurn(flush),
+        () => this.#channels.delete(channelName),
+      );
       this.#channels.set(channelName, channel);
     }
     return channel.add(call);
+  }
+
+  /** All channels send in one callback, so that a route can combine their requests. */
+  #afterTurn(flush: () => void): void {
+    this.#flushes.push(flush);
+    if (this.#flushes.length > 1) return;
+    afterTurn(() => {
+      for (const each of this.#flushes.splice(0)) each();
+    });
   }
 }
 
 class Channel<Item, Result extends object> {
   readonly #route: MergedRoute<Item, Result>;
+  readonly #defer: (flush: () => void) => void;
   readonly #onIdle: () => void;
   #waiting: Pending<Item, Result>[] = [];
   readonly #keysInFlight = new Set<string>();
@@ -116,8 +142,9 @@ class Channel<Item, Result extends object> {
   #overdueBefore = 0;
   #isScheduled = false;
 
-  constructor(route: MergedRoute<Item, Result>, onIdle: () => void) {
+  constructor(route: MergedRoute<Item, Result>, defer: (flush: () => void) => void, onIdle: () => void) {
     this.#route = route;
+    this.#defer = defer;
     this.#onIdle = onIdle;
   }
 
@@ -132,6 +159,7 @@ class Channel<Item, Result extends object> {
         callsMax: this.#route.itemsMax,
         outcomeUnknown: false,
         isRefused: false,
+        isSuspect: false,
         isDone: false,
         onAbort: null,
       };
@@ -179,7 +207,7 @@ class Channel<Item, Result extends object> {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    afterTurn(() => {
+    this.#defer(() => {
       this.#isScheduled = false;
       while (this.#waiting.length > 0 && this.#requests < this.#route.requestsMax * this.#shards.size) {
         const batch = this.#takeBatch();
@@ -216,8 +244,11 @@ class Channel<Item, Result extends object> {
           return previous !== undefined && mayFollow?.(pending.call, previous) === false;
         });
       const lacksSlot = pending.isRefused && this.#refusedRequests >= requestsMax;
-      const fitsShard = batch.length > 0 ? shard === batch[0].call.shard : this.#shards.get(shard) !== requestsMax;
-      if (conflicts || lacksSlot || !fitsShard || keys.some(isBlocked) || ids.some(isTaken)) {
+      const fits =
+        batch.length > 0
+          ? shard === batch[0].call.shard && pending.isSuspect === batch[0].isSuspect
+          : this.#shards.get(shard) !== requestsMax;
+      if (conflicts || lacksSlot || !fits || keys.some(isBlocked) || ids.some(isTaken)) {
         for (const key of keys) skippedKeys.add(key);
         skipped.push(pending);
         continue;
@@ -238,7 +269,9 @@ class Channel<Item, Result extends object> {
 
   async #send(batch: readonly Pending<Item, Result>[]): Promise<void> {
     const items: Item[] = [];
+    let size = 0;
     for (const { call } of batch) {
+      size += call.size;
       for (const item of call.items) items.push(item);
       for (const key of call.keys ?? none) this.#keysInFlight.add(key);
     }
@@ -261,18 +294,19 @@ class Channel<Item, Result extends object> {
     this.#countRequests(shard, 1);
     this.#callsInFlight += batch.length;
     try {
-      this.#deliver(
-        batch,
-        await this.#route.send(items, { signal: this.#signalOf(batch), retriesRefusal, repeatable }),
-      );
+      const options = { signal: this.#signalOf(batch), retriesRefusal, repeatable };
+      this.#deliver(batch, await this.#route.send(items, options, { calls: batch.length, size, shard }));
     } catch (error) {
       const isSentAgain = isDeferred || (batch.length > 1 && isAboutContent(error));
+      const suspects = new Set(batch.filter(({ call }) => this.#route.mayHaveCaused?.(error, call)));
+      const isNarrowed = !batch[0].isSuspect && suspects.size > 0 && suspects.size < batch.length;
       for (const pending of batch) {
         if (this.#resolveIfKnown(pending)) continue;
         pending.outcomeUnknown ||= error instanceof LaneError && error.outcomeUnknown;
         pending.isRefused = isDeferred;
-        if (isSentAgain) pending.callsMax = Math.ceil(batch.length / 2);
-        else this.#fail(pending, error);
+        if (!isSentAgain) this.#fail(pending, error);
+        else if (isNarrowed) pending.isSuspect = suspects.has(pending);
+        else pending.callsMax = Math.ceil(batch.length / 2);
       }
       const ranOut = error instanceof LaneError && error.retriable && (repeatable || !error.outcomeUnknown);
       if (!isSentAgain && ranOut && !(isOverdue && lacksCapacity(error))) this.#expire(shard, sentBefore, error);

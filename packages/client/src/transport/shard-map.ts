@@ -28,7 +28,8 @@ const entriesMax = 4096;
 const missesMin = 4;
 const encoder = new TextEncoder();
 
-function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
+/** Sets an entry, and drops the oldest one if the map is full. */
+export function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
   if (map.size >= entriesMax && !map.has(key)) map.delete(map.keys().next().value as Key);
   map.set(key, value);
 }

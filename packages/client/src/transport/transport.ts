@@ -87,6 +87,8 @@ export interface Call {
   readonly parse?: ClientSettings['parse'];
   /** Returns false for a 429, `memory_pressure` or `tier_unavailable` that the caller wants at once, without retries. */
   readonly retriesRefusal?: ((error: LaneError) => boolean) | undefined;
+  /** Sees the error of each attempt. True: the caller handles it, so it is not retried. */
+  readonly handlesError?: ((error: LaneError, hasLostAnswer: boolean) => boolean) | undefined;
   /** Subject of the call, for the choice of an address. */
   readonly affinityKey?: string;
   /** The shard that probably serves the call. It then goes to that shard's leader. */
@@ -661,7 +663,7 @@ export class Transport {
  * a push, whose messages the broker deduplicates.
  */
 function isForCaller(call: Call, error: LaneError, { hasLostAnswer, key }: Tries): boolean {
-  if (error.results.length > 0) return true;
+  if (call.handlesError?.(error, hasLostAnswer) || error.results.length > 0) return true;
   if (error.status !== 429 && error.code !== 'memory_pressure' && error.code !== 'tier_unavailable') return false;
   return !(hasLostAnswer && key !== null && call.path !== '/api/v1/push') && call.retriesRefusal?.(error) === false;
 }
