@@ -2,6 +2,7 @@
 import { limits, type TimerMissedRuns, type TimerOperationBody, type TimerRefusalReason } from '@lanemq/protocol';
 import type { TimerCancel, TimerRepeat, TimerSchedule } from '../core/mod.ts';
 import { decodeBase64 } from './base64.ts';
+import { standardCron } from './cron-syntax.ts';
 import { checkJson, JsonError, type JsonScanner } from './json-scanner.ts';
 import { type Fields, OperationFault, OperationScan } from './operation-scan.ts';
 import type { TimeReader } from './push-items.ts';
@@ -208,7 +209,8 @@ class FieldReader {
   }
 
   #times(): { readonly due: number | null; readonly repeat: TimerRepeat | null } {
-    const cron = this.#text('cron');
+    const sent = this.#text('cron');
+    const cron = sent === null || sent.length > limits.timerCronLengthMax ? sent : standardCron(sent);
     const everyMs = this.#integer('everyMs');
     const due = this.#due();
     const missed = this.#fields.get('missed') ?? null;
