@@ -37,14 +37,14 @@ export interface Search {
     query: Q.Limit<'peek'> & Q.ByGroup & { offset?: number };
     200: P.Peek;
   };
-  /** Searches messages, newest first. `from` defaults to an hour ago. */
+  /** Searches messages, newest first. `from` defaults to an hour ago. In a queue without `accountSeparator`, each partition is an `account`. */
   searchMessages: {
     route: 'GET messages';
     query: Q.ByQueue &
       Q.ByPartition &
       Q.ByLabels &
       Q.TimeRange &
-      Q.Page<'messages'> & { transactionId?: string; status?: P.MessageStatus; where?: string };
+      Q.Page<'messages'> & { transactionId?: string; status?: P.MessageStatus; where?: string; account?: string };
     200: P.MessageList;
   };
   /** Returns one message, by `transactionId` or message ID. */

@@ -101,7 +101,11 @@ export function callCommand({ operands = [], flags = [], details = '', run, ...f
         url = target.url;
         await useClientTls(environment, terminal.err);
         const client = clientOf(target, undefined, warningsTo(terminal));
-        return (await run({ client, target, given, printer, terminal, environment })) ?? exitCode.done;
+        const code = (await run({ client, target, given, printer, terminal, environment })) ?? exitCode.done;
+        // Scripts pass --yes whether or not there is something to confirm.
+        const unread = code === exitCode.done ? given.unread().filter((name) => name !== '--yes') : [];
+        for (const name of unread) terminal.err(`warning: ${name} had no effect`);
+        return code;
       } catch (error) {
         if (error instanceof UsageError || error instanceof EncodingError)
           return usage(facts.name, [error.message], terminal);

@@ -12,6 +12,7 @@ export class UsageError extends Error {
 /** Arguments of a command, with the checks that most values need. */
 export class Given {
   readonly #values: Values;
+  readonly #read = new Set<string>();
   readonly #terminal: Terminal;
   /** Resolved once, so that a confirmation and the action use the same instant. */
   readonly #times = new Map<string, string>();
@@ -22,16 +23,22 @@ export class Given {
   }
 
   has(name: string): boolean {
-    return this.#values.has(name);
+    return this.text(name) !== undefined;
   }
 
   text(name: string): string | undefined {
+    this.#read.add(name);
     return this.#values.get(name);
+  }
+
+  /** The flags and operands that were given, and that the command has not looked at. */
+  unread(): string[] {
+    return [...this.#values.keys()].filter((name) => !this.#read.has(name));
   }
 
   /** Value of an operand or flag that the table declares as required. */
   required(name: string): string {
-    const text = this.#values.get(name);
+    const text = this.text(name);
     if (text === undefined) throw new UsageError(`${name} is required`);
     return text;
   }
@@ -44,11 +51,11 @@ export class Given {
 
   /** Values of an operand that repeats. */
   list(name: string): string[] {
-    return this.#values.get(name)?.split('\n') ?? [];
+    return this.text(name)?.split('\n') ?? [];
   }
 
   number(name: string, min: number, max: number): number | undefined {
-    const text = this.#values.get(name);
+    const text = this.text(name);
     const value = text?.trim() === '' ? Number.NaN : Number(text);
     if (text === undefined || (Number.isInteger(value) && value >= min && value <= max)) {
       return text === undefined ? undefined : value;
@@ -58,7 +65,7 @@ export class Given {
 
   /** Milliseconds. */
   duration(name: string): number | undefined {
-    const text = this.#values.get(name);
+    const text = this.text(name);
     if (text === undefined) return undefined;
     const ms = parseDuration(text);
     if (ms !== undefined) return ms;

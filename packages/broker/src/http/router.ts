@@ -20,6 +20,7 @@ import { exchangeByPath, exchangeOf } from './exchange/exchange.ts';
 import { originForm } from './exchange/request-target.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
 import { describeBroker } from './forwarding/shard-hints.ts';
+import { ignoredFilter } from './ignored-filters.ts';
 import { ignoredBodyScope, ignoredScope } from './ignored-scope.ts';
 import { ack } from './messages/ack-route.ts';
 import { PopExchange, pop } from './messages/pop-route.ts';
@@ -203,7 +204,10 @@ function run(visit: Visit, route: Route): void {
     return;
   }
   const { services, request, response, query } = visit;
-  const ignored = ignoredScope(route, query, request.url) ?? ignoredBodyScope(route, request);
+  const ignored =
+    ignoredScope(route, query, request.url) ??
+    ignoredFilter(route, query, request.url) ??
+    ignoredBodyScope(route, request);
   if (ignored instanceof Promise) {
     ignored
       .then((found) => response.destroyed || enterUnless(found, visit, route))

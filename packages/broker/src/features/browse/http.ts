@@ -29,6 +29,8 @@ function readFilter(parameters: QueryParameters, times: Times): MessageFilter {
       `offset must not exceed ${limits.messagesOffsetMax}: choose an earlier time with to instead`,
     );
   }
+  const account = parameters.text('account');
+  if (account === '') throw new BadParameter('account is empty. Give it a value, or omit it');
   const to = timeOf(parameters, 'to');
   return {
     queue: parameters.name('queue'),
@@ -37,6 +39,7 @@ function readFilter(parameters: QueryParameters, times: Times): MessageFilter {
     task: parameters.name('task'),
     status: status as MessageStatus | null,
     transactionId: parameters.name('transactionId'),
+    ...(account !== null && { account }),
     ...readWhere(parameters),
     fromUs: times.stampFrom(timeOf(parameters, 'from') ?? times.now() - usPerHour),
     // `to` names a minute and includes all of it.

@@ -7,7 +7,7 @@
  * status, the transactionId or the content more partitions are read; the search ends after `messagesScannedMax` records or `messagesScannedBytes`.
  */
 
-import { limits } from '@lanemq/protocol';
+import { accountOf, limits } from '@lanemq/protocol';
 import { BlockReader } from '../../codec/mod.ts';
 import { type BrokerState, defaultGroup, Heap, type Queue, visibleQueues } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
@@ -62,12 +62,14 @@ export function* findCandidates(
   const newest = new NewestPartitions(takesAll ? filter.limit + filter.offset + 1 : limits.messagesScannedMax);
   const mode = { hasQueueMode: false, busGroupsCount: 0 };
   const { partitions } = state;
+  let separator = '';
   const consider = (slot: number): boolean => {
     const newestUs = partitions.lastStampUs[slot];
     if (
       partitions.nextOffset[slot] > partitions.logStart[slot] &&
       newestUs >= filter.fromUs &&
-      partitions.createdAtUs[slot] < toUs
+      partitions.createdAtUs[slot] < toUs &&
+      (filter.account === undefined || accountOf(partitions.nameText(slot), separator) === filter.account)
     ) {
       newest.add(partitions.pid[slot], newestUs);
     }
@@ -80,6 +82,7 @@ export function* findCandidates(
   for (const queue of queues) {
     if (++looked % walkStepRows === 0) yield walkStepRows;
     if (state.queueByNumber.get(queue.number) !== queue || !selects(filter, queue)) continue;
+    separator = queue.accountSeparator;
     for (const { group } of queue.subscriptions) {
       if (group === defaultGroup) mode.hasQueueMode = true;
       else mode.busGroupsCount++;

@@ -12,6 +12,7 @@ export interface MessageFilter {
   readonly task: string | null;
   readonly status: MessageStatus | null;
   readonly transactionId: string | null;
+  readonly account?: string;
   readonly where?: readonly FilterCondition[];
   /** First stamp that matches. */
   readonly fromUs: number;

@@ -60,8 +60,9 @@ function readListing(query: QueryParameters) {
 const pageTimers = endpoint({
   errors: timerErrors,
   query: 'warn',
-  input: ({ names: [queue], query }) => {
-    const { after, limit } = readListing(query);
+  input: ({ names: [queue], query, exchange }) => {
+    const { prefix, after, limit } = readListing(query);
+    if (prefix !== '') exchange.warnings = ['the parameter prefix is ignored without mode=count'];
     return { queue, after, limit: pageSize(limit) };
   },
   operation: list,

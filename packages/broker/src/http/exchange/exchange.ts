@@ -12,6 +12,7 @@ import type { RoutedOperation } from '../../routing/merge/asked-shards.ts';
 import { tenantChanging } from '../../routing/shard-map.ts';
 import { scopeDenied } from '../access/identity.ts';
 import type { Call } from '../call.ts';
+import { ignoredParameterWarnings } from '../ignored-filters.ts';
 import type { Services } from '../services.ts';
 import { BadBody, BadInput } from './bad-input.ts';
 import { announcedBytes, type BrokerRequest, dropBody, unwantedBytesMax } from './broker-request.ts';
@@ -338,6 +339,10 @@ export class Exchange implements Supervised {
     const isComing = incoming?.complete === false;
     if (isComing && this.#unwantedBytes > unwantedBytesMax) this.hangsUp = true;
     if (services.closing || this.hangsUp) response.shouldKeepAlive = false;
+    const { route, query } = this.call;
+    // A relayed response has its warnings already.
+    if (route && query !== '' && status < 300 && this.warnings.length === 0 && !headers.some(isWarning))
+      this.warnings = ignoredParameterWarnings(route, query);
     if (this.warnings.length > 0) headers.push('LaneMQ-Warning', headerText(this.warnings));
     // A cached pop would deliver one lease twice. Relayed responses may have the header already.
     if (!headers.some(isCacheControl)) headers.push('Cache-Control', 'no-store');
@@ -429,4 +434,8 @@ export function exchangeByPath(call: Call): Exchange {
 
 function isCacheControl(field: string, index: number): boolean {
   return index % 2 === 0 && field === 'Cache-Control';
+}
+
+function isWarning(header: unknown): boolean {
+  return typeof header === 'string' && /^lanemq-warning$/i.test(header);
 }

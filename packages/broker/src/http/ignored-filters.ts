@@ -1,0 +1,38 @@
+/** Finds the query parameters that a read would ignore, so that none widens a list silently. */
+import type { Route } from './call.ts';
+import { queryParameters } from './declared-parameters.ts';
+import { withHint } from './exchange/unknown-names.ts';
+import { repeatsUrl } from './parameter-names.ts';
+
+/** Applications select one customer's data with these, so ignoring one would show that of all others. */
+const customerFilter = /^((account|partition|lane)(_?(id|name))?|accounts|where)(\[\])?$/i;
+const warningsMax = 5;
+
+/** The parameters of the route; null unless the request is a read of the API with a query. */
+function declaredFor({ method, path, audit }: Route, query: string): readonly string[] | null {
+  if (query === '' || audit !== 'reading' || !/^\/\w+\/v\d\//.test(path)) return null;
+  return queryParameters[`${method} ${path.replace('**', '*')}`] ?? [];
+}
+
+/** The reason to refuse the read; null if there is none. */
+export function ignoredFilter(route: Route, query: string, url = ''): string | null {
+  const declared = declaredFor(route, query);
+  if (declared === null) return null;
+  for (const [name, value] of new URLSearchParams(query)) {
+    if (!customerFilter.test(name) || value === '' || declared.includes(name)) continue;
+    if (repeatsUrl(name, value, url.split('?')[0])) continue;
+    return `this route cannot filter by ${name}${declared.length === 0 ? '' : ` (it has ${declared.join(', ')})`}`;
+  }
+  return null;
+}
+
+/** For a read that has no warnings of its own. */
+export function ignoredParameterWarnings(route: Route, query: string): string[] {
+  const declared = declaredFor(route, query);
+  if (declared === null) return [];
+  const warnings = [...new URLSearchParams(query)].flatMap(([name, value]) => {
+    if (!declared.includes(name)) return `the parameter ${withHint(name, declared)} is ignored here`;
+    return value === '' && customerFilter.test(name) ? `the parameter ${name} is empty, so it is ignored` : [];
+  });
+  return warnings.slice(0, warningsMax);
+}
