@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LaneClient, Queen, Stream } from '@lanemq/client';
-import { type Alternative, readPublicMethods, type Union } from '../../scripts/signatures/public-types.ts';
+import { type Alternative, type Member, readPublicMethods, type Union } from '../../scripts/signatures/public-types.ts';
 
 const seed = Number(process.env['LANEMQ_TEST_SEED'] ?? 1);
 /** Differs for each call, so that the late requests of earlier ones are left out. Nothing connects to it. */
@@ -18,6 +18,8 @@ Date.now = () => nowMs;
 performance.now = () => elapsedMs;
 const integer = 2 + (seed % 50);
 let sent: unknown[] = [];
+let warnings: string[] = [];
+const logger = { info() {}, error() {}, warn: (...parts: unknown[]) => warnings.push(JSON.stringify(parts)) };
 globalThis.fetch = async (address, { method, headers: { 'idempotency-key': key, ...headers }, body }) => {
   if (method === 'GET' && key !== undefined) return Response.json({ alive: true });
   const text = typeof body === 'string' ? JSON.stringify(sorted(JSON.parse(body))) : body;
@@ -69,15 +71,17 @@ const receivers = {
 /** Runs a call, and then the final call of the builder that it returns. */
 async function outcomeOf(owner: string, name: string, make: (lane: LaneClient) => unknown[]) {
   url = `http://127.0.0.1:1/${calls++}`;
-  const options = { url, logger: null, handleSignals: false };
+  const options = { url, logger, handleSignals: false };
   const [lane, queen] = [new LaneClient(options), new Queen(options)];
   sent = [];
+  warnings = [];
   try {
     const values = make(lane);
     let result =
       name === 'constructor'
         ? new LaneClient(...values).queue('q')
         : receivers[owner](lane, queen, name)[name](...values);
+    if (name === 'config') result = result.create();
     const last = ['commit', 'pop', 'next', 'schedule'].find((each) =>
       each === 'next' ? result?.next : result?.[each]?.length === 0,
     );
@@ -159,7 +163,9 @@ function* casesOf(union: Union, name: string, accepted = union): Generator<Case>
   }
 }
 
-for (const [owner, methods] of Object.entries(readPublicMethods())) {
+const publicMethods = Object.entries(readPublicMethods());
+
+for (const [owner, methods] of publicMethods) {
   test(`${owner} honours or refuses every argument`, async () => {
     assert.ok(owner in receivers, 'add the class to the receivers');
     const misread: string[] = [];
@@ -187,6 +193,68 @@ for (const [owner, methods] of Object.entries(readPublicMethods())) {
     assert.deepEqual(misread, [], `seed ${seed}`);
   });
 }
+
+/** Calls each method with and without each extra field of each object. Lists those that were not sent, refused or warned of. */
+async function droppedFields(extrasOf: (fields: readonly Member[]) => readonly Member[]): Promise<string[]> {
+  const dropped = new Set<string>();
+  const signatures = publicMethods.flatMap(([owner, methods]) =>
+    methods.flatMap(({ name, overloads }) => overloads.map((parameters) => ({ owner, name, parameters }))),
+  );
+  for (const { owner, name, parameters } of signatures.filter((each) => each.name !== 'constructor')) {
+    for (const parameter of parameters) {
+      for (const type of parameter.type.filter((each) => each.kind === 'object')) {
+        const run = (extra: (lane: LaneClient) => object) =>
+          outcomeOf(owner, name, (lane) =>
+            parameters.map((each) =>
+              each === parameter
+                ? { ...sample(type, each.name, lane), ...extra(lane) }
+                : sample(usual(each.type), each.name, lane),
+            ),
+          );
+        const plain = await run(() => ({}));
+        if (plain.sent.length === 0) continue;
+        for (const field of extrasOf(type.fields)) {
+          const values = field.type.filter(({ kind }) => !/^(undefined|null|function|handle)$/.test(kind));
+          let isNoticed = values.length === 0;
+          for (const value of values) {
+            const got = await run((lane) => ({ [field.name]: sample(value, field.name, lane) }));
+            isNoticed ||= String(got.sent) !== String(plain.sent) || warnings.some((text) => text.includes(field.name));
+          }
+          if (!isNoticed) dropped.add(`${owner}.${name}: ${parameter.name}.${field.name}`);
+        }
+      }
+    }
+  }
+  // These take a whole object that an earlier call returned, or one of the application.
+  const takesRecord = /: (messages?|items|slot)\.|^(Admin\.getDeadLetterText|Locks\.renew|QueueV1\.commit):/;
+  return [...dropped].filter((each) => !takesRecord.test(each));
+}
+
+test('every option changes the request, or is refused or warned of', async () => {
+  const dropped = await droppedFields((fields) =>
+    fields.filter(({ type }) => type.some(({ kind }) => kind === 'undefined')),
+  );
+  const expected = [
+    // These take effect in a later request than the first, which is refused here.
+    /\.(buffer|keepResults):|^QueueV1\.(ensure|consume):|^Stream\.run:|fetch: options\.once/,
+    // The samples name another partition than the one that is fetched.
+    /fetch: options\.(offsets|after)/,
+    // Only a retry has a delivery to count.
+    /\.unhandled$/,
+  ];
+  assert.deepEqual(
+    dropped.filter((each) => !expected.some((pattern) => pattern.test(each))),
+    [],
+  );
+});
+
+test('no call drops a filter that it does not have', async () => {
+  const filters: Member[] = ['account', 'partition', 'where'].map((name) => ({ name, type: [{ kind: 'string' }] }));
+  const dropped = await droppedFields((fields) =>
+    filters.filter(({ name }) => !fields.some((field) => field.name === name)),
+  );
+  assert.deepEqual(dropped, []);
+});
 
 test('a payload with a collection is refused, as are an envelope with NaN and the deletion of a partition by Queen', async () => {
   for (const [owner, name, ...values] of [

@@ -78,7 +78,7 @@ test('the span of a handler that throws has its error', async () => {
   assert.equal(process.status.code, api.SpanStatusCode.ERROR);
   assert.equal(process.events[0].name, 'exception');
   assert.equal(process.attributes['error.type'], 'Error');
-  assert.deepEqual(linksOf('nack'), [idOf('send traced-errors')]);
+  assert.deepEqual(linksOf('nack traced-errors'), [idOf('send traced-errors')]);
 });
 
 test('send, receive and ack of one message have the conventional attributes', async () => {
@@ -89,7 +89,7 @@ test('send, receive and ack of one message have the conventional attributes', as
   for (const [name, type, kind] of [
     ['send single', 'send', api.SpanKind.PRODUCER],
     ['receive single', 'receive', api.SpanKind.CLIENT],
-    ['ack', 'settle', api.SpanKind.CLIENT],
+    ['ack single', 'settle', api.SpanKind.CLIENT],
   ] as const) {
     const [span] = spansNamed(name);
     const [operation, destination] = name.split(' ');
@@ -107,7 +107,7 @@ test('send, receive and ack of one message have the conventional attributes', as
     assert.deepEqual(linksOf(name), type === 'send' ? [] : [idOf('send single')]);
   }
   await client.ack({ transactionId: 'unknown', partitionId: message.partitionId });
-  assert.equal(spansNamed('ack')[1].attributes['error.type'], 'refused');
+  assert.equal(spansNamed('ack')[0].attributes['error.type'], 'refused');
 });
 
 test('a send links to a context that the application put in the headers, and to nothing else', async () => {

@@ -279,6 +279,7 @@ test('each step that runs is a span within that of its run', async (t) => {
     ['step a 0', 'step b 2', 'step b 0'],
   );
   assert.ok(spans.every(({ parentSpanContext }) => parentSpanContext !== undefined));
+  assert.equal(spans[1].attributes['error.type'], 'Error');
 });
 
 test('a result that does not fit its type is not taken for a failed child', async () => {

@@ -10,12 +10,14 @@ import {
   type PushResult,
   type Statuses,
   type StatusesBody,
+  sendInParts,
 } from '@lanemq/protocol';
 import { checkMethods } from './arguments/check-methods.ts';
 import * as signatures from './arguments/signatures.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
-import { type MessageOptions, outgoingItem } from './producer/push.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
+import { type MessageOptions, outgoingItem, runPush, type SentItem } from './producer/push.ts';
 import { longPollOptions, sendIfSupported } from './queues/partition-calls.ts';
 import { pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
@@ -123,6 +125,7 @@ export class JobCalls {
    * const { entries, next } = await client.jobs.readLog({ queue: 'orders', partition: 'customer-42', id: 'order-9137' });
    */
   readLog(message: MessageName, options: ReadLogOptions = {}): Promise<LogPage> {
+    warnOfUnknownOptions(this.#context.log, 'readLog', options);
     const { from, logId, kind, waitMs = 0, waitIfUnknown, signal } = options;
     const query = { group: message.group, from, logId, kind, waitMs, waitIfUnknown: waitIfUnknown || null };
     const path = logPath(message) + queryOf(query);
@@ -137,17 +140,23 @@ export class JobCalls {
    */
   async statuses(messages: readonly MessageName[]): Promise<DeliveryStatus[]> {
     const all: DeliveryStatus[] = [];
-    for (let size: number = limits.readEntriesMax; all.length < messages.length; ) {
-      const entries = messages.slice(all.length, all.length + size);
-      const call = { method: 'POST', path: '/api/v1/messages/status', body: { entries }, hasKey: false } as const;
-      try {
+    const read = async (part: readonly MessageName[], start: number): Promise<void> => {
+      // A response with large results ends early.
+      while (all.length < start + part.length) {
+        const entries = part.slice(all.length - start);
+        const call = { method: 'POST', path: '/api/v1/messages/status', body: { entries }, hasKey: false } as const;
         all.push(...(await sendIfSupported<Statuses>(this.#context, 'many statuses in one request', call)).statuses);
-      } catch (error) {
-        if (!(error instanceof LaneError && error.status === 413 && entries.length > 1)) throw error;
-        size = entries.length >> 1;
       }
-    }
+    };
+    await sendInParts(messages, read, { itemsMax: limits.readEntriesMax });
     return all;
+  }
+
+  /** @internal Like a builder's `push`, for a job that is checked and encoded already. Only spans read `item.payload`. */
+  async push(item: SentItem, payloadText: string, hasGeneratedId: boolean): Promise<void> {
+    const open = this.#context.order.beginPush(item.queue, [{ item, payloadText, hasGeneratedId }]);
+    if (open.ready !== undefined) await open.ready;
+    await runPush(this.#context, open, {}, undefined);
   }
 
   /**

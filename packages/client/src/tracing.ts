@@ -2,9 +2,9 @@
  * Spans that follow the OpenTelemetry messaging conventions, made with the API module that the application passes.
  * Message headers carry the context of the push. Consumer spans link to it, since a batch can come from many pushes.
  */
-import type { MessageHeaders } from '@lanemq/protocol';
+import { errorTypeOf, type MessageHeaders } from '@lanemq/protocol';
 import { isRetryLater } from './consumer/retry-later.ts';
-import { LaneError } from './errors.ts';
+import { errorText } from './log.ts';
 
 /** Any context object of the API. */
 type Context = object;
@@ -61,6 +61,10 @@ export interface TracingApi {
     // biome-ignore lint/suspicious/noExplicitAny: as above
     extract(context: any, carrier: MessageHeaders): any;
   };
+  /** @internal The last word of a `send` or `process` span's name, and more attributes. */
+  labelsOf?(queue: string, messages: readonly TracedMessage[]): { name: string; attributes: Attributes } | undefined;
+  /** @internal What a span reports for an error that ends it. */
+  failureOf?(error: unknown): { error: unknown; type?: string };
 }
 
 /** Values of the API's enums, which are part of its contract. */
@@ -71,6 +75,10 @@ interface TracedMessage {
   readonly id?: string;
   readonly queue?: string;
   readonly partition?: string;
+  readonly transactionId?: string;
+  /** The value of a pushed message, and that of a delivered one. */
+  readonly payload?: unknown;
+  readonly data?: unknown;
   readonly headers?: MessageHeaders | null | undefined;
 }
 
@@ -106,7 +114,7 @@ export class Tracing {
     outcomeOf: (result: Result) => { readonly isRefused: boolean; readonly id?: string | null | undefined },
   ): Promise<Result> {
     const messages = items.map(({ item }) => item);
-    return this.#span('send', 'send', { queue: shared(messages, 'queue') }, messages, async (span, context) => {
+    return this.#span('send', 'send', {}, messages, async (span, context) => {
       const headers: Record<string, string> = {};
       this.#api.propagation.inject(context, headers);
       const result = await run(headers);
@@ -170,12 +178,16 @@ export class Tracing {
   async #span<Result>(
     type: keyof typeof spanKinds,
     name: string,
-    { queue, group }: Subject,
+    subject: Subject,
     messages: readonly TracedMessage[] | null,
     run: (span: TracingSpan, context: Context) => Promise<Result>,
   ): Promise<Result> {
+    const { group } = subject;
+    const queue = subject.queue || shared(messages ?? [], 'queue');
+    const labels = queue && messages && type !== 'settle' ? this.#api.labelsOf?.(queue, messages) : undefined;
     const attributes: Attributes = {
       ...this.#common,
+      ...labels?.attributes,
       'messaging.operation.name': name,
       'messaging.operation.type': type,
       ...(queue && { 'messaging.destination.name': queue }),
@@ -184,16 +196,17 @@ export class Tracing {
     };
     const active = this.#api.context.active();
     const options = { kind: spanKinds[type], attributes, links: this.#linksTo(messages ?? []) };
-    const span = this.#tracer.startSpan(queue ? `${name} ${queue}` : name, options, active);
+    const span = this.#tracer.startSpan([name, queue, labels?.name].filter(Boolean).join(' '), options, active);
     const context = this.#api.trace.setSpan(active, span);
     try {
       return await this.#api.context.with(context, () => run(span, context));
-    } catch (error) {
-      if (isRetryLater(error)) throw error;
-      const fault = error instanceof Error ? error : new Error(String(error));
+    } catch (thrown) {
+      const { error, type: errorType } = this.#api.failureOf?.(thrown) ?? { error: thrown };
+      if (isRetryLater(error)) throw thrown;
+      const fault = error instanceof Error ? error : new Error(errorText(error));
       span.recordException(fault);
-      fail(span, fault instanceof LaneError ? fault.code : fault.name, fault.message);
-      throw error;
+      fail(span, errorType ?? errorTypeOf(error), fault.message);
+      throw thrown;
     } finally {
       span.end();
     }

@@ -94,6 +94,7 @@ export type {
   EphemeralWindow,
   MissedEvent,
 } from './ephemeral.ts';
+export { errorTypeOf } from './error-type.ts';
 export { type ErrorBody, type ErrorBodyV1, type ErrorCode, type ErrorFacts, errorTable } from './errors.ts';
 export { isBracketField, normalField, pathOf, readField, shownField } from './field-paths.ts';
 export {
@@ -304,6 +305,7 @@ export type {
   RouteReader,
   RouteSource,
 } from './reading-queues.ts';
+export { isTooLarge, sendInParts } from './send-in-parts.ts';
 export { type QueueSeries, type SeriesFigure, type SeriesPoint, seriesFigures } from './series.ts';
 export { accountEnd, shardHints, shardOfPartition } from './shards.ts';
 export type {

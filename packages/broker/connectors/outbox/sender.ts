@@ -3,6 +3,7 @@
  * earlier rows of its partition. With deduplication, even two relays that run at once therefore keep the order.
  */
 import { LaneError } from '@lanemq/client';
+import { sendInParts } from '@lanemq/protocol';
 import type { Outcome, Row } from './store.ts';
 
 export type Push = (queue: string, rows: readonly Row[]) => Promise<unknown>;
@@ -39,13 +40,15 @@ export async function sendRows(rows: readonly Row[], push: Push, probesMax: numb
 
   /** Sends ever shorter runs of a refused partition, until one row is refused by itself. */
   const sendPrefix = async (all: readonly Row[], firstError: string): Promise<void> => {
-    let [rest, size, error]: [readonly Row[], number, string | null] = [all, all.length, firstError];
-    while (rest.length > 0 && (error === null || size > 1)) {
-      if (error !== null) size = Math.ceil(size / 2);
-      error = await attempt(rest.slice(0, size));
-      if (error === null) rest = rest.slice(size);
-    }
-    if (error !== null) result.refused.push({ rows: rest, error });
+    const refused = { rows: all, error: firstError };
+    const send = async (part: readonly Row[], start: number): Promise<void> => {
+      const error = part.length === all.length ? firstError : await attempt(part);
+      if (error !== null) throw Object.assign(refused, { rows: all.slice(start), error });
+    };
+    await sendInParts(all, send, { splitsAfter: (thrown) => thrown === refused }).catch((thrown: unknown) => {
+      if (thrown !== refused) throw thrown;
+      result.refused.push(refused);
+    });
   };
 
   const sendQueue = async (all: readonly Row[]): Promise<void> => {

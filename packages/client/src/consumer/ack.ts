@@ -144,6 +144,8 @@ function warnOfRefused(
 export interface SendingAcks {
   /** As in {@link Call}. */
   readonly callerRepeats?: boolean;
+  /** For the span, if the messages do not name it. */
+  readonly queue?: string;
   /** The items' messages, for their offsets and trace contexts. */
   readonly messages?: readonly Ackable[];
 }
@@ -157,7 +159,7 @@ export async function sendAcks(
   client: ClientContext,
   group: string | null,
   items: readonly AckItem[],
-  { callerRepeats = false, messages = items }: SendingAcks = {},
+  { callerRepeats = false, messages = items, queue }: SendingAcks = {},
 ): Promise<AckOutcome> {
   const leases = items.map(({ leaseId }) => client.leases.find(leaseId));
   for (const [index, lease] of leases.entries()) lease?.ackSent(items[index].partitionId);
@@ -166,7 +168,7 @@ export async function sendAcks(
     const offsets = messages.map(({ offset }) => offset);
     const send = () => client.acks.send(group, items, offsets, callerRepeats);
     const checked = checkDelaySupport(client.transport, items);
-    results = await (client.tracing?.settle(operationOf(items), { group }, messages, send) ?? send());
+    results = await (client.tracing?.settle(operationOf(items), { queue, group }, messages, send) ?? send());
     checkResults(client.log, items, results);
     if (checked !== undefined) await checked;
   } finally {
@@ -201,6 +203,10 @@ export function ackItems(
   });
   if (result !== undefined && statusWord(status) !== 'completed') {
     log.warnOnce('option.ignored', "ack ignores result unless the status is 'completed'", { option: 'result' });
+  }
+  if ((suspend || untilEvents !== undefined) && !items.some((item) => 'suspend' in item)) {
+    const text = "ack ignores suspend unless the status is 'retry', and untilEvents without suspend";
+    log.warnOnce('option.ignored', text, { option: 'suspend' });
   }
   if (delayMs === undefined) return items;
   const delay = { delayMs: wholeDelay(delayMs) };

@@ -72,7 +72,7 @@ export class Delivery<T> {
           wire.filter(({ partitionId }) => lost.includes(partitionId)),
         ),
     });
-    this.settler = new Settler(context, target.group, this.lease, {
+    this.settler = new Settler(context, target, this.lease, {
       onFailed: (failed) => this.#voice.failed(failed),
       onTrouble: (error, messages) => this.#voice.ackDelayed(error, messages),
       isPatient: () => !state.isStopped,

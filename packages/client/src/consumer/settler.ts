@@ -3,7 +3,7 @@
  * handlers do not pay a round trip per message, and slow ones are acked at once. While the broker is unreachable, an
  * ack is repeated as long as the lease may live: a restart of the broker must not make handled messages come again.
  */
-import type { AckItem, AckResult, WireMessage } from '@lanemq/protocol';
+import { type AckItem, type AckResult, isTooLarge, sendInParts, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { afterTurn } from '../host.ts';
@@ -11,6 +11,7 @@ import { pause } from '../transport/transport.ts';
 import { ackItem, sendAcks } from './ack.ts';
 import { cutError } from './ack-errors.ts';
 import type { Lease } from './lease.ts';
+import type { PopTarget } from './pop.ts';
 import { logDropped, type OutgoingAck } from './results.ts';
 import type { RetryLater } from './retry-later.ts';
 
@@ -51,6 +52,7 @@ const tooLargeResult = `{"lanemq-result-error":"${tooLarge}"}`;
 
 export class Settler {
   readonly #context: ClientContext;
+  readonly #queue: string;
   readonly #group: string | null;
   readonly #lease: Lease;
   readonly #events: SettlerEvents;
@@ -62,8 +64,9 @@ export class Settler {
   /** When the broker last confirmed the lease, by the pop or by an ack. */
   confirmedAtMs = performance.now();
 
-  constructor(context: ClientContext, group: string | null, lease: Lease, events: SettlerEvents) {
+  constructor(context: ClientContext, { queue, group }: PopTarget, lease: Lease, events: SettlerEvents) {
     this.#context = context;
+    this.#queue = queue;
     this.#group = group;
     this.#lease = lease;
     this.#events = events;
@@ -115,7 +118,7 @@ export class Settler {
     const batch: Entry[] = [];
     for (const entries of round.entries.values()) batch.push(...entries);
     try {
-      await this.#send(batch);
+      await sendInParts(batch, (part) => this.#send(part));
     } catch (error) {
       this.#fatal ??= error;
     }
@@ -135,7 +138,7 @@ export class Settler {
           this.#context,
           this.#group,
           entries.map(({ item }) => item),
-          { callerRepeats: true, messages: entries.map(({ message }) => message) },
+          { callerRepeats: true, queue: this.#queue, messages: entries.map(({ message }) => message) },
         );
         const resultOf = new Map(entries.map((entry, index) => [entry, results[index]]));
         this.#answered(
@@ -144,9 +147,9 @@ export class Settler {
         );
         return;
       } catch (error) {
-        const parts = error instanceof LaneError && error.status === 413 ? this.#smallerBatches(batch) : [];
-        for (const part of parts) await this.#send(part);
-        if (parts.length > 0) return;
+        if (isTooLarge(error) && batch.length > 1) throw error;
+        const item = isTooLarge(error) ? this.#shortened(batch[0]) : null;
+        if (item !== null) return await this.#send([{ message: batch[0].message, item }]);
         const isTransient = error instanceof LaneError && error.retriable;
         if (isTransient && isFirst) this.#events.onTrouble(error, messagesOf(batch));
         const isOurs = batch.some(({ message }) => this.#lease.mayLive(message.partitionId));
@@ -165,19 +168,15 @@ export class Settler {
     }
   }
 
-  /** What to send instead of a request that is over a body limit: its halves, or a single ack with less text. */
-  #smallerBatches(batch: readonly Entry[]): (readonly Entry[])[] {
-    const half = batch.length >> 1;
-    if (half > 0) return [batch.slice(0, half), batch.slice(half)];
-    const [{ message, item }] = batch;
-    if (item.resultText === tooLargeResult) return [[{ message, item: ackItem(message, 'completed') }]];
+  /** What to send instead of a single ack that is over a body limit; null if it has no text to drop. */
+  #shortened({ message, item }: Entry): Entry['item'] | null {
+    if (item.resultText === tooLargeResult) return ackItem(message, 'completed');
     if (item.resultText !== undefined) {
       logDropped(this.#context.log, item, tooLarge);
-      return [[{ message, item: { ...item, resultText: tooLargeResult } }]];
+      return { ...item, resultText: tooLargeResult };
     }
     const error = item.error ?? '';
-    if (error.length <= shortErrorLength) return [];
-    return [[{ message, item: { ...item, error: cutError(error, shortErrorLength) } }]];
+    return error.length <= shortErrorLength ? null : { ...item, error: cutError(error, shortErrorLength) };
   }
 
   #answered(batch: readonly Entry[], results: readonly AckResult[]): void {

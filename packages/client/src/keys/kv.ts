@@ -356,8 +356,10 @@ export class KeyValue {
   async *watch<T = unknown>(
     ns: string,
     watched: KvWatched,
-    { signal }: { readonly signal?: AbortSignal } = {},
+    options: { readonly signal?: AbortSignal } = {},
   ): AsyncGenerator<KvChange<T>, void, undefined> {
+    warnOfUnknownOptions(this.#transport.log, 'kv.watch', options);
+    const { signal } = options;
     /** Versions of the keys that exist, as the program knows them. */
     const known = new Map<string, number>();
     let after: number | null = null;

@@ -24,6 +24,7 @@ import { QUEUE_DEFAULTS } from '../defaults.ts';
 import { LaneError } from '../errors.ts';
 import type { KvExpiry } from '../keys/kv.ts';
 import type { Lock } from '../keys/lock.ts';
+import { warnOfUnknownOptions } from '../option-warnings.ts';
 import type { BufferOptions } from '../producer/buffer.ts';
 import { isUuid, type OutgoingItem, outgoingItem, PushOperation } from '../producer/push.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from '../queues/queue-calls.ts';
@@ -139,12 +140,13 @@ export class QueenQueue<In = unknown, Out = In, Modes extends Mode = never> exte
    */
   push(
     items: In | PushItem<In> | readonly (In | PushItem<In>)[],
-    { signal }: CallOptions = {},
+    options: CallOptions = {},
   ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult[]> {
+    warnOfUnknownOptions(this.context.log, 'push', options);
     const list: readonly unknown[] = Array.isArray(items) ? items : [items];
     return this.pushed(
       () => list.map((item) => queenItem(this.name, this.settings.partition, item)),
-      signal,
+      options.signal,
       (results) => results,
     );
   }
@@ -183,6 +185,7 @@ export class QueenQueue<In = unknown, Out = In, Modes extends Mode = never> exte
    * await client.close();
    */
   buffer(options: BufferOptions = {}): QueenQueue<In, Out, Modes | 'buffered'> {
+    warnOfUnknownOptions(this.context.log, 'buffer', options);
     return this.changed({ buffer: { ...options } });
   }
 

@@ -118,7 +118,9 @@ export class NamespaceV1 {
    * @example
    * for (const { queue, depth } of await client.v1('shop').list()) console.log(queue, depth);
    */
-  async list({ signal }: CallOptions = {}): Promise<readonly QueueV1Row[]> {
+  async list(options: CallOptions = {}): Promise<readonly QueueV1Row[]> {
+    warnOfUnknownOptions(this.#context.log, 'a read of queue/v1', options);
+    const { signal } = options;
     const path = `/queue/v1/namespaces/${pathSegment(this.name)}/queues`;
     const answer = await this.#context.transport.send({ method: 'GET', path, signal });
     return arrayIn<QueueV1Row>(answer, objectIn<Partial<Json.QueueV1List>>(answer).queues);
@@ -163,6 +165,7 @@ export class QueueV1<T = unknown> {
    * await client.v1('shop').queue(`reminders-${Date.now()}`).create({ partitions: 6 });
    */
   async create(settings: QueueV1Settings = {}): Promise<QueueV1Description> {
+    warnOfUnknownOptions(this.#context.log, 'v1.create', settings);
     return objectIn(await this.#create(settings, false));
   }
 
@@ -175,6 +178,7 @@ export class QueueV1<T = unknown> {
    * const { partitions } = await client.v1('shop').queue('invoices').ensure({ partitions: 12 });
    */
   async ensure(settings: QueueV1Settings = {}): Promise<QueueV1Description> {
+    warnOfUnknownOptions(this.#context.log, 'v1.create', settings);
     await new NamespaceV1(this.#context, this.namespace).ensure();
     try {
       return objectIn(await this.#create(settings, true));
@@ -196,6 +200,7 @@ export class QueueV1<T = unknown> {
    * console.log(await client.v1('shop').queue('parcels').describe());
    */
   async describe(options: CallOptions = {}): Promise<QueueV1Description> {
+    warnOfUnknownOptions(this.#context.log, 'a read of queue/v1', options);
     return objectIn(await this.#call('GET', '', options));
   }
 
@@ -207,6 +212,7 @@ export class QueueV1<T = unknown> {
    * const count = await client.v1('shop').queue('parcels').partitions();
    */
   async partitions(options: CallOptions = {}): Promise<number> {
+    warnOfUnknownOptions(this.#context.log, 'a read of queue/v1', options);
     return objectIn<QueueV1Description>(await this.#call('GET', '/partitions', options)).partitions;
   }
 
@@ -270,6 +276,7 @@ export class QueueV1<T = unknown> {
    * console.log(await client.v1('shop').queue('parcels').depth());
    */
   async depth(options: CallOptions = {}): Promise<QueueV1Depth> {
+    warnOfUnknownOptions(this.#context.log, 'a read of queue/v1', options);
     const answer = await this.#call('GET', '/depth?longs=string', options);
     const body = objectIn<Json.QueueV1Depth>(answer);
     const byPartition = arrayIn<Json.PartitionDepthV1>(answer, body.byPartition).map((row) => ({

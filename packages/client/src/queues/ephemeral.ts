@@ -286,6 +286,11 @@ export class Ephemeral {
     if (timeout !== undefined && timeoutMillis !== undefined) {
       throw badArgument('a pop takes timeout or timeoutMillis, not both: they are the same');
     }
+    if (options.wait === undefined && (timeout ?? timeoutMillis) !== undefined)
+      this.#context.log.warnOnce(
+        'setting.ignored',
+        'ephemeral.pop ignores timeout and timeoutMillis without wait: true',
+      );
     const waitMillis = timeout ?? timeoutMillis ?? waitMillisDefault;
     const commits = options.commitOnDelivery === true || options.autoAck === true;
     const parameters = {
@@ -357,6 +362,7 @@ export class Ephemeral {
    * const { pending, groups } = await client.ephemeral.depth('cursors');
    */
   async depth(queue: string, options: { readonly group?: string } = {}): Promise<EphemeralDepth> {
+    warnOfUnknownOptions(this.#context.log, 'ephemeral.depth', options);
     checkQueue(queue);
     const path = `${root}/queues/${pathSegment(queue)}/depth${queryOf({ group: options.group })}`;
     return objectIn(await this.#send({ method: 'GET', path }));

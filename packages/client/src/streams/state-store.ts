@@ -4,7 +4,15 @@
  * safe to remember what was read and written last: most cycles need no read.
  */
 
-import type { AckItem, StreamCycleDone, StreamCycleReason, StreamCycleRefused, StreamState } from '@lanemq/protocol';
+import {
+  type AckItem,
+  isTooLarge,
+  type StreamCycleDone,
+  type StreamCycleReason,
+  type StreamCycleRefused,
+  type StreamState,
+  sendInParts,
+} from '@lanemq/protocol';
 import { isLaneError } from '../errors.ts';
 import { isAccountFull } from '../producer/full-accounts.ts';
 import { objectIn } from '../transport/answers.ts';
@@ -165,21 +173,16 @@ export class StateStore {
     return new CycleState(rows);
   }
 
-  async #load(names: readonly string[], into: Map<string, Row>): Promise<void> {
-    try {
-      const found = await this.#read({ keys: names.map((name) => stateStart + name) });
-      for (const name of names) into.set(name, { version: 0, text: '' });
+  #load(names: readonly string[], into: Map<string, Row>): Promise<void> {
+    const load = async (part: readonly string[]): Promise<void> => {
+      const found = await this.#read({ keys: part.map((name) => stateStart + name) });
+      for (const name of part) into.set(name, { version: 0, text: '' });
       for (const { key, value, version } of found) {
         into.set(key.slice(stateStart.length), { version, text: JSON.stringify(value) });
       }
-    } catch (error) {
-      // Together they are larger than an answer may be.
-      if (!(isLaneError(error, 'bad_request') || isLaneError(error, 'body_too_large')) || names.length === 1)
-        throw error;
-      const half = Math.ceil(names.length / 2);
-      await this.#load(names.slice(0, half), into);
-      await this.#load(names.slice(half), into);
-    }
+    };
+    // `bad_request`: together they are larger than a response may be.
+    return sendInParts(names, load, { splitsAfter: (error) => isTooLarge(error) || isLaneError(error, 'bad_request') });
   }
 
   /** Alarms for times up to this one, the earliest first. */

@@ -121,6 +121,7 @@ export class TransactionKeys<Owner> {
    * await client.transaction().ack(message).kv.check('paused', 'billing', { expect: 0 }).commit();
    */
   check(ns: string, key: string, options: { readonly expect: number } & KvRequirement): Owner {
+    warnOfUnknownOptions(this.#log, 'kv.check', options);
     return this.#add({ ...kvOperation.check(ns, key, options.expect), ...this.#required(options) });
   }
 

@@ -121,6 +121,7 @@ export class TransactionOperations {
   ack(messages: readonly Ackable[], status: AckStatus | boolean, context: AckContext): void {
     if (messages.length === 0) return;
     const group = context.group === undefined ? commonGroup(messages) : context.group;
+    warnOfUnknownOptions(this.#context.log, 'ack', context);
     for (const item of ackItems(this.#context.log, messages, status, context)) {
       this.#collected.push({ type: 'ack', group, item });
     }
@@ -344,7 +345,6 @@ export class Transaction {
     status: AckStatus | boolean = 'completed',
     context: AckContext = {},
   ): this {
-    warnOfUnknownOptions(this.#log, 'ack', context);
     this.#operations.ack(Array.isArray(messages) ? messages : [messages as Ackable], status, context);
     return this;
   }

@@ -1,14 +1,14 @@
 /** A parent's side of `gather`: enqueues the children once, and collects their outcomes in the parent's log. */
 import { createHash, randomBytes } from 'node:crypto';
 import type { DeliveryStatus, PushEntry } from '@lanemq/client';
-import { limits } from '@lanemq/protocol';
+import { limits, sendInParts } from '@lanemq/protocol';
 import { ownLaneError } from '../tasks/current-job.ts';
 import { ChildrenFailed, DeadLetter } from '../tasks/errors.ts';
 import { encodeId, forgetSecondsDefault, type JobAddress, messageNameOf, resultErrorKey } from '../tasks/job-format.ts';
 import { pushInBatches } from '../tasks/push-in-batches.ts';
 import type { ChildOutcome } from '../tasks/steps.ts';
 import type { Job, PreparedJob } from '../tasks/task.ts';
-import { type JobLog, storeInParts } from './job-log.ts';
+import type { JobLog } from './job-log.ts';
 import { ancestorsHeader, eventHeader, heldLanes, laneHash, noticeName, parentHeader } from './parents.ts';
 import { decoded } from './stored-values.ts';
 
@@ -213,7 +213,7 @@ export class Gather {
       for (let bytes = 0; end < endings.length && bytes < checkpointBytesMax; end += 1) {
         bytes += Buffer.byteLength(JSON.stringify(endings[end])) + 1;
       }
-      await storeInParts(endings.slice(start, end), async (part) => {
+      await sendInParts(endings.slice(start, end), async (part) => {
         await this.#log.store(`children:${this.#plan.id}:${this.#checkpoints}`, part);
         this.#checkpoints += 1;
       });

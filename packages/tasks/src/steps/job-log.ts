@@ -12,23 +12,6 @@ export type Entry = Pick<LogEntry, 'at' | 'outside' | 'value'>;
 /** An append waits this long for a tenant that is at its quota, since a failure makes the step run again. */
 const quotaWaitMs = 300_000;
 
-/** Halves `items` for as long as the broker or a proxy refuses their size. `store` also gets the index of its first item. */
-export async function storeInParts<Item>(
-  items: readonly Item[],
-  store: (part: readonly Item[], start: number) => Promise<unknown>,
-  start = 0,
-): Promise<void> {
-  try {
-    await store(items, start);
-  } catch (error) {
-    const { status, code } = Object(Object(error).cause);
-    if (items.length < 2 || !(status === 413 || code === 'body_too_large')) throw error;
-    const half = items.length >> 1;
-    await storeInParts(items.slice(0, half), store, start);
-    await storeInParts(items.slice(half), store, start + half);
-  }
-}
-
 export class JobLog {
   readonly client: LaneClient;
   readonly name: MessageName;

@@ -1,10 +1,10 @@
 /** Sends the output of one run to the job's log, in order, and voids what the run replaces. */
 import { randomBytes } from 'node:crypto';
-import { limits } from '@lanemq/protocol';
+import { limits, sendInParts } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
 import type { OutputEntry } from '../tasks/output.ts';
 import { startTimer } from '../values/time.ts';
-import { type JobLog, storeInParts } from './job-log.ts';
+import type { JobLog } from './job-log.ts';
 import { storable } from './stored-values.ts';
 
 /** A chunk as JSON, or the number of earlier chunks to keep. */
@@ -128,10 +128,12 @@ export class OutputWriter {
       this.#sentAtMs = performance.now();
       const parts = this.#unsent.splice(0).flatMap((part) => this.#withoutRepeats(part));
       for (const { step, keep, chunks: all } of entriesOf(parts)) {
-        await storeInParts(all, (chunks, start) => {
+        const append = (chunks: readonly unknown[], start: number): Promise<unknown> => {
           const value = { step, keep: start === 0 ? keep : undefined, chunks };
           return this.#log.append({ kind: 'output', name: `${this.#run}:${this.#entries++}`, value });
-        });
+        };
+        // An entry without chunks voids earlier output.
+        await (all.length === 0 ? append(all, 0) : sendInParts(all, append));
       }
       this.#unsentBytes -= bytes;
     } catch (error) {

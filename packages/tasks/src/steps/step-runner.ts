@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import timers from 'node:timers';
 import type { StandardSchema, TracingApi } from '@lanemq/client';
-import { limits } from '@lanemq/protocol';
+import { errorTypeOf, limits } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
 import { storageKey } from '../tasks/current-job.ts';
 import { DeadLetter, EventTimeout, Suspended } from '../tasks/errors.ts';
@@ -74,6 +74,8 @@ async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unk
   try {
     return await context.with(trace.setSpan(context.active(), span), work);
   } catch (error) {
+    if (error instanceof Suspended || Symbol.for('lanemq.RetryLater') in Object(error)) throw error;
+    span.setAttributes({ 'error.type': errorTypeOf(error) });
     if (error instanceof Error) span.recordException(error);
     span.setStatus({ code: 2 });
     throw error;

@@ -4,6 +4,7 @@ import { shareClass } from '../values/classes.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
+import { tracingOfJobs } from './job-spans.ts';
 import { pushInBatches } from './push-in-batches.ts';
 import { Queue, type QueueOptions } from './queue.ts';
 import type { Job, PreparedJob } from './task.ts';
@@ -69,12 +70,13 @@ export class App {
     jobs: Iterable<PreparedJob<Result> | PromiseLike<PreparedJob<Result>>>,
   ): Promise<JobRef<Result>[]> {
     const prepared = await Promise.all(jobs);
-    for (const queue of new Set(prepared.map(({ ref }) => ref.address.queue))) {
-      const entries: PushEntry<unknown>[] = prepared.flatMap((job) =>
-        job.ref.address.queue === queue ? job.entry : [],
-      );
-      await pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch));
-    }
+    const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
+    for (const { ref, entry } of prepared) byQueue.get(ref.address.queue)?.push(entry);
+    // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
+    const pushes = [...byQueue].map(([queue, entries]) =>
+      pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch)),
+    );
+    for (const push of await Promise.allSettled(pushes)) if (push.status === 'rejected') throw push.reason;
     return prepared.map(({ ref }) => ref);
   }
 
@@ -88,6 +90,7 @@ export class App {
   /** @internal */
   createClient(): LaneClient {
     const { url, urls, bearerToken, ...options } = this.options;
+    if (options.tracing) options.tracing = tracingOfJobs(options.tracing, (name) => this.queues.has(name));
     // The worker decides what a signal does.
     return new LaneClient({ ...options, ...(this.testConnection ?? this.#connection()), handleSignals: false });
   }

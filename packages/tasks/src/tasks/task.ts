@@ -101,6 +101,17 @@ export interface PreparedJob<Result = unknown> {
   addTo(transaction: Transaction): Transaction;
 }
 
+interface CheckedJob {
+  readonly address: JobAddress;
+  /** The arguments. */
+  readonly json: string;
+  readonly timing: ReturnType<typeof timingOf>;
+  /** The account's part of the partition's name. */
+  readonly prefix: string;
+  readonly hasLane: boolean;
+  readonly hasGeneratedKey: boolean;
+}
+
 /** @internal What a worker needs to run the jobs of a task. */
 export interface Runnable {
   readonly name: string;
@@ -198,9 +209,12 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
 
   /** Checks the arguments, and resolves once the job is durable. */
   async enqueue(input: Input, options: EnqueueOptions = {}): Promise<JobRef<Result>> {
-    const { ref, entry } = await this.#prepare(input, options, 0);
-    await this.queue.app.client.queue(this.queue.name).pushMany([entry]);
-    return ref;
+    const { address, json, timing, hasGeneratedKey } = await this.#check(input, options, 0);
+    const { app } = this.queue;
+    const { queue, partition, key: transactionId } = address;
+    const item = { queue, partition, transactionId, payload: { task: this.name }, ...timing };
+    await app.client.jobs.push(item, `{"task":${JSON.stringify(this.name)},"args":${json}}`, hasGeneratedKey);
+    return new JobRef(app, address, this.declaration.output);
   }
 
   /** Enqueues through the outbox: the job exists if and only if the connection's transaction commits. */
@@ -227,7 +241,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return new JobRef(this.queue.app, this.queue.app.job(id).address, this.declaration.output);
   }
 
-  async #prepare(input: Input, options: EnqueueOptions, outboxUntil: number): Promise<PreparedJob<Result>> {
+  async #check(input: Input, options: EnqueueOptions, outboxUntil: number): Promise<CheckedJob> {
     checkOptions('a job', options, ['key', 'delay', 'account', 'lane']);
     const { queue, declaration } = this;
     const { key: given, account, lane } = options;
@@ -239,22 +253,30 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const json = toJson(input === undefined ? {} : input, isValidator(declaration.input), subject);
     if (!json.startsWith('{')) throw new TypeError(`${subject}: they must be an object`);
     // The schema gets a copy, as it will in the worker, and may change it.
-    const copy = JSON.parse(json);
+    const isRead = isValidator(declaration.input) || (declaration.account ?? declaration.lane) !== undefined;
+    const copy = isRead ? JSON.parse(json) : undefined;
     const check = (declaration.input ?? unchecked)['~standard'].validate(copy);
     const hasLane = (lane ?? declaration.lane) !== undefined;
     const args = checkedValue(await (hasLane ? queue.callOrder.keep(check) : check), subject);
     const key = given === undefined ? newTransactionId() : `${this.name}${separator}${given}`;
-    const laneName = this.#nameOf('lane', lane, args) ?? (await laneOfKey(key));
+    const laneName = this.#nameOf('lane', lane, args) ?? (given === undefined ? key : await laneOfKey(key));
     const prefix = escapeAccount(this.#nameOf('account', account, args)) + separator;
     const partition = prefix + laneName;
     const address = { queue: queue.name, partition, key, outboxUntil };
+    return { address, json, timing, prefix, hasLane, hasGeneratedKey: given === undefined };
+  }
+
+  async #prepare(input: Input, options: EnqueueOptions, outboxUntil: number): Promise<PreparedJob<Result>> {
+    const { address, json, timing, prefix, hasLane, hasGeneratedKey } = await this.#check(input, options, outboxUntil);
+    const { queue, declaration } = this;
+    const { partition, key } = address;
     const value = { task: this.name, args: JSON.parse(json) };
     const message = { partition, transactionId: key, ...timing };
     return {
       ref: new JobRef(queue.app, address, declaration.output),
       forgetSeconds: queue.forgetSeconds,
       addressWith: (other) =>
-        given === undefined ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
+        hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };

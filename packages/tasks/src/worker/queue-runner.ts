@@ -7,6 +7,7 @@ import type { WaitingJobs } from '../steps/waiting-jobs.ts';
 import type { App } from '../tasks/app.ts';
 import { TimeoutError } from '../tasks/errors.ts';
 import { forgetSecondsDefault } from '../tasks/job-format.ts';
+import { standingFor } from '../tasks/job-spans.ts';
 import { throughOutage } from '../tasks/outage.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
@@ -210,7 +211,7 @@ export class QueueRunner {
       log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message ?? outcome.error}`);
     onRun(this, result, outcome.error);
     if (result === 'retry_later' && nack?.status === 'retry') return undefined;
-    throw new Settled(outcome.error.split('\n')[0], { cause: outcome.cause });
+    throw standingFor(outcome, new Settled(outcome.error.split('\n')[0], { cause: outcome.cause }));
   }
 
   #limit(job: RunningJob, timeoutMs: number, metrics: TaskMetrics): ReturnType<typeof setTimeout> {

@@ -1,6 +1,6 @@
 /** One run of a job: its arguments, hooks and handler, and the outcome. It is the same in a child process. */
 import type { RetryLater } from '@lanemq/client';
-import { limits } from '@lanemq/protocol';
+import { errorTypeOf, limits } from '@lanemq/protocol';
 import { current, type Suspension } from '../steps/step-runner.ts';
 import type { Hook } from '../tasks/app.ts';
 import { DeadLetter, Suspended, TimeoutError } from '../tasks/errors.ts';
@@ -14,8 +14,14 @@ export type Outcome =
   | { readonly type: 'completed'; readonly result?: string; readonly resultError?: string }
   | ({ readonly type: 'suspended' } & Suspension)
   | { readonly type: 'retry_later'; readonly error: string; readonly delayMs: number; readonly cause?: unknown }
-  | { readonly type: 'failed'; readonly error: string; readonly isRetried: boolean; readonly cause?: unknown }
-  | { readonly type: 'dead'; readonly error: string; readonly cause?: unknown };
+  | {
+      readonly type: 'failed';
+      readonly error: string;
+      readonly errorType?: string;
+      readonly isRetried: boolean;
+      readonly cause?: unknown;
+    }
+  | { readonly type: 'dead'; readonly error: string; readonly errorType?: string; readonly cause?: unknown };
 
 const withoutResult: Outcome = { type: 'completed' };
 const retryLaterBrand = Symbol.for('lanemq.RetryLater');
@@ -66,8 +72,15 @@ function outcomeOfError(task: Runnable, cause: unknown): Outcome {
     const { message, delayMs } = cause as RetryLater;
     return { type: 'retry_later', error: message, delayMs, cause };
   }
-  if (cause instanceof DeadLetter) return { type: 'dead', error: describe(cause), cause };
-  return { type: 'failed', error: describe(cause), isRetried: isRetried(task, cause), cause };
+  if (cause instanceof DeadLetter)
+    return { type: 'dead', error: describe(cause), errorType: errorTypeOf(cause), cause };
+  return {
+    type: 'failed',
+    error: describe(cause),
+    errorType: errorTypeOf(cause),
+    isRetried: isRetried(task, cause),
+    cause,
+  };
 }
 
 /** The work is done, so an unusable result must not make it run again. */
