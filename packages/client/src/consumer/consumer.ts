@@ -191,6 +191,10 @@ class Consumer<T> implements PoolMember {
     return this.slots - this.running;
   }
 
+  recheck(): void {
+    this.#fetcher.recheck();
+  }
+
   async run(): Promise<void> {
     if (this.#state.left <= 0) return;
     // The check would make the members join in any order.
@@ -313,6 +317,7 @@ class Consumer<T> implements PoolMember {
       this.#ready.push({ open, messages, account: separator ? accountOf(messages[0].partition, separator) : null });
     }
     if (this.#state.isStopped) this.#giveBack(this.#ready.splice(0));
+    if (!fetched.isReserved) this.#pool.recheckBefore(this);
     this.#pool.assignSlots();
     this.fillSlots();
     // Without renewals, the end of the lease frees the partitions for other workers.

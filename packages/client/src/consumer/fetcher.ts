@@ -122,6 +122,11 @@ export class Fetcher<T> {
     if (!this.waitsAtBroker) this.#credits ||= 1;
   }
 
+  /** Allows a pop beside the main poll, unless the last one has not responded in time. */
+  recheck(): void {
+    if (this.polls.size <= 1) this.#credits ||= 1;
+  }
+
   /** Starts the pops that the demand calls for. */
   fetch({ slots, free, reserved, allowed, mayPrefetch, timeoutMillis }: Demand): void {
     const { pop, settings, target } = this.#job;

@@ -22,6 +22,8 @@ export interface PoolMember {
   readonly wanted: number;
   /** Its handler is fast enough for prefetching. */
   readonly isFast: boolean;
+  /** Makes it pop again, although its queue was found empty. */
+  recheck(): void;
   fillSlots(): void;
   advance(): void;
 }
@@ -72,6 +74,14 @@ export class SlotPool {
     const fewer = Math.max(1, member.slots - 1);
     for (const other of this.members) if (other.slots < fewer && other.wanted > other.slots) return true;
     return false;
+  }
+
+  /** Long polls that end together respond in any order. So in strict order, the queues before this one are asked again. */
+  recheckBefore(member: PoolMember): void {
+    for (const other of this.members) {
+      if (other === member || !this.isStrict) return;
+      other.recheck();
+    }
   }
 
   /** Takes back the slots that their members do not need, and distributes them. */

@@ -58,6 +58,10 @@ const cleanupMs = 2000;
 const { setImmediate } = timers;
 const never = (): Promise<never> => new Promise(() => {});
 
+/** A duration that is computed from a deadline is negative once that has passed. */
+const waitMillis = (name: string, duration: Duration): number =>
+  millis(name, Number.isFinite(duration) ? Math.max(0, Number(duration)) : duration);
+
 /** Turns an invalid argument into a `DeadLetter`, because a retry would pass the same one. */
 function checked<T>(check: () => T): T {
   try {
@@ -129,7 +133,9 @@ export class StepRunner {
   sleep(name: string, until: Duration | Date): Promise<unknown> {
     return this.#call(name, true, async () => {
       const isDate = typeof until === 'object' && Number.isFinite(until?.getTime?.());
-      const time = isDate ? { until: until.getTime() } : { ms: checked(() => millis('a sleep', until as Duration)) };
+      const time = isDate
+        ? { until: until.getTime() }
+        : { ms: checked(() => waitMillis('a sleep', until as Duration)) };
       const { at, value } = await this.#log.store(`sleep:${name}`, time);
       const endMs = Object(value).until ?? Date.parse(at) + Object(value).ms;
       return this.#isOver(name, endMs) ? undefined : this.#block({ kind: 'sleep', name, endMs });
@@ -138,7 +144,7 @@ export class StepRunner {
 
   waitFor(name: string, options: { readonly timeout: Duration; readonly schema?: StandardSchema }): Promise<unknown> {
     return this.#call(name, true, async () => {
-      const ms = checked(() => millis('the timeout of waitFor()', options?.timeout));
+      const ms = checked(() => waitMillis('the timeout of waitFor()', options?.timeout));
       checked(() => checkOptions('waitFor()', options, ['timeout', 'schema']));
       if (this.#log.get(name, 'event') === undefined) {
         // An event that arrives from now on makes the broker end the suspension at once.
@@ -166,7 +172,7 @@ export class StepRunner {
     prepared.catch(() => {});
     return this.#call(name, true, async () => {
       checked(() => checkOptions('gather()', options, ['timeout', 'returnOutcomes']));
-      const timeoutMs = checked(() => millis('the timeout of gather()', options.timeout ?? '30d'));
+      const timeoutMs = checked(() => waitMillis('the timeout of gather()', options.timeout ?? '30d'));
       const jobs = await prepared;
       if (!jobs.every((job) => job?.addressWith)) throw new DeadLetter(`gather ${name} needs jobs from task.prepare()`);
       const gather = await Gather.start(this.#log, this.#job.message, name, jobs, timeoutMs);
