@@ -347,7 +347,7 @@ for (const path of ['README.md', 'packages/client/README.md', ...manual.filter((
       /^(<!-- (examples\/\S+) -->\n```ts\n).*?(?=^```)/gms,
       (_, opening, example) => opening + readFileSync(new URL(example, root), 'utf8'),
     )
-    .replace(/(?<=\.\/lanemq-(?:client-)?|newTag: |^lanemq )\d+\.\d+\.\d+/gm, version);
+    .replace(/(?<=\.\/lanemq-(?:client-)?|lanemq-tasks-|newTag: |^lanemq )\d+\.\d+\.\d+/gm, version);
 }
 
 const reference = withApiReference(pages, routes, version);

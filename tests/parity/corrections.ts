@@ -30,4 +30,9 @@ export const corrections: readonly Correction[] = [
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,
   },
+  {
+    reason: 'A peek has the delay of the next retry',
+    request: /^GET \S+\/peek/,
+    accepts: /\/nextRetryDelayMs: was absent/,
+  },
 ];

@@ -192,7 +192,10 @@ class Backend(BaseTaskBackend):
         if getattr(task, "retries", None) is None and "retries" not in self.options:
             for name in ("backoff", "max_backoff", "retry_on"):
                 if getattr(task, name, None) is not None:
-                    _warn_once(f"{name} of {task.module_path}", "a Django task has no retries unless you set `retries`")
+                    _warn_once(
+                        f"{name} of {task.module_path}",
+                        "it needs `retries`, or a retry limit on its queue",
+                    )
         _declared.setdefault(task.module_path, task)
         self._register(task)
 
@@ -218,7 +221,7 @@ class Backend(BaseTaskBackend):
         given |= {
             name: value for name in RunOptions.__annotations__ if (value := getattr(task, name, None)) is not None
         }
-        options: TaskOptions = {"name": task.module_path, "retries": 0}
+        options: TaskOptions = {"name": task.module_path}
         options.update(given)
         if getattr(task, "cron", None) is not None:
             # These apply to scheduled runs, whose arguments are the defaults.
@@ -255,6 +258,7 @@ class Backend(BaseTaskBackend):
 
         ours: Task[..., Any] = Task(queue, arun if inspect.iscoroutinefunction(task.func) else run, **options)
         ours._handler.django_task = (self.alias, queue.name, task.func.__module__, task.module_path)
+        ours._handler.retry_policy.retries_by_default = False
         return ours
 
     def _complete_declarations(self, queues: Sequence[str]) -> None:

@@ -211,9 +211,9 @@ class _DrainingWorker(Worker):
         if ack.waits:
             super()._ack(lane, message, ack)
             return
-        if not ack.is_unhandled and (ack.status == "dlq" or not is_handler):
-            self.counts[ack.status] += 1
-        if ack.status == "dlq":
+        if not ack.is_unhandled and (ack.effect == "dlq" or not is_handler):
+            self.counts[ack.effect] += 1
+        if ack.effect == "dlq":
             self.errors.append(str(ack.error))
         super()._ack(lane, message, replace(ack, delay=0) if ack.status in ("failed", "retry") else ack)
 

@@ -142,6 +142,13 @@ class Ack:
     """A cancellation, a lost lease or the worker's stop has ended the run."""
     waits: Sequence[Wait] = ()
     """A `retry` with any of them suspends the job."""
+    retry_limit: int | None = None
+    is_exhausted: bool = False
+    """A failure that has no retry left. The queue's options decide whether it leaves a dead letter."""
+
+    @property
+    def effect(self) -> str:
+        return "dlq" if self.status == "failed" and self.is_exhausted else self.status
 
     @staticmethod
     def of(error: BaseException) -> Ack:
@@ -173,6 +180,8 @@ class Ack:
             item["error"] = _utf8(self.error)[:_ERROR_BYTES_MAX].decode(errors="ignore")
         if self.delay is not None:
             item["delayMs"] = round(min(self.delay, _DELAY_SECONDS_MAX) * 1000)
+        if self.retry_limit is not None:
+            item["retryLimit"] = self.retry_limit
         if self.is_unhandled:
             item["unhandled"] = True
         if self.waits:

@@ -94,8 +94,6 @@ class Gather:
         entry = log.get(f"gather:{self._name}")
         is_first_run = entry is None
         if entry is None:
-            if not self._jobs:
-                return []
             self._check_lanes()
             notifying = max(0, min(count, (ENTRIES_MAX - log.length) // 4))
             plan = {"id": secrets.token_hex(8), "count": count, "notifying": notifying, "ms": milliseconds}
@@ -105,6 +103,8 @@ class Gather:
                 f"gather {self._name!r} has other children than in the job's first run: "
                 "build them from the job's arguments and the values of its steps, or rename it"
             )
+        if not self._jobs:
+            return []
         self._id, first_notifying = entry.value["id"], count - entry.value["notifying"]
         # Counted before the statuses are read, so that a child which ends meanwhile still wakes the job.
         events = log.events
@@ -265,9 +265,9 @@ class Gather:
     def _outcome(self, index: int, outcome: str, value: Any) -> ChildOutcome[Any]:
         job_id = self._address(index).encode()
         if outcome != "succeeded":
-            return ChildOutcome(job_id, False, outcome, error=value)
+            return ChildOutcome(job_id, False, outcome, error=f"its outcome is {outcome}" if value is None else value)
         if isinstance(value, dict) and value.keys() == {RESULT_ERROR}:
-            return ChildOutcome(job_id, False, outcome, error=value[RESULT_ERROR])
+            return ChildOutcome(job_id, False, outcome, error=f"its result was not stored: {value[RESULT_ERROR]}")
         try:
             return ChildOutcome(job_id, True, outcome, self._jobs[index]._decode_result(value))
         except ValueError as error:

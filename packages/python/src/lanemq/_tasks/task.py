@@ -5,12 +5,11 @@ from __future__ import annotations
 import functools
 import hashlib
 import inspect
-import random
 import re
 import string
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 from typing import (
@@ -30,18 +29,18 @@ from typing import (
 from pydantic import PydanticUserError
 
 from .._base.durations import Duration, seconds
-from .._base.errors import DeadLetter, LaneError, RetryLater
+from .._base.errors import DeadLetter, RetryLater
 from .._base.runtime import log
-from .._client.message import DEFAULT_GROUP, Ack, Handler, Message, RunIn, leaves
+from .._client.message import Ack, Handler, Message, RunIn, leaves
 from .._client.push import EncodedJson, new_key
 from .._steps.gather import ChildJob
-from .._transport.transport import Request
-from .._values.encoding import check_options, path
+from .._values.encoding import check_options
 from .._values.job_format import OUTBOX_HEADER, SEPARATOR, JobAddress, escape_account
 from . import outbox
 from .errors import Failure
 from .job import Job, current_job
 from .job_ref import JobRef
+from .retry_policy import RetryPolicy
 from .signature import Signature, parameters_of
 
 if TYPE_CHECKING:
@@ -53,7 +52,6 @@ R_co = TypeVar("R_co", covariant=True)
 FailureHandler = TypeVar("FailureHandler", bound=Callable[[Failure], object])
 RetryOn: TypeAlias = type[BaseException] | Sequence[type[BaseException]] | Callable[[BaseException], bool]
 
-DEFAULT_RETRIES = 20
 # A longer key is hashed for the name of a partition, which is limited.
 _KEY_IN_PARTITION_MAX = 64
 
@@ -62,11 +60,11 @@ class RunOptions(TypedDict, total=False):
     """The options of a task that only a worker uses."""
 
     retries: int
-    """Default: 20, which takes about a quarter of an hour."""
+    """Default: as set on the queue, or else 20, which takes about a quarter of an hour."""
     backoff: Duration
-    """The delay before the first retry, which then doubles. Default: 1 s."""
+    """The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s."""
     max_backoff: Duration
-    """Default: a minute, or `backoff` if that is longer."""
+    """The longest delay, also among the queue's. Without it, doubling ends at a minute."""
     timeout: Duration
     """Default: none."""
     run_in: Literal["thread", "process"]
@@ -317,12 +315,11 @@ class TaskHandler(Handler):
         super().__init__(function, task.name, options.get("run_in", default), task.queue.app._hooks)
         self.task = task
         self.timeout = seconds(options["timeout"]) if "timeout" in options else None
-        self.retries = options.get("retries", DEFAULT_RETRIES)
+        retries = options.get("retries", 0)
         self._retry_on = _retry_test(options.get("retry_on", BaseException))
-        self._backoff = seconds(options.get("backoff", 1))
-        self._max_backoff = seconds(options.get("max_backoff", max(60, self._backoff)))
-        if not isinstance(self.retries, int) or self.retries < 0 or self.timeout == 0:
+        if not isinstance(retries, int) or retries < 0 or self.timeout == 0:
             raise ValueError(f"task {task.name!r}: retries must be a whole number from 0, and a timeout above 0")
+        self.retry_policy = RetryPolicy(options.get("retries"), options.get("backoff"), options.get("max_backoff"))
 
     @functools.cached_property
     def _argument_names(self) -> list[str]:
@@ -367,24 +364,4 @@ class TaskHandler(Handler):
         return self.task._signature.encode_result(value)
 
     async def on_failure(self, message: Message, ack: Ack) -> Ack:
-        failures = await self._earlier_failures(message) if ack.is_retriable else self.retries
-        if failures >= self.retries:
-            return replace(ack, status="dlq")
-        delay = min(self._max_backoff, self._backoff * 2 ** min(failures, 64))
-        return replace(ack, delay=delay * random.uniform(0.75, 1))
-
-    async def _earlier_failures(self, message: Message) -> int:
-        """`attempt` also counts deliveries that use no retry, so the broker is asked."""
-        if message.attempt == 1 or self.retries == 0:
-            return 0
-        route = path(
-            "resources/queues/{}/partitions/{}/peek?limit=1&group={}", message.queue, message.partition, DEFAULT_GROUP
-        )
-        try:
-            response = await self.task.queue.app.client._transport.send(
-                Request("GET", route, timeout=5, is_background=True)
-            )
-            return int(response["groups"][0]["retryCount"])
-        except (LaneError, LookupError):
-            # In doubt the job is retried. The queue's own limit still applies.
-            return min(message.attempt, self.retries) - 1
+        return await self.retry_policy.decide(self.task.queue.app.client._transport, message, ack)

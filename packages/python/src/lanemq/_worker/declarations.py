@@ -9,7 +9,6 @@ from typing import Any, TypeVar
 from .._base.errors import LaneError
 from .._base.runtime import log
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
-from .._tasks.task import DEFAULT_RETRIES
 from .._transport.resend import through_outage
 from .._values.encoding import path
 from .._values.job_format import SEPARATOR
@@ -22,6 +21,9 @@ _DEDUP_SECONDS_DEFAULT = 3600
 async def declare_options(queue: Queue) -> dict[str, Any] | None:
     """Returns the options that are set at the broker, or None if it has refused the declared ones."""
     options = await _apply(f"the options of queue {queue.name!r}", lambda: _apply_options(queue))
+    known = queue._options if options is None else options
+    for task in queue.tasks.values():
+        task._handler.retry_policy.worker_started(queue_has_limit=bool({"retryLimit", "retrySchedule"} & known.keys()))
     if options is not None:
         await _apply(f"the accounts of queue {queue.name!r}", lambda: _apply_accounts(queue, options))
     return options
@@ -68,11 +70,6 @@ async def _apply_options(queue: Queue) -> dict[str, Any]:
     if not is_set & {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}:
         defaults["forgetAfterSeconds"] = FORGET_SECONDS_DEFAULT
     forget = queue._options.get("forgetAfterSeconds") or 0
-    retries = max((task._handler.retries for task in queue.tasks.values()), default=0)
-    limit = response["options"]["retryLimit"] if "retryLimit" in is_set else DEFAULT_RETRIES
-    # The broker dead-letters at its own limit, whatever the task allows. One below the default is an operator's.
-    if retries > limit >= DEFAULT_RETRIES and "retryLimit" not in queue._options:
-        defaults["retryLimit"] = retries
     # Keys have a window of their own, which `forgetAfterSeconds` only shortens.
     window = response["options"]["dedupWindowSeconds"]
     if forget > window >= _DEDUP_SECONDS_DEFAULT and "dedupWindowSeconds" not in queue._options:

@@ -189,7 +189,7 @@ class Worker(Consumer):
         await self._parents.before_acks(acks)
 
     def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
-        outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.status]
+        outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.effect]
         if ack.waits:
             outcome = "suspended"
         has_timed_out = message._stop_reason == "timeout" and outcome != "succeeded"
