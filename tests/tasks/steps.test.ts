@@ -16,7 +16,6 @@ import {
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
-import { eventually } from '../e2e/clock.ts';
 
 const app = new App({ logger: null });
 let broker: TestBroker;
@@ -42,7 +41,6 @@ async function start(t: TestContext, options: WorkerOptions = {}): Promise<Worke
 
 const numbered = v.object({ n: v.number() });
 const range = (length: number) => Array.from({ length }, (_, n) => n);
-const suspended = (ref: JobRef) => eventually(async () => (await ref.status()).state === 'delayed', 20_000, 'it waits');
 
 async function shown(ref: JobRef): Promise<string> {
   let text = '';
@@ -245,22 +243,6 @@ test('a result outlives its forgotten child, and a redrive of child and parent g
   }
   await broker.drain();
   assert.deepEqual([await ref.result({ timeout: 0 }), runs, keys.size], [[0, 1], 3, 1]);
-});
-
-test('the children of a cancelled or erased parent do not start', async (t) => {
-  const docs = await fresh();
-  let runs = 0;
-  const child = app.queue('pages').task({ name: 'child' }, () => ++runs);
-  const parent = docs.task({ name: 'parent' }, (_, job) => job.gather('all', [child.prepare(), child.prepare()]));
-  const refs = [await parent.enqueue(), await parent.enqueue()];
-  await start(t, { queues: ['docs'] });
-  for (const ref of refs) await suspended(ref);
-  await refs[0].cancel();
-  await app.client.queue('docs').partition(refs[1].address.partition).delete();
-  const children = await childrenOf('pages');
-  await start(t, { queues: ['pages'] });
-  for (const each of children) await assert.rejects(each.result({ timeout: '20s' }), /was cancelled/);
-  assert.deepEqual([children.length, runs], [4, 0]);
 });
 
 test('a reader sees no text twice, whether it follows the retries or joins after them', async (t) => {

@@ -112,43 +112,23 @@ test('what would arrive changed is refused at the call', async () => {
   assert.equal((await broker.drain()).completed, 0);
 });
 
-test('a key drops a second job, and a delay holds one back', async () => {
+test('a key can be long, and a delay can be a date', async () => {
   const { app, queue } = await fresh();
   const task = queue.task({ name: 'echo' }, ({ n }) => n);
-  const key = 'k'.repeat(200);
-  const refs = await app.enqueueMany([1, 2].map((n) => task.prepare({ n }, { key })));
-  const later = await task.enqueue({ n: 3 }, { delay: '1h' });
-  await task.enqueue({ n: 4 }, { delay: new Date(Date.now() + 3_600_000) });
-  assert.equal(refs[0].id, refs[1].id);
-  assert.equal((await broker.drain()).completed, 1);
-  assert.deepEqual([await refs[1].result(), (await later.status()).state], [1, 'delayed']);
-  assert.equal((await broker.drain({ delayed: true })).completed, 2);
+  const refs = await app.enqueueMany([1, 2].map((n) => task.prepare({ n }, { key: 'k'.repeat(200) })));
+  await task.enqueue({ n: 3 }, { delay: new Date(Date.now() + 3_600_000) });
+  assert.deepEqual([refs[0].id, (await broker.drain()).completed], [refs[1].id, 1]);
 });
 
-test('retries keep the order of a lane, and RetryLater uses none', async () => {
-  const { app, queue } = await fresh();
-  const runs = [];
-  const task = queue.task({ name: 'flaky', retries: 2, backoff: '1h', lane: () => 'a' }, ({ n }, { attempt }) => {
-    runs.push(n);
-    if (n === 2 && attempt < 3) throw new RetryLater(3_600_000);
-    if (n === 2) throw new RangeError('too far', { cause: new Error('the cause') });
-    return n;
-  });
-  const refs = await app.enqueueMany([1, 2, 3].map((n) => task.prepare({ n })));
-  const { errors, ...counts } = await broker.drain();
-  assert.deepEqual([runs, counts], [[1, 2, 2, 2, 2, 2, 3], { completed: 2, retried: 4, dead: 1 }]);
-  assert.match(errors[0], /^RangeError: too far\n +at .*tasks\.test.*Caused by: Error: the cause/s);
-  await assert.rejects(refs[1].result(), (error) => error instanceof JobFailed && /too far/.test(error.message));
-  assert.deepEqual([await refs[0].result(), await refs[2].result()], [1, 3]);
-});
-
-test('a failure waits for its backoff', async (t) => {
-  const { app, queue } = await fresh();
-  const ref = await queue.task({ name: 'slow', backoff: '1h' }, fail(new Error('no'))).enqueue();
-  await start(t, app);
-  await until(async () => (await ref.status()).state === 'retrying', 'it has failed');
-  const { nextDeliveryAt } = await app.client.queue('docs').partition(ref.address.partition).status(ref.address.key);
-  assert.ok(Date.parse(nextDeliveryAt) - Date.now() > 40 * 60_000);
+test('a dead letter has the stack and the causes of its error', async () => {
+  const { queue } = await fresh();
+  const error = new RangeError('too far', { cause: new Error('the cause') });
+  const ref = await queue.task({ name: 'far', retries: 0 }, fail(error)).enqueue();
+  assert.match(
+    (await broker.drain()).errors[0],
+    /^RangeError: too far\n +at .*tasks\.test.*Caused by: Error: the cause/s,
+  );
+  await assert.rejects(ref.result(), (cause) => cause instanceof JobFailed && /too far/.test(cause.message));
 });
 
 test('retryOn, DeadLetter and malformed jobs dead-letter at once', async () => {

@@ -141,12 +141,6 @@ def test_a_result_outlives_its_child(lanemq, app, absent):
     assert ref.result(0) == [7, "cancelled"]
 
 
-def test_a_timeout_cancels_the_unfinished_children(lanemq, app, absent):
-    ref = declare_parent(app, lambda: [absent.prepare(0)], timeout=0.1).enqueue()
-    assert beside([Worker(app)], lambda: ref.result(60)) == ["timed_out"]
-    assert children(app, ref)[0].status().state == "cancelled"
-
-
 def test_parents_that_fill_every_limit_leave_room_for_their_children(lanemq, app):
     queue = app.queue("jobs", limits=Limits(backlog=3), per_account=Limits(concurrency=1, backlog=3))
 
@@ -287,20 +281,6 @@ def test_drain_waits_for_the_event_of_a_dead_child(lanemq, app, monkeypatch):
     ref = declare_parent(app, lambda: seen.append("run") or [child.prepare()]).enqueue()
     lanemq.drain(app)
     assert (seen, ref.result(0)) == (["run", "event", "run"], ["failed"])
-
-
-@pytest.mark.parametrize("how", ["cancel", "erase"])
-def test_the_children_of_a_parent_that_is_gone_do_not_start(lanemq, app, absent, how):
-    ran, ref = [], declare_parent(app, lambda: map(absent.prepare, range(3))).enqueue()
-    lanemq.drain(app)
-    waiting = children(app, ref)
-    if how == "cancel":
-        ref.cancel()
-    else:
-        lanemq.client.request("DELETE", f"/api/v1/resources/queues/parents/partitions/{ref._address.partition}")
-    absent.handler(lambda n: ran.append(n))
-    lanemq.drain(app)
-    assert (ran, [each.status().state for each in waiting]) == ([], ["cancelled"] * 3)
 
 
 def test_a_child_that_acks_itself_gives_its_result(lanemq, app):

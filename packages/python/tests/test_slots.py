@@ -68,20 +68,6 @@ def test_strict_order_holds_at_the_start_and_after_long_polls(app, queues, lane)
     beside([worker], test)
 
 
-def test_an_urgent_job_overtakes_a_backlog_of_quick_ones(app):
-    ran = []
-    high, low = recording(app, ["high", "low"], ran, lambda name: name == "low" and high.enqueue())
-    worker = Worker(app, concurrency=1, strict_order=True)
-
-    def test():
-        until(lambda: is_idle(worker))
-        app.enqueue_many(low.prepare() for _ in range(20))
-        until(lambda: len(ran) == 40)
-
-    beside([worker], test)
-    assert ran == ["low", "high"] * 20
-
-
 def test_a_first_queue_at_its_limit_leaves_the_slots_to_the_next(app):
     ran, gate = [], threading.Event()
     app.queue("high", limits=Limits(concurrency=1))

@@ -353,24 +353,6 @@ def test_an_event_between_the_check_and_the_wait_is_received(lanemq, app, timeou
     assert ref.result(0) == 7
 
 
-def test_drain_skips_the_wait_that_ends_first(lanemq, app):
-    ended = []
-
-    @app.queue("jobs").task
-    async def work(job: Job, hours: int) -> None:
-        if hours == 2:
-            with pytest.raises(EventTimeout):
-                await job.wait_for("go", timeout=hours * 3600)
-        else:
-            await job.sleep("nap", hours * 3600)
-        ended.append(hours)
-
-    app.enqueue_many(work.prepare(hours) for hours in (3, 1, 2))
-    assert lanemq.drain(app, delayed=True).completed == 0
-    assert lanemq.drain(app, skip_sleeps=True, skip_timeouts=True).completed == 3
-    assert ended == [1, 2, 3]
-
-
 def test_appends_share_requests_and_a_job_without_a_log_reads_none(lanemq, app, monkeypatch):
     paths, send = [], Transport.send
     monkeypatch.setattr(Transport, "send", lambda self, request: paths.append(request.path) or send(self, request))

@@ -1,0 +1,179 @@
+"""Runs scenarios.json, as tests/tasks/scenarios.test.ts does. docs/testing.md describes the table."""
+
+import asyncio
+import dataclasses
+import json
+import re
+import time
+from datetime import datetime
+from typing import Any
+
+import pytest
+from servers import ROOT, beside, until
+
+from lanemq import ChildOutcome, DeadLetter, Job, JobFailed, RetryLater, Worker
+
+SCENARIOS = json.loads((ROOT / "tests/tasks/scenarios.json").read_text())
+
+
+def snake(name):
+    return re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", name)
+
+
+def keywords(options):
+    return {snake(name): value for name, value in dict(options).items()}
+
+
+def check(actual, expected):
+    if isinstance(expected, dict):
+        for name, value in expected.items():
+            check(actual[name] if isinstance(actual, dict) else getattr(actual, snake(name)), value)
+    elif isinstance(expected, list):
+        for pair in zip(actual, expected, strict=True):
+            check(*pair)
+    elif isinstance(expected, str) and expected.startswith("/"):
+        assert re.search(expected[1:-1], actual)
+    else:
+        assert actual == expected
+
+
+class Scenario:
+    def __init__(self, lanemq, app, scenario):
+        self.lanemq, self.app = lanemq, app
+        self.tasks, self.refs, self.started_at, self.runs, self.is_released = {}, {}, {}, [], False
+        for name, task in scenario["tasks"].items():
+            self.declare(name, scenario.get("queues", {}), **keywords(task))
+
+    def declare(self, name, queues, queue="jobs", does=None, **options):
+        async def run(job: Job, label: str) -> Any:
+            self.runs.append(label)
+            self.started_at[label] = time.time()
+            return await self.execute(job, label, does)
+
+        declared = self.app.queue(queue, options=queues.get(queue, {}))
+        self.tasks[name] = (declared.declare if does is None else declared.task)(name=name, **options)(run)
+
+    def prepare(self, label, task, options=()):
+        return self.tasks[task].using(**keywords(options)).prepare(label)
+
+    async def execute(self, job, label, program):
+        value = None
+        for operation in program:
+            value = await self.operate(job, label, operation)
+        return value
+
+    async def operate(self, job, label, operation):
+        match operation:
+            case ["fail"]:
+                raise RuntimeError("it has failed")
+            case ["deadLetter"]:
+                raise DeadLetter("it is hopeless")
+            case ["retryLater"]:
+                raise RetryLater("1h")
+            case ["inRuns", numbers, *inner]:
+                return await self.execute(job, label, inner) if self.runs.count(label) in numbers else None
+            case ["label"]:
+                return label
+            case ["text", length]:
+                return "x" * length
+            case ["note", text]:
+                self.runs.append(text)
+            case ["work", milliseconds]:
+                await asyncio.sleep(milliseconds / 1000)
+            case ["hold"]:
+                while not self.is_released:
+                    await asyncio.sleep(0.01)
+            case ["enqueue", task]:
+                await self.tasks[task].aenqueue(task)
+            case ["write", chunk]:
+                job.write(chunk)
+            case ["step", name, *inner]:
+                return await job.step(name, self.execute, job, label, inner)
+            case ["sleep", name, seconds]:
+                await job.sleep(name, seconds)
+            case ["waitFor", name, seconds]:
+                return await job.wait_for(name, timeout=seconds)
+            case ["gather", name, children, options]:
+                results = await job.gather(name, [self.prepare(*child) for child in children], **keywords(options))
+                return [dataclasses.asdict(each) if isinstance(each, ChildOutcome) else each for each in results]
+            case _:
+                raise NotImplementedError(operation)
+
+    def request(self, method, label, route):
+        queue, partition, key, _ = self.refs[label]._address
+        lane = f"queues/{queue}/partitions/{partition}"
+        return self.app.client.request(method, "/api/v1/" + route.format(lane=lane, key=key))
+
+    def retry_after(self, label, seconds_min, seconds_max):
+        def due_at():
+            text = self.request("GET", label, "resources/{lane}/messages/{key}/status")["nextDeliveryAt"]
+            return datetime.fromisoformat(text).timestamp() if text else 0
+
+        until(lambda: due_at() > time.time() + 60)
+        # The job has failed between its start and now. The two clocks may differ a little.
+        assert due_at() - self.started_at[label] + 1 >= seconds_min
+        assert due_at() - time.time() - 1 <= seconds_max
+
+    def play(self, script):
+        for action in script:
+            self.act(action, script)
+
+    def act(self, action, remaining):
+        refs = self.refs
+        match action:
+            case ["enqueue", label, task, *options]:
+                refs[label] = self.tasks[task].using(**keywords(dict(*options))).enqueue(label)
+            case ["flood", task, count, options]:
+                self.app.enqueue_many(self.prepare(task, task, options) for _ in range(count))
+            case ["configure", queue, options]:
+                self.app.client.configure(queue, **options)
+            case ["drain", options, expected]:
+                check(self.lanemq.drain(self.app, **keywords(options)), expected)
+            case ["start", options]:
+                beside([Worker(self.app, grace=0, **keywords(options))], lambda: self.play(remaining))
+            case ["release"]:
+                self.is_released = True
+            case ["send", label, name, value, expected]:
+                check(refs[label].send(name, value), expected)
+            case ["cancel", label, expected]:
+                check(refs[label].cancel(), expected)
+            case ["erase", label]:
+                self.request("DELETE", label, "resources/{lane}")
+            case ["childOf", parent, index, label]:
+                entries = self.request("GET", parent, "resources/{lane}/messages/{key}/log")["entries"]
+                [listed] = [entry["value"]["children"] for entry in entries if entry["name"] == "enqueued:all"]
+                queue, *address = listed[index]
+                refs[label] = self.app.queue(queue).job(*address)
+            case ["ended", label]:
+                until(lambda: refs[label].status().final)
+            case ["waiting", label]:
+                until(lambda: refs[label].status().state in ("retrying", "delayed"))
+            case ["retryAfter", *arguments]:
+                self.retry_after(*arguments)
+            case ["status", label, expected]:
+                check(refs[label].status(), expected)
+            case ["result", label, expected]:
+                check(refs[label].result(0), expected)
+            case ["noResult", label, expected]:
+                with pytest.raises(JobFailed) as failure:
+                    refs[label].result(0)
+                check(str(failure.value), expected)
+            case ["output", label, expected]:
+                shown = []
+                for update in refs[label].output():
+                    shown = [*([] if update.reset else shown), *update.chunks]
+                check(shown, expected)
+            case ["runs", expected]:
+                until(lambda: len(self.runs) >= len(expected), lambda: self.runs)
+                assert self.runs == expected
+            case ["ranAmongFirst", label, count]:
+                assert label in self.runs[:count]
+            case ["neverRan", label]:
+                assert label not in self.runs
+            case _:
+                raise NotImplementedError(action)
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario["name"])
+def test_scenario(lanemq, app, scenario):
+    Scenario(lanemq, app, scenario).play(iter(scenario["script"]))

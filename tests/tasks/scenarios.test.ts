@@ -1,0 +1,134 @@
+/** Runs scenarios.json, as packages/python/tests/test_task_scenarios.py does. docs/testing.md describes the table. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { after, before, type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { App, DeadLetter, type Job, JobFailed, RetryLater } from '@lanemq/tasks';
+import { startTestBroker, type TestBroker } from '@lanemq/tasks/testing';
+import { Worker } from '@lanemq/tasks/worker';
+import { until } from '../e2e/clock.ts';
+
+const scenarios = JSON.parse(readFileSync(new URL('../../../tests/tasks/scenarios.json', import.meta.url), 'utf8'));
+const app = new App({ logger: null });
+let broker: TestBroker;
+
+before(async () => {
+  broker = await startTestBroker(app);
+});
+after(() => broker.stop());
+
+function check(actual, expected): void {
+  if (typeof expected === 'string' && expected.startsWith('/')) assert.match(actual, new RegExp(expected.slice(1, -1)));
+  else if (Object(expected) !== expected) assert.equal(actual, expected);
+  else {
+    if (Array.isArray(expected)) assert.equal(actual.length, expected.length);
+    for (const key of Object.keys(expected)) check(actual[key], expected[key]);
+  }
+}
+
+async function runScenario(t: TestContext, scenario): Promise<void> {
+  const [tasks, refs, startedAtMs] = [{}, {}, {}];
+  const runs: string[] = [];
+  let isReleased = false;
+  const prepare = (label, task, options) => tasks[task].prepare({ label }, options);
+
+  async function execute(job: Job, label: string, program) {
+    const operations = {
+      fail: () => Promise.reject(new Error('it has failed')),
+      deadLetter: () => Promise.reject(new DeadLetter('it is hopeless')),
+      retryLater: () => Promise.reject(new RetryLater(3_600_000)),
+      inRuns: (numbers, ...inner) =>
+        numbers.includes(runs.filter((each) => each === label).length) ? execute(job, label, inner) : null,
+      label: () => label,
+      text: (length) => 'x'.repeat(length),
+      note: (text) => void runs.push(text),
+      work: (ms) => sleep(ms),
+      hold: () => until(async () => isReleased, 'the job is released'),
+      enqueue: (task) => tasks[task].enqueue({ label: task }).then(() => null),
+      write: (chunk) => job.write(chunk),
+      step: (name, ...inner) => job.step(name, () => execute(job, label, inner)),
+      sleep: (name, seconds) => job.sleep(name, seconds * 1000),
+      waitFor: (name, seconds) => job.waitFor(name, { timeout: seconds * 1000 }),
+      gather: (name, children, options) =>
+        job.gather(
+          name,
+          children.map((child) => prepare(...child)),
+          options,
+        ),
+    };
+    let value = null;
+    for (const [name, ...args] of program) value = await operations[name](...args);
+    return value;
+  }
+
+  const laneOf = (label) => app.client.queue(refs[label].address.queue).partition(refs[label].address.partition);
+  const actions = {
+    async enqueue(label, task, options) {
+      refs[label] = await tasks[task].enqueue({ label }, options);
+    },
+    flood: (task, length, options) => app.enqueueMany(Array.from({ length }, () => prepare(task, task, options))),
+    configure: (queue, options) => app.client.queue(queue).configure(options),
+    drain: async (options, expected) => check(await broker.drain(options), expected),
+    start(options) {
+      const worker = new Worker(app, { grace: 0, ...options });
+      t.after(() => worker.stop());
+      return worker.start();
+    },
+    release() {
+      isReleased = true;
+    },
+    send: async (label, name, value, expected) => check(await refs[label].send(name, value), expected),
+    cancel: async (label, expected) => check(await refs[label].cancel(), expected),
+    erase: (label) => laneOf(label).delete(),
+    async childOf(parent, index, label) {
+      const { queue, partition, key: id } = refs[parent].address;
+      const { entries } = await app.client.jobs.readLog({ queue, partition, id });
+      const [name, ...address] = entries.find((entry) => entry.name === 'enqueued:all').value.children[index];
+      refs[label] = app.queue(name).job(...address);
+    },
+    ended: (label) => until(async () => (await refs[label].status()).final, `${label} has ended`),
+    waiting: (label) =>
+      until(async () => ['retrying', 'delayed'].includes((await refs[label].status()).state), `${label} waits`),
+    async retryAfter(label, secondsMin, secondsMax) {
+      const { key } = refs[label].address;
+      const dueMs = async () => Date.parse((await laneOf(label).status(key, { wait: false })).nextDeliveryAt);
+      await until(async () => (await dueMs()) > Date.now() + 60_000, `${label} waits long for its retry`);
+      // The job has failed between its start and now. The two clocks may differ a little.
+      const [least, most] = [(await dueMs()) - Date.now() - 1000, (await dueMs()) - startedAtMs[label] + 1000];
+      assert.ok(most >= secondsMin * 1000 && least <= secondsMax * 1000, `${least} to ${most} ms`);
+    },
+    status: async (label, expected) => check(await refs[label].status(), expected),
+    result: async (label, expected) => check(await refs[label].result({ timeout: 0 }), expected),
+    async noResult(label, expected) {
+      const error = await refs[label].result({ timeout: 0 }).catch((cause) => cause);
+      assert.ok(error instanceof JobFailed);
+      check(error.message, expected);
+    },
+    async output(label, expected) {
+      let shown = [];
+      for await (const { reset, chunks } of refs[label].output()) shown = [...(reset ? [] : shown), ...chunks];
+      check(shown, expected);
+    },
+    async runs(expected) {
+      await until(async () => runs.length >= expected.length, `${expected} have run`);
+      assert.deepEqual(runs, expected);
+    },
+    ranAmongFirst: (label, count) => assert.ok(runs.slice(0, count).includes(label), String(runs.indexOf(label))),
+    neverRan: (label) => assert.ok(!runs.includes(label)),
+  };
+
+  app.queues.clear();
+  await broker.reset();
+  for (const [name, { queue = 'jobs', does, ...options }] of Object.entries(scenario.tasks)) {
+    tasks[name] = app.queue(queue, { options: scenario.queues?.[queue] }).declare({ name, ...options });
+    if (does === undefined) continue;
+    tasks[name].handler(({ label }, job) => {
+      runs.push(label);
+      startedAtMs[label] = Date.now();
+      return execute(job, label, does);
+    });
+  }
+  for (const [name, ...args] of scenario.script) await actions[name](...args);
+}
+
+for (const scenario of scenarios) test(scenario.name, (t) => runScenario(t, scenario));
