@@ -79,6 +79,9 @@ it("a filter for one customer's data is declared or refused, and any other param
     }
   }
   assert.deepEqual(silent, []);
+  const { get } = reads.filter(({ key }) => key === 'GET /api/v1/messages')[0];
+  assert.equal((await get({ ns: 'alias' })).warning, '');
+  assert.equal((await get({ partition: '' })).warning, 'the parameter partition is empty, so it is ignored');
 });
 
 it("listMessages returns one account's messages, by the separator of each queue and from every shard", async () => {

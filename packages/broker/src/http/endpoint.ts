@@ -88,7 +88,7 @@ function run<In, Out, Body, Row>(declared: Endpoint<In, Out, Body, Row>, request
   const parameters = query === undefined ? null : request.query;
   const input = declared.input(request);
   const ignored = parameters?.warnings() ?? [];
-  exchange.warnings = [...exchange.warnings, ...ignored];
+  if (parameters !== null) exchange.warnings = [...exchange.warnings, ...ignored];
   if (query === 'reject' && ignored.length > 0) throw new BadParameter(ignored.join('; '));
   if (!admissions[admission](exchange)) return;
   // A request that waits is supervised only from its response on.

@@ -1,8 +1,9 @@
 /** Finds the query parameters that a read would ignore, so that none widens a list silently. */
-import type { Route } from './call.ts';
 import { queryParameters } from './declared-parameters.ts';
 import { withHint } from './exchange/unknown-names.ts';
 import { repeatsUrl } from './parameter-names.ts';
+
+type Route = Readonly<Record<'method' | 'path' | 'audit', string>>;
 
 /** Applications select one customer's data with these, so ignoring one would show that of all others. */
 const customerFilter = /^((account|partition|lane)(_?(id|name))?|accounts|where)(\[\])?$/i;
@@ -26,12 +27,12 @@ export function ignoredFilter(route: Route, query: string, url = ''): string | n
   return null;
 }
 
-/** For a read that has no warnings of its own. */
-export function ignoredParameterWarnings(route: Route, query: string): string[] {
+/** For a read that has no warnings of its own. `isChecked`: it has read every parameter, which may be under an undeclared alias. */
+export function ignoredParameterWarnings(route: Route, query: string, isChecked: boolean): string[] {
   const declared = declaredFor(route, query);
   if (declared === null) return [];
   const warnings = [...new URLSearchParams(query)].flatMap(([name, value]) => {
-    if (!declared.includes(name)) return `the parameter ${withHint(name, declared)} is ignored here`;
+    if (!isChecked && !declared.includes(name)) return `the parameter ${withHint(name, declared)} is ignored here`;
     return value === '' && customerFilter.test(name) ? `the parameter ${name} is empty, so it is ignored` : [];
   });
   return warnings.slice(0, warningsMax);

@@ -342,7 +342,7 @@ export class Exchange implements Supervised {
     const { route, query } = this.call;
     // A relayed response has its warnings already.
     if (route && query !== '' && status < 300 && this.warnings.length === 0 && !headers.some(isWarning))
-      this.warnings = ignoredParameterWarnings(route, query);
+      this.warnings = ignoredParameterWarnings(route, query, this.warnings !== noWarnings);
     if (this.warnings.length > 0) headers.push('LaneMQ-Warning', headerText(this.warnings));
     // A cached pop would deliver one lease twice. Relayed responses may have the header already.
     if (!headers.some(isCacheControl)) headers.push('Cache-Control', 'no-store');
