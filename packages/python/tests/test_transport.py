@@ -355,7 +355,7 @@ from lanemq import App, Worker
 from servers import beside, until
 
 def test():
-    until(lambda: worker._health_server and len(worker._health_server.addresses) > 0)
+    until(lambda: worker._health_server)
     for host in ("127.0.0.1", "::1"):
         connection = http.client.HTTPConnection(host, 9632)
         connection.request("GET", "/health")
