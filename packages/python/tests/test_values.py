@@ -2,24 +2,32 @@
 
 import dataclasses
 import enum
+import importlib
+import inspect
+import itertools
 import json
+import subprocess
 import sys
 import warnings
 from collections import deque
+from collections.abc import Generator, Iterable
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import PurePosixPath
 from typing import Annotated, Any, Literal, NamedTuple
 from uuid import UUID, uuid4
+from zoneinfo import ZoneInfo
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, RootModel, SecretStr, create_model
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PlainSerializer, RootModel, SecretStr, create_model
 from pydantic.alias_generators import to_pascal
+from releases import RELEASES
+from servers import PROGRAMS, ROOT
 from typing_extensions import TypedDict
 
-from lanemq import App, ConversionWarning, JobFailed, Push
+from lanemq import App, ConversionWarning, DeadLetter, Job, JobFailed, Push
 
 
 class Colour(enum.Enum):
@@ -49,10 +57,16 @@ LEAVES = [
     Kind(Literal["a", 1], st.sampled_from(["a", 1])),
     Kind(PurePosixPath, st.just(PurePosixPath("a/b"))),
     Kind(type(None), st.none()),
-    BYTES._replace(is_exact=False),  # In a model they must be UTF-8, unless it says otherwise.
+    BYTES._replace(is_exact=False),  # In a model they follow its configuration.
+    Kind(datetime, st.datetimes(datetime(1970, 1, 1), timezones=st.just(ZoneInfo("Europe/Zurich"))), False),
     Kind(float, st.floats(), False),
     Kind(SecretStr, TEXT.map(SecretStr), False),
 ]
+Score = Annotated[float, PlainSerializer(lambda score: round(score, 1))]
+Hour = Annotated[datetime, PlainSerializer(lambda at: at.replace(minute=0))]
+Word = Annotated[str, PlainSerializer(str.upper)]
+SERIALIZED = [Kind(Score, st.floats(0, 9)), Kind(Hour, st.datetimes()), Kind(Word, TEXT)]
+SERIALIZED += [Kind(each.annotation | None, each.values | st.none()) for each in SERIALIZED]
 CONFIGS = [
     ({}, True),
     ({"extra": "allow"}, True),
@@ -64,27 +78,27 @@ CONFIGS = [
 
 
 @st.composite
-def kinds(draw, depth=3):
+def kinds(draw, depth=3, leaves=LEAVES):
     shapes = ["model", "leaf", "union", "any", "list", "tuple", "set", "dict", "dataclass", "typed dict", "root"]
     shape = draw(st.sampled_from(shapes)) if depth else "leaf"
     if shape == "leaf":
-        return draw(st.sampled_from(LEAVES))
+        return draw(st.sampled_from(leaves))
     if shape == "set":
         a, collect = draw(st.sampled_from(KEYS)), draw(st.sampled_from([set, frozenset]))
         return Kind(collect[a.annotation], st.lists(a.values, max_size=3).map(collect))
-    a = draw(kinds(depth - 1))
+    a = draw(kinds(depth - 1, leaves))
     if shape == "any":
         return Kind(Any, a.values, False)
     if shape == "root":
         root = RootModel[a.annotation]
         return Kind(root, a.values.map(root.model_construct), a.is_exact)
     if shape == "list":
-        collect = draw(st.sampled_from([list, deque]))
-        return Kind(collect[a.annotation], st.lists(a.values, max_size=2).map(collect), a.is_exact)
+        declared, collect = draw(st.sampled_from([(list, list), (deque, deque), (Iterable, list)]))
+        return Kind(declared[a.annotation], st.lists(a.values, max_size=2).map(collect), a.is_exact)
     if shape == "dict":
         key = draw(st.sampled_from(KEYS))
         return Kind(dict[key.annotation, a.annotation], st.dictionaries(key.values, a.values, max_size=2), a.is_exact)
-    b = draw(kinds(depth - 1))
+    b = draw(kinds(depth - 1, leaves))
     is_exact, fields = a.is_exact and b.is_exact, {"a": a.annotation, "b": b.annotation}
     if shape == "union":
         return Kind(a.annotation | b.annotation, a.values | b.values, False)
@@ -115,6 +129,8 @@ def described(value):
         return type(value), set(map(described, value))
     if isinstance(value, list | tuple | deque):
         return type(value), list(map(described, value))
+    if isinstance(value, datetime) and isinstance(value.tzinfo, ZoneInfo):
+        return str(value), value.tzinfo.key
     return type(value), value.get_secret_value() if isinstance(value, SecretStr) else str(value)
 
 
@@ -136,13 +152,17 @@ def test_a_value_arrives_as_it_was_sent_or_the_call_raises(data):
 
     def as_argument(value):
         job = json.loads(signature.encode_job({"value": value}))
-        return signature.decode_arguments(job["args"], job.get("unset"))["value"]
+        return signature.decode_arguments(job)["value"]
 
     def as_result(value):
         return signature.decode_result(json.loads(signature.encode_result(value)))
 
+    def as_step(value):
+        stored = json.loads(b"{%s}" % signature._result.encode_returned(value, "step", "step", 2**20))
+        return signature._result.decode(stored["value"], "step", stored.get("types"))
+
     for value in data.draw(st.lists(kind.values, min_size=1, max_size=3)):
-        for send in (as_argument, as_result):
+        for send in (as_argument, as_result, as_step):
             with warnings.catch_warnings(action="error", category=ConversionWarning):
                 try:
                     sent = signature.bind((value,), {})["value"]
@@ -151,6 +171,128 @@ def test_a_value_arrives_as_it_was_sent_or_the_call_raises(data):
                     assert not kind.is_exact
                 else:
                     assert described(received) == described(sent)
+
+
+@pytest.fixture(scope="module")
+def released_apps(tmp_path_factory):
+    """The `App` of each release, from a package of another name."""
+    folder = tmp_path_factory.mktemp("releases")
+    for release in RELEASES:
+        command = ["git", "archive", f"--prefix=lanemq_{release}/", f"{release}:packages/python/src/lanemq"]
+        subprocess.run(["tar", "-x"], input=subprocess.check_output(command, cwd=ROOT), cwd=folder, check=True)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(folder)
+        return [importlib.import_module(f"lanemq_{release}").App for release in RELEASES]
+
+
+def stored(task, place, value):
+    return task.prepare(value)._payload if place == "argument" else task._signature.encode_result(value)
+
+
+def received(task, place, text):
+    data, decode = json.loads(text), task._signature.decode_arguments
+    if place == "result":
+        return described(task._signature.decode_result(data))
+    given = {"payload": data, "data": data["args"], "unset": data.get("unset")}
+    return described(decode(*map(given.get, inspect.signature(decode).parameters))["value"])
+
+
+@pytest.mark.filterwarnings("ignore")
+@settings(max_examples=300, derandomize=True, database=None, deadline=None, suppress_health_check=list(HealthCheck))
+@given(st.data())
+def test_values_convert_as_in_earlier_releases_unless_those_changed_them(released_apps, data):
+    kind = data.draw(kinds(leaves=LEAVES + SERIALIZED))
+    task, *earlier = (echo_task(app(), kind.annotation) for app in (App, *released_apps))
+    value = data.draw(kind.values)
+    for old, place in itertools.product(earlier, ("argument", "result")):
+        try:
+            sent = task._signature.bind((value,), {})["value"]
+            expected = received(old, place, text := stored(old, place, sent))
+        except ValueError:
+            continue
+        if "ValidatorIterator" in str(expected):
+            continue  # Releases lost the items of some iterables.
+        assert received(task, place, text) == expected
+        try:
+            text = stored(task, place, sent)
+        except ValueError:
+            assert old is earlier[0] and expected != described(sent) and not kind.is_exact
+            continue
+        if expected == described(sent):
+            assert received(task, place, text) == expected
+        if old is earlier[-1]:
+            assert received(old, place, text) == expected
+
+
+def test_the_values_of_real_libraries_arrive_whole():
+    command = [sys.executable, "-m", "pytest", "-q", "-n0", PROGRAMS / "library_values.py"]
+    ran = subprocess.run(command, capture_output=True, text=True)
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+
+
+def test_a_step_does_not_run_again_once_its_type_accepts_the_value_that_it_had_rejected(lanemq, app):
+    calls = []
+
+    @app.queue("docs").task(retries=1)
+    async def work(job: Job) -> Any:
+        kind = list[str | None] if calls else list[str]
+
+        def ask() -> kind:
+            calls.append(1)
+            return ["a", None]
+
+        try:
+            return await job.step("ask", ask)
+        except DeadLetter:
+            raise RuntimeError from None
+
+    ref = work.enqueue()
+    assert (lanemq.drain(app).retried, ref.result(), calls) == (1, ["a", None], [1])
+
+
+def refuse(value):
+    raise ValueError(f"{value} is wrong")
+
+
+@pytest.mark.parametrize(
+    "kind", [int, UUID, Annotated[str, AfterValidator(refuse)], Annotated[str, PlainSerializer(refuse)]]
+)
+def test_errors_quote_no_value(lanemq, app, kind):
+    word = "ßecret"
+
+    def give() -> kind:
+        return word
+
+    @app.queue("docs").task
+    def work(job: Job, value: kind = None) -> None:
+        job.sync.step("a", give)
+
+    work.enqueue()
+    app.client.push("docs", {"task": "work", "args": {"value": word}})
+    ref = app.queue("docs").task(give).enqueue()
+    errors = [*lanemq.drain(app).errors, ref.status().result_error]
+    assert [("ß" in each, "ecret" in each) for each in errors] == [(False, False)] * 3
+
+
+def test_the_hints_of_a_producer_spare_no_model_its_validation():
+    model = create_model("Upload", content=bytes, size=(int, Field(gt=0)))
+    task = echo_task(App(), list[model])
+    job = json.loads(task.prepare([model(content=b"\xff", size=1)])._payload)
+    assert task._signature.decode_arguments(job)["value"][0].content == b"\xff"
+    job["args"]["value"][0]["size"] = -1
+    for types in (job["types"], {"class": 7}, {"class": "builtins:bytes"}, {"class": "pathlib:Path"}, [1]):
+        with pytest.raises(ValueError):
+            task._signature.decode_arguments(job | {"types": types})
+
+
+def test_iterables_take_what_they_declare():
+    for kind, value, read in [
+        (Iterable[str], {"a": 1}, list.pop),
+        (Iterable[str], "a", list.pop),
+        (Generator[str, None, None], iter("a"), next),
+    ]:
+        task = echo_task(App(), kind)
+        assert read(task._signature.decode_arguments(json.loads(task.prepare(value)._payload))["value"]) == "a"
 
 
 class Address(BaseModel):
@@ -194,7 +336,7 @@ def test_bytes_that_would_change_are_refused_with_the_cure(lanemq, app):
         create_model("File", __config__=ConfigDict(**dict.fromkeys(options, "base64")), content=bytes)
         for options in (["ser_json_bytes"], [], ["ser_json_bytes", "val_json_bytes"])
     )
-    cases = [(str | bytes, b"abc"), (dict, {"a": b"abc"}), (half, half(content=b"abc")), (text, text(content=b"\xff"))]
+    cases = [(str | bytes, b"abc"), (dict, {"a": b"abc"}), (half, half(content=b"abc"))]
     jobs = []
     for kind, value in cases:
         with pytest.raises(ValueError, match="val_json_bytes"):
@@ -205,22 +347,24 @@ def test_bytes_that_would_change_are_refused_with_the_cure(lanemq, app):
 
         give.__annotations__ = {"index": int, "return": kind}
         jobs.append(app.queue("docs").task(name=uuid4().hex)(give).enqueue(len(jobs)))
-    intact = echo_task(app, binary).enqueue(binary(content=b"\xff"))
+    intact = [echo_task(app, kind).enqueue(kind(content=b"\xff")) for kind in (text, binary)]
     lanemq.drain(app)
-    assert intact.result().content == b"\xff"
-    for job in jobs:
-        with pytest.raises(JobFailed, match="not stored"):
-            job.result()
+    assert [job.result().content for job in intact] == [b"\xff"] * 2
+    # A result keeps them if it has an object for its hint.
+    assert [job.result() for job in jobs[1:]] == [value for _, value in cases[1:]]
+    with pytest.raises(JobFailed, match="not stored"):
+        jobs[0].result()
 
 
 def test_a_result_that_release_0_6_could_store_is_stored_with_a_warning():
     user = create_model("User", password=(str, Field("", exclude=True)), key=(SecretStr | None, None))
-    rounded = create_model("Rounded", score=Annotated[float, PlainSerializer(lambda score: round(score, 1))])
+    rounded = create_model("Rounded", score=Score | None)
     for kind, value in [
         (user, user(password="hidden", key="hidden")),
         (list[Address], [Address()] * 2000),
         (UUID | str, str(uuid4())),
         (Any, uuid4()),
+        (TypedDict("Named", {"name": str}), {"name": "a", "password": "hidden"}),
         (rounded, rounded(score=0.25)),
     ]:
         with pytest.warns(ConversionWarning):

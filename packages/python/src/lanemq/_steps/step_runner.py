@@ -14,13 +14,16 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
+from pydantic import ValidationError
+
 from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver, is_in_event_loop
-from .._base.errors import DeadLetter, EventTimeout, Suspended, Wait
+from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, Suspended, Wait
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
-from .._values.encoding import to_json
+from .._values.encoding import UnfitValue, to_json
+from .._values.parts import loaded
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog
 from .output_writer import CHUNK_BYTES_MAX, Writer
 
@@ -68,6 +71,7 @@ class Steps:
         self._job = job
         self._lock = threading.Lock()
         self._names: set[str] = set()
+        self._rejected: set[str] = set()
         self._busy = 0
         """The calls in progress, apart from waits that are blocked."""
         self._finished = 0
@@ -85,14 +89,14 @@ class Steps:
     # Steps and output
 
     async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any) -> Any:
-        converter = converter_of(function)
+        converter, call = converter_of(function), functools.partial(function, *args, **kwargs)
         step = _Step(self, name, self._running_step())
         self._begin(name, step.outer)
         try:
             await self.log.load()
             entry = self.log.get(f"step:{name}")
             if entry is None:
-                value = await self._run(step, functools.partial(function, *args, **kwargs), converter)
+                value = self._recovered(name, converter, call) or await self._run(step, call, converter)
                 await self.flush()
                 entry = await self.log.put(f"step:{name}", value)
         except BaseException as error:
@@ -108,11 +112,20 @@ class Steps:
         if step.outer is not None:
             step.outer.inner_names += [name, *step.inner_names]
         try:
-            return converter.decode(entry.value.get("value"))
+            return converter.decode(entry.value.get("value"), "step", entry.value.get("types"), call)
         except ValueError as error:
             cure = "Restore the type, or rename the step so that it runs again"
             reason = without_values(error)
             raise DeadLetter(f"the stored value of step {name!r} does not fit its type. {cure}: {reason}") from None
+
+    def _recovered(self, name: str, converter: Converter, call: functools.partial[Any]) -> bytes | None:
+        """The checkpoint that an earlier run has rejected, if it fits the step's type by now."""
+        if name not in self._rejected and (entry := self.log.get(f"rejected:{name}")):
+            with contextlib.suppress(ValueError):
+                text = to_json(entry.value)
+                converter.decode(entry.value.get("value"), "step", entry.value.get("types"), call)
+                return text
+        return None
 
     async def _run(self, step: _Step, call: functools.partial[Any], converter: Converter) -> bytes:
         """Returns the value of the step's checkpoint."""
@@ -132,14 +145,24 @@ class Steps:
             self._job._raise_if_stopped()
         if self._job._has_ended:
             raise asyncio.CancelledError("the job's run has ended")
+
+        def encode(converter: Converter) -> bytes:
+            members = converter.encode_returned(value, f"step {step.name!r}", "step", VALUE_BYTES_MAX - 32, call)
+            try:
+                return within(b'{%s,"ms":%d}' % (members, milliseconds), VALUE_BYTES_MAX)
+            except ValueError as error:
+                raise UnfitValue(error) from None
+
         try:
-            text = converter.encode(value, f"step {step.name!r}", bytes_max=VALUE_BYTES_MAX, is_result=False)
-            return within(b'{"value":%s,"ms":%d}' % (text, milliseconds), VALUE_BYTES_MAX)
+            value = loaded(value)
+            return encode(converter)
         except Exception as error:
-            cure = "Return up to 1 MiB of the type that its function declares"
-            raise DeadLetter(
-                f"the value of step {step.name!r} cannot be stored. {cure}: {without_values(error)}"
-            ) from None
+            cure, reason = "Return up to 1 MiB of the type that its function declares", without_values(error)
+            self._rejected.add(step.name)
+            if isinstance(error, ValidationError):
+                with contextlib.suppress(ValueError, ConversionWarning):
+                    await self.log.put(f"rejected:{step.name}", encode(Converter(Any, is_exact=True)))
+        raise DeadLetter(f"the value of step {step.name!r} cannot be stored. {cure}: {reason}")
 
     def write(self, chunk: Any) -> None:
         # A thread or asyncio task can outlive a step that has failed or was cancelled.
@@ -147,7 +170,7 @@ class Steps:
         if self._is_suspended or (origin is not None and origin.has_failed and origin.steps is self):
             return
         try:
-            text = within(to_json(chunk), CHUNK_BYTES_MAX)
+            text = within(to_json(loaded(chunk)), CHUNK_BYTES_MAX)
         except ValueError as error:
             raise DeadLetter(f"a chunk of output must be JSON of under 1 MiB: {error}") from error
         step = self._running_step()
@@ -340,8 +363,16 @@ async def _call(name: str, call: functools.partial[Any]) -> Any:
         return await current.call(lambda: asyncio.run(_awaited(value))) if inspect.isawaitable(value) else value
     if inspect.iscoroutinefunction(call.func):
         return await call()
-    value = await _in_thread(call)
+    value = await _in_thread(lambda: _loaded_in_thread(name, call()))
     return await value if inspect.isawaitable(value) else value
+
+
+def _loaded_in_thread(name: str, value: Any) -> Any:
+    """A lazy query or a generator must not run in the event loop."""
+    try:
+        return loaded(value)
+    except Exception as error:
+        raise DeadLetter(f"the value of step {name!r} cannot be stored: {without_values(error)}") from None
 
 
 async def _awaited(work: Awaitable[T]) -> T:

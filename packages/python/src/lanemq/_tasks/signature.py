@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import inspect
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from functools import cached_property
-from typing import Annotated, Any, NotRequired
+from typing import Annotated, Any, NotRequired, get_origin
 
-import pydantic_core
 from pydantic import with_config
 from pydantic.fields import FieldInfo
 from typing_extensions import TypedDict
@@ -16,8 +15,7 @@ from typing_extensions import TypedDict
 from .._client.message import RESULT_BYTES_MAX
 from .._values import unset as _unset
 from .._values.annotations import real_date_classes, signature_of, type_hints
-from .._values.conversion import DIGITS_MAX, Converter, adapter_for, decode_json, report
-from .._values.differences import Difference, differences
+from .._values.conversion import DIGITS_MAX, Converter, report, without_values
 from .._values.encoding import JSON_CONFIG, to_json
 from .job import Job
 
@@ -39,6 +37,7 @@ class Signature:
         self.defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
         fields = {each.name: self._hints.get(each.name, Any) for each in parameters}
         self._names = frozenset(fields)
+        self._generators = {name for name, kind in fields.items() if (get_origin(kind) or kind) is Generator}
         self._required = self._names - self.defaults.keys()
         self._positional = [each.name for each in parameters if each.kind is each.POSITIONAL_OR_KEYWORD]
         self._is_plain = all(kind in (str, int, float, bool) for kind in fields.values()) and not any(
@@ -50,11 +49,11 @@ class Signature:
             else:
                 fields[optional] = NotRequired[fields[optional]]
         arguments = TypedDict(name, fields)  # type: ignore[misc]
-        self._arguments = adapter_for(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments), function)
+        self._arguments = Converter(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments), function)
 
     def check(self) -> None:
         """Raises if Pydantic cannot handle a type. Only a worker needs the type of the result at once."""
-        self._arguments.rebuild()
+        self._arguments.adapter.rebuild()
         self._result.adapter.rebuild()
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
@@ -62,34 +61,28 @@ class Signature:
         if len(given) != len(args) + len(kwargs) or not self._required <= given.keys() <= self._names:
             # It is slow, but raises the same errors as a call.
             given = self._signature.bind(*args, **kwargs).arguments
-        named: dict[str, Any] = self._arguments.validate_python(given, by_name=True)
+        validate = self._arguments.adapter.validate_python if self._is_plain else self._arguments.validate
+        named: dict[str, Any] = validate(given)
         return named
 
     def encode_job(self, named: dict[str, Any]) -> bytes:
         """Decodes the arguments as a worker would, to refuse what it would reject or receive changed."""
-        text = to_json(named, self._arguments)
-        if self._is_plain and len(text) < DIGITS_MAX:
+        if self._is_plain and len(text := to_json(named, self._arguments.adapter)) < DIGITS_MAX:
             return self._job_start + text + b"}"
-        received = decode_json(self._arguments, text)
+        encoded = self._arguments.encode(named, "input", "")
+        report(f"task {self._name!r}", encoded.found, "input")
+        beside = {b"unset": {located.pointer: names for located, names in encoded.unset}, b"types": encoded.hint}
+        members = [b',"%s":%s' % (key, to_json(value)) for key, value in beside.items() if value]
+        return b"".join([self._job_start, encoded.text, *members, b"}"])
 
-        def compare() -> list[Difference]:
-            return [each for name in named for each in differences(named[name], received.get(name), name)]
-
-        found, unset = compare(), {}
-        if any(each.kind == "unset" for each in found):
-            for located, names in _unset.find(named, received, json.loads(text)):
-                unset[located.pointer] = names
-                _unset.restore(located.model, names)
-            found = compare()
-        report(f"task {self._name!r}", found, refused=("changed", "hidden"))
-        return self._job_start + text + (b',"unset":%s}' % to_json(unset) if unset else b"}")
-
-    def decode_arguments(self, data: Any, unset: Any = None) -> dict[str, Any]:
-        """Takes the `args` and `unset` of a job."""
-        named: dict[str, Any] = decode_json(self._arguments, pydantic_core.to_json(data))
-        if isinstance(unset, dict):
+    def decode_arguments(self, payload: dict[str, Any]) -> dict[str, Any]:
+        data = payload.get("args", {})
+        named: dict[str, Any] = self._arguments.read(data, payload.get("types"), "input")
+        if isinstance(unset := payload.get("unset"), dict):
             for each in _unset.models_in(named, data):
                 _unset.restore(each.model, unset.get(each.pointer))
+        for name in self._generators & named.keys():
+            named[name] = iter(named[name])
         return named
 
     @cached_property
@@ -97,7 +90,10 @@ class Signature:
         return Converter(self._hints.get("return", Any), self._function)
 
     def encode_result(self, value: Any) -> bytes:
-        return self._result.encode(value, f"task {self._name!r}", bytes_max=RESULT_BYTES_MAX)
+        try:
+            return self._result.encode_returned(value, f"task {self._name!r}", "result", RESULT_BYTES_MAX)
+        except Exception as error:
+            raise ValueError(without_values(error)) from None
 
     def decode_result(self, data: Any) -> Any:
-        return self._result.decode(data)
+        return self._result.decode(data, "result")

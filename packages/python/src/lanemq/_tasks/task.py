@@ -34,6 +34,7 @@ from .._base.runtime import log
 from .._client.message import Ack, Handler, Message, RunIn, leaves
 from .._client.push import EncodedJson, new_key
 from .._steps.gather import ChildJob
+from .._values.conversion import without_values
 from .._values.encoding import check_options
 from .._values.job_format import OUTBOX_HEADER, SEPARATOR, JobAddress, escape_account
 from . import outbox
@@ -350,9 +351,9 @@ class TaskHandler(Handler):
     def call(self, message: Message) -> Any:
         signature = self.task._signature
         try:
-            named = signature.decode_arguments(message.data.get("args", {}), message.data.get("unset"))
+            named = signature.decode_arguments(message.data)
         except ValueError as error:
-            raise DeadLetter(f"invalid arguments: {error}") from None
+            raise DeadLetter(f"invalid arguments: {without_values(error)}") from None
         if self.function is not self.task.function:
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named

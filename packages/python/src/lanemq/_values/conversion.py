@@ -1,72 +1,228 @@
-"""Converts a value to JSON and back by its type: a task's result, a step's value or an event."""
+"""Converts a value to JSON and back by its type: arguments, a result, a step's value or an event.
+
+The sender reads its own JSON as the receiver will. It adds hints for what differs, and reports what still does.
+"""
 
 from __future__ import annotations
 
 import contextlib
+import copy
 import functools
 import inspect
 import json
-import sys
 import warnings
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
-from types import FunctionType, NoneType
-from typing import Any, get_args, get_origin
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+from dataclasses import dataclass, field
+from types import FunctionType, NoneType, UnionType
+from typing import Any, Literal, TypeAlias, TypeVar, Union, get_args, get_origin
 
 import pydantic_core
-from pydantic import BaseModel, PydanticUserError, TypeAdapter, ValidationError
-from typing_extensions import TypeAliasType
+from pydantic import BaseModel, ConfigDict, PydanticUserError, ValidationError
 
 from .._base.errors import ConversionWarning, DeadLetter
+from . import hints
 from . import unset as _unset
-from .annotations import evaluate_in, names_for_fields, real_date_classes, return_annotation
-from .differences import Difference, differences
-from .encoding import JSON_CONFIG, to_json
+from .annotations import evaluate_in, real_date_classes, return_annotation
+from .differences import LOSES_ZONE, Difference, differences, dropped_keys
+from .encoding import JSON_CONFIG, UnfitValue, to_json
+from .libraries import is_api_model, is_row
+from .parts import has_fields, loaded, mapped, parts
+from .schemas import adapter_for, decode_json, has_serializer, nodes
 
 # JSON keeps every string, boolean and finite number, but Python's parsers refuse a number with more digits.
 DIGITS_MAX = 4000
 _SCALARS = (NoneType, bool, int, str)
 _CONVERTERS_MAX = 1024
+_ERRORS_MAX = 20
+
+Use: TypeAlias = Literal["input", "step", "result"]
+"""Arguments and events are input, which costs nothing to refuse. The others are work that is already done."""
+
+# A secret or an excluded field is how a model keeps a value from those who read a result. A job needs all of it.
+_REFUSED = {"input": ("changed", "hidden", "rounded"), "step": ("changed", "hidden"), "result": ("changed",)}
+
+
+@dataclass(slots=True)
+class Encoded:
+    text: bytes
+    found: list[Difference]
+    """What differs for a receiver that has the hint and the unset fields."""
+    found_without: list[Difference] = field(default_factory=list)
+    """The same for one that has only the text."""
+    hint: hints.Hint = field(default_factory=dict)
+    unset: list[tuple[_unset.Located, list[str]]] = field(default_factory=list)
+    data: Any = None
+
+    def marked(self) -> bytes:
+        """The JSON with the names of the unset fields in it."""
+        for located, names in self.unset:
+            _unset.mark(located.data, names)
+        return self.text if self.data is None else pydantic_core.to_json(self.data)
 
 
 class Converter:
-    def __init__(self, kind: Any, function: Callable[..., Any] | None = None) -> None:
-        self.adapter = adapter_for(kind, function)
+    def __init__(
+        self,
+        kind: Any,
+        function: Callable[..., Any] | None = None,
+        config: ConfigDict = JSON_CONFIG,
+        *,
+        is_exact: bool = False,
+    ) -> None:
+        self.adapter = adapter_for(kind, function, config)
+        self._is_exact = is_exact or _is_open(kind)
+        """Whether a step restores the classes of parts that the type leaves open."""
         self._unchanged = tuple(each for each in _SCALARS if kind in (Any, each))
         """The types whose values need no conversion and no check."""
 
-    def encode(self, value: Any, owner: str, *, bytes_max: int, is_result: bool = True) -> bytes:
-        """A result is for others to read. Any other value is for the job itself, which needs all of it."""
-        if type(value) in self._unchanged and len(text := pydantic_core.to_json(value)) < DIGITS_MAX:
-            return text
-        value = self.adapter.validate_python(value)
-        text = to_json(value, self.adapter)
-        try:
-            received = decode_json(self.adapter, text)
-        except Exception:
-            if not is_result:
-                raise
-            return text  # A typed reference raises this error too, and others can still read the JSON.
-        found = list(differences(value, received, "result"))
-        if any(each.kind == "unset" for each in found):
-            marked = _with_unset_fields(value, received, text, is_result=is_result)
-            if len(marked) <= bytes_max:
-                text, found = marked, list(differences(value, received, "result"))
-        # A secret or an excluded field is how a model keeps a value from those who read it.
-        report(owner, found, refused=("changed",) if is_result else ("changed", "hidden"))
-        return text
+    @functools.cached_property
+    def _declared(self) -> list[type]:
+        return [node["cls"] for node in nodes(self.adapter.core_schema) if isinstance(node.get("cls"), type)]
 
-    def decode(self, data: Any) -> Any:
-        if type(data) in self._unchanged:
+    @functools.cached_property
+    def _node_types(self) -> set[str]:
+        return {node["type"] for node in nodes(self.adapter.core_schema)}
+
+    @functools.cached_property
+    def _has_serializer(self) -> bool:
+        return has_serializer(self.adapter.core_schema)
+
+    def _classes(self, use: Use, call: Any) -> hints.Classes:
+        return hints.Classes([*self._declared, *_classes_in(call)], allows_loaded=use == "step")
+
+    def _eager(self, value: Any) -> Any:
+        return loaded(value) if "generator" in self._node_types else value
+
+    def validate(self, value: Any) -> Any:
+        value = loaded(value)
+        try:
+            return self._eager(self.adapter.validate_python(value, by_name=True))
+        except ValidationError:
+            if (plain := _as_parameters(value)) is value:
+                if "generator" in self._node_types:
+                    # Unlike the list that stands for it, an `Iterable` also takes a string or a dict.
+                    with contextlib.suppress(ValidationError):
+                        lazy = pydantic_core.SchemaValidator(self.adapter.core_schema)
+                        return loaded(lazy.validate_python(value, by_name=True))
+                raise
+        return self._eager(self.adapter.validate_python(plain, by_name=True))
+
+    def encode(self, value: Any, use: Use, place: str, call: Any = None) -> Encoded:
+        """Takes a validated value, and for a step the call that has returned it."""
+        text = to_json(value, self.adapter, allows_rows=use == "step")
+        failure = None
+        try:
+            received = self._eager(decode_json(self.adapter, text))
+            before = list(differences(value, received, place))
+            if not before:
+                return Encoded(text, [])
+        except Exception as error:
+            failure, received = error, json.loads(text)
+            before = [Difference("converted", place, f"does not fit its type: {without_values(error)}")]
+        data = json.loads(text)
+        is_exact = failure is not None or (use == "step" and self._is_exact)
+        classes = self._classes(use, call) if is_exact or _has_changes(before) else None
+        if self._has_serializer and not failure:
+            before = list(differences(value, received, place, is_serialized=True))
+        try:
+            if hint := hints.describe(value, received, data, classes, is_exact=is_exact):
+                received = self.read(data, hint, use, call)
+            elif failure:
+                raise failure
+            unset = list(_unset.find(value, received, data))
+            if use == "result":
+                unset = [each for each in unset if _unset.takes_mark(each[0].model)]
+            for located, names in unset:
+                _unset.restore(located.model, names)
+            found = list(differences(value, received, place, self._has_serializer))
+            if not (failure and _has_changes(found)):
+                return Encoded(text, found, before, hint, unset, data if hint or unset else None)
+        except Exception as error:
+            if not (failure or isinstance(error, ValueError)):
+                raise
+        # A typed reference to such a result raises the error too, and others can still read the JSON.
+        if failure and use != "result":
+            raise failure
+        return Encoded(text, before, before)
+
+    def read(self, data: Any, hint: Any, use: Use, call: Any = None) -> Any:
+        text = pydantic_core.to_json(data)
+        classes = self._classes(use, call) if hints.has_class(hint) else None
+        try:
+            value = self._eager(decode_json(self.adapter, text))
+        except Exception as error:
+            if classes is None:
+                raise
+            try:
+                value = hints.restore(json.loads(text), data, hint, classes, is_trusted=use != "input")
+            except (AttributeError, LookupError, TypeError):
+                raise error from None  # Another program has written the hint.
+            return self.validate(value)
+        return hints.restore(value, data, hint, None if use == "input" else classes)
+
+    def decode(self, data: Any, use: Use = "input", hint: Any = None, call: Any = None) -> Any:
+        """Reads JSON that has its marks inside."""
+        if type(data) in self._unchanged and not hint:
             return data
         data = _unset.without_result_keys(data)
+        hint = hint or _unset.hint_in(data)
         try:
-            text = pydantic_core.to_json(data)
-        except ValueError:
-            text = pydantic_core.to_json(well_formed(data))
-        result = decode_json(self.adapter, text)
-        for each in _unset.models_in(result, data):
+            value = self.read(data, hint, use, call)
+        except pydantic_core.PydanticSerializationError:
+            value = self.read(well_formed(data), hint, use, call)
+        for each in _unset.models_in(value, data):
             _unset.restore(each.model, getattr(each.data, "unset", None))
-        return result
+        return value
+
+    def encode_returned(self, value: Any, owner: str, use: Use, bytes_max: int, call: Any = None) -> bytes:
+        """Returns the JSON of a result, or the members of a step's checkpoint."""
+        start = b'"value":' if use == "step" else b""
+        if type(value) in self._unchanged and len(text := pydantic_core.to_json(value)) < DIGITS_MAX:
+            return start + text
+        valid = self.validate(value)
+        encoded = self.encode(valid, use, "result", call)
+        found, end = encoded.found, b""
+        if encoded.hint and use == "step":
+            end = b',"types":' + to_json(encoded.hint)
+        elif encoded.hint:
+            # In a map, other readers would take the mark for an entry, so only a value that needs it has one there.
+            is_needed = hints.has_class(encoded.hint)
+            hosts = _unset.objects_in(encoded.data) if is_needed else _unset.records_in(valid, encoded.data)
+            if (host := next(hosts, None)) is None:
+                found = encoded.found_without
+            else:
+                _unset.mark(host, [encoded.hint])
+        if len(text := encoded.marked() + end) > bytes_max and not hints.has_class(encoded.hint):
+            text, found = encoded.text, encoded.found_without
+        report(owner, [*found, *(dropped_keys(value, valid) if "typed-dict" in self._node_types else ())], use)
+        return start + text
+
+
+def _has_changes(found: list[Difference]) -> bool:
+    return any(each.kind == "changed" for each in found)
+
+
+def _is_open(kind: Any) -> bool:
+    """True for a generic class whose argument depends on the call, such as `AgentRunResult[Any]`."""
+    generic = getattr(kind, "__pydantic_generic_metadata__", None)
+    arguments = (*generic["args"], *generic["parameters"]) if generic else get_args(kind)
+    is_class = isinstance(origin := get_origin(kind) or kind, type) and has_fields(origin)
+    return any((is_class and (each is Any or isinstance(each, TypeVar))) or _is_open(each) for each in arguments)
+
+
+def _classes_in(call: functools.partial[Any] | None) -> Iterator[type]:
+    """Those that a call or its object was given, such as a `response_format`. They may be local to a function."""
+    if call is not None:
+        owner = getattr(call.func, "__self__", None)
+        for given in (*call.args, *call.keywords.values(), *getattr(owner, "__dict__", {}).values()):
+            yield from (each for each in (given, *get_args(given)) if isinstance(each, type))
+
+
+def _as_parameters(value: Any) -> Any:
+    """An API client takes a part of a response in place of a TypedDict, as in `messages.append(choice.message)`."""
+    if is_api_model(type(value)):
+        return value.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
+    return value if has_fields(type(value)) else mapped(value, _as_parameters)
 
 
 def well_formed(data: Any) -> Any:
@@ -81,8 +237,14 @@ def well_formed(data: Any) -> Any:
 def without_values(error: Exception) -> str:
     """For the error of a job, which those who read its output can read too."""
     if not isinstance(error, ValidationError):
-        return str(error)
-    return "; ".join(f"{'.'.join(map(str, each['loc'])) or 'the value'}: {each['msg']}" for each in error.errors())
+        is_own = isinstance(error, UnfitValue | ConversionWarning | PydanticUserError)
+        return str(error) if is_own else f"its conversion raised {type(error).__name__}"
+    texts = []
+    for each in error.errors()[:_ERRORS_MAX]:
+        # Only Pydantic's own errors have a URL. Some of them quote a tag, or the message of a validator or parser.
+        is_safe = "url" in each and not each.get("ctx", {}).keys() & {"error", "tag", "encoding_error"}
+        texts.append(f"{'.'.join(map(str, each['loc'])) or 'the value'}: {each['msg' if is_safe else 'type']}")
+    return "; ".join(texts)
 
 
 _converters: dict[tuple[Any, ...], Converter] = {}
@@ -118,7 +280,7 @@ def converter_for(annotation: Any, function: Callable[..., Any] | None = None) -
             kind = evaluate_in(function, annotation)
         if get_origin(kind) in (Awaitable, Coroutine):
             kind = get_args(kind)[-1]
-        converter = Converter(kind, function)
+        converter = _converter_with_classes(kind, function)
         converter.adapter.rebuild()
     except (NameError, TypeError, PydanticUserError) as error:
         raise DeadLetter(f"a value of the type {annotation!r} cannot be stored as JSON: {error}") from error
@@ -130,58 +292,58 @@ def converter_for(annotation: Any, function: Callable[..., Any] | None = None) -
     return converter
 
 
+def _converter_with_classes(kind: Any, function: Callable[..., Any] | None) -> Converter:
+    """Allows ORM rows, and any class beside a usable one in a union, such as `ChatCompletion | Stream`."""
+    try:
+        return Converter(kind, function)
+    except PydanticUserError:
+        config: ConfigDict = {**JSON_CONFIG, "arbitrary_types_allowed": True}
+        for member in get_args(kind) if get_origin(kind) in (Union, UnionType) else [kind]:
+            found = nodes(adapter_for(member, function, config).core_schema)
+            classes = [node["cls"] for node in found if node["type"] == "is-instance"]
+            if member is not NoneType and (not classes or any(map(is_row, classes))):
+                return Converter(kind, function, config)
+        raise
+
+
 def encode_event(name: str, value: Any) -> bytes:
     """The sender does not know the type that the job expects, so each model is checked by its own."""
-    data = json.loads(text := to_json(value))
+    data = json.loads(text := to_json(value := loaded(value)))
+    needed: list[type] = []
+    for record in _outermost_records(value):
+        # Only the receiver may know the type of a generic dataclass, or of one with fields of other classes.
+        with contextlib.nullcontext() if isinstance(record, BaseModel) else contextlib.suppress(DeadLetter, ValueError):
+            converter = converter_for(type(record))
+            encoded = converter.encode(record, "input", "value")
+            found = [each for each in encoded.found if each.kind != "converted" or not converter._is_exact]
+            report(f"event {name!r}", found, "input")
+            needed += converter._declared if hints.has_class(encoded.hint) else []
+    if needed:
+        hint = hints.describe(
+            value, copy.deepcopy(data), data, hints.Classes(needed, allows_loaded=True), is_exact=True
+        )
+    else:
+        hint = hints.describe(value, value, data, None)
     models = list(_unset.models_in(value, data))
     for model, fields, _ in models:
-        converter_for(type(model)).encode(model, f"event {name!r}", bytes_max=sys.maxsize, is_result=False)
-        if names := sorted(type(model).model_fields.keys() - model.model_fields_set):
-            fields[_unset.RESULT_KEY] = names
-    return pydantic_core.to_json(data) if models else text
+        _unset.mark(fields, sorted(type(model).model_fields.keys() - model.model_fields_set))
+    if hint and (host := next(_unset.objects_in(data), None)) is not None:
+        _unset.mark(host, [hint])
+    elif hint:
+        report(f"event {name!r}", [Difference("converted", "value", LOSES_ZONE)], "input")
+    return pydantic_core.to_json(data) if models or hint else text
 
 
-def report(owner: str, found: Iterable[Difference], refused: tuple[str, ...]) -> None:
-    for each in sorted(set(found), key=lambda each: (each.kind not in refused, each.place)):
-        if each.kind in refused:
-            raise ValueError(f"{owner}: {each}")
+def _outermost_records(value: Any) -> Iterator[Any]:
+    if has_fields(type(value)):
+        yield value
+    if not isinstance(value, BaseModel):
+        for part in parts(value).values():
+            yield from _outermost_records(part)
+
+
+def report(owner: str, found: Iterable[Difference], use: Use) -> None:
+    for each in sorted(set(found), key=lambda each: (each.kind not in _REFUSED[use], each.place)):
+        if each.kind in _REFUSED[use]:
+            raise UnfitValue(f"{owner}: {each}")
         warnings.warn(f"{owner}: {each}", ConversionWarning, stacklevel=1)
-
-
-def adapter_for(kind: Any, function: Callable[..., Any] | None) -> TypeAdapter[Any]:
-    """Pydantic takes a configuration for a model, dataclass or TypedDict only behind an alias."""
-    alias: Callable[[str, Any], Any] = TypeAliasType
-    with real_date_classes(function):
-        adapter: TypeAdapter[Any] = TypeAdapter(alias("Value", kind), config=JSON_CONFIG)
-        if not adapter.pydantic_complete:
-            adapter.rebuild(raise_errors=False, _types_namespace=names_for_fields(kind))
-    return adapter
-
-
-def decode_json(adapter: TypeAdapter[Any], text: bytes) -> Any:
-    """Strict types accept a string for a datetime or UUID only if the input is JSON text."""
-    value = adapter.validate_json(text, by_name=True)
-    if "sqlmodel" in sys.modules:
-        for each in _unset.models_in(value, json.loads(text)):
-            if each.model.model_config.get("table"):
-                _convert_fields(each.model, each.data)
-    return value
-
-
-def _convert_fields(row: BaseModel, data: dict[str, Any]) -> None:
-    """SQLModel does not validate a table model that is inside another value, so its dates would stay strings."""
-    with contextlib.suppress(ValidationError):
-        converted = type(row).model_validate(data)
-        for name in row.model_fields_set & type(row).model_fields.keys():
-            setattr(row, name, getattr(converted, name))
-
-
-def _with_unset_fields(sent: Any, received: Any, text: bytes, *, is_result: bool) -> bytes:
-    """Returns the JSON of a result with the names of its unset fields, and unsets those in `received`."""
-    data = json.loads(text)
-    for located, names in list(_unset.find(sent, received, data)):
-        # Release 0.6 would refuse the key in such a model.
-        if not is_result or located.model.model_config.get("extra") != "forbid":
-            located.data[_unset.RESULT_KEY] = names
-            _unset.restore(located.model, names)
-    return pydantic_core.to_json(data)

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import dataclasses
 from collections import deque
-from collections.abc import Collection, Iterator, Mapping
-from datetime import date, time
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from datetime import date, datetime, time
 from decimal import Decimal
 from typing import Any, Literal, NamedTuple
 
-from pydantic import BaseModel, PlainSerializer, Secret, SecretBytes, SecretStr, WrapSerializer
+from pydantic import BaseModel, Secret, SecretBytes, SecretStr
 
+from .libraries import as_builtin, columns_of, is_row
+from .parts import SCALARS, has_fields, origin_of, parts
 from .unset import MarkedObject
 
-_SCALARS = frozenset({str, int, float, bool, type(None)})
+LOSES_ZONE = "would keep its UTC offset, but lose its time zone. Use a ZoneInfo, in a field of a model or dataclass."
+_SERIALIZED = "is changed by its serializer."
 _COLLECTIONS = (list, tuple, deque, set, frozenset)
 _BYTES_ADVICE = (
     "Declare bytes as `bytes`, outside a union with `str`. In a model, set both ser_json_bytes and val_json_bytes, "
@@ -23,7 +26,7 @@ _ADVICE = "Look for a union without a discriminator, or a validator or serialize
 
 
 class Difference(NamedTuple):
-    kind: Literal["changed", "hidden", "converted", "unset"]
+    kind: Literal["changed", "hidden", "rounded", "converted", "unset"]
     """`hidden`: the type keeps it out of JSON. `converted`: the content is the same, in a type that is declared too."""
     place: str
     """Has no keys or indexes, which may be personal data, and would make each warning a new one."""
@@ -33,72 +36,98 @@ class Difference(NamedTuple):
         return f"{self.place} {self.text}"
 
 
-def differences(sent: Any, received: Any, place: str) -> Iterator[Difference]:
-    if type(sent) is type(received) and type(sent) in _SCALARS:
-        if sent != received:
-            yield Difference("changed", place, f"would arrive changed. {_ADVICE}")
-    elif isinstance(received, BaseModel) or dataclasses.is_dataclass(received):
-        yield from _of_objects(sent, received, place)
+def differences(sent: Any, received: Any, place: str, is_serialized: bool = False) -> Iterator[Difference]:
+    """`is_serialized`: the type has a serializer of its own, whose changes are intended. Arguments have no `place`."""
+    if type(sent) is type(received) and type(sent) in SCALARS and sent == received:
+        return
+    if has_fields(type(received)):
+        yield from _of_objects(sent, received, place, is_serialized)
     elif isinstance(sent, Mapping) and isinstance(received, Mapping):
-        yield from _of_collections(sent, received, place)
+        yield from _by_serializer(sent, _of_collections(sent, received, place), is_serialized)
         # A TypedDict may change the order, and JSON may change the keys.
         keys = {key: key for key in received}
         for key, in_order in zip(sent, received, strict=False):
-            received_key = keys.get(key, in_order)
-            yield from differences(key, received_key, f"a key of {place}")
-            yield from differences(sent[key], received[received_key], f"{place}[...]")
+            other = keys.get(key, in_order)
+            yield from differences(key, other, f"a key of {place}", is_serialized)
+            yield from differences(sent[key], received[other], f"{place}[...]" if place else str(key), is_serialized)
     elif isinstance(sent, _COLLECTIONS) and isinstance(received, _COLLECTIONS):
-        yield from _of_collections(sent, received, place)
+        yield from _by_serializer(sent, _of_collections(sent, received, place), is_serialized)
         members = {item: item for item in received} if isinstance(received, set | frozenset) else {}
         for item, in_order in zip(sent, received, strict=False):
             counterpart = members.get(item, in_order) if members and item.__hash__ else in_order
-            yield from differences(item, counterpart, f"{place}[...]")
+            yield from differences(item, counterpart, f"{place}[...]", is_serialized)
     elif isinstance(sent, Secret | SecretStr | SecretBytes):
         if sent != received:
             yield Difference("hidden", place, "is a secret, which JSON masks. Pass an ID, and look the value up.")
+    elif is_row(type(sent)):
+        if type(sent) is type(received):
+            yield from differences(columns_of(sent), columns_of(received), place)
+        else:
+            yield Difference("changed", place, _as_type(sent, received))
+    elif not isinstance(sent, str | bytes | bytearray | dict | list) and (builtin := as_builtin(sent)) is not None:
+        yield _converted(sent, received, place)
+        yield from differences(builtin, received, place, is_serialized)
     elif not _is_equal(sent, received):
-        yield _of_values(sent, received, place)
+        yield from _by_serializer(sent, [_of_values(sent, received, place)], is_serialized)
+    elif isinstance(sent, datetime) and _has_rules(sent) and str(sent.tzinfo) != str(received.tzinfo):
+        yield Difference("converted", place, LOSES_ZONE)
 
 
-def _of_objects(sent: Any, received: Any, place: str) -> Iterator[Difference]:
-    kind = type(received)
-    if not isinstance(sent, kind):
+def _has_rules(value: datetime) -> bool:
+    return value.tzinfo is not None and value.tzinfo.utcoffset(None) is None
+
+
+def zone_of(value: Any) -> str | None:
+    """The name of a datetime's zone, unless its offset never changes."""
+    return getattr(value.tzinfo, "key", None) if isinstance(value, datetime) and _has_rules(value) else None
+
+
+def dropped_keys(given: Any, valid: Any) -> Iterator[Difference]:
+    if given is valid:
+        return
+    if isinstance(given, Mapping) and isinstance(valid, Mapping) and len(valid) < len(given):
+        yield Difference("converted", "result", "loses the keys that its TypedDict does not declare.")
+    kept = parts(valid)
+    for name, part in parts(given).items():
+        if name in kept:
+            yield from dropped_keys(part, kept[name])
+
+
+def _by_serializer(sent: Any, found: Iterable[Difference], is_serialized: bool) -> Iterator[Difference]:
+    for each in found:
+        if not (is_serialized and each.kind == "changed"):
+            yield each
+        elif isinstance(sent, int | float | Decimal):
+            yield Difference("rounded", each.place, _SERIALIZED)
+        else:
+            # Release 0.6 accepts an argument whose serializer rounds a date, but not one that changes a string.
+            yield Difference("hidden" if isinstance(sent, str | bytes) else "converted", each.place, _SERIALIZED)
+
+
+def _of_objects(sent: Any, received: Any, place: str, is_serialized: bool) -> Iterator[Difference]:
+    kind: Any = type(received)
+    if not isinstance(sent, origin_of(kind)):
         yield Difference("changed", place, f"{_as_type(sent, received)} {_ADVICE}")
         return
-    if type(sent) is not kind:
+    if origin_of(type(sent)) is not origin_of(kind):
         yield _converted(sent, received, place)
+
+    def of_field(name: str) -> Iterator[Difference]:
+        return differences(getattr(sent, name, None), getattr(received, name, None), f"{place}.{name}", is_serialized)
+
     if not issubclass(kind, BaseModel):
         for field in dataclasses.fields(kind):
-            for each in _of_fields(sent, received, field.name, place):
-                # The class computes such a field again.
-                yield each if field.init else each._replace(kind="converted")
+            # Like the private attributes of a model, such a field is not a part of the value.
+            if field.compare or not field.name.startswith("_"):
+                # The class computes a field without `init` again.
+                yield from (each if field.init else each._replace(kind="converted") for each in of_field(field.name))
         return
     for name, info in kind.model_fields.items():
-        for each in _of_fields(sent, received, name, place):
-            if info.exclude:
-                yield Difference("hidden", f"{place}.{name}", "is excluded from JSON.")
-            elif each.kind == "changed" and _has_serializer(kind, name):
-                # Release 0.6 accepts an argument whose serializer rounds a date, but not one that rounds a number.
-                is_plain = isinstance(getattr(sent, name), str | bytes | int | float | Decimal)
-                yield Difference("hidden" if is_plain else "converted", each.place, "is changed by its serializer.")
-            else:
-                yield each
-    yield from differences(_extra(sent), _extra(received), place)
+        for each in of_field(name):
+            yield Difference("hidden", f"{place}.{name}", "is excluded from JSON.") if info.exclude else each
+    yield from differences(_extra(sent), _extra(received), place, is_serialized)
     if (sent.model_fields_set ^ received.model_fields_set) & kind.model_fields.keys():
         yield Difference("unset", place, "would arrive with other fields in `model_fields_set`.")
-
-
-def _has_serializer(model: type[BaseModel], name: str) -> bool:
-    decorators = model.__pydantic_decorators__
-    return (
-        bool(decorators.model_serializers or model.model_config.get("json_encoders"))
-        or any({name, "*"} & set(each.info.fields) for each in decorators.field_serializers.values())
-        or any(isinstance(each, PlainSerializer | WrapSerializer) for each in model.model_fields[name].metadata)
-    )
-
-
-def _of_fields(sent: Any, received: Any, name: str, place: str) -> Iterator[Difference]:
-    return differences(getattr(sent, name, None), getattr(received, name, None), f"{place}.{name}")
 
 
 def _extra(model: BaseModel) -> dict[str, Any]:
@@ -114,7 +143,7 @@ def _of_collections(sent: Collection[Any], received: Collection[Any], place: str
 
 def _is_equal(sent: Any, received: Any) -> bool:
     if isinstance(sent, date | time) and isinstance(received, date | time):
-        # JSON has a time's offset, but not its zone. Libraries such as freezegun have subclasses of their own.
+        # Libraries such as freezegun have subclasses of their own.
         return sent.isoformat() == received.isoformat()
     if type(sent) is not type(received):
         # A field such as `price: float = 0` holds its default unconverted.
@@ -132,7 +161,7 @@ def _of_values(sent: Any, received: Any, place: str) -> Difference:
     if type(sent) is type(received):
         return Difference("changed", place, f"would arrive changed. {_ADVICE}")
     # A number becomes a string if it is a key.
-    is_json_form = type(received) is str or (type(sent) not in _SCALARS and type(received) in (int, float, list, dict))
+    is_json_form = type(received) is str or (type(sent) not in SCALARS and type(received) in (int, float, list, dict))
     # In `UUID | str`, a string that looks like a UUID is read as one.
     is_parsed = type(sent) is str and not isinstance(received, bytes | None)
     if is_json_form or is_parsed or sent == received:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 from collections import deque
@@ -15,8 +16,12 @@ import pydantic_core
 from pydantic import ConfigDict, TypeAdapter
 
 from .._base.durations import Duration, whole_seconds
+from .libraries import as_builtin, columns_of, is_row
+from .parts import has_fields, mapped
 
-JSON_CONFIG = ConfigDict(ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants")
+JSON_CONFIG = ConfigDict(
+    ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants", hide_input_in_errors=True
+)
 
 _RESULT_SECONDS_MAX = 100 * 366 * 86_400
 
@@ -51,25 +56,48 @@ def _any_adapter() -> TypeAdapter[Any]:
     return TypeAdapter(Any, config=JSON_CONFIG)
 
 
-def to_json(value: Any, adapter: TypeAdapter[Any] | None = None) -> bytes:
+class UnfitValue(ValueError):
+    """Its message does not quote the value."""
+
+
+def to_json(value: Any, adapter: TypeAdapter[Any] | None = None, *, allows_rows: bool = False) -> bytes:
     """Raises ValueError for what JSON cannot express, including NaN and infinity."""
     adapter = adapter or _any_adapter()
+    unknown: list[type] = []
+
+    def fallback(part: Any) -> Any:
+        if (plain := columns_of(part) if allows_rows and is_row(type(part)) else as_builtin(part)) is None:
+            unknown.append(type(part))
+        return plain
+
+    # Pydantic would warn about a field that does not fit its type, and quote it.
     try:
-        text = adapter.dump_json(value, round_trip=True, warnings="error")
+        text = adapter.dump_json(value, round_trip=True, warnings=False, fallback=fallback)
     except ValueError as error:
-        if "invalid utf-8" in str(error):
-            error.add_note(
-                'For binary data in a model or dataclass, set ser_json_bytes and val_json_bytes to "base64".'
-            )
-        raise
+        if "utf-8" not in str(error):
+            raise
+        text = adapter.dump_json(_with_base64(value), round_trip=True, warnings=False, fallback=fallback)
+    if unknown:
+        cure = ": pass its primary key, or the columns that you need" if is_row(unknown[0]) else ""
+        raise UnfitValue(f"JSON cannot express a value of the type {unknown[0].__name__}{cure}")
     has_constant = b"NaN" in text or b"Infinity" in text
     # A model with its own configuration writes NaN as null.
     if has_constant or b"null" in text:
-        _check_finite(adapter.dump_python(value))
+        _check_finite(adapter.dump_python(value, warnings=False))
     if has_constant:
         # The broker would refuse the whole request, and an iterator cannot be checked a second time.
         pydantic_core.from_json(text, allow_inf_nan=False)
     return text
+
+
+def _with_base64(value: Any, is_utf8: bool = False) -> Any:
+    """A model writes bytes as text by default. Binary ones become an object, which no reader can take for that text."""
+    if isinstance(value, bytes) and is_utf8 and value.decode(errors="ignore").encode() != value:
+        return {"base64": base64.urlsafe_b64encode(value).decode()}
+    if has_fields(type(value)):
+        config = getattr(value, "model_config", None) or getattr(value, "__pydantic_config__", {})
+        is_utf8 = config.get("ser_json_bytes", "utf8") == "utf8"
+    return mapped(value, lambda part: _with_base64(part, is_utf8))
 
 
 def _check_finite(value: Any) -> None:
@@ -79,7 +107,7 @@ def _check_finite(value: Any) -> None:
         for item in value:
             _check_finite(item)
     elif isinstance(value, float | Decimal) and not Decimal(value).is_finite():
-        raise ValueError(f"JSON cannot express {value!r}")
+        raise UnfitValue(f"JSON cannot express {value!r}")
 
 
 def with_field(fields: Mapping[str, Any], name: str, value: bytes | None) -> bytes:

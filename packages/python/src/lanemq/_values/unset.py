@@ -1,16 +1,17 @@
 """Carries which fields of a model are unset. The JSON itself has every field, for readers that lack the model.
 
 A job lists them beside its arguments, by JSON Pointer. A result has no place beside it, so there each object has a key.
+One such list may also hold the hint of the whole value, which release 0.7 then hides and ignores.
 """
 
 from __future__ import annotations
 
-import dataclasses
-from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from pydantic import BaseModel, RootModel
+
+from .parts import has_fields, located
 
 RESULT_KEY = "lanemq-unset"
 
@@ -41,19 +42,7 @@ def models_in(value: Any, data: Any, pointer: str = "") -> Iterator[Located]:
 
 def parts_of(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
     """Each part of a value, with its key or index in `data`."""
-    if isinstance(data, list) and isinstance(value, list | tuple | deque):
-        yield from zip(range(len(data)), value, strict=False)
-    elif not isinstance(data, dict):
-        return
-    elif isinstance(value, Mapping):
-        for (key, part), in_order in zip(value.items(), list(data), strict=False):
-            yield key if key in data else in_order, part
-    elif isinstance(value, BaseModel) or dataclasses.is_dataclass(value):
-        known = getattr(type(value), "__pydantic_fields__", None)
-        for name in [field.name for field in dataclasses.fields(value)] if known is None else known:
-            alias = known and known[name].serialization_alias
-            if (key := alias if alias in data else name) in data:
-                yield key, getattr(value, name, None)
+    return ((key, part) for _, part, key, _ in located(value, data))
 
 
 def find(sent: Any, received: Any, data: Any) -> Iterator[tuple[Located, list[str]]]:
@@ -69,6 +58,40 @@ def restore(model: BaseModel, names: object) -> None:
     """Other programs write jobs too, so `names` may be anything."""
     if isinstance(names, list):
         model.model_fields_set.difference_update(name for name in names if isinstance(name, str))
+
+
+def mark(data: dict[str, Any], entries: list[Any]) -> None:
+    if entries:
+        data[RESULT_KEY] = sorted([*data.get(RESULT_KEY, ()), *entries], key=lambda each: isinstance(each, dict))
+
+
+def takes_mark(value: Any) -> bool:
+    """Release 0.6 would refuse the key in a model that forbids extra fields."""
+    config = getattr(value, "model_config", None) or getattr(value, "__pydantic_config__", {})
+    return has_fields(type(value)) and not isinstance(value, RootModel) and config.get("extra") != "forbid"
+
+
+def records_in(value: Any, data: Any) -> Iterator[dict[str, Any]]:
+    """The objects of the models and dataclasses that take a mark."""
+    if isinstance(data, dict) and takes_mark(value):
+        yield data
+    for _, part, _, item in located(value, data):
+        yield from records_in(part, item)
+
+
+def objects_in(data: Any) -> Iterator[dict[str, Any]]:
+    pending = [data]
+    while pending:
+        if isinstance(data := pending.pop(), dict):
+            yield data
+            pending += data.values()
+        elif isinstance(data, list):
+            pending += data
+
+
+def hint_in(data: Any) -> Any:
+    marks = (each.unset for each in objects_in(data) if isinstance(each, MarkedObject))
+    return next((mark[-1] for mark in marks if isinstance(mark, list) and mark and isinstance(mark[-1], dict)), None)
 
 
 def without_result_keys(data: Any) -> Any:

@@ -71,7 +71,7 @@ def _failure_of(task: Task[..., Any], row: dict[str, Any]) -> Failure:
     args = job.data.get("args", {})
     # A validator can raise anything.
     with contextlib.suppress(Exception):
-        args = task._signature.defaults | task._signature.decode_arguments(args, job.data.get("unset"))
+        args = task._signature.defaults | task._signature.decode_arguments(job.data)
     return Failure(
         id=job.id,
         task=task.name,

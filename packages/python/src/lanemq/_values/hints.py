@@ -1,0 +1,166 @@
+"""Type hints that travel beside a value's JSON, for what its annotation cannot restore.
+
+A hint has the `zone` of a datetime, the `class` of the value, or the hints of its `parts` by their keys in the JSON.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import dataclasses
+import functools
+import sys
+import warnings
+from collections import deque
+from collections.abc import Iterable
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from typing import Any, TypeAlias
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pydantic_core
+from pydantic import BaseModel, PydanticUserError, RootModel
+
+from .._base.errors import ConversionWarning
+from .differences import differences, zone_of
+from .encoding import UnfitValue
+from .libraries import as_builtin, build_row, is_api_model, is_row, origin_of_row
+from .parts import SCALARS, field_keys, has_fields, loaded, located, origin_of, parts, with_parts
+from .schemas import adapter_of_class, decode_json
+
+Hint: TypeAlias = dict[str, Any]
+
+_STANDARD = (*SCALARS, bytes, dict, list, tuple, set, frozenset, deque, date, datetime, time, timedelta, Decimal, UUID)
+
+
+def _name_of(kind: type) -> str:
+    return f"{origin_of(kind).__module__}:{origin_of(kind).__qualname__}"
+
+
+class Classes:
+    """The classes that a hint may name. No module is ever imported for one."""
+
+    def __init__(self, declared: Iterable[type], *, allows_loaded: bool = False) -> None:
+        self._known = {_name_of(kind): kind for kind in (*_STANDARD, *declared)}
+        self.allows_loaded = allows_loaded
+
+    def find(self, name: str) -> type | None:
+        module, _, path = name.partition(":")
+        found: Any = self._known.get(name)
+        if found is None and self.allows_loaded:
+            start: Any = sys.modules.get(module)
+            found = functools.reduce(lambda at, key: getattr(at, "__dict__", {}).get(key), path.split("."), start)
+        if isinstance(found, type):
+            return found
+        # The sender may have the class in another module.
+        moved = [kind for known, kind in self._known.items() if known.partition(":")[2] == path]
+        return moved[0] if len(moved) == 1 else None
+
+
+def describe(sent: Any, received: Any, data: Any, classes: Classes | None, *, is_exact: bool = False) -> Hint:
+    """The hint that makes `received` equal `sent`. Unless `is_exact`, a part may stay in its JSON form."""
+    hint: Hint = {}
+    if classes and not isinstance(sent, _STANDARD) and (builtin := as_builtin(sent)) is not None:
+        sent = builtin
+    if classes and _needs_class(sent, received, is_exact):
+        for name in map(_name_of, type(sent).__mro__[:-1]):
+            if kind := classes.find(name):
+                hint = {"class": name}
+                if kind is bytes and isinstance(data, str) and data.encode() == sent:
+                    hint["utf8"] = True
+                if is_row(kind):
+                    hint["database"] = origin_of_row(sent)
+                built, _ = _build(kind, data, hint)
+                if parts(sent) or (type(received) is not kind and is_exact) or not _needs_class(sent, built, False):
+                    received, is_exact = built, True
+                else:
+                    hint = {}  # A serializer has changed the value, so the JSON lacks it.
+                break
+    if isinstance(received, datetime) and (zone := zone_of(sent)):
+        hint["zone"] = zone
+    counterparts = {key: part for _, part, key, _ in located(received, data)}
+    for _, part, key, item in located(sent, data):
+        if key in counterparts and (inner := describe(part, counterparts[key], item, classes, is_exact=is_exact)):
+            hint.setdefault("parts", {})[str(key)] = inner
+    return hint
+
+
+def _needs_class(sent: Any, received: Any, is_exact: bool) -> bool:
+    if isinstance(sent, origin_of(type(received))) and parts(sent):
+        return False
+    kinds = {each.kind for each in differences(sent, received, "")}
+    return "changed" in kinds or (is_exact and bool(kinds) and type(sent) is not type(received))
+
+
+def _build(kind: Any, data: Any, hint: Hint) -> tuple[Any, bool]:
+    """Also returns whether the value is valid. If not, its parts are still JSON."""
+    if is_row(kind):
+        return copy.deepcopy(data), True
+    if kind is bytes and hint.get("utf8"):
+        return data.encode(), True
+    if kind is bytes and isinstance(data, dict):
+        data = data["base64"]
+    try:
+        return loaded(decode_json(adapter_of_class(kind), pydantic_core.to_json(data))), True
+    except (ValueError, PydanticUserError):
+        data = copy.deepcopy(data)
+    if issubclass(kind, RootModel):
+        return kind.model_construct(data), False
+    if not (has_fields(kind) and isinstance(data, dict)):
+        return data, True
+    fields = {name: data.pop(key) for name, key in field_keys(kind, data).items() if key in data}
+    if not issubclass(kind, BaseModel):
+        if len(fields) < len(dataclasses.fields(kind)):
+            raise UnfitValue(f"a {kind.__name__} lacks a field")
+        return with_parts(object.__new__(kind), fields), False
+    if is_api_model(kind):
+        fields = {kind.model_fields[name].alias or name: part for name, part in fields.items()}
+    elif any(info.is_required() and name not in fields for name, info in kind.model_fields.items()):
+        raise UnfitValue(f"a {kind.__name__} lacks a field")
+    return kind.model_construct(**data | fields), False
+
+
+def restore(value: Any, data: Any, hint: Any, classes: Classes | None, *, is_trusted: bool = True) -> Any:
+    """Any producer can write a hint, so unless `is_trusted`, it cannot spare an application's model its validation."""
+    if not (hint and isinstance(hint, dict)):
+        return value
+    kind, is_valid = None, True
+    if classes and "class" in hint:
+        if kind := classes.find(hint["class"]):
+            value, is_valid = _build(kind, data, hint)
+        elif classes.allows_loaded:
+            raise UnfitValue(f"its class {hint['class']} is not imported")
+    if isinstance(inner := hint.get("parts"), dict):
+        changes = {
+            name: restore(part, item, inner[str(key)], classes, is_trusted=is_trusted)
+            for name, part, key, item in located(value, data)
+            if str(key) in inner
+        }
+        value = with_parts(value, changes)
+        if isinstance(value, BaseModel):
+            value.model_fields_set.update(changes)
+    if kind and is_row(kind):
+        return build_row(kind, value, hint.get("database"))
+    if classes and not (is_valid and is_trusted) and has_fields(type(value)) and not is_api_model(type(value)):
+        extra = getattr(value, "model_extra", None) or {}
+        fields = value.root if isinstance(value, RootModel) else {**parts(value), **extra}
+        with contextlib.suppress(ValueError, PydanticUserError) if is_trusted else contextlib.nullcontext():
+            value = adapter_of_class(value.__class__).validate_python(fields, by_name=True)
+    return _in_zone(value, hint["zone"]) if "zone" in hint and isinstance(value, datetime) else value
+
+
+def _in_zone(value: datetime, name: Any) -> datetime:
+    """Keeps the instant and the wall time, also in an hour that a change of the clocks repeats or skips."""
+    try:
+        candidates = [value.replace(tzinfo=ZoneInfo(name), fold=fold) for fold in (0, 1)]
+    except (KeyError, OSError, TypeError, ValueError):
+        warnings.warn("a datetime arrives without its unknown zone: install tzdata", ConversionWarning, stacklevel=1)
+        return value
+    return next((each for each in candidates if each.utcoffset() == value.utcoffset()), value)
+
+
+def has_class(hint: Any) -> bool:
+    if not isinstance(hint, dict):
+        return False
+    return "class" in hint or (isinstance(inner := hint.get("parts"), dict) and any(map(has_class, inner.values())))
