@@ -72,7 +72,7 @@ test('a mistake ends the job at once, and is named', async () => {
     [/used twice/, (job) => Promise.all([job.step('a', () => 1), job.sleep('a', 0)])],
     [/cannot wait inside the step a/, (job) => job.step('a', () => job.sleep('b', 1))],
     [/does not start with lanemq:/, (job) => job.step('lanemq:a', () => 1)],
-    [/is a Map/, (job) => job.step('a', () => new Map())],
+    [/is a Response/, (job) => job.step('a', () => new Response())],
     [/step:a cannot be stored/, (job) => job.step('a', () => 'x'.repeat(2 ** 20))],
     [/step a has another type/, (job) => job.step('a', () => 'x' as never, { schema: v.number() })],
     [/timeout of waitFor/, (job) => job.waitFor('a', undefined)],

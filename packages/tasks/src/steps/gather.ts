@@ -88,7 +88,9 @@ export class Gather {
       // A generated lane is nobody else's.
       if (address.partition === job.ref.address.partition && held.includes(laneHash(address)))
         throw ownLaneError(address);
-      hash.update(JSON.stringify([address, withSortedKeys(job.entry.value)]));
+      // A getter may have another value in each run, so the hints do not count.
+      const { js: _hints, ...payload } = Object(job.entry.value);
+      hash.update(JSON.stringify([address, withSortedKeys(payload)]));
     }
     const js = hash.digest('hex').slice(0, 32);
     const notifying = Math.min(jobs.length, Math.floor((limits.logEntriesMax - log.length) / 4));

@@ -22,7 +22,7 @@ const entryBytesMax = 256 * 1024;
 export type OutputSink = Pick<OutputWriter, 'write' | 'startStep' | 'flush' | 'finish'>;
 
 export function chunkText(chunk: unknown): string {
-  const text = storable(chunk, true, 'a chunk of output');
+  const text = JSON.stringify(storable(chunk, 'output', 'a chunk of output').value);
   const bytes = Buffer.byteLength(text);
   if (bytes > chunkBytesMax) throw new DeadLetter(`a chunk has ${bytes} bytes, and the limit is ${chunkBytesMax}`);
   return text;

@@ -6,9 +6,10 @@ import { errorTypeOf, limits } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
 import { storageKey } from '../tasks/current-job.ts';
 import { DeadLetter, EventTimeout, Suspended } from '../tasks/errors.ts';
-import { checkName, removeUnsetKeys } from '../tasks/job-format.ts';
+import { checkName } from '../tasks/job-format.ts';
 import type { Child, GatherOptions } from '../tasks/steps.ts';
-import { isValidator, validate, validateStored } from '../values/json.ts';
+import { copyOf, type Stored, unmarked } from '../values/hints.ts';
+import { isValidator, read } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, sleep, startTimer } from '../values/time.ts';
 import { Gather } from './gather.ts';
@@ -91,6 +92,7 @@ async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unk
 export class StepRunner {
   /** Set once the run is suspended. */
   suspension: Suspension | null = null;
+  readonly #rejected = new Set<string>();
   readonly #app: App;
   readonly #job: JobRun;
   readonly #log: JobLog;
@@ -121,12 +123,12 @@ export class StepRunner {
       if (typeof work !== 'function') throw new DeadLetter(`step ${name} needs a function, not its result`);
       const { schema } = options;
       const { tracing } = this.#app.options;
+      if (this.#log.get(`rejected:${name}`) !== undefined) await this.#recover(name, schema);
       if (this.#log.get(`step:${name}`) === undefined) {
         const run = (): Promise<void> => this.#runStep(steps, work, schema);
         await (tracing ? inSpan(tracing, name, run) : run());
       }
-      const { value } = Object(this.#log.get(`step:${name}`)?.value);
-      return isValidator(schema) ? decoded(`step ${name}`, validateStored(schema, value, name)) : value;
+      return decoded(`step ${name}`, read(Object(this.#log.get(`step:${name}`)?.value), schema, name));
     });
   }
 
@@ -156,9 +158,7 @@ export class StepRunner {
       // The timeout takes the event's name, so the broker decides which of them came first.
       const { outside, value } = await this.#log.store(name, null, 'event');
       if (!outside) throw new EventTimeout(`the event ${name} did not come in time`);
-      removeUnsetKeys(value);
-      const { schema } = options;
-      return isValidator(schema) ? decoded(`the event ${name}`, validate(schema, value, name)) : value;
+      return decoded(`the event ${name}`, read(unmarked(value), options.schema, name));
     });
   }
 
@@ -252,6 +252,26 @@ export class StepRunner {
     }
   }
 
+  /** Keeps a value that its schema rejects, so that correcting the schema does not repeat the work. */
+  async #check(name: string, checkpoint: Stored, schema: StandardSchema): Promise<void> {
+    try {
+      await decoded(`step ${name}`, read(copyOf(checkpoint), schema, name));
+    } catch (error) {
+      this.#rejected.add(name);
+      await this.#log.store(`rejected:${name}`, checkpoint);
+      throw error;
+    }
+  }
+
+  /** Finishes a step with the value that an earlier run has rejected, if it fits by now. */
+  async #recover(name: string, schema: StandardSchema | undefined): Promise<void> {
+    if (this.#rejected.has(name)) return;
+    const checkpoint = Object(this.#log.get(`rejected:${name}`)?.value);
+    const [{ status }] = await Promise.allSettled([read(copyOf(checkpoint), schema, name)]);
+    if (status === 'fulfilled') await this.#log.store(`step:${name}`, checkpoint);
+    else this.#rejected.add(name);
+  }
+
   async #runStep(steps: readonly string[], work: () => unknown, schema: StandardSchema | undefined): Promise<void> {
     const [name] = steps;
     this.#job.throwIfInterrupted();
@@ -262,10 +282,10 @@ export class StepRunner {
       const returned = await current.run({ job: this.#job, steps }, work);
       if (this.#job.mayHaveStopped) this.#job.throwIfInterrupted();
       const ms = Math.round(performance.now() - startMs);
-      const text = storable(returned, schema === undefined || isValidator(schema), `the value of step ${name}`);
-      if (isValidator(schema)) await decoded(`step ${name}`, validateStored(schema, JSON.parse(text), name));
+      const checkpoint = { ...storable(returned, 'step', `the value of step ${name}`, schema), ms };
+      if (isValidator(schema)) await this.#check(name, checkpoint, schema);
       if (this.#output !== null) await this.#output.flush();
-      await this.#log.store(`step:${name}`, { value: JSON.parse(text), ms });
+      await this.#log.store(`step:${name}`, checkpoint);
     } catch (error) {
       for (const [each, around] of this.#names) if (around.includes(name)) this.#names.delete(each);
       if (steps.length === 1 && (this.#calls > 1 || this.#waits.size > 0)) this.#allowCleanup();

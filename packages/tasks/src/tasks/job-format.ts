@@ -6,8 +6,6 @@ export const separator = ':';
 export const outboxHeader = 'lanemq-outbox-until';
 /** The only key of the result that stands for an unusable one. */
 export const resultErrorKey = 'lanemq-result-error';
-/** In a result of a Python task, lists the fields of a model that were not set. */
-const unsetKey = 'lanemq-unset';
 export const forgetSecondsDefault = 3600;
 
 const noAccount = '_';
@@ -76,12 +74,6 @@ export function addressOf(message: {
   const { queue, partition, transactionId: key, headers } = message;
   const until = headers?.[outboxHeader] ?? '';
   return { queue, partition, key, outboxUntil: /^\d{1,15}$/.test(until) ? Number(until) : 0 };
-}
-
-export function removeUnsetKeys(value: unknown): void {
-  if (typeof value !== 'object' || value === null) return;
-  Reflect.deleteProperty(value, unsetKey);
-  for (const part of Object.values(value)) removeUnsetKeys(part);
 }
 
 export const messageNameOf = ({ queue, partition, key }: JobAddress): MessageName => ({ queue, partition, id: key });

@@ -2,7 +2,9 @@
 import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
 import type { LogPage } from '@lanemq/protocol';
 import { isLaneError, shareClass } from '../values/classes.ts';
-import { toJson, validateStored } from '../values/json.ts';
+import { encodeMarked } from '../values/encoder.ts';
+import { unmarked } from '../values/hints.ts';
+import { read } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, sleep, startTimer } from '../values/time.ts';
 import { holdsLane, ownLaneError } from './current-job.ts';
@@ -14,7 +16,6 @@ import {
   type JobAddress,
   type JobStatus,
   messageNameOf,
-  removeUnsetKeys,
   resultErrorKey,
 } from './job-format.ts';
 import { throughOutage } from './outage.ts';
@@ -25,6 +26,8 @@ const resultPollMs = 20_000;
 const updatePollMs = 1000;
 /** Lets the last request of `result` end; the limit applies if the broker is unreachable. */
 const timeoutMarginMs = 2000;
+/** A status has plain JSON, but `result()` needs the hints too. */
+const markedResults = new WeakMap<JobStatus, unknown>();
 
 /** How long `send` waits for a job that may be in the outbox. */
 const outboxWaitMs = 10_000;
@@ -114,7 +117,7 @@ export class JobRef<Result = unknown> {
     });
     const failure = failureOf(status);
     if (failure !== null) throw new JobFailed(`the job ${failure}`, status);
-    return await this.decode(status.result).catch((cause: Error) => {
+    return await this.decode(markedResults.get(status)).catch((cause: Error) => {
       throw new JobFailed(status.result === null ? cause.message.split(':')[0] : cause.message, status, { cause });
     });
   }
@@ -170,7 +173,7 @@ export class JobRef<Result = unknown> {
    */
   async send(name: string, value: unknown = null): Promise<boolean> {
     checkName(name);
-    const copy: unknown = JSON.parse(toJson(value, true, `invalid event ${name}`));
+    const copy = encodeMarked(value, 'input', true, `invalid event ${name}`);
     for (const endMs = performance.now() + outboxWaitMs; ; await sleep(250)) {
       try {
         return await this.#app.client.jobs.sendEvent(messageNameOf(this.address), name, copy);
@@ -224,8 +227,7 @@ export class JobRef<Result = unknown> {
     const isInOutbox = waitIfUnknown && row.state === 'unknown';
     const resultError = Object(row.result)[resultErrorKey] ?? null;
     const outcome = isInOutbox ? null : (row.outcome ?? null);
-    removeUnsetKeys(row.result);
-    return {
+    const status: JobStatus = {
       state: isInOutbox ? 'pending' : row.state,
       final: row.final && !isInOutbox,
       succeeded: outcome === null ? row.state === 'completed' : outcome === 'succeeded',
@@ -233,9 +235,11 @@ export class JobRef<Result = unknown> {
       attempts: row.attempts ?? 0,
       error: row.lastError,
       progress: row.progress ?? null,
-      result: resultError === null ? (row.result ?? null) : null,
+      result: resultError === null ? unmarked(row.result ?? null).value : null,
       resultError,
     };
+    markedResults.set(status, row.result ?? null);
+    return status;
   }
 
   #pollThroughOutage(options: StatusOptions): Promise<JobStatus> {
@@ -261,8 +265,7 @@ export class JobRef<Result = unknown> {
   /** @internal A stored result, with the type of the task's `output`. */
   async decode(result: unknown): Promise<Result> {
     const subject = `the job completed, but its result ${result === null ? 'was not stored or has expired' : 'has another type'}`;
-    removeUnsetKeys(result);
-    return (this.#output === undefined ? result : await validateStored(this.#output, result, subject)) as Result;
+    return (await read(unmarked(result), this.#output, subject)) as Result;
   }
 
   async #refuseOwnLane(): Promise<void> {

@@ -1,6 +1,6 @@
 /** `@lanemq/tasks`: declares tasks, enqueues jobs and follows them. It uses nothing of Node, and has no worker. */
-export { RetryLater } from '@lanemq/client';
-export { type Json, typed } from '../values/json.ts';
+export { RetryLater, type StandardSchema } from '@lanemq/client';
+export { type Json, type JsonValue, typed } from '../values/json.ts';
 export type { Duration } from '../values/time.ts';
 export { App, type Hook } from './app.ts';
 export {

@@ -9,7 +9,9 @@ import {
 } from '@lanemq/client';
 import { queueOptionTable } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
-import { checkedValue, isValidator, toJson, typed } from '../values/json.ts';
+import { encode } from '../values/encoder.ts';
+import { isObject, restored } from '../values/hints.ts';
+import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
 import { escapeAccount, type JobAddress, laneOfKey, outboxHeader, separator } from './job-format.ts';
@@ -103,7 +105,7 @@ export interface PreparedJob<Result = unknown> {
 
 interface CheckedJob {
   readonly address: JobAddress;
-  /** The arguments. */
+  /** The payload. */
   readonly json: string;
   readonly timing: ReturnType<typeof timingOf>;
   /** The account's part of the partition's name. */
@@ -213,7 +215,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const { app } = this.queue;
     const { queue, partition, key: transactionId } = address;
     const item = { queue, partition, transactionId, payload: { task: this.name }, ...timing };
-    await app.client.jobs.push(item, `{"task":${JSON.stringify(this.name)},"args":${json}}`, hasGeneratedKey);
+    await app.client.jobs.push(item, json, hasGeneratedKey);
     return new JobRef(app, address, this.declaration.output);
   }
 
@@ -250,11 +252,17 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       throw new TypeError('a deduplication key must be a string that is not empty');
     }
     const subject = `invalid arguments for task ${this.name}`;
-    const json = toJson(input === undefined ? {} : input, isValidator(declaration.input), subject);
-    if (!json.startsWith('{')) throw new TypeError(`${subject}: they must be an object`);
+    const { value: data, js } = encode(
+      input === undefined ? {} : input,
+      'input',
+      isValidator(declaration.input),
+      subject,
+    );
+    const json = JSON.stringify({ task: this.name, args: data, js });
+    if (!isObject(data) || Array.isArray(data)) throw new TypeError(`${subject}: they must be an object`);
     // The schema gets a copy, as it will in the worker, and may change it.
     const isRead = isValidator(declaration.input) || (declaration.account ?? declaration.lane) !== undefined;
-    const copy = isRead ? JSON.parse(json) : undefined;
+    const copy = isRead ? restored({ value: data, js }) : undefined;
     const check = (declaration.input ?? unchecked)['~standard'].validate(copy);
     const hasLane = (lane ?? declaration.lane) !== undefined;
     const args = checkedValue(await (hasLane ? queue.callOrder.keep(check) : check), subject);
@@ -270,7 +278,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const { address, json, timing, prefix, hasLane, hasGeneratedKey } = await this.#check(input, options, outboxUntil);
     const { queue, declaration } = this;
     const { partition, key } = address;
-    const value = { task: this.name, args: JSON.parse(json) };
+    const value = JSON.parse(json);
     const message = { partition, transactionId: key, ...timing };
     return {
       ref: new JobRef(queue.app, address, declaration.output),

@@ -1,16 +1,40 @@
 /** Schemas and JSON. */
 import { LaneError, type StandardSchema } from '@lanemq/client';
+import { restored, type Stored } from './hints.ts';
 
-type PlainJson = string | number | boolean | null | readonly PlainJson[] | { readonly [key: string]: PlainJson };
+type PlainJson =
+  | string
+  | number
+  | boolean
+  | null
+  | undefined
+  | readonly PlainJson[]
+  | { readonly [key: string]: PlainJson };
 
-/** The first case ends the recursion of a recursive type. */
-type JsonValue<T> = T extends PlainJson
+/** The first case and the array types end the recursion of a recursive type, which a mapped array would not. */
+export type JsonValue<T> = T extends PlainJson
   ? T
   : T extends { toJSON(): infer Converted }
-    ? Converted
-    : T extends object
-      ? { [Key in keyof T]: JsonValue<T[Key]> }
-      : T;
+    ? T extends Uint8Array
+      ? T & Converted
+      : JsonParts<Converted>
+    : JsonParts<T>;
+
+type JsonParts<T> = T extends PlainJson | Uint8Array | ArrayBuffer | Float32Array | Float64Array
+  ? T
+  : T extends ReadonlyMap<infer Key, infer Item>
+    ? Map<JsonValue<Key>, JsonValue<Item>>
+    : T extends ReadonlySet<infer Item>
+      ? Set<JsonValue<Item>>
+      : T extends readonly (infer Item)[]
+        ? Item[] extends T
+          ? T extends unknown[]
+            ? JsonValue<Item>[]
+            : readonly JsonValue<Item>[]
+          : { [Index in keyof T]: JsonValue<T[Index]> }
+        : T extends object
+          ? { [Key in keyof T]: JsonValue<T[Key]> }
+          : T;
 
 /** A result after its way through JSON: a `Date` is a string, and no result is null. */
 export type Json<T> = T extends void ? null : JsonValue<T>;
@@ -25,21 +49,29 @@ export const isValidator = (schema: StandardSchema | undefined): schema is Stand
   schema !== undefined && schema['~standard'].vendor !== 'lanemq';
 
 /** @throws LaneError `bad_payload`, with the schema's issues. */
-export async function validate(schema: StandardSchema, value: unknown, subject: string): Promise<unknown> {
+async function validate(schema: StandardSchema, value: unknown, subject: string): Promise<unknown> {
   return checkedValue(await schema['~standard'].validate(value), subject);
 }
 
-/** Like `validate`, for a value that is stored as null also if it was undefined. */
-export function validateStored(schema: StandardSchema, value: unknown, subject: string): Promise<unknown> {
-  return validate(schema, value, subject).catch((error: unknown) =>
-    value === null ? validate(schema, undefined, subject) : Promise.reject(error),
-  );
+/**
+ * Restores a value, and converts it by its schema. A schema may also describe the plain JSON, in which undefined is null.
+ *
+ * @throws LaneError `bad_payload`, with the schema's issues.
+ */
+export async function read(stored: Stored, schema: StandardSchema | undefined, subject: string): Promise<unknown> {
+  if (!isValidator(schema)) return restored(stored);
+  try {
+    return await validate(schema, restored(stored), subject);
+  } catch (error) {
+    if (stored.value !== null && stored.js === undefined) throw error;
+    return await validate(schema, stored.value ?? undefined, subject);
+  }
 }
 
 type SchemaResult = Awaited<ReturnType<StandardSchema['~standard']['validate']>>;
 
 /** The place of a schema's issue, such as `pages.0.text`; empty for the value itself. */
-export const pathOf = ({ path = [] }: NonNullable<SchemaResult['issues']>[number]): string =>
+const pathOf = ({ path = [] }: NonNullable<SchemaResult['issues']>[number]): string =>
   path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
 
 /** @throws LaneError `bad_payload` if the result has issues. */
@@ -52,23 +84,8 @@ export function checkedValue(result: SchemaResult, subject: string): unknown {
   throw new LaneError({ code: 'bad_payload', message: `${subject}: ${texts.join('; ')}`, issues: result.issues });
 }
 
-/** What JSON would lose or change in a value, if anything. `item` is the value after its `toJSON`. */
-function lossOf(original: unknown, item: unknown, isInArray: boolean, allowsToJson: boolean): string | null {
-  if (typeof item === 'number') return Number.isFinite(item) ? null : String(item);
-  if (item === undefined) return isInArray ? 'undefined' : null;
-  if (['bigint', 'function', 'symbol'].includes(typeof item)) return `a ${typeof item}`;
-  if (typeof original !== 'object' || original === null) return null;
-  const tag = Object.prototype.toString.call(original).slice(8, -1);
-  const isKept = original === item ? tag === 'Object' || tag === 'Array' : allowsToJson && item !== null;
-  return isKept ? null : `a ${tag === 'Object' ? 'value with toJSON' : tag}`;
-}
-
-/** @throws LaneError `bad_payload` where `JSON.stringify` would silently change the value. */
-export function toJson(value: unknown, allowsToJson: boolean, subject: string): string {
-  return JSON.stringify(value, function (this: Record<string, unknown>, key, item) {
-    const loss = lossOf(this[key], item, Array.isArray(this), allowsToJson);
-    if (loss === null) return item;
-    const message = `${subject}: ${key === '' ? 'it' : key} is ${loss}, which JSON cannot express`;
-    throw new LaneError({ code: 'bad_payload', message });
-  });
+/** A schema's messages may quote the value, and whoever reads a job's output can read its error, so only paths are kept. */
+export function withoutValues(subject: string, { issues }: LaneError): string {
+  const places = [...new Set(issues.map(pathOf))].filter((path) => path !== '');
+  return `${subject} has another type${places.length > 0 ? ` at ${places.join(', ')}` : ''}`;
 }

@@ -7,7 +7,7 @@ import { accountOf, addressOf, defaultGroup, encodeId } from '../tasks/job-forma
 import { pushInBatches } from '../tasks/push-in-batches.ts';
 import type { Queue } from '../tasks/queue.ts';
 import { type Runnable, runnableOf, type Task } from '../tasks/task.ts';
-import { isValidator, validate } from '../values/json.ts';
+import { read } from '../values/json.ts';
 
 const namespace = 'lanemq-on-failure';
 const clockKey = 'lanemq:clock';
@@ -116,12 +116,12 @@ export class FailureSweep {
   async #handle({ name, declaration: { input }, failureHandler }: Task, reference: Reference): Promise<void> {
     const row = await this.#find(reference);
     if (row === undefined) return;
-    const { args = {} } = Object(row.data);
+    const { args = {}, js } = Object(row.data);
     await failureHandler?.({
       id: encodeId(addressOf(row)),
       task: name,
       account: accountOf(row.partition),
-      args: isValidator(input) ? await validate(input, args, name).catch(() => args) : args,
+      args: await read({ value: args, js }, input, name).catch(() => args),
       error: row.errorMessage,
       failedAt: new Date(row.failedAt),
     });

@@ -2,11 +2,14 @@
 import type { RetryLater } from '@lanemq/client';
 import { errorTypeOf, limits } from '@lanemq/protocol';
 import { current, type Suspension } from '../steps/step-runner.ts';
+import { decoded } from '../steps/stored-values.ts';
 import type { Hook } from '../tasks/app.ts';
 import { DeadLetter, Suspended, TimeoutError } from '../tasks/errors.ts';
 import { resultErrorKey } from '../tasks/job-format.ts';
 import type { Runnable } from '../tasks/task.ts';
-import { isValidator, toJson, validate } from '../values/json.ts';
+import { allowsToJson, encodeMarked } from '../values/encoder.ts';
+import { type Stored, unmarked } from '../values/hints.ts';
+import { isValidator, read } from '../values/json.ts';
 import type { RunningJob } from './running-job.ts';
 
 /** Apart from `cause`, which stays in its process, an outcome is JSON. */
@@ -86,17 +89,19 @@ function outcomeOfError(task: Runnable, cause: unknown): Outcome {
 /** The work is done, so an unusable result must not make it run again. */
 async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Outcome> {
   try {
-    const result = toJson(value, output === undefined || isValidator(output), 'invalid result');
+    const result = JSON.stringify(
+      encodeMarked(value, 'result', allowsToJson(output), 'invalid result', limits.resultBytesMax),
+    );
     const bytes = Buffer.byteLength(result);
     if (bytes > limits.resultBytesMax)
       throw new Error(`it has ${bytes} bytes, and the limit is ${limits.resultBytesMax}`);
     if (bytes > 2 * resultDepthMax && depthOf(JSON.parse(result)) > resultDepthMax) {
       throw new Error(`it has more than ${resultDepthMax} levels`);
     }
-    if (isValidator(output)) await validate(output, JSON.parse(result), 'invalid result');
+    if (isValidator(output)) await decoded('invalid result: it', read(unmarked(JSON.parse(result)), output, 'result'));
     return { type: 'completed', result };
   } catch (error) {
-    const resultError = describe(error).split('\n')[0].slice(0, 500);
+    const resultError = (error instanceof DeadLetter ? error.message : describe(error)).split('\n')[0].slice(0, 500);
     return { type: 'completed', result: JSON.stringify({ [resultErrorKey]: resultError }), resultError };
   }
 }
@@ -104,16 +109,12 @@ async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Out
 async function callHandler({ input, handler }: Runnable, job: RunningJob): Promise<unknown> {
   // The step would wait for the handler, and the handler's end for the step.
   if (job.steps?.isInStep) throw new DeadLetter('a hook cannot call next() inside a step');
-  let { args = {} } = job.message.data as { readonly args?: unknown };
+  let { args = {}, js } = job.message.data as { readonly args?: unknown } & Pick<Stored, 'js'>;
   if (typeof args !== 'object' || args === null || Array.isArray(args)) {
     throw new DeadLetter('invalid arguments: they must be an object');
   }
-  if (isValidator(input)) {
-    try {
-      args = await validate(input, args, 'invalid arguments');
-    } catch (error) {
-      throw Object(error).code === 'bad_payload' ? new DeadLetter((error as Error).message) : error;
-    }
+  if (isValidator(input) || js !== undefined) {
+    args = await decoded('invalid arguments: the object', read({ value: args, js }, input, 'arguments'));
   }
   // After a slow hook or schema, another worker may have the job already.
   job.throwIfInterrupted();

@@ -1,0 +1,242 @@
+/** Converts a value to JSON and its hints. */
+import { LaneError, type StandardSchema } from '@lanemq/client';
+import { define, type Hint, isObject, markKey, type Path, type Stored } from './hints.ts';
+import { isValidator } from './json.ts';
+
+/**
+ * Arguments and events are input, which costs nothing to refuse. A step's value and a result are work that is already
+ * done. Output has no hints.
+ */
+type Use = 'input' | 'output' | 'step' | 'result';
+
+/** A getter's string of this length is stored as a path if the value has it already. */
+const sharedLengthMin = 64;
+
+const tagOf = (value: unknown): string =>
+  isObject(value) ? Object.prototype.toString.call(value).slice(8, -1) : typeof value;
+
+const bytesOf = (value: unknown): number => new TextEncoder().encode(JSON.stringify(value)).length;
+
+const toBase64 = (bytes: Uint8Array): string =>
+  btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_');
+
+const jsonForms = new Map<string, (value: never) => unknown>([
+  ['undefined', () => null],
+  ['number', String],
+  ['bigint', String],
+  ['Date', (date: Date) => date.toJSON() ?? 'Invalid Date'],
+  ['Error', (error: Error) => ({ name: error.name, message: error.message })],
+  ['Uint8Array', toBase64],
+  ['ArrayBuffer', (buffer: ArrayBuffer) => toBase64(new Uint8Array(buffer))],
+  ...['Map', 'Set', 'Float32Array', 'Float64Array'].map((tag) => [tag, Array.from] as const),
+]);
+
+/** The properties that JSON leaves out, apart from methods. */
+function hiddenProperties(value: object): Map<string, PropertyDescriptor> {
+  const found = new Map<string, PropertyDescriptor>();
+  const seen = new Set(Object.keys(value));
+  for (let owner = value; Object.getPrototypeOf(owner) !== null; owner = Object.getPrototypeOf(owner)) {
+    for (const [key, property] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+      const isData = property.get !== undefined || (owner === value && typeof property.value !== 'function');
+      if (isData && !seen.has(key)) found.set(key, property);
+      seen.add(key);
+    }
+  }
+  return found;
+}
+
+class Encoder {
+  readonly hints: Hint[] = [];
+  /** The hints without the values of getters. */
+  readonly briefHints = new Map<string, Hint>();
+  /** The first object that has hints of its own. No reader takes it for a map, so it can hold a mark. */
+  instance: object | undefined;
+  /** Why the JSON is wrong without the hints. */
+  loss: LaneError | undefined;
+  readonly #use: Use;
+  readonly #allowsToJson: boolean;
+  readonly #subject: string;
+  readonly #paths = new Map<unknown, Path>();
+  readonly #ancestors: unknown[] = [];
+  #isInGetter = false;
+  /** Inside a `Map` or the like, where no path leads once it is restored. */
+  #isInForm = false;
+
+  constructor(use: Use, allowsToJson: boolean, subject: string) {
+    this.#use = use;
+    this.#allowsToJson = allowsToJson;
+    this.#subject = subject;
+  }
+
+  get #keepsAll(): boolean {
+    return this.#isInGetter || this.#use === 'step' || this.#use === 'result';
+  }
+
+  encode(value: unknown, parent: Path, key?: string | number): unknown {
+    if (value === null || typeof value === 'boolean') return value;
+    // JSON has no -0.
+    if (Number.isFinite(value)) return value || 0;
+    if (typeof value === 'string' && value.length < sharedLengthMin) return value;
+    if (value === undefined && typeof key === 'string') return value;
+    const path = key === undefined ? parent : [...parent, key];
+    const earlier = this.#paths.get(value);
+    if (this.#ancestors.includes(value) || (earlier && this.#isInGetter)) {
+      this.#lose(path, 'a circular reference', earlier ? [path, 'same', earlier] : undefined);
+      return null;
+    }
+    if (!(earlier || this.#isInForm)) this.#paths.set(value, path);
+    if (typeof value === 'string') return value;
+    this.#ancestors.push(value);
+    try {
+      return this.#convert(value, path);
+    } finally {
+      this.#ancestors.pop();
+    }
+  }
+
+  #convert(value: unknown, path: Path): unknown {
+    const tag = tagOf(value);
+    const item =
+      typeof Object(value).toJSON === 'function' ? Object(value).toJSON.call(value, String(path.at(-1) ?? '')) : value;
+    if (Object.is(item, value)) {
+      if (tag === 'Object' || tag === 'Array') return this.#members(value as object, path);
+    } else if (tag === 'Uint8Array' && item?.type === 'Buffer' && this.#keepsAll) {
+      if (!this.#isInGetter) this.instance ??= item;
+      this.#add([path, 'Buffer']);
+      return item;
+    } else if (item === undefined || !isObject(value) || (this.#allowsToJson && item !== null)) {
+      // As in JSON.stringify, the result of toJSON is not converted again.
+      return tagOf(item) === 'Object'
+        ? this.#members(item, path)
+        : this.encode(item, path.slice(0, -1), path.at(-1) ?? undefined);
+    }
+    const form = this.#keepsAll ? jsonForms.get(tag) : undefined;
+    const wasInForm = this.#isInForm;
+    this.#isInForm = true;
+    const data = form && this.encode(form(value as never), path);
+    this.#isInForm = wasInForm;
+    const what =
+      tag === 'number' || tag === 'undefined' ? String(value) : `a ${tag === 'Object' ? 'value with toJSON' : tag}`;
+    this.#lose(path, what, form && [path, tag]);
+    // The other fields of an error often hold secrets.
+    for (const key of tag === 'Error' ? Object.keys(value as Error) : []) {
+      if (!(key in Object(data))) this.#getter(value as Error, key, path, this.#use === 'step');
+    }
+    return data;
+  }
+
+  #members(value: object, path: Path): unknown {
+    if (Array.isArray(value)) return Array.from(value, (item, index) => this.encode(item, path, index) ?? null);
+    const data: Record<string, unknown> = {};
+    const keys = Object.keys(value);
+    for (const key of keys) {
+      const item = this.encode(Reflect.get(value, key), path, key);
+      if (key === '__proto__') define(data, key, item);
+      else if (item !== undefined) data[key] = item;
+    }
+    const isPlain =
+      Object.getPrototypeOf(value) === Object.prototype && Object.getOwnPropertyNames(value).length === keys.length;
+    if (isPlain || this.#use === 'output') return data;
+    for (const [key, { get, enumerable }] of hiddenProperties(value)) {
+      if (get === undefined && this.#use !== 'step') continue;
+      if (!this.#isInGetter) this.instance ??= data;
+      // A class declares no enumerable getters. An ORM adds them for lazy relations, which would start a query.
+      this.#getter(value, key, path, !enumerable);
+    }
+    return data;
+  }
+
+  #getter(owner: object, key: string, parent: Path, isRead: boolean): void {
+    const path = [...parent, key];
+    // A getter may return a new object with the same getter.
+    if (this.#isInGetter) {
+      this.hints.push([path, 'missing']);
+      return;
+    }
+    const brief: Hint = [path.map((part) => (typeof part === 'number' ? null : part)), 'missing'];
+    this.briefHints.set(JSON.stringify(brief), brief);
+    const count = this.hints.push([path, 'missing']);
+    if (!isRead) return;
+    const wasInForm = this.#isInForm;
+    this.#isInGetter = this.#isInForm = true;
+    try {
+      // A proxy has no private fields, so their values stay inside the job.
+      const value = Reflect.get(owner, key, this.#use === 'step' ? owner : new Proxy(owner, {}));
+      if (tagOf(value) === 'Promise') value.catch(() => {});
+      if (value === undefined && Reflect.get(owner, key) !== undefined) return;
+      const data = this.encode(value, parent, key);
+      this.hints[count - 1] = data === undefined ? [path, 'getter'] : [path, 'getter', data];
+    } catch {
+      this.hints.length = count;
+    } finally {
+      this.#isInGetter = false;
+      this.#isInForm = wasInForm;
+    }
+  }
+
+  /** Without a `hint`, the part cannot be stored, and reading it throws. A whole value cannot be left out like that. */
+  #lose(path: Path, what: string, hint: Hint | undefined): void {
+    const key = path.at(-1);
+    const message = `${this.#subject}: ${key ?? 'it'} is ${what}, which JSON cannot express`;
+    const error = (): LaneError => new LaneError({ code: 'bad_payload', message });
+    // With a promise or a stream, the work is not done yet.
+    if (!this.#keepsAll || (hint === undefined && (typeof key !== 'string' || /Promise|Stream|Generator/.test(what))))
+      throw error();
+    if (!this.#isInGetter) this.loss ??= error();
+    this.#add(hint ?? [path, 'missing']);
+  }
+
+  #add(hint: Hint): void {
+    this.hints.push(hint);
+    if (!this.#isInGetter) this.briefHints.set(JSON.stringify(hint), hint);
+  }
+
+  /** The fullest hints that fit. JSON that is right without them is never refused for their size. */
+  hintsWithin(bytesLeft: number): readonly Hint[] | undefined {
+    const brief = [...this.briefHints.values()];
+    return [this.hints, brief].find((hints) => bytesOf(hints) <= bytesLeft) ?? (this.loss && brief);
+  }
+}
+
+/** For the members around the value and its hints. */
+const envelopeBytes = 64;
+
+/** With `typed()`, the compiler expects the original value, and not that of its `toJSON`. */
+export const allowsToJson = (schema: StandardSchema | undefined): boolean =>
+  schema === undefined || isValidator(schema);
+
+/** Returns a copy. @throws LaneError `bad_payload` for a value that would change silently. */
+export function encode(
+  original: unknown,
+  use: Use,
+  allowsToJson: boolean,
+  subject: string,
+  bytesMax = 2 ** 20,
+): Stored {
+  const encoder = new Encoder(use, allowsToJson, subject);
+  const value = encoder.encode(original, []);
+  if (encoder.hints.length === 0) return { value };
+  return { value, js: encoder.hintsWithin(bytesMax - envelopeBytes - bytesOf(value)) };
+}
+
+const firstObject = (data: unknown): unknown => [data].flat(Number.POSITIVE_INFINITY).find(isObject);
+
+/** Like `encode`, for a result or event. It has no place beside it, so one of its objects holds the hints. */
+export function encodeMarked(
+  original: unknown,
+  use: Use,
+  allowsToJson: boolean,
+  subject: string,
+  bytesMax = 2 ** 20,
+): unknown {
+  const encoder = new Encoder(use, allowsToJson, subject);
+  const value = encoder.encode(original, []);
+  if (encoder.hints.length === 0) return value;
+  const js = encoder.hintsWithin(bytesMax - envelopeBytes - bytesOf(value));
+  const host = encoder.instance ?? firstObject(value);
+  if (!isObject(host)) throw encoder.loss;
+  if (js !== undefined) host[markKey] = [{ js }];
+  return value;
+}

@@ -1,0 +1,114 @@
+/** Hints travel beside a value's JSON, and restore what JSON lacks: getters, and values such as a `bigint` or a `Map`. */
+
+/** Null stands for every index of an array. */
+export type Path = readonly (string | number | null)[];
+
+/** `getter` has the getter's value, `same` the path of an equal part, and `missing` nothing. Other kinds name a type. */
+export type Hint = readonly [path: Path, kind: string, detail?: unknown];
+
+export interface Stored {
+  readonly value: unknown;
+  readonly js?: readonly Hint[] | undefined;
+}
+
+/** In a result or event, it lists the unset fields of a Python model, and hints. Release 0.7 hides it too. */
+export const markKey = 'lanemq-unset';
+
+export const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null;
+
+/** Unlike an assignment, it is safe for the key `__proto__`. */
+export function define(owner: object, key: string | number, value: unknown, enumerable = true): void {
+  Object.defineProperty(owner, key, { value, enumerable, writable: true, configurable: true });
+}
+
+/** Like the getter of a class, it is not enumerable. */
+function defineGetter(owner: object, key: string | number, get: () => unknown): void {
+  const set = (value: unknown): void => define(owner, key, value);
+  Object.defineProperty(owner, key, { get, set, enumerable: false, configurable: true });
+}
+
+const fromBase64 = (text: string): Uint8Array =>
+  Uint8Array.from(atob(text.replaceAll('-', '+').replaceAll('_', '/')), (character) => character.charCodeAt(0));
+
+/** Programs of 0.7 read the `type` and `data` of its JSON. */
+function toBuffer({ data }: { readonly data: readonly number[] }): Uint8Array {
+  const buffer = (Object(globalThis).Buffer ?? Uint8Array).from([...data]);
+  return Object.defineProperties(buffer, { type: { value: 'Buffer' }, data: { value: data } });
+}
+
+const revivers = new Map<string, (data: never) => unknown>([
+  ['undefined', () => undefined],
+  ['number', Number],
+  ['bigint', BigInt],
+  ['Date', (text: string) => new Date(text)],
+  ['Map', (entries: [unknown, unknown][]) => new Map(entries)],
+  ['Set', (items: unknown[]) => new Set(items)],
+  ['Error', (fields: object) => Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields))],
+  ['Buffer', toBuffer],
+  ['Uint8Array', fromBase64],
+  ['ArrayBuffer', (text: string) => fromBase64(text).buffer],
+  ['Float32Array', (items: number[]) => new Float32Array([...items])],
+  ['Float64Array', (items: number[]) => new Float64Array([...items])],
+]);
+
+/** Any producer can write a path, so it follows only own properties. */
+const partsAt = (root: unknown, path: Path): unknown[] =>
+  path.reduce(
+    (found: unknown[], key) =>
+      found
+        .filter(isObject)
+        .flatMap((each) => (key === null ? Object.values(each) : Object.hasOwn(each, key) ? [each[key]] : [])),
+    [root],
+  );
+
+function apply(root: { value: unknown }, [path, kind, detail]: Hint): void {
+  const key = path.at(-1) ?? 'value';
+  for (const owner of partsAt(root, ['value', ...path].slice(0, -1)).filter(isObject)) {
+    const revive = revivers.get(kind);
+    if (kind === 'missing') {
+      if (path.includes(null) && Object.hasOwn(owner, key)) continue;
+      defineGetter(owner, key, () => {
+        const cause = 'its getter threw, or it is private, too large or not data';
+        throw new TypeError(`${key} was not stored: ${cause}. Copy what you need from it into a plain object`);
+      });
+    } else if (kind === 'getter') {
+      defineGetter(owner, key, () => detail);
+    } else if (Object.hasOwn(owner, key) && (revive !== undefined || kind === 'same')) {
+      const value = revive ? revive(owner[key] as never) : partsAt(root.value, detail as Path)[0];
+      if (Object.getOwnPropertyDescriptor(owner, key)?.enumerable) define(owner, key, value);
+      else defineGetter(owner, key, () => value);
+    }
+  }
+}
+
+/** Unlike `structuredClone`, it creates objects of the caller's realm under Jest. */
+export const copyOf = <Data>(data: Data): Data => JSON.parse(JSON.stringify(data));
+
+/** Leaves `stored` unchanged. */
+export function restored({ value, js }: Stored): unknown {
+  if (!Array.isArray(js)) return value;
+  const root = copyOf({ value, js });
+  try {
+    for (const hint of root.js) apply(root, hint);
+    return root.value;
+  } catch {
+    // Another program has written the hints.
+    return value;
+  }
+}
+
+const hasMark = (value: unknown): boolean =>
+  isObject(value) && (markKey in value || Object.values(value).some(hasMark));
+
+/** Separates a result or event from its marks, and leaves it unchanged. */
+export function unmarked(marked: unknown): Stored {
+  if (!hasMark(marked)) return { value: marked };
+  let js: Stored['js'];
+  const text = JSON.stringify(marked, (key, part) => {
+    if (key !== markKey) return part;
+    js ??= part?.[0]?.js;
+    return undefined;
+  });
+  return { value: JSON.parse(text), js };
+}
