@@ -53,10 +53,6 @@ test('values arrive whole in each place of a job', { skip: withoutPostgres(['pos
   const postgres = await Postgres.start();
   t.after(() => postgres.dispose());
   await build({ absWorkingDir: project, entryPoints: [program], outfile: 'main.mjs' });
-  const output = await run(
-    project,
-    [process.execPath, '--test-reporter=tap', 'main.mjs', postgres.url()],
-    quiet,
-  );
+  const output = await run(project, [process.execPath, '--test-reporter=tap', 'main.mjs', postgres.url()], quiet);
   assert.match(output, /^# pass 4$/m);
 });

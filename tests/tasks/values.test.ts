@@ -105,7 +105,7 @@ test('errors quote no value, and the hints of a producer reach no prototype', as
   await app.client.queue('values').push({ task: 'strict', args: { n: 'secret' }, js });
   const ref = await task.enqueue({ n: 1 });
   const { errors } = await broker.drain();
-  assert.match(errors[0], /invalid arguments: the object has another type at n$/m);
+  assert.match(errors[0], /invalid arguments: n: rejected by the task's schema$/m);
   assert.equal((await ref.status()).resultError, 'invalid result: it has another type');
   assert.ok(!('polluted' in {}));
 });

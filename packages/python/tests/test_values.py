@@ -285,6 +285,13 @@ def test_the_hints_of_a_producer_spare_no_model_its_validation():
             task._signature.decode_arguments(job | {"types": types})
 
 
+def test_the_type_of_the_receiver_takes_precedence_over_a_hint():
+    text = stored(echo_task(App(), dict), "result", {"a": b"\xff"})
+    assert echo_task(App(), dict[str, float | Literal["_w=="]])._signature.decode_result(json.loads(text)) == {
+        "a": "_w=="
+    }
+
+
 def test_iterables_take_what_they_declare():
     for kind, value, read in [
         (Iterable[str], {"a": 1}, list.pop),

@@ -5,7 +5,7 @@ import { DeadLetter } from '../tasks/errors.ts';
 import { isLaneError } from '../values/classes.ts';
 import { allowsToJson, encode } from '../values/encoder.ts';
 import type { Stored } from '../values/hints.ts';
-import { withoutValues } from '../values/json.ts';
+import { placesOf } from '../values/json.ts';
 
 export function storable(value: unknown, use: 'step' | 'output', subject: string, schema?: StandardSchema): Stored {
   try {
@@ -20,6 +20,7 @@ export async function decoded(subject: string, decoding: Promise<unknown>): Prom
     return await decoding;
   } catch (error) {
     if (!(isLaneError(error) && error.code === 'bad_payload')) throw error;
-    throw new DeadLetter(withoutValues(subject, error));
+    const places = placesOf(error);
+    throw new DeadLetter(`${subject} has another type${places && ` at ${places}`}`);
   }
 }

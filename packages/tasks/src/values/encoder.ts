@@ -139,11 +139,12 @@ class Encoder {
     const isPlain =
       Object.getPrototypeOf(value) === Object.prototype && Object.getOwnPropertyNames(value).length === keys.length;
     if (isPlain || this.#use === 'output') return data;
-    for (const [key, { get, enumerable }] of hiddenProperties(value)) {
+    for (const [key, { get, set }] of hiddenProperties(value)) {
       if (get === undefined && this.#use !== 'step') continue;
       if (!this.#isInGetter) this.instance ??= data;
-      // A class declares no enumerable getters. An ORM adds them for lazy relations, which would start a query.
-      this.#getter(value, key, path, !enumerable);
+      // An ORM adds accessors for lazy relations, and reading one starts a query. Declared getters have this name.
+      const isAdded = set !== undefined && get?.name !== `get ${key}`;
+      this.#getter(value, key, path, !isAdded);
     }
     return data;
   }

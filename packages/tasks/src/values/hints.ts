@@ -24,8 +24,15 @@ export function define(owner: object, key: string | number, value: unknown, enum
 
 /** Like the getter of a class, it is not enumerable. */
 function defineGetter(owner: object, key: string | number, get: () => unknown): void {
-  const set = (value: unknown): void => define(owner, key, value);
-  Object.defineProperty(owner, key, { get, set, enumerable: false, configurable: true });
+  const accessors = {
+    get [key](): unknown {
+      return get();
+    },
+    set [key](value: unknown) {
+      define(owner, key, value);
+    },
+  };
+  Object.defineProperty(owner, key, { ...Object.getOwnPropertyDescriptor(accessors, key), enumerable: false });
 }
 
 const fromBase64 = (text: string): Uint8Array =>

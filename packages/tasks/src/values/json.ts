@@ -85,7 +85,5 @@ export function checkedValue(result: SchemaResult, subject: string): unknown {
 }
 
 /** A schema's messages may quote the value, and whoever reads a job's output can read its error, so only paths are kept. */
-export function withoutValues(subject: string, { issues }: LaneError): string {
-  const places = [...new Set(issues.map(pathOf))].filter((path) => path !== '');
-  return `${subject} has another type${places.length > 0 ? ` at ${places.join(', ')}` : ''}`;
-}
+export const placesOf = ({ issues }: LaneError): string =>
+  [...new Set(issues.map(pathOf))].filter((path) => path !== '').join(', ');

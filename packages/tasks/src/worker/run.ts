@@ -7,9 +7,10 @@ import type { Hook } from '../tasks/app.ts';
 import { DeadLetter, Suspended, TimeoutError } from '../tasks/errors.ts';
 import { resultErrorKey } from '../tasks/job-format.ts';
 import type { Runnable } from '../tasks/task.ts';
+import { isLaneError } from '../values/classes.ts';
 import { allowsToJson, encodeMarked } from '../values/encoder.ts';
 import { type Stored, unmarked } from '../values/hints.ts';
-import { isValidator, read } from '../values/json.ts';
+import { isValidator, placesOf, read } from '../values/json.ts';
 import type { RunningJob } from './running-job.ts';
 
 /** Apart from `cause`, which stays in its process, an outcome is JSON. */
@@ -114,7 +115,10 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
     throw new DeadLetter('invalid arguments: they must be an object');
   }
   if (isValidator(input) || js !== undefined) {
-    args = await decoded('invalid arguments: the object', read({ value: args, js }, input, 'arguments'));
+    args = await read({ value: args, js }, input, 'arguments').catch((error: unknown) => {
+      if (!(isLaneError(error) && error.code === 'bad_payload')) throw error;
+      throw new DeadLetter(`invalid arguments: ${placesOf(error) || 'the object'}: rejected by the task's schema`);
+    });
   }
   // After a slow hook or schema, another worker may have the job already.
   job.throwIfInterrupted();

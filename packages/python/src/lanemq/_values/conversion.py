@@ -25,9 +25,9 @@ from . import unset as _unset
 from .annotations import evaluate_in, real_date_classes, return_annotation
 from .differences import LOSES_ZONE, Difference, differences, dropped_keys
 from .encoding import JSON_CONFIG, UnfitValue, to_json
-from .libraries import is_api_model, is_row
-from .parts import has_fields, loaded, mapped, parts
-from .schemas import adapter_for, decode_json, has_serializer, nodes
+from .libraries import is_row
+from .parts import has_fields, loaded, parts
+from .schemas import adapter_for, as_parameters, decode_json, has_serializer, nodes
 
 # JSON keeps every string, boolean and finite number, but Python's parsers refuse a number with more digits.
 DIGITS_MAX = 4000
@@ -98,7 +98,7 @@ class Converter:
         try:
             return self._eager(self.adapter.validate_python(value, by_name=True))
         except ValidationError:
-            if (plain := _as_parameters(value)) is value:
+            if (plain := as_parameters(value)) is value:
                 if "generator" in self._node_types:
                     # Unlike the list that stands for it, an `Iterable` also takes a string or a dict.
                     with contextlib.suppress(ValidationError):
@@ -125,7 +125,8 @@ class Converter:
         if self._has_serializer and not failure:
             before = list(differences(value, received, place, is_serialized=True))
         try:
-            if hint := hints.describe(value, received, data, classes, is_exact=is_exact):
+            needs_hint = classes or any(each.text == LOSES_ZONE for each in before)
+            if hint := hints.describe(value, received, data, classes, is_exact=is_exact) if needs_hint else {}:
                 received = self.read(data, hint, use, call)
             elif failure:
                 raise failure
@@ -158,19 +159,28 @@ class Converter:
             except (AttributeError, LookupError, TypeError):
                 raise error from None  # Another program has written the hint.
             return self.validate(value)
-        return hints.restore(value, data, hint, None if use == "input" else classes)
+        if classes and use != "input":
+            exact = hints.restore(value, data, hint, classes)
+            try:
+                self.validate(exact)
+                return exact
+            except ValidationError:
+                # The receiver declares another type than the sender did.
+                value = self._eager(decode_json(self.adapter, text))
+        return hints.restore(value, data, hint, None)
 
     def decode(self, data: Any, use: Use = "input", hint: Any = None, call: Any = None) -> Any:
         """Reads JSON that has its marks inside."""
         if type(data) in self._unchanged and not hint:
             return data
-        data = _unset.without_result_keys(data)
-        hint = hint or _unset.hint_in(data)
+        marks: list[Any] = []
+        data = _unset.without_result_keys(data, marks)
+        hint = hint or _unset.hint_among(marks)
         try:
             value = self.read(data, hint, use, call)
         except pydantic_core.PydanticSerializationError:
             value = self.read(well_formed(data), hint, use, call)
-        for each in _unset.models_in(value, data):
+        for each in _unset.models_in(value, data) if marks else ():
             _unset.restore(each.model, getattr(each.data, "unset", None))
         return value
 
@@ -218,13 +228,6 @@ def _classes_in(call: functools.partial[Any] | None) -> Iterator[type]:
             yield from (each for each in (given, *get_args(given)) if isinstance(each, type))
 
 
-def _as_parameters(value: Any) -> Any:
-    """An API client takes a part of a response in place of a TypedDict, as in `messages.append(choice.message)`."""
-    if is_api_model(type(value)):
-        return value.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
-    return value if has_fields(type(value)) else mapped(value, _as_parameters)
-
-
 def well_formed(data: Any) -> Any:
     """Replaces lone surrogates, which JavaScript leaves when it cuts a string, and which Pydantic refuses."""
     if isinstance(data, str):
@@ -244,7 +247,7 @@ def without_values(error: Exception) -> str:
         # Only Pydantic's own errors have a URL. Some of them quote a tag, or the message of a validator or parser.
         is_safe = "url" in each and not each.get("ctx", {}).keys() & {"error", "tag", "encoding_error"}
         texts.append(f"{'.'.join(map(str, each['loc'])) or 'the value'}: {each['msg' if is_safe else 'type']}")
-    return "; ".join(texts)
+    return "validation error at " + "; ".join(texts)
 
 
 _converters: dict[tuple[Any, ...], Converter] = {}
@@ -315,8 +318,9 @@ def encode_event(name: str, value: Any) -> bytes:
         with contextlib.nullcontext() if isinstance(record, BaseModel) else contextlib.suppress(DeadLetter, ValueError):
             converter = converter_for(type(record))
             encoded = converter.encode(record, "input", "value")
-            found = [each for each in encoded.found if each.kind != "converted" or not converter._is_exact]
-            report(f"event {name!r}", found, "input")
+            if isinstance(record, BaseModel):
+                found = [each for each in encoded.found if each.kind != "converted" or not converter._is_exact]
+                report(f"event {name!r}", found, "input")
             needed += converter._declared if hints.has_class(encoded.hint) else []
     if needed:
         hint = hints.describe(

@@ -11,8 +11,8 @@ from typing import Any, Literal, NamedTuple
 
 from pydantic import BaseModel, Secret, SecretBytes, SecretStr
 
-from .libraries import as_builtin, columns_of, is_row
-from .parts import SCALARS, has_fields, origin_of, parts
+from .libraries import as_builtin, columns_of, is_row, origin_of
+from .parts import SCALARS, has_fields, is_json, parts
 from .unset import MarkedObject
 
 LOSES_ZONE = "would keep its UTC offset, but lose its time zone. Use a ZoneInfo, in a field of a model or dataclass."
@@ -39,6 +39,9 @@ class Difference(NamedTuple):
 def differences(sent: Any, received: Any, place: str, is_serialized: bool = False) -> Iterator[Difference]:
     """`is_serialized`: the type has a serializer of its own, whose changes are intended. Arguments have no `place`."""
     if type(sent) is type(received) and type(sent) in SCALARS and sent == received:
+        return
+    # Unlike `==`, `repr` tells the types of JSON's scalars apart.
+    if type(sent) in (dict, list) and is_json(sent) and repr(sent) == repr(received):
         return
     if has_fields(type(received)):
         yield from _of_objects(sent, received, place, is_serialized)

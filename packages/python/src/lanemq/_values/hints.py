@@ -25,13 +25,28 @@ from pydantic import BaseModel, PydanticUserError, RootModel
 from .._base.errors import ConversionWarning
 from .differences import differences, zone_of
 from .encoding import UnfitValue
-from .libraries import as_builtin, build_row, is_api_model, is_row, origin_of_row
-from .parts import SCALARS, field_keys, has_fields, loaded, located, origin_of, parts, with_parts
+from .libraries import as_builtin, build_row, database_of, is_api_model, is_row, origin_of
+from .parts import SCALARS, field_keys, has_fields, loaded, located, parts, with_parts
 from .schemas import adapter_of_class, decode_json
 
 Hint: TypeAlias = dict[str, Any]
 
-_STANDARD = (*SCALARS, bytes, dict, list, tuple, set, frozenset, deque, date, datetime, time, timedelta, Decimal, UUID)
+_STANDARD: tuple[type, ...] = (
+    *SCALARS,
+    bytes,
+    dict,
+    list,
+    tuple,
+    set,
+    frozenset,
+    deque,
+    date,
+    datetime,
+    time,
+    timedelta,
+    Decimal,
+    UUID,
+)
 
 
 def _name_of(kind: type) -> str:
@@ -70,7 +85,7 @@ def describe(sent: Any, received: Any, data: Any, classes: Classes | None, *, is
                 if kind is bytes and isinstance(data, str) and data.encode() == sent:
                     hint["utf8"] = True
                 if is_row(kind):
-                    hint["database"] = origin_of_row(sent)
+                    hint["database"] = database_of(sent)
                 built, _ = _build(kind, data, hint)
                 if parts(sent) or (type(received) is not kind and is_exact) or not _needs_class(sent, built, False):
                     received, is_exact = built, True

@@ -10,9 +10,14 @@ from typing import Any
 from pydantic import BaseModel
 
 
+def origin_of(kind: type) -> Any:
+    """Pydantic makes a subclass for each parametrization of a generic model."""
+    return getattr(kind, "__pydantic_generic_metadata__", {}).get("origin") or kind
+
+
 def is_api_model(kind: Any) -> bool:
     """The SDKs of OpenAI, Anthropic and others build responses without validation, since an API adds values."""
-    return isinstance(kind, type) and issubclass(kind, BaseModel) and is_of_api_client(kind)
+    return isinstance(kind, type) and issubclass(kind, BaseModel) and is_of_api_client(origin_of(kind))
 
 
 def is_of_api_client(kind: Any) -> bool:
@@ -45,7 +50,7 @@ def columns_of(row: Any) -> dict[str, Any]:
     }
 
 
-def origin_of_row(row: Any) -> str | None:
+def database_of(row: Any) -> str | None:
     """The alias of its database, or None if it is not saved."""
     if hasattr(row, "__mapper__"):
         return "default" if sys.modules["sqlalchemy"].inspect(row).has_identity else None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import dataclasses
 from collections import deque
@@ -12,16 +13,19 @@ from pydantic import BaseModel, RootModel
 
 from .libraries import columns_of, is_lazy, is_row
 
-SCALARS = frozenset({str, int, float, bool, type(None)})
+SCALARS: frozenset[type] = frozenset({str, int, float, bool, type(None)})
 
 
 def has_fields(kind: type) -> bool:
-    return issubclass(kind, BaseModel) or dataclasses.is_dataclass(kind)
+    return kind not in (dict, list) and (BaseModel in kind.__mro__ or dataclasses.is_dataclass(kind))
 
 
-def origin_of(kind: type) -> type:
-    """Pydantic makes a subclass for each parametrization of a generic model."""
-    return getattr(kind, "__pydantic_generic_metadata__", {}).get("origin") or kind
+def is_json(value: Any) -> bool:
+    """A quick test that spares the most common values the slower walks."""
+    if (kind := type(value)) not in (dict, list):
+        return kind in SCALARS
+    items = value.values() if kind is dict else value
+    return SCALARS.issuperset(map(type, items)) or all(map(is_json, items))
 
 
 def field_keys(kind: Any, data: Any = ()) -> dict[str, str]:
@@ -36,7 +40,7 @@ def field_keys(kind: Any, data: Any = ()) -> dict[str, str]:
 
 def parts(value: Any) -> Mapping[Any, Any]:
     """By field name, key or index. The members of a set have no fixed place."""
-    if isinstance(value, dict | Mapping):
+    if type(value) is dict or isinstance(value, Mapping):
         return value
     if isinstance(value, list | tuple | deque):
         return dict(enumerate(value))
@@ -91,6 +95,9 @@ def mapped(value: Any, convert: Callable[[Any], Any], *, in_place: bool = False)
 
 def loaded(value: Any, seen: dict[int, Any] | None = None) -> Any:
     """Replaces iterators and queries by lists. Reading the fields also loads an expired ORM row."""
+    with contextlib.suppress(RecursionError):
+        if seen is None and is_json(value):
+            return value
     seen = {} if seen is None else seen
     if id(value) in seen:
         return seen[id(value)][1]

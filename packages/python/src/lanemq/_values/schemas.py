@@ -15,6 +15,7 @@ from typing_extensions import TypeAliasType
 from .annotations import names_for_fields, real_date_classes
 from .encoding import JSON_CONFIG
 from .libraries import is_api_model, is_of_api_client
+from .parts import has_fields, mapped
 from .unset import models_in
 
 _NOT_SCHEMAS = ("default", "metadata", "expected", "members")
@@ -55,13 +56,25 @@ def _adjusted(node: dict[str, Any]) -> dict[str, Any]:
             else field | {"schema": {"type": "nullable", "schema": field["schema"]}}
             for name, field in node["fields"].items()
         }
-        return node | {"fields": fields, "extra_behavior": "allow"}
+        inner = _without_ref(node) | {"fields": fields, "extra_behavior": "allow"}
+        return dict(core_schema.no_info_after_validator_function(as_parameters, inner, ref=node.get("ref")))
     if node["type"] == "model" and is_api_model(origin := node.get("generic_origin")):
         # Pydantic would validate the fields of an instance that has another type argument.
-        model = {key: part for key, part in node.items() if key != "ref"}
+        model = _without_ref(node)
         given = core_schema.union_schema([core_schema.is_instance_schema(origin), model], mode="left_to_right")
         return dict(core_schema.json_or_python_schema(model, given, ref=node.get("ref")))
     return node
+
+
+def as_parameters(value: Any) -> Any:
+    """An API client takes a part of a response in place of a TypedDict, as in `messages.append(choice.message)`."""
+    if is_api_model(type(value)):
+        return value.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
+    return value if has_fields(type(value)) else mapped(value, as_parameters)
+
+
+def _without_ref(node: dict[str, Any]) -> dict[str, Any]:
+    return {key: part for key, part in node.items() if key != "ref"}
 
 
 def _is_node(schema: Any) -> bool:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from pydantic import BaseModel, RootModel
 
-from .parts import has_fields, located
+from .parts import SCALARS, has_fields, located
 
 RESULT_KEY = "lanemq-unset"
 
@@ -35,9 +35,11 @@ def models_in(value: Any, data: Any, pointer: str = "") -> Iterator[Located]:
         return
     if isinstance(value, BaseModel) and isinstance(data, dict):
         yield Located(value, data, pointer)
-    for key, part in parts_of(value, data):
-        if isinstance(data[key], dict | list):
-            yield from models_in(part, data[key], f"{pointer}/{str(key).replace('~', '~0').replace('/', '~1')}")
+    if isinstance(data, dict) and SCALARS.issuperset(map(type, data.values())):
+        return
+    for _, part, key, item in located(value, data):
+        if isinstance(item, dict | list):
+            yield from models_in(part, item, f"{pointer}/{str(key).replace('~', '~0').replace('/', '~1')}")
 
 
 def parts_of(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
@@ -89,13 +91,13 @@ def objects_in(data: Any) -> Iterator[dict[str, Any]]:
             pending += data
 
 
-def hint_in(data: Any) -> Any:
-    marks = (each.unset for each in objects_in(data) if isinstance(each, MarkedObject))
+def hint_among(marks: list[Any]) -> Any:
     return next((mark[-1] for mark in marks if isinstance(mark, list) and mark and isinstance(mark[-1], dict)), None)
 
 
-def without_result_keys(data: Any) -> Any:
-    """Moves each `RESULT_KEY` of a stored result out of sight, in place. Nesting may exceed the recursion limit."""
+def without_result_keys(data: Any, marks: list[Any] | None = None) -> Any:
+    """Moves each `RESULT_KEY` of a stored result out of sight, in place, and adds it to `marks`."""
+    # Nesting may exceed the recursion limit.
     root = [data]
     pending: list[Any] = [root]
     while pending:
@@ -104,6 +106,8 @@ def without_result_keys(data: Any) -> Any:
             if isinstance(item, dict) and RESULT_KEY in item:
                 item = parent[key] = MarkedObject(item)
                 item.unset = item.pop(RESULT_KEY)
+            if marks is not None and type(item) is MarkedObject:
+                marks.append(item.unset)
             if isinstance(item, dict | list):
                 pending.append(item)
     return root[0]
