@@ -19,7 +19,13 @@ function membersOf(value: object | null | undefined): string[] {
 }
 
 /** Names that a declaration file exports, types included. */
-function declaredNames(text: string): string[] {
+function declaredNames(file: string, packages: string): string[] {
+  const text = readFileSync(file, 'utf8');
+  const [, subpath] = /^export \* from '@lanemq\/tasks(.*)'/m.exec(text) ?? [];
+  if (subpath !== undefined) {
+    const { exports } = JSON.parse(readFileSync(join(packages, 'tasks/package.json'), 'utf8'));
+    return declaredNames(join(packages, 'tasks', exports[`.${subpath}`].import.types), packages);
+  }
   const listed = [...text.matchAll(/^export (?:type )?\{([^}]*)\}/gm)].flatMap(
     ([, list]) => list.match(/\w+(?=\s*(,|$))/g) ?? [],
   );
@@ -34,7 +40,7 @@ async function* exportsOf(directory: string): AsyncGenerator<string> {
     const types = join(directory, target.types ?? target.replace(/\.js$/, '.d.ts'));
     const specifier = join(name, subpath);
     const values = await load(file);
-    for (const key of declaredNames(readFileSync(types, 'utf8'))) {
+    for (const key of declaredNames(types, join(directory, '..'))) {
       if (!(key in values)) yield `type ${specifier} ${key}`;
     }
     for (const [key, value] of Object.entries(values)) {
@@ -59,7 +65,7 @@ function* helpNames(command: string, help: string): Generator<string> {
 
 export async function publicSurface(checkout: string): Promise<string[]> {
   const names: string[] = [];
-  for (const name of ['protocol', 'client', 'broker']) {
+  for (const name of ['protocol', 'client', 'tasks', 'broker']) {
     for await (const line of exportsOf(join(checkout, 'packages', name))) names.push(line);
   }
   const client = await load(join(checkout, 'packages/client/dist/mod.js'));
