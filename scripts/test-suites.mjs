@@ -43,6 +43,7 @@ const extended = [
   'tests/client/retried-push',
   'tests/client/processes',
   'tests/client/type',
+  'tests/e2e/command-line-flags',
   'tests/e2e/command-line-values',
   'tests/e2e/embedded-host',
   'tests/fuzz/mutated-requests',

@@ -26,6 +26,11 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
+    reason: 'Every read warns of a parameter that it ignores',
+    request: /\[unknown parameter\]$/,
+    accepts: /^\/headers\/lanemq-warning: was absent, now "the parameter limti /,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,
