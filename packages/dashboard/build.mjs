@@ -100,7 +100,7 @@ const withoutUnused = {
       contents: 'export const socketDispatcher = undefined',
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]shard-map\.js$/ }, () => ({
-      contents: 'export class ShardMap { learn() {} ofPartition() {} }',
+      contents: 'export class ShardMap { learn() {} ofPartition() {} } export function remember() {}',
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]host-fetch\.js$/ }, () => ({
       contents: 'export function hostFetch() { throw new Error("a browser cannot set Host") }',

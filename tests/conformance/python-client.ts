@@ -27,7 +27,7 @@ export const pythonForGuides = () =>
 
 /** The dependencies of the Python SDK, for a test that runs it from its sources. */
 export const pythonForSdk = () =>
-  pythonWith(['pydantic~=2.11', 'aiohttp~=3.12', 'httptools'], 'pydantic, aiohttp, httptools');
+  pythonWith(['pydantic~=2.11', 'httptools'], 'pydantic, httptools');
 
 /** The interpreter that has the packages, or why there is none. */
 async function pythonWith(packages: readonly string[], modules: string): Promise<PythonClient> {

@@ -1,6 +1,6 @@
 /**
  * Tells a broker's responses from those of a proxy, mainly by their bodies: Queen MQ has no header that identifies it,
- * and a proxy may strip LaneMQ's. `_responses.py` has the same rules, and both must pass `tests/client/retry-cases.json`.
+ * and a proxy may strip LaneMQ's. `responses.py` has the same rules, and both must pass `tests/client/retry-cases.json`.
  */
 import { LaneError } from '../errors.ts';
 

@@ -1,4 +1,4 @@
-/** The retry rules, without I/O. `_retry.py` has the same, and both must pass `tests/client/retry-cases.json`. */
+/** The retry rules, without I/O. `retry.py` has the same, and both must pass `tests/client/retry-cases.json`. */
 import type { LaneError } from '../errors.ts';
 
 /** Pauses double from `firstMs` to `capMs`. It ends after `triesMax`, or after `triesMin` once `forMs` have passed. */
