@@ -120,7 +120,11 @@ def kinds(draw, depth=3, leaves=LEAVES):
 def described(value):
     """Equal only for values that a program cannot tell apart."""
     if isinstance(value, BaseModel):
-        return type(value), described(vars(value)), value.model_fields_set
+        return (
+            value.__pydantic_generic_metadata__["origin"] or type(value),
+            described(vars(value)),
+            value.model_fields_set,
+        )
     if dataclasses.is_dataclass(value):
         return type(value), described(vars(value))
     if isinstance(value, dict):
@@ -290,6 +294,16 @@ def test_the_type_of_the_receiver_takes_precedence_over_a_hint():
     assert echo_task(App(), dict[str, float | Literal["_w=="]])._signature.decode_result(json.loads(text)) == {
         "a": "_w=="
     }
+
+
+def test_a_model_whose_class_cannot_be_found_keeps_its_fields():
+    class Local(Address):
+        street: str
+
+    converter = echo_task(App(), RootModel[Any])._signature._result
+    with pytest.warns(ConversionWarning, match="would arrive as dict"):
+        step = json.loads(b"{%s}" % converter.encode_returned(Local(street="a"), "step", "step", 2**20))
+    assert converter.decode(step["value"], "step", step.get("types")).root["street"] == "a"
 
 
 def test_iterables_take_what_they_declare():

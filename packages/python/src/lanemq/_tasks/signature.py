@@ -92,6 +92,8 @@ class Signature:
     def encode_result(self, value: Any) -> bytes:
         try:
             return self._result.encode_returned(value, f"task {self._name!r}", "result", RESULT_BYTES_MAX)
+        except TypeError:
+            raise  # Django reports an unsupported type by this class.
         except Exception as error:
             raise ValueError(without_values(error)) from None
 

@@ -60,6 +60,9 @@ class Classes:
         self._known = {_name_of(kind): kind for kind in (*_STANDARD, *declared)}
         self.allows_loaded = allows_loaded
 
+    def declares(self, name: str) -> bool:
+        return name in self._known
+
     def find(self, name: str) -> type | None:
         module, _, path = name.partition(":")
         found: Any = self._known.get(name)
@@ -80,7 +83,8 @@ def describe(sent: Any, received: Any, data: Any, classes: Classes | None, *, is
         sent = builtin
     if classes and _needs_class(sent, received, is_exact):
         for name in map(_name_of, type(sent).__mro__[:-1]):
-            if kind := classes.find(name):
+            # A base class would lose fields, so it counts only if it is declared.
+            if (name == _name_of(type(sent)) or classes.declares(name)) and (kind := classes.find(name)):
                 hint = {"class": name}
                 if kind is bytes and isinstance(data, str) and data.encode() == sent:
                     hint["utf8"] = True
