@@ -86,7 +86,7 @@ test('a deploy may reorder the keys in the arguments of children', async () => {
   assert.deepEqual(await ref.result(), [1]);
 });
 
-test('a value that the schema refuses is not stored, so a fix and a redrive can replace it', async () => {
+test('a value that the schema refuses does not finish its step, so a fix and a redrive can replace it', async () => {
   let calls = 0;
   const task = (await fresh()).task({ name: 'job' }, (_, job) =>
     job.step('ask', () => (calls++ === 0 ? { score: 'high' } : { score: 1 }), {
@@ -97,7 +97,13 @@ test('a value that the schema refuses is not stored, so a fix and a redrive can 
   await drain();
   const { queue, partition, key } = ref.address;
   const { entries } = await app.client.jobs.readLog({ queue, partition, id: key }, { kind: 'checkpoint' });
-  assert.ok(!JSON.stringify(entries).includes('high'), JSON.stringify(entries));
+  assert.deepEqual(
+    entries.map(({ name }) => name),
+    ['rejected:ask'],
+  );
+  await app.client.queue(queue).dlq().redrive();
+  await drain();
+  assert.deepEqual([await ref.result(), calls], [{ score: 1 }, 2]);
 });
 
 test('changing the value of a step does not change what a later call or run gets', async () => {
