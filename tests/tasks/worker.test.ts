@@ -1,8 +1,9 @@
 /** How a TypeScript worker starts, and how it reserves slots. What both SDKs share is in scenarios.json. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { limits } from '@lanemq/protocol';
 import { App } from '@lanemq/tasks';
 import { Worker, type WorkerOptions } from '@lanemq/tasks/worker';
 import { FaultyProxy } from '../client/faulty-proxy.ts';
@@ -61,6 +62,46 @@ test('a queue whose pops hang does not keep the slots from the others', async (t
   const [, task] = ['hanging', 'healthy'].map((name) => app.queue(name).task({ name }, () => name));
   await start({ concurrency: 1, strictOrder: true });
   for (const _ of range(3)) assert.equal(await (await task.enqueue()).result(), 'healthy');
+});
+
+test('on a slow network, a pop keeps its slots until it responds', async (t) => {
+  const { app, start } = setUp(t);
+  const send = fetch;
+  const popped: string[] = [];
+  t.mock.method(globalThis, 'fetch', async (url, init) => {
+    if (!url.includes('/pop/')) return send(url, init);
+    popped.push(url);
+    const response = await send(url, init);
+    await sleep(1200);
+    return response;
+  });
+  const tasks = ['far-high', 'far-low'].map((name) => app.queue(name).task({ name }, () => {}));
+  await app.enqueueMany(range(50).flatMap(() => tasks.map((task) => task.prepare())));
+  await start({ concurrency: 1, strictOrder: true });
+  const isReserved = (url: string) => url.includes('far-high') && !url.includes('wait=true');
+  await until(async () => popped.slice(-3).filter(isReserved).length === 3, 'only the first queue is asked');
+});
+
+test('jobs that fail together do not use up the reads that the broker runs at once', async (t) => {
+  const { app, start } = setUp(t);
+  const send = fetch;
+  let [runs, reading, most] = [0, 0, 0];
+  t.mock.method(globalThis, 'fetch', (url, init) => {
+    if (!url.includes('/peek')) return send(url, init);
+    most = Math.max(most, ++reading);
+    return send(url, init).finally(() => reading--);
+  });
+  const gate = new EventEmitter().setMaxListeners(0);
+  const task = app.queue('together').task({ name: 'fail', retries: 1, backoff: 1 }, async () => {
+    if (++runs % 30 === 0) gate.emit('open');
+    else await once(gate, 'open');
+    throw new Error('the database is down');
+  });
+  const jobs = await app.enqueueMany(range(30).map(() => task.prepare()));
+  await start({ concurrency: 30 });
+  for (const job of jobs) await assert.rejects(job.result(), /database is down/);
+  assert.equal(runs, 60);
+  assert.ok(most < limits.readsAtOnceMax, String(most));
 });
 
 for (const [concurrency, strictOrder] of [

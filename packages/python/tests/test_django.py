@@ -83,6 +83,27 @@ def test_the_backend_runs_tasks_and_reports_their_results(shop, lanemq):
 
 
 @needs_tasks
+@pytest.mark.parametrize(
+    ("options", "retried"),
+    # A worker of 0.7 sets the last limit for the task that has 25 retries.
+    [({"retryDelay": 5}, 0), ({"retryLimit": 2}, 2), ({"retrySchedule": [1, 2, 3]}, 3), ({"retryLimit": 25}, 0)],
+)
+def test_a_task_without_retries_is_retried_only_by_the_policy_of_its_queue(shop, lanemq, monkeypatch, options, retried):
+    from shop import tasks
+
+    from lanemq.django import worker_app
+
+    app = worker_app()
+    queue = app.queue("default")
+    monkeypatch.setattr(queue, "tasks", dict(queue.tasks))
+    queue.task(name="persistent", retries=25)(lambda: None)
+    lanemq.client.configure("default", **options)
+    tasks.fail.enqueue()
+    drained = lanemq.drain(app)
+    assert (drained.retried, drained.dead) == (retried, 1)
+
+
+@needs_tasks
 def test_the_worker_command_finds_the_tasks_of_installed_apps(shop, own):
     from shop import tasks
 

@@ -15,6 +15,7 @@ import subprocess
 import sys
 import threading
 import time
+from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
@@ -573,7 +574,7 @@ def test_a_job_and_those_who_wait_for_it_outlast_a_long_outage(tmp_path, own, ca
     asyncio.run(main())
 
 
-@pytest.mark.parametrize("status", [200, 404, 502, 503])
+@pytest.mark.parametrize("status", [200, 308, 400, 403, 404, 502])
 def test_a_worker_and_a_consumer_start_during_the_outage_of_a_proxy(broker, own, status):
     proxies, name, received = [own(Proxy(broker.url)) for _ in range(2)], f"early-{status}", []
     for proxy in proxies:
@@ -590,6 +591,49 @@ def test_a_worker_and_a_consumer_start_during_the_outage_of_a_proxy(broker, own,
 
     beside([Worker(app), Client(proxies[1].url).consume(name, received.append, group="other")], test)
     assert app.client.configure(name)["options"]["leaseTime"] == 7
+
+
+@pytest.mark.parametrize("strict_order", [False, True])
+def test_a_queue_whose_pops_hang_does_not_keep_the_slots_from_the_others(broker, own, strict_order):
+    proxy, hung, ended = own(Proxy(broker.url)), [], threading.Event()
+    app = App(proxy.url, timeout=600)
+    hanging, healthy = (app.queue(f"{name}-{strict_order}").task(name="work")(lambda: 1) for name in ("hanging", "ok"))
+
+    def hang(path, _):
+        if "/pop/queue/hanging" in path and "wait=true" not in path:
+            hung.append(path)
+            ended.wait()
+
+    def test():
+        try:
+            until(lambda: hung)
+            assert [healthy.enqueue().result(30) for _ in range(3)] == [1, 1, 1]
+        finally:
+            ended.set()
+
+    proxy.blocks = hang
+    hanging.enqueue()
+    beside([Worker(app, concurrency=1, strict_order=strict_order)], test)
+
+
+def test_a_retry_follows_the_schedule_although_the_broker_is_busy_with_reads(broker, own):
+    proxy = own(Proxy(broker.url))
+    proxy.page_path = "/api/v1/resources/queues/busy/partitions/"
+    proxy.page = (503, {}, b'{"code": "retry", "error": "16 large reads are running"}')
+    app, direct = App(proxy.url), Client(broker.url)
+    task = app.queue("busy", options={"retrySchedule": [600_000]}).task(name="fail", max_backoff="1h")(lambda: 1 / 0)
+    _, partition, key, _ = task.enqueue()._address
+
+    def due():
+        return direct.request("GET", f"{proxy.page_path}{partition}/messages/{key}/status")["nextDeliveryAt"]
+
+    def test():
+        until(lambda: proxy.pages_sent)
+        proxy.page = None
+        until(due)
+        assert datetime.fromisoformat(due()).timestamp() > time.time() + 60
+
+    beside([Worker(app)], test)
 
 
 def test_enqueue_many_keeps_its_order_under_a_lowered_body_limit(own, tmp_path):

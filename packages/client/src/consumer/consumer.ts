@@ -164,7 +164,7 @@ class Consumer<T> implements PoolMember {
     this.#pool = SlotPool.of(slots, job.options.pool);
     this.slots = this.#pool.isShared ? 0 : slots;
     this.#voice = new ConsumerVoice(job.context, job.target, job.options.onTrouble);
-    this.#fetcher = new Fetcher(job, this.#voice, {
+    this.#fetcher = new Fetcher(job, this.#pool, this.#voice, {
       onFetched: (fetched) => this.#accept(fetched),
       onFatal: this.#fail,
       onPollEnded: () => {

@@ -13,6 +13,7 @@ import type { ConsumerVoice } from './consumer-voice.ts';
 import { type AutopilotChoice, type PopSettings, type PopTarget, popMessages } from './pop.ts';
 import { PopSizer } from './pop-sizer.ts';
 import { PopStop } from './pop-stop.ts';
+import type { SlotPool } from './slot-pool.ts';
 import { checkStart } from './start-check.ts';
 
 /** The messages of one pop, and the facts of their lease. */
@@ -50,8 +51,6 @@ export interface FetcherEvents {
 const emptyPollPauseMillis = 100;
 const emptyPollPauseMillisMax = 1000;
 const unreachablePauseMillis = 1000;
-/** A pop that takes longer loses its slots of a shared pool, so that an unavailable queue does not stop the others. */
-const reservationMillis = 1000;
 
 export class Fetcher<T> {
   readonly sizer = new PopSizer();
@@ -65,7 +64,7 @@ export class Fetcher<T> {
   readonly #job: ConsumerJob<T>;
   readonly #voice: ConsumerVoice;
   readonly #events: FetcherEvents;
-  readonly #isShared: boolean;
+  readonly #pool: SlotPool;
   #hasMainPoll = false;
   /** Polls under way beside the main one. They never wait at the broker. */
   #promptPolls = 0;
@@ -87,7 +86,7 @@ export class Fetcher<T> {
   /** The first such poll does not wait: only its response has a name, and a broker that crashes sends none. */
   #needsName: boolean;
 
-  constructor(job: ConsumerJob<T>, voice: ConsumerVoice, events: FetcherEvents) {
+  constructor(job: ConsumerJob<T>, pool: SlotPool, voice: ConsumerVoice, events: FetcherEvents) {
     const { pop, settings, target } = job;
     this.#job = job;
     this.#needsName = !registers(target) && target.group !== null && pop.subscriptionMode !== 'all';
@@ -97,8 +96,8 @@ export class Fetcher<T> {
     this.choosesBatch = isAdaptive && pop.batch === 0;
     this.choosesWidth = isAdaptive && pop.partitions === null && target.partition === null;
     this.waitsAtBroker = pop.wait;
-    this.#isShared = job.options.pool !== undefined;
-    if (this.#isShared) this.#credits = 1;
+    this.#pool = pool;
+    if (this.#pool.isShared) this.#credits = 1;
   }
 
   /** True until a response has shown that the queue has nothing more to deliver. */
@@ -135,15 +134,15 @@ export class Fetcher<T> {
     // An explicit batch size also bounds what the application wants leased at a time.
     const prefetches = mayPrefetch && this.choosesWidth && this.choosesBatch;
     const prefetch = prefetches ? this.sizer.prefetch(slots, isPaced) : 0;
-    if (this.#isShared && !this.#hasMainPoll && !this.mayHaveBacklog) {
+    if (this.#pool.isShared && !this.#hasMainPoll && !this.mayHaveBacklog) {
       void this.#poll(this.#settingsOf(1, true, timeoutMillis), true, 0);
     }
     // At most one pop per slot: a consumer with one slot then never holds two redelivered messages.
-    while ((this.#isShared ? this.#promptPolls : this.polls.size) < Math.floor(settings.concurrency)) {
+    while ((this.#pool.isShared ? this.#promptPolls : this.polls.size) < Math.floor(settings.concurrency)) {
       let room = Math.min(free + prefetch, allowed) - this.expected;
       // Reserved slots need a response at once, even an empty one.
       const isUrgent = reserved > 0 && this.#promptPolls === 0;
-      const isMain = !this.#isShared && !this.#hasMainPoll && free > 0 && !isUrgent;
+      const isMain = !this.#pool.isShared && !this.#hasMainPoll && free > 0 && !isUrgent;
       if (isUrgent) room = Math.max(room, Math.min(reserved, allowed));
       else if (room <= 0 || (!isMain && this.#credits === 0)) return;
       // While the slots have work, wait until a wide pop is possible.
@@ -187,7 +186,7 @@ export class Fetcher<T> {
       this.#credits = 0;
       this.#events.onPollEnded();
     };
-    const timer = this.#isShared && !isMain ? setTimeout(expire, reservationMillis) : undefined;
+    const timer = this.#pool.isShared && !isMain ? setTimeout(expire, this.#pool.reservationMillis) : undefined;
     try {
       const popped = await this.#pop(asked, isMain, poll);
       if (popped !== null) {
@@ -217,6 +216,7 @@ export class Fetcher<T> {
       this.#emptyPoll = name ?? this.#emptyPoll;
       this.#needsName = false;
       this.#voice.answered();
+      if (!asked.wait) this.#pool.roundTripMillis = performance.now() - askedAtMs;
       const wasPrompt = performance.now() - askedAtMs < emptyPollPauseMillis;
       if (asked.wait && target.queue === '' && (messages.length === 0 || !wasPrompt)) this.waitsAtBroker = !wasPrompt;
       if (messages.length > 0) {

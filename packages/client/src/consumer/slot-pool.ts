@@ -36,6 +36,8 @@ export class SlotPool {
   readonly #size: number;
   /** By rank. Unless the order is strict, the one that was least recently given a slot is first. */
   readonly members = new Set<PoolMember>();
+  /** How long the latest pop that did not wait has taken. */
+  roundTripMillis = 0;
   #isScheduled = false;
 
   private constructor(size: number, options: PoolOptions | undefined) {
@@ -49,6 +51,11 @@ export class SlotPool {
     const pool = (options && pools.get(options)) ?? new SlotPool(size, options);
     if (options !== undefined) pools.set(options, pool);
     return pool;
+  }
+
+  /** A pop that takes longer loses its slots, so that an unavailable queue does not stop the others. */
+  get reservationMillis(): number {
+    return Math.min(1000 + 2 * this.roundTripMillis, 10_000);
   }
 
   /** False if prefetched messages would overtake others, or would wait while a slow handler has their slot. */

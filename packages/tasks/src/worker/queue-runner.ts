@@ -86,7 +86,8 @@ export class QueueRunner {
     this.#context = context;
     this.#client = context.app.client;
     this.slots = slots;
-    this.#retryPolicy = new RetryPolicy(context.control);
+    const hasDeclaredLimit = context.app.queues.get(name)?.options.retryLimit !== undefined;
+    this.#retryPolicy = new RetryPolicy(context.control, tasks, hasDeclaredLimit);
     this.#parents = new Parents(this.#client, (text) => context.log('warn', `queue ${name}: ${text}`));
   }
 

@@ -1,12 +1,26 @@
 /** Decides the retry of a failed job. The task's options come first, then the queue's, then the defaults. */
 import type { LaneClient } from '@lanemq/client';
+import { limits } from '@lanemq/protocol';
 import { defaultGroup } from '../tasks/job-format.ts';
 import type { Job, Runnable } from '../tasks/task.ts';
+import { within } from '../values/time.ts';
 
 const backoffMsDefault = 1000;
 const maxBackoffMsDefault = 60_000;
 /** The first failures of all jobs of a queue share one request for this long. */
 const sharedMs = 1000;
+/** How long a failed job waits for its turn to read. */
+const turnMsMax = 10_000;
+/** The broker refuses reads beyond its limit, also those of other clients. So they run in a few chains; these are their ends. */
+const chains: Promise<unknown>[] = Array(limits.readsAtOnceMax / 2).fill(Promise.resolve());
+
+function inTurn<T>(read: () => Promise<T>): Promise<T> {
+  const result = within(turnMsMax, chains.shift() as Promise<unknown>).then((isTurn) =>
+    isTurn ? read() : Promise.reject(new Error('the reads before it take too long')),
+  );
+  chains.push(result.catch(() => {}));
+  return result;
+}
 
 /** A job's earlier failures, and what its queue would do after the next. What could not be read is undefined. */
 interface RetryState {
@@ -37,10 +51,14 @@ function delayOf(
 
 export class RetryPolicy {
   readonly #client: LaneClient;
+  /** Workers before 0.8 raise the queue's limit to the highest of its tasks, which is not meant for the other tasks. */
+  readonly #raisedLimit: number | null;
   #first: { readonly state: Promise<RetryState>; readonly untilMs: number } | null = null;
 
-  constructor(client: LaneClient) {
+  constructor(client: LaneClient, tasks: readonly Runnable[], hasDeclaredLimit: boolean) {
     this.#client = client;
+    const most = Math.max(limits.backoffRetriesMax, ...tasks.map(({ retries }) => retries ?? 0));
+    this.#raisedLimit = hasDeclaredLimit ? null : most;
   }
 
   async retryOf(task: Runnable, message: Job['message']): Promise<Retry> {
@@ -48,7 +66,8 @@ export class RetryPolicy {
     const retryCount = Math.max(0, Math.min(message.deliveryAttempt, task.retries ?? Number.POSITIVE_INFINITY) - 1);
     const assumed: RetryState = { retryCount };
     const state = task.retries === 0 ? assumed : await this.#stateOf(message).catch(() => assumed);
-    const retryLimit = task.retries ?? state.retryLimit ?? undefined;
+    const queueLimit = state.retryLimit ?? undefined;
+    const retryLimit = task.retries ?? (queueLimit === this.#raisedLimit ? limits.backoffRetriesMax : queueLimit);
     const isExhausted = retryLimit !== undefined && state.retryCount >= retryLimit;
     // A delay would hold the lane even after the job's last failure.
     return { isExhausted, retryLimit, delayMs: isExhausted ? 0 : delayOf(task, state) };
@@ -61,9 +80,10 @@ export class RetryPolicy {
       if (state.retryCount >= deliveryAttempt) throw new Error('another worker has taken over the lane');
       return state;
     };
-    if (deliveryAttempt > 1) return read();
+    if (deliveryAttempt > 1) return inTurn(read);
     const nowMs = performance.now();
-    if (this.#first === null || nowMs > this.#first.untilMs) this.#first = { state: read(), untilMs: nowMs + sharedMs };
+    if (this.#first === null || nowMs > this.#first.untilMs)
+      this.#first = { state: inTurn(read), untilMs: nowMs + sharedMs };
     return this.#first.state;
   }
 }

@@ -20,6 +20,7 @@ _AHEAD_SECONDS = 0.025
 _AHEAD_MESSAGES_MAX = 256
 _PARTITIONS_MAX = 64
 _CONCURRENT_POPS_MAX = 4
+_RESERVATION_SECONDS_MAX = 10
 
 
 @dataclass(slots=True, eq=False)
@@ -29,6 +30,7 @@ class _Source:
     """The last pop was full, so the next ones need not wait."""
     is_parked: bool = False
     is_rate_limited: bool = False
+    overdue_pops: int = 0
     retry_at: float = 0.0
 
 
@@ -64,6 +66,7 @@ class Fetcher:
         self._expected = 0
         """Lanes that the pops under way will probably bring."""
         self._lane_depth = 1.0
+        self._round_trip = 0.0
         self._has_failed = False
 
     def fetch(self, slots: int, free: int, job_seconds: float) -> None:
@@ -84,13 +87,17 @@ class Fetcher:
                 return
             self._sources.remove(source)
             self._sources.append(source)
-            # After a failure no pop waits, so that the first response shows the end of an outage.
-            wait = 0 if source.has_backlog or self._has_failed else self.long_poll_seconds
-            self._start(source, min(capacity, _PARTITIONS_MAX), per_lane, wait, waits=not source.has_backlog)
+            width = min(capacity, _PARTITIONS_MAX)
+            if source.has_backlog:
+                self._reserve(source, width, per_lane)
+            else:
+                # After a failure no pop waits, so that the first response shows the end of an outage.
+                self._park(source, width, per_lane, 0 if self._has_failed else self.long_poll_seconds)
 
-    def pop_now(self, queue: str, lanes: int) -> asyncio.Task[None]:
+    async def pop_now(self, queue: str, lanes: int) -> None:
         source = next(each for each in self._sources if each.queue == queue)
-        return self._start(source, min(lanes, _PARTITIONS_MAX), 1, 0, waits=False)
+        if not source.overdue_pops:
+            await self._reserve(source, min(lanes, _PARTITIONS_MAX), 1).wait()
 
     def unwatched(self) -> list[_Source]:
         """The queues that have no long poll, and may get one."""
@@ -98,34 +105,57 @@ class Fetcher:
 
     def watch_all(self) -> None:
         for source in self.unwatched():
-            self._start(source, 1, 1, self.long_poll_seconds, waits=True)
+            self._park(source, 1, 1, self.long_poll_seconds)
 
     def _may_pop(self, source: _Source, now: float) -> bool:
         if now < source.retry_at:
             return False
         return self._prompt_pops < _CONCURRENT_POPS_MAX if source.has_backlog else not source.is_parked
 
-    def _start(self, source: _Source, width: int, per_lane: int, wait: float, *, waits: bool) -> asyncio.Task[None]:
-        if waits:
-            source.is_parked = True
-        else:
-            self._prompt_pops += 1
-            self._expected += width
-            self.occupied[source.queue] += width
-
-        def ended(pop: asyncio.Task[None]) -> None:
-            self._pops.discard(pop)
-            if waits:
-                source.is_parked = False
-            else:
-                self._prompt_pops -= 1
-                self._expected -= width
-                self.occupied[source.queue] -= width
+    def _park(self, source: _Source, width: int, per_lane: int, wait: float) -> None:
+        def ended(_: object) -> None:
+            source.is_parked = False
             self._on_pop_ended()
 
+        source.is_parked = True
+        self._start(source, width, per_lane, wait).add_done_callback(ended)
+
+    def _reserve(self, source: _Source, width: int, per_lane: int) -> asyncio.Event:
+        """Pops without waiting. An overdue pop loses its slots, or an unavailable queue would stop the others."""
+        released = asyncio.Event()
+
+        def count(pops: int) -> None:
+            self._prompt_pops += pops
+            self._expected += pops * width
+            self.occupied[source.queue] += pops * width
+
+        def release() -> None:
+            count(-1)
+            released.set()
+            self._on_pop_ended()
+
+        def expire() -> None:
+            source.has_backlog = False
+            source.overdue_pops += 1
+            release()
+
+        def ended(_: object) -> None:
+            timer.cancel()
+            if released.is_set():
+                source.overdue_pops -= 1
+                self._on_pop_ended()
+            else:
+                release()
+
+        count(1)
+        timer = runtime().loop.call_later(min(1 + 2 * self._round_trip, _RESERVATION_SECONDS_MAX), expire)
+        self._start(source, width, per_lane, 0).add_done_callback(ended)
+        return released
+
+    def _start(self, source: _Source, width: int, per_lane: int, wait: float) -> asyncio.Task[None]:
         pop = runtime().spawn(self._pop(source, width, per_lane, wait))
         self._pops.add(pop)
-        pop.add_done_callback(ended)
+        pop.add_done_callback(self._pops.discard)
         return pop
 
     async def _pop(self, source: _Source, width: int, per_lane: int, wait: float) -> None:
@@ -137,6 +167,8 @@ class Fetcher:
         asked_at = monotonic()
         try:
             response = await self._transport.send(Request("GET", route, wait=wait, is_background=True))
+            if not wait:
+                self._round_trip = monotonic() - asked_at
             if self.outage is not None:
                 log.info("the broker responds again")
             self.outage, self._has_failed = None, False
@@ -166,7 +198,7 @@ class Fetcher:
 
     async def close(self) -> None:
         """A response that is on its way holds leases, so it gets a moment to arrive."""
-        await until(lambda: not self._prompt_pops, 2)
+        await until(lambda: not self._prompt_pops and not any(each.overdue_pops for each in self._sources), 2)
         await until(lambda: not self._pops, 0.25)
         for pop in self._pops:
             pop.cancel()

@@ -112,7 +112,7 @@ class StrictPool(Pool):
             if free == 0:
                 self._filled_at = monotonic()
                 return
-            await asyncio.shield(self.fetcher.pop_now(self.slots.queues[rank], free))
+            await self.fetcher.pop_now(self.slots.queues[rank], free)
             await until(lambda: not self.arriving, math.inf)
             rank = min([rank + 1, *map(self._rank_of, self.waiting)])
         self.fetcher.watch_all()

@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import math
 import random
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
 from .._base.clock import monotonic
+from .._base.drivers import Limit
 from .._base.durations import Duration, seconds
 from .._base.errors import LaneError
 from .._client.message import DEFAULT_GROUP, Ack, Message
+from .._transport.resend import through_outage
 from .._transport.transport import Request, Transport
 from .._values.encoding import path
 
@@ -19,6 +22,15 @@ _BROKER_RETRIES_DEFAULT = 20
 _RETRIES_MAX = 1_000_000
 # The first failures of all jobs of a task share one request for this long.
 _SHARED_SECONDS = 1
+_READ_SECONDS_MAX = 10
+# The broker runs 16 reads of a tenant at once, and refuses further ones, also those of other clients.
+_reads = Limit(8)
+
+
+def raised_limit(policies: Iterable[RetryPolicy]) -> int | None:
+    """Workers before 0.8 raise a queue's limit to the highest of its tasks, which is not meant for the other tasks."""
+    most = max((policy._retries or 0 for policy in policies), default=0)
+    return most if most > _BROKER_RETRIES_DEFAULT else None
 
 
 class RetryPolicy:
@@ -29,11 +41,15 @@ class RetryPolicy:
         self._backoff = None if backoff is None else seconds(backoff)
         self._max_backoff = None if max_backoff is None else seconds(max_backoff)
         self._queue_has_limit = False
+        self._raised_limit: int | None = None
         self._first: tuple[asyncio.Task[dict[str, Any]], float] | None = None
 
-    def worker_started(self, *, queue_has_limit: bool) -> None:
+    def worker_started(self, queue_options: dict[str, Any], raised: int | None) -> None:
         self._first = None
-        self._queue_has_limit = queue_has_limit
+        self._queue_has_limit = (
+            bool(queue_options.get("retrySchedule")) or queue_options.get("retryLimit", raised) != raised
+        )
+        self._raised_limit = raised
 
     async def decide(self, transport: Transport, message: Message, ack: Ack) -> Ack:
         if not ack.is_retriable or self._retries == 0:
@@ -42,6 +58,8 @@ class RetryPolicy:
         # In doubt the job is retried, and the broker enforces the limit.
         failures = state.get("retryCount", min(message.attempt, self._retries or message.attempt) - 1)
         limit = self._retries or state.get("retryLimit")
+        if limit and not self._retries and limit == self._raised_limit:
+            limit = _BROKER_RETRIES_DEFAULT
         is_set = self._retries or self._queue_has_limit or limit not in (None, _BROKER_RETRIES_DEFAULT)
         # A broker before 0.8 ignores `retryLimit`, and would retry up to the queue's.
         if (self._retries and failures >= self._retries) or not (is_set or self.retries_by_default):
@@ -76,10 +94,17 @@ async def _peek(transport: Transport, message: Message) -> dict[str, Any]:
     route = path(
         "resources/queues/{}/partitions/{}/peek?limit=1&group={}", message.queue, message.partition, DEFAULT_GROUP
     )
+    request = Request("GET", route, timeout=5, is_background=True)
+
+    def raise_unless_busy(error: LaneError) -> None:
+        if error.code != "retry":
+            raise error
+
     try:
-        response = await transport.send(Request("GET", route, timeout=5, is_background=True))
+        async with asyncio.timeout(_READ_SECONDS_MAX), _reads.of_loop(asyncio.get_running_loop()):
+            response = await through_outage(lambda: transport.send(request), raise_unless_busy)
         state: dict[str, Any] = response["groups"][0]
-    except (LaneError, LookupError):
+    except (LaneError, LookupError, TimeoutError):
         return {}
     # Otherwise another worker has taken over the lane.
     return state if state["retryCount"] < message.attempt else {}

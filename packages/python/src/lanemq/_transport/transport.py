@@ -37,8 +37,6 @@ _PARKED_SECONDS = 0.5
 _FIRST_STEP = Step()
 # Without Accept-Encoding, a proxy may choose any coding.
 _DEFAULT_HEADERS = {"Content-Type": "application/json", "Accept-Encoding": "identity", "User-Agent": "lanemq-python"}
-# From a proxy, these point to the client's settings, and waiting would not help.
-_MISCONFIGURED_STATUSES = (301, 308, 400, 401, 403)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -256,7 +254,7 @@ class _Sender:
     ) -> tuple[LaneError, Literal["url", "request"] | None]:
         """Finds the cause of a response that is not a broker's: a wrong URL, a blocked request, or a lost route."""
         status = error.status
-        if not self._has_reached_broker and (not self.has_consumer or status in _MISCONFIGURED_STATUSES):
+        if not self._has_reached_broker and (not self.has_consumer or status == 401):
             error.args = (f"no broker responded at {address.url}, so check the URL and any proxy: {error}",)
             error.outcome_unknown = status < 300 or status == 303 or (status >= 400 and status != 401)
             return error, "url"

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from .._base.errors import LaneError
 from .._base.runtime import log
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
+from .._tasks.retry_policy import raised_limit
 from .._transport.resend import through_outage
 from .._values.encoding import path
 from .._values.job_format import SEPARATOR
@@ -22,8 +23,10 @@ async def declare_options(queue: Queue) -> dict[str, Any] | None:
     """Returns the options that are set at the broker, or None if it has refused the declared ones."""
     options = await _apply(f"the options of queue {queue.name!r}", lambda: _apply_options(queue))
     known = queue._options if options is None else options
-    for task in queue.tasks.values():
-        task._handler.retry_policy.worker_started(queue_has_limit=bool({"retryLimit", "retrySchedule"} & known.keys()))
+    policies = [task._handler.retry_policy for task in queue.tasks.values()]
+    raised = None if "retryLimit" in queue._options else raised_limit(policies)
+    for policy in policies:
+        policy.worker_started(known, raised)
     if options is not None:
         await _apply(f"the accounts of queue {queue.name!r}", lambda: _apply_accounts(queue, options))
     return options
