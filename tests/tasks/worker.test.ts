@@ -171,6 +171,16 @@ test('an application that boots again gets its new handlers, and other code cann
   assert.throws(() => queue.task({ name: 'own' }, () => 'other'), /already has a task/);
 });
 
+test('bound and wrapped handlers, whose source texts are equal, cannot take the name of another', async () => {
+  const queue = new App().queue('names');
+  const wrapped = (handler: () => number) => () => handler();
+  queue.task({ name: 'bound' }, Math.random.bind(Math));
+  queue.cron('@daily', { name: 'wrapped' }, wrapped(Math.random));
+  await Promise.resolve();
+  assert.throws(() => queue.task({ name: 'bound' }, Date.now.bind(Date)), /already has a task/);
+  assert.throws(() => queue.cron('@daily', { name: 'wrapped' }, wrapped(Date.now)), /already has a task/);
+});
+
 test('options and handlers that can have no effect are reported', async (t) => {
   const { app, warnings, start } = setUp(t, { handleSignals: true });
   await app.client.queue('unused').configure({ accountSeparator: '/' });

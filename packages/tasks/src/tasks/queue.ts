@@ -105,7 +105,7 @@ export class Queue {
     handler: Handler<Args, Returned>,
   ): Task<Input, Json<Returned>, Args, Returned>;
   task(options: Declaration, handler: Handler<unknown, unknown>): unknown {
-    return this.#add(options, handler).handler(handler);
+    return this.#add(this.task, options, handler).handler(handler);
   }
 
   /** Declares a task without its handler, for code that only enqueues. The worker's code calls `task.handler`. */
@@ -113,7 +113,7 @@ export class Queue {
     options: TaskOptions<Args, Input> & Partial<WithOutput<Returned, Result>>,
   ): Task<Input, Result, Args, Returned>;
   declare(options: Declaration): unknown {
-    return this.#add(options);
+    return this.#add(this.declare, options);
   }
 
   /** Declares a task without arguments that runs on a schedule, once however many workers declare it. */
@@ -123,9 +123,11 @@ export class Queue {
     handler: Handler<void, Returned>,
   ): Task<void, Json<Returned>, void, Returned> {
     // Runs share a lane, so that they never overlap.
-    const task = this.task({ lane: () => `cron${separator}${options.name}`, ...options }, handler);
+    const declaration = { lane: () => `cron${separator}${options.name}`, ...options } as Declaration;
+    const run = handler as Handler<unknown, unknown>;
+    const task = this.#add(this.cron, declaration, run).handler(run);
     this.crons.set(task.name, { cron: expression, timeZone });
-    return task;
+    return task as Task<void, Json<Returned>, void, Returned>;
   }
 
   /** A job that SQL or HTTP has enqueued, by its partition and `transactionId`. */
@@ -145,11 +147,11 @@ export class Queue {
     await queue.account(escapeAccount(account)).configure(settings);
   }
 
-  #add(options: Declaration, handler?: Handler<unknown, unknown>): Task {
+  #add(method: CallableFunction, options: Declaration, handler?: Handler<unknown, unknown>): Task {
     const declared = new Task(this, options);
     // Checks the remaining options before the name is taken.
     if (handler !== undefined) runnableOf(options, handler);
-    if (!this.registrations.add(`task ${declared.name}`, handler ?? Object.keys(options))) {
+    if (!this.registrations.add(`task ${declared.name}`, handler ?? Object.keys(options), method)) {
       throw new TypeError(`queue ${this.name} already has a task ${declared.name}`);
     }
     const task = this.tasks.get(declared.name) ?? declared;

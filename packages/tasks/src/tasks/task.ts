@@ -194,7 +194,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     checkOptions('handler()', options, runOptionNames);
     const given = Object.entries(options).filter(([, value]) => value !== undefined);
     const runnable = runnableOf({ ...this.declaration, ...Object.fromEntries(given) }, handler as Runnable['handler']);
-    if (!this.queue.registrations.add(`handler ${this.name}`, handler))
+    if (!this.queue.registrations.add(`handler ${this.name}`, handler, this.handler))
       throw new TypeError(`task ${this.name} already has a handler`);
     this.runnable = runnable;
     return this;
@@ -203,7 +203,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   /** Runs at least once for each job of this task that is dead-lettered, by a worker or by the broker. */
   onFailure(handler: (failure: Failure<Args>) => unknown): this {
     if (typeof handler !== 'function') throw new TypeError(`task ${this.name}: onFailure needs a function`);
-    if (!this.queue.registrations.add(`failure ${this.name}`, handler))
+    if (!this.queue.registrations.add(`failure ${this.name}`, handler, this.onFailure))
       throw new TypeError(`task ${this.name} already has a failure handler`);
     this.failureHandler = handler as (failure: Failure) => unknown;
     return this;
