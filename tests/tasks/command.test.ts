@@ -147,6 +147,17 @@ test('the programs of running jobs end with a worker that is killed', async () =
   }
 });
 
+test('a killed worker ends programs however they were started, unless they are detached', async (t) => {
+  const { worker, enqueue } = start();
+  await enqueue('start-programs');
+  const pids = (await worker.printed(/started ([\d ]+)\n/))[1].split(' ').map(Number);
+  t.after(() => pids.filter(isRunning).map((pid) => process.kill(pid, 'SIGKILL')));
+  const [detached, ...others] = pids;
+  worker.child.kill('SIGKILL');
+  await until(async () => !others.some(isRunning), 'the programs have ended');
+  assert.ok(isRunning(detached));
+});
+
 test('a program that a finished job has left running outlives the worker', async (t) => {
   const { worker, enqueue } = start();
   const pid = await (await enqueue('daemon')).result();

@@ -1,5 +1,5 @@
 /** The module that the tests of `lanemq worker` run. */
-import { spawn } from 'node:child_process';
+import { execSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { App, ChildProcessError } from 'lanemq/tasks';
@@ -47,6 +47,15 @@ const convert = () =>
   once(spawn('sh', ['-c', 'sleep 600 >/dev/null 2>&1 & echo "converting in $!"; wait'], { stdio: 'inherit' }), 'exit');
 queue.task({ name: 'convert' }, convert);
 queue.task({ name: 'convert-in-child', ...inProcess }, convert);
+queue.task({ name: 'start-programs' }, async () => {
+  const detached = spawn('sleep', ['600'], { stdio: 'ignore', detached: true });
+  const bare = spawn('sleep', ['600'], { stdio: 'ignore', env: {} });
+  await once(bare, 'spawn');
+  const orphan = Number(execSync('sleep 600 >/dev/null 2>&1 & echo $!'));
+  execSync(`echo started ${detached.pid} ${bare.pid} ${orphan} $$; exec sleep 600 >/dev/null 2>&1`, {
+    stdio: 'inherit',
+  });
+});
 queue.task({ name: 'daemon' }, () => spawn('sleep', ['600'], { stdio: 'ignore' }).pid);
 queue.task({ name: 'render', ...inProcess }, ({ until }, job) =>
   job.step('render', () => {

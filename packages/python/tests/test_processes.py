@@ -119,8 +119,8 @@ def test_output_streams_while_the_gil_is_held_and_programs_end_with_a_killed_wor
     jobs = [tasks.start_in_thread.enqueue(), tasks.start_in_process.enqueue()]
     pids = [next(each.chunks[-1] for each in job.output() if each.chunks != ["started"]) for job in jobs]
     worker.kill()
-    for attached, detached in pids:
-        until(lambda pid=attached: not is_running(pid))
+    for *attached, detached in pids:
+        until(lambda pids=attached: not any(map(is_running, pids)))
         assert is_running(detached)
         os.kill(detached, signal.SIGKILL)
     assert bystander.exit_code is None

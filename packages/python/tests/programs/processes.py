@@ -50,8 +50,13 @@ def spin_forever(job: Job) -> None:
 def start_programs(job: Job) -> None:
     signal_ignored = subprocess.Popen(["sh", "-c", "trap '' IO; echo; exec sleep 600"], stdout=subprocess.PIPE)
     signal_ignored.stdout.readline()
+    bare = subprocess.Popen(["sleep", "600"], env={})
+    forked = multiprocessing.get_context("fork").Process(target=time.sleep, args=[600])
+    forked.start()
     job.write("started")
-    job.write([signal_ignored.pid, subprocess.Popen(["sleep", "600"], start_new_session=True).pid])
+    job.write(
+        [signal_ignored.pid, bare.pid, forked.pid, subprocess.Popen(["sleep", "600"], start_new_session=True).pid]
+    )
 
 
 @queue.task

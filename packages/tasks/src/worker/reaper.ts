@@ -1,40 +1,72 @@
 /**
  * Ends the programs that running jobs have started, if the worker dies: they would go on beside the jobs' next runs. A second
- * process does that, and is started with the first such program. Jobs in child processes have a process group instead.
+ * process does that. It spares detached programs. Jobs in child processes have a process group instead.
+ *
+ * Node reports only programs that are started asynchronously. A worker that owns its process finds the others, and those whose
+ * parent has ended, by a mark in the environment that they inherit.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { existsSync, readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { current } from '../steps/step-runner.ts';
 
-/** Each line of its input lists process IDs. At the end of the input, it kills the last list, and on Linux their descendants. */
+const variable = '_LANEMQ_WORKER';
+
+/** Acts on the last line of its input. Without /proc, it finds only the listed programs, and not their descendants. */
 const program = `
 const { readdirSync, readFileSync } = require('node:fs');
 const attempt = (work) => { try { return work(); } catch {} };
-const parentOf = (pid) => attempt(() => Number(readFileSync('/proc/' + pid + '/stat', 'utf8').split(') ').pop().split(' ')[1]));
+const read = (pid, file) => attempt(() => readFileSync('/proc/' + pid + '/' + file, 'latin1')) ?? '';
+const stat = (pid, field) => Number(read(pid, 'stat').split(') ').pop().split(' ')[field]);
+const all = () => (attempt(() => readdirSync('/proc')) ?? []).map(Number).filter(Boolean);
+let last = { pids: [] };
 function kill(pid) {
+  const isDetached = last.session === null ? attempt(() => process.kill(-pid, 0)) : stat(pid, 3) !== last.session;
+  if (isDetached) return;
   attempt(() => process.kill(pid, 'SIGSTOP'));
-  for (const other of attempt(() => readdirSync('/proc')) ?? []) if (parentOf(other) === pid) kill(Number(other));
+  for (const other of all()) if (stat(other, 1) === pid) kill(other);
   attempt(() => process.kill(pid, 'SIGKILL'));
 }
-let pids = [];
 process.on('SIGTERM', () => {});
 require('node:readline').createInterface({ input: process.stdin })
-  .on('line', (line) => { pids = JSON.parse(line); })
-  .on('close', () => pids.forEach(kill));`;
+  .on('line', (line) => { last = JSON.parse(line); })
+  .on('close', () => {
+    last.pids.forEach(kill);
+    for (const pid of last.mark ? all() : [])
+      if (stat(pid, 3) === last.session && read(pid, 'environ').includes(last.mark)) kill(pid);
+  });`;
+/** An idle shell needs far less memory than Node. */
+const shell = ['/bin/sh', '-c', `trap '' TERM; while read -r line; do last=$line; done; echo "$last" | "$@"`, 'lanemq'];
+
+/** Null without /proc. */
+function ownSession(): number | null {
+  try {
+    return Number(readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ')[3]);
+  } catch {
+    return null;
+  }
+}
 
 export class Reaper {
   readonly #isRunning: (job: object) => boolean;
   /** Each program with its job. */
   readonly #programs = new Map<ChildProcess, object>();
-  #input: Socket | null = null;
+  readonly #session = ownSession();
+  #mark: string | null = null;
+  #process: ChildProcess | null = null;
 
-  constructor(isRunning: (job: object) => boolean) {
+  constructor(isRunning: (job: object) => boolean, ownsProcess: boolean) {
     this.#isRunning = isRunning;
     subscribe('child_process', this.#onProgram);
+    if (!ownsProcess || this.#session === null) return;
+    this.#mark = randomUUID();
+    process.env[variable] = this.#mark;
+    this.#send();
   }
 
-  /** Spares the programs of jobs that have ended, such as a server that is meant to stay. */
+  /** Forgets the programs of jobs that have ended. */
   update(): void {
     const { size } = this.#programs;
     for (const [child, job] of this.#programs) if (!this.#isRunning(job)) this.#programs.delete(child);
@@ -42,10 +74,12 @@ export class Reaper {
   }
 
   /** The programs of a job that could not be stopped stay watched until this process exits. */
-  close(): void {
+  close(hasRunningJobs: boolean): void {
     unsubscribe('child_process', this.#onProgram);
     this.update();
-    if (this.#programs.size === 0) this.#input?.end();
+    if (hasRunningJobs) return;
+    if (process.env[variable] === this.#mark) delete process.env[variable];
+    this.#process?.kill('SIGKILL');
   }
 
   readonly #onProgram = (message: unknown): void => {
@@ -62,22 +96,26 @@ export class Reaper {
   };
 
   #send(): void {
-    this.#input ??= this.#start();
-    this.#input?.write(`${JSON.stringify([...this.#programs.keys()].map(({ pid }) => pid))}\n`);
+    this.#process ??= this.#start();
+    const pids = [...this.#programs.keys()].map(({ pid }) => pid);
+    this.#process?.stdin?.write(`${JSON.stringify({ pids, session: this.#session, mark: this.#mark })}\n`);
   }
 
-  #start(): Socket | null {
+  #start(): ChildProcess | null {
     const env = { ...process.env, NODE_OPTIONS: '' };
     // The reaper is no program of the job in whose context it starts.
     unsubscribe('child_process', this.#onProgram);
     try {
-      const reaper = spawn(process.execPath, ['--eval', program], {
+      const [file, ...args] = [...(existsSync(shell[0]) ? shell : []), process.execPath, '--eval', program];
+      const reaper = spawn(file, args, {
+        cwd: '/',
         env,
         detached: true,
         stdio: ['pipe', 'ignore', 'ignore'],
       });
       reaper.on('error', () => {}).unref();
-      return (reaper.stdin as Socket).on('error', () => {}).unref();
+      (reaper.stdin as Socket).on('error', () => {}).unref();
+      return reaper;
     } catch {
       // The system is out of processes or memory. The next change tries again.
       return null;

@@ -114,6 +114,7 @@ export class Worker {
   #error: Error | null = null;
   #isInOutage = false;
   #isSweeping = false;
+  #ownsProcess = false;
   #sweepAtMs = 0;
   #tickedAtMs = 0;
   #blockedForMs = 0;
@@ -163,6 +164,7 @@ export class Worker {
       this.#stopping.abort();
     };
     for (const signal of signals) process.on(signal, onSignal);
+    this.#ownsProcess = true;
     this.start().catch(() => {});
     const error = await this.stopped;
     if (this.#running().length > 0) await this.#exit(1);
@@ -212,7 +214,10 @@ export class Worker {
     // Once the app's client has reached the broker, it takes a proxy's error page for an outage.
     await this.#whenAvailable(() => this.#probe(this.#app.client)).catch(() => {});
     this.#stopping.signal.throwIfAborted();
-    this.#reaper = new Reaper((job) => this.runners.some(({ running }) => running.has(job as RunningJob)));
+    this.#reaper = new Reaper(
+      (job) => this.runners.some(({ running }) => running.has(job as RunningJob)),
+      this.#ownsProcess,
+    );
     const consumers = this.runners.map((runner) => runner.consume().then(() => this.#stopping.abort(), this.#fail));
     this.#consumers = Promise.all(consumers);
     this.#state = 'ready';
@@ -417,7 +422,7 @@ export class Worker {
     for (const { task } of this.#running()) this.#log('error', `a job of task ${task} ignores its signal, and goes on`);
     this.#state = 'stopped';
     clearTimeout(this.#timer);
-    this.#reaper?.close();
+    this.#reaper?.close(this.#running().length > 0);
     await Promise.all([this.#control.close(), this.#processes?.close()]);
     await within(tickMs, Promise.resolve(this.#started));
     this.#server?.close().closeAllConnections();

@@ -1,7 +1,7 @@
 """On Linux, ends the programs that a worker's threads and coroutines have started, if the worker dies.
 
 Otherwise they would overlap with the retries of their jobs. The worker may share its process group with other programs,
-so its own are known by an inherited environment variable. This file is also the script that kills them.
+so its own are known by a mark that they inherit. This file is also the script that kills them.
 """
 
 from __future__ import annotations
@@ -14,9 +14,10 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
-_VARIABLE = "_LANEMQ_WORKER"
+# The mark is a random value of this limit, which Linux has ignored since 2.4.25. An environment variable would miss
+# programs that get their own environment, and forks, for which /proc shows the environment of the worker's start.
+_RLIMIT_LOCKS = 10
 
 
 @contextlib.contextmanager
@@ -25,37 +26,41 @@ def killing_orphans() -> Iterator[None]:
     if sys.platform != "linux" or not os.path.isfile(__file__):
         yield
         return
-    token = os.urandom(16).hex()
+    import resource
+
+    mark = int.from_bytes(os.urandom(4)) >> 2 | 1 << 30
     # An idle shell needs far less memory than an interpreter.
     command = ["/bin/sh", "-c", 'read line || exec "$@"', "lanemq", sys.executable, "-IS", __file__]
     with contextlib.ExitStack() as stack:
         try:
+            limits = resource.getrlimit(_RLIMIT_LOCKS)
+            resource.setrlimit(_RLIMIT_LOCKS, (mark, limits[1]))
+            stack.callback(resource.setrlimit, _RLIMIT_LOCKS, limits)
             watcher = subprocess.Popen(
-                [*command, token, str(os.getsid(0))], bufsize=0, stdin=subprocess.PIPE, start_new_session=True
+                [*command, str(mark), str(os.getsid(0))], bufsize=0, stdin=subprocess.PIPE, start_new_session=True
             )
-        except OSError as error:
+        except (OSError, ValueError) as error:
             logging.getLogger("lanemq").info("programs that jobs start will outlive a crash of the worker: %s", error)
         else:
             assert watcher.stdin is not None
             os.register_at_fork(after_in_child=watcher.stdin.close)
             stack.enter_context(watcher)
             stack.callback(watcher.kill)
-            os.environ[_VARIABLE] = token
-            stack.callback(os.environ.pop, _VARIABLE, None)
         yield
 
 
-def _kill_marked(token: str, session: int) -> None:
+def _kill_marked(mark: int, session: int) -> None:
     """A program in a session of its own is meant to outlive its parent."""
-    mark = f"{_VARIABLE}={token}".encode()
-    # A program may start another during a pass, and its environment is unreadable for a moment while it starts.
+    import resource
+
+    # A program may start another during a pass.
     for _ in range(3):
         for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
             with contextlib.suppress(OSError):
-                if os.getsid(pid) == session and mark in Path(f"/proc/{pid}/environ").read_bytes():
+                if os.getsid(pid) == session and resource.prlimit(pid, _RLIMIT_LOCKS)[0] == mark:
                     os.kill(pid, signal.SIGKILL)
         time.sleep(0.05)
 
 
 if __name__ == "__main__":
-    _kill_marked(sys.argv[1], int(sys.argv[2]))
+    _kill_marked(int(sys.argv[1]), int(sys.argv[2]))
