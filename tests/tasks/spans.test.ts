@@ -7,12 +7,32 @@ import { App, RetryLater } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
+import * as failing from './failing-processes.ts';
 
 class CardDeclined extends Error {}
 
+const exporter = new InMemorySpanExporter();
+new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+
+test('the span of a job in a child process has the type of its error', async (t) => {
+  const broker = await BrokerProcess.start();
+  process.env['LANEMQ_URL'] = broker.url;
+  const worker = new Worker(failing.app, { module: new URL('failing-processes.js', import.meta.url) });
+  t.after(async () => {
+    await worker.stop();
+    await failing.app.close();
+    await broker.dispose();
+  });
+  await worker.start();
+  for (const task of failing.tasks) {
+    await task.enqueue();
+    const span = () => exporter.getFinishedSpans().find(({ name }) => name === `process failing ${task.name}`);
+    await until(async () => span() !== undefined, 'the job has failed');
+    assert.equal(span().attributes['error.type'], task.name);
+  }
+});
+
 test("spans name their task and job, and report only the task's own errors", async (t) => {
-  const exporter = new InMemorySpanExporter();
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
   const broker = await BrokerProcess.start();
   const app = new App({ url: broker.url, logger: null, tracing: api });
   const greet = app.queue('mail').task({ name: 'greet' }, () => {});
