@@ -117,3 +117,16 @@ it('the SDK returns nothing from an older broker that ignores the account', asyn
   await using client = new LaneClient({ url: server.url, logger: null });
   await assert.rejects(client.admin.listMessages({ account: 'acme' }), /cannot filter .* by account/);
 });
+
+it('a read of one partition can also name it in ways that the route does not have', async () => {
+  await broker.client.request('POST', '/api/v1/push', {
+    json: { items: [{ queue: 'named', partition: 'a', payload: 1 }] },
+  });
+  for (const [path, status] of Object.entries({
+    'messages?queue=named&partition=a&partitionName=a&partitionId=1': 200,
+    'resources/queues/named/partitions/a/peek?lane=a': 200,
+    'messages?queue=named&partition=a&lane=b': 400,
+    'messages?queue=named&partition=&partitionId=1': 400,
+  }))
+    assert.equal((await broker.client.request('GET', `/api/v1/${path}`)).status, status, path);
+});

@@ -19,9 +19,15 @@ function declaredFor({ method, path, audit }: Route, query: string): readonly st
 export function ignoredFilter(route: Route, query: string, url = ''): string | null {
   const declared = declaredFor(route, query);
   if (declared === null) return null;
-  for (const [name, value] of new URLSearchParams(query)) {
+  const parameters = new URLSearchParams(query);
+  const partition = declared.includes('partition') ? parameters.get('partition') : null;
+  const [path] = url.split('?');
+  for (const [name, value] of parameters) {
     if (!customerFilter.test(name) || value === '' || declared.includes(name)) continue;
-    if (repeatsUrl(name, value, url.split('?')[0])) continue;
+    if (repeatsUrl(name, value, path)) continue;
+    // A query that is made from a message may name its one partition in several ways.
+    const isRepeated = value === partition || repeatsUrl('partition', value, path) || (partition && /id$/i.test(name));
+    if (isRepeated && /^(partition|lane)/i.test(name)) continue;
     return `this route cannot filter by ${name}${declared.length === 0 ? '' : ` (it has ${declared.join(', ')})`}`;
   }
   return null;
