@@ -119,11 +119,11 @@ def frozen_workers(root: Path, url: str, label: str) -> Iterator[None]:
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
         Path(folder, "node_modules").mkdir()
         Path(folder, "node_modules/lanemq").symlink_to(root / "packages/broker")
-        for program in PROGRAMS.glob("frozen_steps.*"):
+        for program in PROGRAMS.glob("frozen?steps.*"):
             shutil.copy(program, folder)
         for command in (
             [sys.executable, "-m", "lanemq", "worker", "frozen_steps:app"],
-            ["node", root / "packages/broker/bin/lanemq.js", "worker", "frozen_steps.mjs"],
+            ["node", root / "packages/broker/bin/lanemq.js", "worker", "frozen-steps.mjs"],
         ):
             worker = stack.enter_context(contextlib.closing(Process(command, env, cwd=folder)))
             stack.callback(lambda worker=worker: print(worker.output()))

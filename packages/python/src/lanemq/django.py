@@ -489,12 +489,21 @@ def _bind(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any
 def _account_and_lane(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> list[str | None]:
     named = _bind(task, args, kwargs)
     templates = [getattr(task, name, None) for name in ("account", "lane")]
-    if missing := set().union(*map(template_fields, templates)) - named.keys():
+    fields = set().union(*map(template_fields, templates))
+    if missing := fields - named.keys():
         raise TypeError(
             f"a decorator changes the arguments of {task.module_path}, "
             f"so pass {min(missing)!r} by name for its account or lane"
         )
+    # Most decorators change no arguments, so a call that fits both with and without a supplied one cannot be refused.
+    if args and fields - kwargs.keys() and hasattr(task.func, "__wrapped__") and len(args) + len(kwargs) < len(named):
+        _warn_of_positions(task.module_path, min(fields - kwargs.keys()))
     return [format_template(template, named) for template in templates]
+
+
+@functools.cache
+def _warn_of_positions(task: str, field: str) -> None:
+    log.warning("if a decorator of %s supplies an argument, its account or lane is wrong: pass %r by name", task, field)
 
 
 def _with_django_failure(task: tasks.Task[Any, Any], handler: Callable[[Failure], Any]) -> Callable[[Failure], object]:

@@ -1,4 +1,4 @@
-"""Jobs that end or are suspended in each way, with only the API of 0.7. `frozen_steps.mjs` has the same tasks."""
+"""Jobs that end or are suspended in each way, with only the API of 0.7. `frozen-steps.mjs` has the same tasks."""
 
 import os
 from datetime import datetime

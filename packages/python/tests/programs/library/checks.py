@@ -166,11 +166,14 @@ def test_a_step_cannot_write_in_a_transaction_that_outlasts_it(lanemq):
     assert "step 'create' writes" in tasks.reserve.job(around.id).status().error
 
 
-def test_a_decorator_can_supply_an_argument(lanemq):
+def test_a_decorator_can_supply_an_argument(lanemq, caplog):
     assert finished(lanemq, tasks.shelve.enqueue("Emma")).return_value == ["shelf", "Emma"]
     assert tasks.lend.job(tasks.lend.enqueue(reader="ann").id).account == "ann"
     with pytest.raises(TypeError, match="'reader' by name"):
         tasks.lend.enqueue("ann")
+    assert "by name" not in caplog.text
+    tasks.lend.enqueue("ann", 7)
+    assert "pass 'reader' by name" in caplog.text
 
 
 @pytest.mark.parametrize("priority", [0, 20])

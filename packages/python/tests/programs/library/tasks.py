@@ -126,7 +126,7 @@ def shelve(shelf, title):
 
 @task(account="{reader}", queue_name="loans")
 @with_shelf
-def lend(shelf, reader):
+def lend(shelf, reader, days=14):
     return [shelf, reader]
 
 
