@@ -289,6 +289,35 @@ def test_the_hints_of_a_producer_spare_no_model_its_validation():
             task._signature.decode_arguments(job | {"types": types})
 
 
+def test_data_that_looks_like_hints_stays_data(lanemq, app):
+    hint = {"parts": {"approved": {"class": "decimal:Decimal"}}}
+    form = {"lanemq-unset": [hint], "lanemq-unset~": '{"lanemq-unset":1}'}
+    value, seen = {"approved": 0, "form": form}, []
+
+    @app.queue("docs").task
+    async def work(job: Job) -> dict:
+        seen.extend([await job.step("a", lambda: value), await job.wait_for("form", timeout=60)])
+        return value
+
+    ref = work.enqueue()
+    ref.send("form", value)
+    lanemq.drain(app)
+    assert [repr(each) for each in (*seen, ref.result(), ref.status().result)] == [repr(value)] * 4
+    # Release 0.7 does not escape the key.
+    for use, data in [
+        ("result", {"approved": 0, "form": form}),
+        ("result", {"approved": 0, "lanemq-unset": [{"class": 7}]}),
+        ("step", {"approved": 0, **form}),
+    ]:
+        assert repr(work._signature._result.decode(data, use)["approved"]) == "0"
+
+
+def test_a_typed_dict_in_a_result_keeps_its_zones():
+    task = echo_task(App(), TypedDict("Meeting", {"at": datetime}))
+    text = stored(task, "result", {"at": datetime(2030, 1, 2, tzinfo=ZoneInfo("Europe/Zurich"))})
+    assert str(task._signature.decode_result(json.loads(text))["at"].tzinfo) == "Europe/Zurich"
+
+
 def test_the_type_of_the_receiver_takes_precedence_over_a_hint():
     text = stored(echo_task(App(), dict), "result", {"a": b"\xff"})
     assert echo_task(App(), dict[str, float | Literal["_w=="]])._signature.decode_result(json.loads(text)) == {

@@ -57,7 +57,7 @@ class Encoded:
         """The JSON with the names of the unset fields in it."""
         for located, names in self.unset:
             _unset.mark(located.data, names)
-        return self.text if self.data is None else pydantic_core.to_json(self.data)
+        return _unset.escaped(self.text if self.data is None else pydantic_core.to_json(self.data))
 
 
 class Converter:
@@ -175,7 +175,9 @@ class Converter:
             return data
         marks: list[Any] = []
         data = _unset.without_result_keys(data, marks)
-        hint = hint or _unset.hint_among(marks)
+        if marks and use != "step" and hints.has_class(hint := _unset.hint_among(marks)):
+            # Other writers do not escape the key, and an inner object may be a customer's, so it cannot name classes.
+            hint = _unset.hint_among([getattr(next(_unset.objects_in(data)), "unset", None)])
         try:
             value = self.read(data, hint, use, call)
         except pydantic_core.PydanticSerializationError:
@@ -196,14 +198,15 @@ class Converter:
             end = b',"types":' + to_json(encoded.hint)
         elif encoded.hint:
             # In a map, other readers would take the mark for an entry, so only a value that needs it has one there.
-            is_needed = hints.has_class(encoded.hint)
-            hosts = _unset.objects_in(encoded.data) if is_needed else _unset.records_in(valid, encoded.data)
+            has_only_typed_dicts = self._node_types.isdisjoint({"dict", "any", "model", "dataclass"})
+            takes_any = hints.has_class(encoded.hint) or (has_only_typed_dicts and "typed-dict" in self._node_types)
+            hosts = _unset.objects_in(encoded.data) if takes_any else _unset.records_in(valid, encoded.data)
             if (host := next(hosts, None)) is None:
                 found = encoded.found_without
             else:
                 _unset.mark(host, [encoded.hint])
         if len(text := encoded.marked() + end) > bytes_max and not hints.has_class(encoded.hint):
-            text, found = encoded.text, encoded.found_without
+            text, found = _unset.escaped(encoded.text), encoded.found_without
         report(owner, [*found, *(dropped_keys(value, valid) if "typed-dict" in self._node_types else ())], use)
         return start + text
 
@@ -335,7 +338,7 @@ def encode_event(name: str, value: Any) -> bytes:
         _unset.mark(host, [hint])
     elif hint:
         report(f"event {name!r}", [Difference("converted", "value", LOSES_ZONE)], "input")
-    return pydantic_core.to_json(data) if models or hint else text
+    return _unset.escaped(pydantic_core.to_json(data) if models or hint else text)
 
 
 def _outermost_records(value: Any) -> Iterator[Any]:

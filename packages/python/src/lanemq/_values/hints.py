@@ -145,7 +145,7 @@ def restore(value: Any, data: Any, hint: Any, classes: Classes | None, *, is_tru
     if not (hint and isinstance(hint, dict)):
         return value
     kind, is_valid = None, True
-    if classes and "class" in hint:
+    if classes and isinstance(hint.get("class"), str):
         if kind := classes.find(hint["class"]):
             value, is_valid = _build(kind, data, hint)
         elif classes.allows_loaded:

@@ -6,6 +6,8 @@ One such list may also hold the hint of the whole value, which release 0.7 then 
 
 from __future__ import annotations
 
+import re
+import secrets
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
@@ -14,6 +16,10 @@ from pydantic import BaseModel, RootModel
 from .parts import SCALARS, has_fields, located
 
 RESULT_KEY = "lanemq-unset"
+_RESERVED = re.compile(RESULT_KEY + "~*")
+_RESERVED_IN_JSON = re.compile(rb'(?<=[{,]")%s(?=":)' % _RESERVED.pattern.encode())
+# Holds a mark until `escaped` has moved the application's own keys out of the way.
+_PENDING_KEY = secrets.token_hex(16)
 
 
 class MarkedObject(dict[str, Any]):
@@ -64,7 +70,22 @@ def restore(model: BaseModel, names: object) -> None:
 
 def mark(data: dict[str, Any], entries: list[Any]) -> None:
     if entries:
-        data[RESULT_KEY] = sorted([*data.get(RESULT_KEY, ()), *entries], key=lambda each: isinstance(each, dict))
+        data[_PENDING_KEY] = sorted([*data.get(_PENDING_KEY, ()), *entries], key=lambda each: isinstance(each, dict))
+
+
+def escaped(text: bytes) -> bytes:
+    """Appends `~` to each key that would be read as a mark, and gives the real marks their key."""
+    if RESULT_KEY.encode() in text:
+        text = _RESERVED_IN_JSON.sub(rb"\g<0>~", text)
+    return text.replace(_PENDING_KEY.encode(), RESULT_KEY.encode())
+
+
+def _unescaped(data: dict[str, Any]) -> MarkedObject:
+    marked = MarkedObject(
+        (key[:-1] if _RESERVED.fullmatch(key) else key, item) for key, item in data.items() if key != RESULT_KEY
+    )
+    marked.unset = data.get(RESULT_KEY)
+    return marked
 
 
 def takes_mark(value: Any) -> bool:
@@ -103,9 +124,8 @@ def without_result_keys(data: Any, marks: list[Any] | None = None) -> Any:
     while pending:
         parent = pending.pop()
         for key, item in parent.items() if isinstance(parent, dict) else enumerate(parent):
-            if isinstance(item, dict) and RESULT_KEY in item:
-                item = parent[key] = MarkedObject(item)
-                item.unset = item.pop(RESULT_KEY)
+            if type(item) is dict and any(map(_RESERVED.fullmatch, item)):
+                item = parent[key] = _unescaped(item)
             if marks is not None and type(item) is MarkedObject:
                 marks.append(item.unset)
             if isinstance(item, dict | list):
