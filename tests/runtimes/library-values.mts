@@ -59,12 +59,17 @@ export const chat = queue.task({ name: 'chat', input }, async (args, job) => {
  * Checks a value as a step's, in the first run and in a replay, and as a result. As an argument, an event and output, it
  * is either checked too, or `refused` at the call.
  */
-async function everywhere<T>(make: () => T | PromiseLike<T>, check: (value: Json<T>) => unknown, refused?: RegExp) {
-  const [seen, made]: unknown[][] = [[], []];
+async function everywhere<T>(
+  make: () => T | PromiseLike<T>,
+  check: (value: Json<T>, isStep: boolean) => unknown,
+  refused?: RegExp,
+) {
+  const [seen, made, steps]: unknown[][] = [[], [], []];
   const child = queue.task({ name: randomUUID() }, () => made[0]);
   const parent = queue.task({ name: randomUUID(), retries: 0 }, async (_, job) => {
     const value = await job.step('a', async () => made[made.push(await make()) - 1]);
     seen.push(value);
+    steps.push(value);
     seen.push(...(await job.gather('child', [child.prepare()])));
     return value;
   });
@@ -90,14 +95,16 @@ async function everywhere<T>(make: () => T | PromiseLike<T>, check: (value: Json
   }
   assert.equal(made.length, 1);
   assert.ok(seen.length >= (refused ? 4 : 8));
-  for (const value of seen) await check(value as Json<T>);
+  for (const value of seen) await check(value as Json<T>, steps.includes(value));
 }
 
 await test('ai', async () => {
   const schema = z.object({ name: z.string(), founded: z.string() });
   await everywhere(
     () => generateText({ model, prompt: 'Where?', output: Output.object({ schema }) }),
-    (result) => {
+    (result, isStep) => {
+      assert.equal(result.steps[0].content.find((part) => part.type === 'text')?.text, text);
+      if (!isStep) return assert.throws(() => result.text, /text was not stored/);
       assert.deepEqual(
         [result.text, result.steps[0].text, result.output, result.usage.totalTokens],
         [text, text, city, 8],
@@ -113,9 +120,9 @@ await test('ai', async () => {
         prompt: 'Where?',
         tools: { final_result: failing },
       }),
-    (result) => {
-      assert.deepEqual(result.toolCalls[0].input, city);
-      assert.equal(String(result.content.find((part) => part.type === 'tool-error')?.error), 'Error: closed');
+    (result, isStep) => {
+      if (isStep) assert.deepEqual(result.toolCalls[0].input, city);
+      assert.equal(String(result.steps[0].content.find((part) => part.type === 'tool-error')?.error), 'Error: closed');
       assert.throws(() => result.output, /output was not stored/);
     },
     /error is a Error/,
@@ -201,8 +208,10 @@ await test('TypeORM', async (t) => {
   const queries = t.mock.method(source.logger, 'logQuery');
   await everywhere(
     () => source.manager.find(User),
-    ([user]) => {
-      assert.deepEqual([user, user.greeting], [{ id: 1, name: 'Ada' }, 'Dear Ada']);
+    ([user], isStep) => {
+      assert.deepEqual(user, { id: 1, name: 'Ada' });
+      if (isStep) assert.equal(user.greeting, 'Dear Ada');
+      else assert.throws(() => user.greeting, /greeting was not stored/);
       assert.throws(() => user.manager, /manager was not stored/);
     },
   );

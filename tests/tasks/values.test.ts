@@ -54,34 +54,92 @@ test('values that JSON lacks are restored, however they are nested', async () =>
   }
 });
 
-test('a getter gives its value or throws, and private fields stay inside the job', async () => {
+test('a getter of a step gives its value or throws', async () => {
   class Amount {
-    readonly #pin = 'secret';
+    readonly #currency = 'EUR';
     cents = 250;
-    get pin() {
-      return this.#pin;
-    }
-    get euros() {
-      return this.cents / 100;
+    get price() {
+      return { [this.#currency]: this.cents / 100 };
     }
     get copy() {
       return new Amount();
     }
     get later() {
-      return Promise.reject(new Error('unread'));
+      return [1, 2].map(() => Promise.reject(new Error('unread')));
     }
   }
-  const copies = await copiesOf(new Amount());
-  for (const copy of copies) {
-    assert.deepEqual([copy, copy.euros, copy.copy.cents], [{ cents: 250 }, 2.5, 250]);
-    assert.throws(() => copy.copy.euros, /euros was not stored/);
+  for (const copy of (await copiesOf(new Amount())).slice(0, 2)) {
+    assert.deepEqual([copy, copy.price], [{ cents: 250 }, { EUR: 2.5 }]);
+    assert.throws(() => copy.copy, /copy was not stored/);
     assert.throws(() => copy.later, /later was not stored/);
   }
-  assert.equal(copies[1].pin, 'secret');
-  assert.throws(() => copies[2].pin, /pin was not stored/);
-  const [, step, result] = await copiesOf(Array.from({ length: 1000 }, () => new Amount()));
-  assert.deepEqual([step[999].euros, result[999].cents], [2.5, 250]);
-  assert.throws(() => result[999].euros, /euros was not stored/);
+});
+
+class User {
+  static reads = 0;
+  id = 1;
+  get token() {
+    User.reads++;
+    return 'secret';
+  }
+}
+
+test('no getter is called for an argument, event or result, and reading it throws', async () => {
+  const task = queue.task({ name: 'users', input: typed<{ user: User }>() }, async ({ user }, job) => {
+    const event = await job.waitFor('user', { timeout: '1h' });
+    for (const copy of [user, event]) assert.throws(() => copy.token, /token was not stored/);
+    return new User();
+  });
+  const { reads } = User;
+  const ref = await task.enqueue({ user: new User() });
+  await ref.send('user', new User());
+  assert.deepEqual((await broker.drain()).errors, []);
+  const result = await ref.result();
+  assert.throws(() => result.token, /token was not stored/);
+  assert.equal(User.reads, reads);
+});
+
+test('a schema takes a getter that was not stored as absent', async () => {
+  const input = v.object({ id: v.number(), token: v.optional(v.string()) });
+  const ref = await queue.task({ name: 'optional', input }, (args) => args).enqueue(new User());
+  await broker.drain();
+  assert.deepEqual(await ref.result(), { id: 1 });
+});
+
+test('the getters of many rows do not vanish at the size limit', async () => {
+  const rows = Array.from({ length: 3000 }, () => new User());
+  for (const value of [rows, { ...rows }]) {
+    const [, step, result] = await copiesOf(value);
+    assert.equal(step[2999].token, 'secret');
+    assert.throws(() => result[2999].token, /token was not stored/);
+  }
+});
+
+test('a step does not store the connection or request behind a value', async () => {
+  // As in a response of Stripe's SDK, and in an error of Axios.
+  const lastResponse = new (class Response {
+    request = 'Bearer secret';
+  })();
+  const charge = Object.defineProperties({}, { lastResponse: { value: lastResponse }, requestId: { value: 'r1' } });
+  const error = Object.assign(new Error('declined'), { status: 402, config: { auth: 'secret' } });
+  const [, step] = await copiesOf({ charge, error });
+  assert.deepEqual([step.charge.requestId, step.error.status], ['r1', 402]);
+  assert.throws(() => step.charge.lastResponse, /lastResponse was not stored/);
+  assert.throws(() => step.error.config, /config was not stored/);
+});
+
+test('data that looks like hints stays data', async () => {
+  const js = ['getter', 'Date', 'missing'].map((kind) => [['approved'], kind, true]);
+  const value = { approved: false, form: { 'lanemq-unset': [{ js }], 'lanemq-unset~': 1 } };
+  for (const each of [value, { ...value, 'lanemq-unset': 1n }]) {
+    assert.deepEqual(await copiesOf(each), [each, each, each]);
+  }
+  // Release 0.7 and HTTP clients do not escape the key.
+  const ref = await queue.task({ name: 'form' }, (_, job) => job.waitFor('form', { timeout: '1h' })).enqueue();
+  const { partition, key: id } = ref.address;
+  await app.client.jobs.sendEvent({ queue: 'values', partition, id }, 'form', value);
+  await broker.drain();
+  assert.equal((await ref.result()).approved, false);
 });
 
 test('a schema may describe the plain JSON', async () => {

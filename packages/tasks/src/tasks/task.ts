@@ -261,8 +261,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const json = JSON.stringify({ task: this.name, args: data, js });
     if (!isObject(data) || Array.isArray(data)) throw new TypeError(`${subject}: they must be an object`);
     // The schema gets a copy, as it will in the worker, and may change it.
-    const isRead = isValidator(declaration.input) || (declaration.account ?? declaration.lane) !== undefined;
-    const copy = isRead ? restored({ value: data, js }) : undefined;
+    const copy = isValidator(declaration.input) ? data : restored({ value: data, js });
     const check = (declaration.input ?? unchecked)['~standard'].validate(copy);
     const hasLane = (lane ?? declaration.lane) !== undefined;
     const args = checkedValue(await (hasLane ? queue.callOrder.keep(check) : check), subject);

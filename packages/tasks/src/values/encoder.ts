@@ -1,6 +1,6 @@
 /** Converts a value to JSON and its hints. */
 import { LaneError, type StandardSchema } from '@lanemq/client';
-import { define, type Hint, isObject, markKey, type Path, type Stored } from './hints.ts';
+import { define, escapedKey, firstObject, type Hint, isObject, markKey, type Path, type Stored } from './hints.ts';
 import { isValidator } from './json.ts';
 
 /**
@@ -12,8 +12,23 @@ type Use = 'input' | 'output' | 'step' | 'result';
 /** A getter's string of this length is stored as a path if the value has it already. */
 const sharedLengthMin = 64;
 
-const tagOf = (value: unknown): string =>
-  isObject(value) ? Object.prototype.toString.call(value).slice(8, -1) : typeof value;
+function tagOf(value: unknown): string {
+  if (!isObject(value)) return typeof value;
+  if (Array.isArray(value)) return 'Array';
+  const text = Object.prototype.toString.call(value);
+  return text === '[object Object]' ? 'Object' : text.slice(8, -1);
+}
+
+/** Also works for the objects of another realm, as under Jest. */
+const isInstance = (value: object): boolean => Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) !== null;
+
+const distinct = (hints: readonly Hint[]): Hint[] => [
+  ...new Map(hints.map((hint) => [JSON.stringify(hint), hint])).values(),
+];
+
+/** Makes the hint of a missing property cover every object at its depth, such as the values of a map. */
+const widened = (hint: Hint): Hint =>
+  hint[1] === 'missing' ? [[...hint[0].slice(1).fill(null), ...hint[0].slice(-1)], 'missing'] : hint;
 
 const bytesOf = (value: unknown): number => new TextEncoder().encode(JSON.stringify(value)).length;
 
@@ -50,7 +65,7 @@ function hiddenProperties(value: object): Map<string, PropertyDescriptor> {
 class Encoder {
   readonly hints: Hint[] = [];
   /** The hints without the values of getters. */
-  readonly briefHints = new Map<string, Hint>();
+  readonly #briefHints: Hint[] = [];
   /** The first object that has hints of its own. No reader takes it for a map, so it can hold a mark. */
   instance: object | undefined;
   /** Why the JSON is wrong without the hints. */
@@ -58,20 +73,23 @@ class Encoder {
   readonly #use: Use;
   readonly #allowsToJson: boolean;
   readonly #subject: string;
+  readonly #isMarked: boolean;
   readonly #paths = new Map<unknown, Path>();
   readonly #ancestors: unknown[] = [];
   #isInGetter = false;
+  #isGetterLost = false;
   /** Inside a `Map` or the like, where no path leads once it is restored. */
   #isInForm = false;
 
-  constructor(use: Use, allowsToJson: boolean, subject: string) {
+  constructor(use: Use, allowsToJson: boolean, subject: string, isMarked = false) {
     this.#use = use;
+    this.#isMarked = isMarked;
     this.#allowsToJson = allowsToJson;
     this.#subject = subject;
   }
 
   get #keepsAll(): boolean {
-    return this.#isInGetter || this.#use === 'step' || this.#use === 'result';
+    return this.#use === 'step' || this.#use === 'result';
   }
 
   encode(value: unknown, parent: Path, key?: string | number): unknown {
@@ -101,7 +119,10 @@ class Encoder {
     const item =
       typeof Object(value).toJSON === 'function' ? Object(value).toJSON.call(value, String(path.at(-1) ?? '')) : value;
     if (Object.is(item, value)) {
-      if (tag === 'Object' || tag === 'Array') return this.#members(value as object, path);
+      // An instance behind a getter is often a client or connection, which holds credentials.
+      if (tag === 'Array' || (tag === 'Object' && !(this.#isInGetter && isInstance(item))))
+        return this.#members(item, path);
+      if (tag === 'Promise' && this.#isInGetter) item.catch(() => {});
     } else if (tag === 'Uint8Array' && item?.type === 'Buffer' && this.#keepsAll) {
       if (!this.#isInGetter) this.instance ??= item;
       this.#add([path, 'Buffer']);
@@ -120,21 +141,21 @@ class Encoder {
     const what =
       tag === 'number' || tag === 'undefined' ? String(value) : `a ${tag === 'Object' ? 'value with toJSON' : tag}`;
     this.#lose(path, what, form && [path, tag]);
-    // The other fields of an error often hold secrets.
+    // An object in an error is often the request, with its credentials.
     for (const key of tag === 'Error' ? Object.keys(value as Error) : []) {
-      if (!(key in Object(data))) this.#getter(value as Error, key, path, this.#use === 'step');
+      if (!(key in Object(data))) this.#getter(value as Error, key, path, !isObject(Object(value)[key]));
     }
     return data;
   }
 
   #members(value: object, path: Path): unknown {
-    if (Array.isArray(value)) return Array.from(value, (item, index) => this.encode(item, path, index) ?? null);
+    if (Array.isArray(value)) return [...value].map((item, index) => this.encode(item, path, index) ?? null);
     const data: Record<string, unknown> = {};
     const keys = Object.keys(value);
     for (const key of keys) {
       const item = this.encode(Reflect.get(value, key), path, key);
       if (key === '__proto__') define(data, key, item);
-      else if (item !== undefined) data[key] = item;
+      else if (item !== undefined) data[this.#isMarked ? escapedKey(key) : key] = item;
     }
     const isPlain =
       Object.getPrototypeOf(value) === Object.prototype && Object.getOwnPropertyNames(value).length === keys.length;
@@ -149,6 +170,7 @@ class Encoder {
     return data;
   }
 
+  /** Only a step calls it. Other values leave the job, and a getter may return a secret. */
   #getter(owner: object, key: string, parent: Path, isRead: boolean): void {
     const path = [...parent, key];
     // A getter may return a new object with the same getter.
@@ -156,19 +178,16 @@ class Encoder {
       this.hints.push([path, 'missing']);
       return;
     }
-    const brief: Hint = [path.map((part) => (typeof part === 'number' ? null : part)), 'missing'];
-    this.briefHints.set(JSON.stringify(brief), brief);
+    this.#briefHints.push([path.map((part) => (typeof part === 'number' ? null : part)), 'missing']);
     const count = this.hints.push([path, 'missing']);
-    if (!isRead) return;
+    if (!(isRead && this.#use === 'step')) return;
     const wasInForm = this.#isInForm;
     this.#isInGetter = this.#isInForm = true;
+    this.#isGetterLost = false;
     try {
-      // A proxy has no private fields, so their values stay inside the job.
-      const value = Reflect.get(owner, key, this.#use === 'step' ? owner : new Proxy(owner, {}));
-      if (tagOf(value) === 'Promise') value.catch(() => {});
-      if (value === undefined && Reflect.get(owner, key) !== undefined) return;
-      const data = this.encode(value, parent, key);
-      this.hints[count - 1] = data === undefined ? [path, 'getter'] : [path, 'getter', data];
+      const data = this.encode(Reflect.get(owner, key), parent, key);
+      if (this.#isGetterLost) this.hints.length = count;
+      else this.hints[count - 1] = data === undefined ? [path, 'getter'] : [path, 'getter', data];
     } catch {
       this.hints.length = count;
     } finally {
@@ -183,21 +202,26 @@ class Encoder {
     const message = `${this.#subject}: ${key ?? 'it'} is ${what}, which JSON cannot express`;
     const error = (): LaneError => new LaneError({ code: 'bad_payload', message });
     // With a promise or a stream, the work is not done yet.
-    if (!this.#keepsAll || (hint === undefined && (typeof key !== 'string' || /Promise|Stream|Generator/.test(what))))
-      throw error();
-    if (!this.#isInGetter) this.loss ??= error();
+    const isFatal = hint === undefined && (typeof key !== 'string' || /Promise|Stream|Generator/.test(what));
+    // In a getter the walk goes on, to handle the rejection of each promise that it has made.
+    if (this.#isInGetter) this.#isGetterLost ||= isFatal;
+    else if (isFatal || !this.#keepsAll) throw error();
+    else this.loss ??= error();
     this.#add(hint ?? [path, 'missing']);
   }
 
   #add(hint: Hint): void {
     this.hints.push(hint);
-    if (!this.#isInGetter) this.briefHints.set(JSON.stringify(hint), hint);
+    if (!this.#isInGetter) this.#briefHints.push(hint);
   }
 
   /** The fullest hints that fit. JSON that is right without them is never refused for their size. */
   hintsWithin(bytesLeft: number): readonly Hint[] | undefined {
-    const brief = [...this.briefHints.values()];
-    return [this.hints, brief].find((hints) => bytesOf(hints) <= bytesLeft) ?? (this.loss && brief);
+    if (this.#use === 'step' && bytesOf(this.hints) <= bytesLeft) return this.hints;
+    const brief = distinct(this.#briefHints);
+    if (bytesOf(brief) <= bytesLeft) return brief;
+    const wide = distinct(brief.map(widened));
+    return bytesOf(wide) <= bytesLeft || this.loss ? wide : undefined;
   }
 }
 
@@ -222,8 +246,6 @@ export function encode(
   return { value, js: encoder.hintsWithin(bytesMax - envelopeBytes - bytesOf(value)) };
 }
 
-const firstObject = (data: unknown): unknown => [data].flat(Number.POSITIVE_INFINITY).find(isObject);
-
 /** Like `encode`, for a result or event. It has no place beside it, so one of its objects holds the hints. */
 export function encodeMarked(
   original: unknown,
@@ -232,11 +254,11 @@ export function encodeMarked(
   subject: string,
   bytesMax = 2 ** 20,
 ): unknown {
-  const encoder = new Encoder(use, allowsToJson, subject);
+  const encoder = new Encoder(use, allowsToJson, subject, true);
   const value = encoder.encode(original, []);
   if (encoder.hints.length === 0) return value;
   const js = encoder.hintsWithin(bytesMax - envelopeBytes - bytesOf(value));
-  const host = encoder.instance ?? firstObject(value);
+  const host = encoder.loss ? firstObject(value) : encoder.instance;
   if (!isObject(host)) throw encoder.loss;
   if (js !== undefined) host[markKey] = [{ js }];
   return value;

@@ -1,6 +1,6 @@
 /** Hints travel beside a value's JSON, and restore what JSON lacks: getters, and values such as a `bigint` or a `Map`. */
 
-/** Null stands for every index of an array. */
+/** Null stands for every index or key. */
 export type Path = readonly (string | number | null)[];
 
 /** `getter` has the getter's value, `same` the path of an equal part, and `missing` nothing. Other kinds name a type. */
@@ -13,6 +13,11 @@ export interface Stored {
 
 /** In a result or event, it lists the unset fields of a Python model, and hints. Release 0.7 hides it too. */
 export const markKey = 'lanemq-unset';
+
+const isReserved = (key: string): boolean => key.startsWith(markKey) && /^~*$/.test(key.slice(markKey.length));
+
+/** Keeps a key of the application's data from being read as a mark. */
+export const escapedKey = (key: string): string => (isReserved(key) ? `${key}~` : key);
 
 export const isObject = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null;
@@ -74,9 +79,9 @@ function apply(root: { value: unknown }, [path, kind, detail]: Hint): void {
   for (const owner of partsAt(root, ['value', ...path].slice(0, -1)).filter(isObject)) {
     const revive = revivers.get(kind);
     if (kind === 'missing') {
-      if (path.includes(null) && Object.hasOwn(owner, key)) continue;
+      if (Object.getOwnPropertyDescriptor(owner, key)?.enumerable || (Array.isArray(owner) && key in owner)) continue;
       defineGetter(owner, key, () => {
-        const cause = 'its getter threw, or it is private, too large or not data';
+        const cause = 'it is a getter outside a step, threw, is too large or is not plain data';
         throw new TypeError(`${key} was not stored: ${cause}. Copy what you need from it into a plain object`);
       });
     } else if (kind === 'getter') {
@@ -106,16 +111,28 @@ export function restored({ value, js }: Stored): unknown {
 }
 
 const hasMark = (value: unknown): boolean =>
-  isObject(value) && (markKey in value || Object.values(value).some(hasMark));
+  Array.isArray(value)
+    ? value.some(hasMark)
+    : isObject(value) && Object.keys(value).some((key) => isReserved(key) || hasMark(value[key]));
+
+export const firstObject = (data: unknown): unknown => [data].flat(Number.POSITIVE_INFINITY).find(isObject);
 
 /** Separates a result or event from its marks, and leaves it unchanged. */
 export function unmarked(marked: unknown): Stored {
   if (!hasMark(marked)) return { value: marked };
+  const outermost = firstObject(marked);
   let js: Stored['js'];
-  const text = JSON.stringify(marked, (key, part) => {
-    if (key !== markKey) return part;
-    js ??= part?.[0]?.js;
-    return undefined;
-  });
-  return { value: JSON.parse(text), js };
+  function clean(part: unknown): unknown {
+    if (Array.isArray(part)) return part.map(clean);
+    if (!isObject(part)) return part;
+    const { [markKey]: mark, ...members } = part;
+    const hints = Object(mark)[0]?.js;
+    // Other writers do not escape the key, and an inner object may be a customer's, so it cannot replace data.
+    if (Array.isArray(hints))
+      js ??= part === outermost ? hints : hints.filter((hint) => ['missing', 'Buffer'].includes(hint?.[1]));
+    return Object.fromEntries(
+      Object.entries(members).map(([key, item]) => [isReserved(key) ? key.slice(0, -1) : key, clean(item)]),
+    );
+  }
+  return { value: clean(marked), js };
 }
