@@ -12,7 +12,7 @@ import { until } from '../e2e/clock.ts';
 
 let broker: BrokerProcess;
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.start({ args: ['--shards', '2'] });
 });
 after(() => broker.dispose());
 
@@ -150,6 +150,20 @@ for (const status of [404, 403, 502, 200]) {
     await worker.stop();
   });
 }
+
+test('a refused separator leaves the other options, and a failure queue gets its own', async (t) => {
+  const { app, warnings, start } = setUp(t);
+  await app.client.queue('spread').configure({ spread: 2 });
+  app
+    .queue('spread', { lease: '7s', perAccount: { backlog: 1 } })
+    .task({ name: 'one' }, () => 1)
+    .onFailure(() => {});
+  app.queue('spread.on-failure', { lease: '8s' });
+  await start();
+  const leaseOf = async (name: string) => (await app.client.queue(name).configure()).options.leaseTime;
+  assert.deepEqual([await leaseOf('spread'), await leaseOf('spread.on-failure')], [7, 8]);
+  assert.match(warnings.join(), /accounts in queue spread were not applied/);
+});
 
 test('an application that boots again gets its new handlers, and other code cannot take a name', async (t) => {
   const { app, start } = setUp(t);

@@ -13,7 +13,11 @@ export async function applyOptions(
   declared: QueueOptionChanges,
 ): Promise<QueueConfiguration['options']> {
   const queue = client.queue(name);
-  const { options, setOptions = [] } = await queue.configure(declared);
+  const { options, setOptions = [] } = await queue.configure(declared).catch((error) => {
+    // The separator of a spread or very large queue is fixed, which must not cost the queue its other options.
+    if (error.status !== 409 || declared.accountSeparator === undefined) throw error;
+    return queue.configure(Object.fromEntries(Object.entries(declared).filter(([name]) => !/account/i.test(name))));
+  });
   const isSet = (option: string): boolean => setOptions.includes(option) || option in declared;
   const defaults: Record<string, number> = {};
   if (!retentionOptions.some(isSet)) defaults['forgetAfterSeconds'] = forgetSecondsDefault;

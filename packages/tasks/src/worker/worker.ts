@@ -287,11 +287,12 @@ export class Worker {
     const rank = this.runners.length;
     const add = async (name: string, tasks: readonly Runnable[], source: Queue | null) => {
       const runner = new QueueRunner(context, name, tasks, slots, source === null);
+      const declared = this.#app.queues.get(name)?.options ?? {};
       const options = await this.#apply(`the options of queue ${name}`, () =>
-        applyOptions(this.#control, name, source?.options ?? {}),
+        applyOptions(this.#control, name, declared),
       );
       runner.resultSeconds = options?.forgetAfterSeconds || queue.forgetSeconds;
-      runner.hasMaxDeliveries = Number((options ?? source?.options)?.maxDeliveries) > 0;
+      runner.hasMaxDeliveries = Number((options ?? declared).maxDeliveries) > 0;
       // Failure handlers rank before their queue, whose backlog would otherwise starve them in strict order.
       this.runners.splice(rank, 0, runner);
       return options;
