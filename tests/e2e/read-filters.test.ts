@@ -69,13 +69,13 @@ it('a declared parameter changes the response', async () => {
   assert.equal(timers?.warning, 'the parameter prefix is ignored without mode=count');
 });
 
-it("a filter for one customer's data is declared or refused, and any other parameter gets at least a warning", async () => {
+it('a filter by account is declared or refused, and any other parameter gets at least a warning', async () => {
   const silent: string[] = [];
   for (const { key, query, get } of reads) {
     for (const name of ['account', 'account_id', 'partition', 'lane', 'where', 'queue', 'colour']) {
       if (query.includes(name)) continue;
       const { status, warning } = await get({ [name]: 'zzz' });
-      if (status !== 400 && !(/queue|colour/.test(name) && warning.includes(name))) silent.push(`${key} ${name}`);
+      if (status !== 400 && !(!name.startsWith('account') && warning.includes(name))) silent.push(`${key} ${name}`);
     }
   }
   assert.deepEqual(silent, []);
@@ -116,17 +116,4 @@ it('the SDK returns nothing from an older broker that ignores the account', asyn
   });
   await using client = new LaneClient({ url: server.url, logger: null });
   await assert.rejects(client.admin.listMessages({ account: 'acme' }), /cannot filter .* by account/);
-});
-
-it('a read of one partition can also name it in ways that the route does not have', async () => {
-  await broker.client.request('POST', '/api/v1/push', {
-    json: { items: [{ queue: 'named', partition: 'a', payload: 1 }] },
-  });
-  for (const [path, status] of Object.entries({
-    'messages?queue=named&partition=a&partitionName=a&partitionId=1': 200,
-    'resources/queues/named/partitions/a/peek?lane=a': 200,
-    'messages?queue=named&partition=a&lane=b': 400,
-    'messages?queue=named&partition=&partitionId=1': 400,
-  }))
-    assert.equal((await broker.client.request('GET', `/api/v1/${path}`)).status, status, path);
 });

@@ -5,8 +5,9 @@ import { repeatsUrl } from './parameter-names.ts';
 
 type Route = Readonly<Record<'method' | 'path' | 'audit', string>>;
 
-/** Applications select one customer's data with these, so ignoring one would show that of all others. */
-const customerFilter = /^((account|partition|lane)(_?(id|name))?|accounts|where)(\[\])?$/i;
+/** Ignoring one of these would show the data of all other customers. */
+const accountFilter = /^account(_?(id|name)|s)?(\[\])?$/i;
+const customerFilter = /^(account|partition|lane|where)/i;
 const warningsMax = 5;
 
 /** The parameters of the route; null unless the request is a read of the API with a query. */
@@ -19,15 +20,10 @@ function declaredFor({ method, path, audit }: Route, query: string): readonly st
 export function ignoredFilter(route: Route, query: string, url = ''): string | null {
   const declared = declaredFor(route, query);
   if (declared === null) return null;
-  const parameters = new URLSearchParams(query);
-  const partition = declared.includes('partition') ? parameters.get('partition') : null;
   const [path] = url.split('?');
-  for (const [name, value] of parameters) {
-    if (!customerFilter.test(name) || value === '' || declared.includes(name)) continue;
+  for (const [name, value] of new URLSearchParams(query)) {
+    if (!accountFilter.test(name) || value === '' || declared.includes(name)) continue;
     if (repeatsUrl(name, value, path)) continue;
-    // A query that is made from a message may name its one partition in several ways.
-    const isRepeated = value === partition || repeatsUrl('partition', value, path) || (partition && /id$/i.test(name));
-    if (isRepeated && /^(partition|lane)/i.test(name)) continue;
     return `this route cannot filter by ${name}${declared.length === 0 ? '' : ` (it has ${declared.join(', ')})`}`;
   }
   return null;

@@ -208,6 +208,9 @@ export function ackItems(
     const text = "ack ignores suspend unless the status is 'retry', and untilEvents without suspend";
     log.warnOnce('option.ignored', text, { option: 'suspend' });
   }
+  if (retryLimit !== undefined && !items.some((item) => item.status === 'failed')) {
+    log.warnOnce('option.ignored', "ack ignores retryLimit unless the status is 'failed'", { option: 'retryLimit' });
+  }
   if (delayMs === undefined) return items;
   const delay = { delayMs: wholeDelay(delayMs) };
   const isReturned = (item: AckItem): boolean => item.status === 'failed' || item.status === 'retry';
