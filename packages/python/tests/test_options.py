@@ -166,6 +166,14 @@ def test_an_option_that_cannot_apply_is_logged(caplog, option):
     assert re.search(f"{option}.* has no effect", caplog.text)
 
 
+@pytest.mark.parametrize("options", [{}, {"retries": 1}, {"retries": 5}])
+def test_retries_that_the_broker_cuts_short_are_logged(lanemq, app, caplog, options):
+    app.queue("x", options={"maxDeliveries": 2}).task(**options)(lambda: 1 / 0).enqueue()
+    lanemq.drain(app)
+    assert "was dead-lettered" in caplog.text
+    assert ("may have had retries left" in caplog.text) == (options == {"retries": 5})
+
+
 def test_the_options_of_a_failure_queue_apply(lanemq, app):
     app.queue("x").task(lambda: None).on_failure(lambda _: None)
     app.queue("x.on-failure", lease=7)

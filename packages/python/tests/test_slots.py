@@ -1,5 +1,6 @@
 """Queues with slots of their own, and strict order."""
 
+import asyncio
 import threading
 import time
 from collections import Counter
@@ -97,3 +98,37 @@ def test_a_failure_handler_has_the_slots_of_its_queue_and_goes_first(lanemq, app
     beside([worker], lambda: until(lambda: len(ran) == 6))
     assert ran.index("failure") <= 2
     assert "lanemq_worker_slots 1\n" in worker.metrics()
+
+
+def test_slots_that_are_freed_together_are_divided_between_the_queues(app):
+    ran, together = [], asyncio.Barrier(6)
+
+    async def work(name: str) -> None:
+        ran.append(name)
+        await asyncio.sleep(0.3)
+        await together.wait()
+
+    tasks = {name: app.queue(name).task(work) for name in "abc"}
+    app.enqueue_many(task.prepare(name) for name, task in tasks.items() for _ in range(120))
+
+    def has_even_round():
+        return any(sorted(ran[at : at + 6]) == list("aabbcc") for at in range(0, len(ran), 6))
+
+    beside([Worker(app, concurrency=6, grace=0)], lambda: until(has_even_round))
+
+
+def test_health_fails_when_hung_jobs_hold_the_slots_of_one_queue(app, monkeypatch):
+    monkeypatch.setattr("lanemq._worker.worker._HUNG_SECONDS", 0.05)
+    release = threading.Event()
+    app.queue("own").task(timeout=0.05, retries=0)(lambda: release.wait()).enqueue()
+    app.queue("shared").task(lambda: None)
+    worker = Worker(app, queue_concurrency={"own": 1})
+
+    def test():
+        try:
+            until(lambda: worker._count_running(only_hung=True))
+            assert worker.problem == "all its slots are held by hung jobs"
+        finally:
+            release.set()
+
+    beside([worker], test)

@@ -166,5 +166,8 @@ def _report(message: Message, ack: Ack, row: dict[str, Any]) -> None:
         reason = str(ack.error).partition("\n")[0] if ack.exception else ack.error
         if row.get("dlq"):
             log.error("%s was dead-lettered: %s", message, reason, exc_info=ack.exception)
+            if ack.has_own_retries:
+                causes = "maxDeliveries ends them, as does the queue's retryLimit on a broker before 0.8"
+                log.warning("%s may have had retries left: %s", message, causes)
         else:
             log.warning("%s failed in attempt %d: %s", message, message.attempt, reason, exc_info=ack.exception)

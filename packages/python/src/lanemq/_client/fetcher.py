@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
@@ -89,7 +90,9 @@ class Fetcher:
             self._sources.append(source)
             width = min(capacity, _PARTITIONS_MAX)
             if source.has_backlog:
-                self._reserve(source, width, per_lane)
+                # Slots that are freed together would otherwise all go to one queue.
+                share = math.ceil(slots / sum(each.has_backlog for each in self._sources))
+                self._reserve(source, min(width, share + ahead), per_lane)
             else:
                 # After a failure no pop waits, so that the first response shows the end of an outage.
                 self._park(source, width, per_lane, 0 if self._has_failed else self.long_poll_seconds)

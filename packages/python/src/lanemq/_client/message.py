@@ -143,6 +143,8 @@ class Ack:
     waits: Sequence[Wait] = ()
     """A `retry` with any of them suspends the job."""
     retry_limit: int | None = None
+    has_own_retries: bool = False
+    """The task's `retries` allow another run."""
     is_exhausted: bool = False
     """A failure that has no retry left. The queue's options decide whether it leaves a dead letter."""
 

@@ -66,7 +66,7 @@ class RetryPolicy:
             return replace(ack, status="dlq")
         if limit is not None and failures >= limit:
             return replace(ack, retry_limit=limit, is_exhausted=True)
-        return replace(ack, retry_limit=limit, delay=self._delay(failures, state))
+        return replace(ack, retry_limit=limit, delay=self._delay(failures, state), has_own_retries=bool(self._retries))
 
     def _delay(self, failures: int, state: dict[str, Any]) -> float | None:
         """None leaves it to the broker."""

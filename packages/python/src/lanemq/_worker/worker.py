@@ -265,7 +265,8 @@ class Worker(Consumer):
             return "the broker is unavailable"
         if self._loop_executor.blocked_for(monotonic()) > _UNHEALTHY_BLOCK_SECONDS:
             return "its event loop is blocked"
-        if self._count_running(only_hung=True).total() >= self._slots:
+        hung = Counter(self._pool_of[queue] for queue, _ in self._count_running(only_hung=True).elements())
+        if any(count >= pool.slots.count for pool, count in hung.items()):
             return "all its slots are held by hung jobs"
         return None
 
