@@ -104,6 +104,28 @@ test('jobs that fail together do not use up the reads that the broker runs at on
   assert.ok(most < limits.readsAtOnceMax, String(most));
 });
 
+test('a job whose retry state gets no response frees its slot, and has its retries', async (t) => {
+  const { app, start } = setUp(t);
+  const [send, setTimer] = [fetch, setTimeout];
+  const gate = new EventEmitter();
+  t.after(() => gate.emit('open'));
+  t.mock.method(globalThis, 'fetch', async (url, init) => {
+    if (url.includes('/peek')) await once(gate, 'open');
+    return send(url, init);
+  });
+  let runs = 0;
+  const task = app.queue('unread').task({ name: 'fail', retries: 2, backoff: 1 }, () => {
+    // Shortens the wait for the read, which begins in this turn.
+    const timers = t.mock.method(globalThis, 'setTimeout', (work, ms, ...rest) =>
+      setTimer(work, ms === 10_000 ? 10 : ms, ...rest),
+    );
+    setImmediate(() => timers.mock.restore());
+    throw new Error(`run ${++runs}`);
+  });
+  await start({ concurrency: 1 });
+  await assert.rejects((await task.enqueue()).result({ timeout: '1m' }), /run 3/);
+});
+
 for (const [concurrency, strictOrder] of [
   [1, false],
   [7, false],
@@ -198,10 +220,13 @@ test('bound and wrapped handlers, whose source texts are equal, cannot take the 
 test('options and handlers that can have no effect are reported', async (t) => {
   const { app, warnings, start } = setUp(t, { handleSignals: true });
   await app.client.queue('unused').configure({ accountSeparator: '/' });
-  app.queue('unused').task({ name: 'early' }, () => {});
+  app.queue('unused', { options: { priority: 1 } }).task({ name: 'early' }, () => {});
+  const unserved = app.queue('unserved').declare({ name: 'elsewhere' });
+  unserved.onFailure(() => {});
   await start({ healthHost: '127.0.0.1', maxTasksPerChild: 1 });
+  assert.match(warnings.join(), /priority of queue unused has no effect.*onFailure in queue unserved has no effect/);
   app.queue('late').task({ name: 'late' }, () => {});
-  await until(async () => warnings.length === 5, 'the late queue is noticed');
+  await until(async () => warnings.length === 7, 'the late queue is noticed');
   assert.match(warnings.join(), /healthHost.*per child.*handleSignals.*accountSeparator.*queue late got handlers/);
 });
 

@@ -9,17 +9,18 @@ const backoffMsDefault = 1000;
 const maxBackoffMsDefault = 60_000;
 /** The first failures of all jobs of a queue share one request for this long. */
 const sharedMs = 1000;
-/** How long a failed job waits for its turn to read. */
-const turnMsMax = 10_000;
+/** How long a failed job waits for its retry state. It holds its slot meanwhile. */
+const readMsMax = 10_000;
 /** The broker refuses reads beyond its limit, also those of other clients. So they run in a few chains; these are their ends. */
 const chains: Promise<unknown>[] = Array(limits.readsAtOnceMax / 2).fill(Promise.resolve());
 
-function inTurn<T>(read: () => Promise<T>): Promise<T> {
-  const result = within(turnMsMax, chains.shift() as Promise<unknown>).then((isTurn) =>
+async function inTurn<T>(read: () => Promise<T>): Promise<T> {
+  const result = within(readMsMax, chains.shift() as Promise<unknown>).then((isTurn) =>
     isTurn ? read() : Promise.reject(new Error('the reads before it take too long')),
   );
   chains.push(result.catch(() => {}));
-  return result;
+  if (!(await within(readMsMax, result))) throw new Error('the read takes too long');
+  return await result;
 }
 
 /** A job's earlier failures, and what its queue would do after the next. What could not be read is undefined. */

@@ -26,7 +26,9 @@ export interface Slots {
 export const runnablesOf = ({ tasks }: Queue): Runnable[] =>
   [...tasks.values()].flatMap(({ runnable }) => runnable ?? []);
 
-const hasFailureQueue = ({ tasks }: Queue): boolean => [...tasks.values()].some(({ failureHandler }) => failureHandler);
+/** @internal */
+export const hasFailureQueue = ({ tasks }: Queue): boolean =>
+  [...tasks.values()].some(({ failureHandler }) => failureHandler);
 
 /** @internal */
 export class Scheduler {

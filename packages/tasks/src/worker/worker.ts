@@ -21,7 +21,7 @@ import { ProcessPool } from './processes.ts';
 import { type Log, QueueRunner, type RunnerContext } from './queue-runner.ts';
 import { Reaper } from './reaper.ts';
 import type { RunningJob } from './running-job.ts';
-import { runnablesOf, Scheduler, type SchedulerOptions, type Slots } from './scheduler.ts';
+import { hasFailureQueue, runnablesOf, Scheduler, type SchedulerOptions, type Slots } from './scheduler.ts';
 import { UnknownTasks } from './unknown-tasks.ts';
 
 export { loadApp } from './load-app.ts';
@@ -204,7 +204,7 @@ export class Worker {
     const queues = this.#scheduler.assign(this.#app);
     this.#stopping.signal.throwIfAborted();
     this.#processes = this.#createPool([...queues.keys()]);
-    this.#warnOfUnusedOptions();
+    this.#warnOfUnusedOptions(queues);
     await this.#serveHealth();
     this.#stopping.signal.throwIfAborted();
     // A module that a child cannot load fails the start, before any job is taken.
@@ -227,7 +227,7 @@ export class Worker {
     this.#log('info', `the worker is ready, with ${this.#scheduler.slots} slots (${tasks.join('; ')})`);
   }
 
-  #warnOfUnusedOptions(): void {
+  #warnOfUnusedOptions(served: ReadonlyMap<Queue, Slots>): void {
     const { healthHost, healthPort, maxTasksPerChild, maxMemoryPerChild } = this.#options;
     if (healthHost !== undefined && healthPort === undefined)
       this.#log('warn', 'healthHost has no effect without healthPort');
@@ -235,6 +235,12 @@ export class Worker {
       this.#log('warn', "the limits per child have no effect, since no task has runIn: 'process'");
     }
     if (this.#app.options.handleSignals) this.#log('warn', 'handleSignals has no effect on an App: use worker.run()');
+    for (const [name, queue] of this.#app.queues) {
+      if (served.has(queue) && queue.options.priority)
+        this.#log('warn', `the priority of queue ${name} has no effect: only strictOrder ranks a worker's queues`);
+      if (!served.has(queue) && this.#options.queues === undefined && hasFailureQueue(queue))
+        this.#log('warn', `onFailure in queue ${name} has no effect: this worker has no handler of a task there`);
+    }
   }
 
   /** A worker keeps the handlers and the queue options that it has started with. */
