@@ -84,6 +84,8 @@ def test_each_form_of_response_is_read(own, call):
         b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 199 Other\r\n\r\n" + WHOLE,
         CHUNKED + b'3;a=b;c="d;"\r\n{"a\r\n04 ;e\r\n":1}\r\n0\r\nContent-Encoding: gzip\r\nX: a\r\n b\r\n\r\n',
         OK + b"Transfer-Encoding: gzip, Chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(GZIPPED), GZIPPED),
+        b"HTTP/1.1 100 Continue\n\n\r\n\r\n" + CHUNKED + b'7\t; a = "b" ; c\r\n{"a":1}\r\n0 ; d\r\n\r\n',
+        CHUNKED + b'9\n{"a":1}\n\n\n0\n\n',
         OK + b'\r\n{"a":1}',
     ]
     client = Client(own(Server(responses)).url, retry_for=0, timeout=10)
@@ -98,6 +100,7 @@ def test_each_form_of_response_is_read(own, call):
         WHOLE[:-1],
         b"SSH-2.0\r\n",
         CHUNKED + b"2\r\n{}\r\n",
+        *(CHUNKED + size + b"\r\n{}\r\n0\r\n\r\n" for size in (b"1", b"0x2", b"-2", b"")),
         OK + b"Content-Length: 2\r\nContent-Length: 3\r\n\r\n{} ",
         OK + b"Content-Length: -2\r\n\r\n{}",
         b"HTTP/1.1 101 Switching\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n",
@@ -107,6 +110,12 @@ def test_a_broken_response_is_a_network_error(own, call, response):
     with pytest.raises(LaneError) as failure:
         call(Client(own(Server([response])).url, retry_for=0), "push", "q", 1)
     assert (failure.value.code, failure.value.outcome_unknown) == ("network", True)
+
+
+@pytest.mark.parametrize("coding", [b"chunked\t", b"chunked,", b", chunked , ", b"\r\n chunked"])
+def test_each_spelling_of_chunked_is_read(own, coding):
+    server = own(Server([CHUNKED.replace(b"chunked", coding) + b"2\r\n{}\r\n0\r\n\r\n"]))
+    assert Client(server.url, retry_for=0).request("GET", "/x") == {}
 
 
 def test_a_connection_that_the_server_has_closed_is_not_used_again(own, call):

@@ -7,6 +7,7 @@ import errno
 import functools
 import gzip
 import os
+import re
 import socket
 import ssl
 import zlib
@@ -27,6 +28,8 @@ _ABANDON_CHECK_SECONDS = 0.25
 _READ_BYTES = 64 * 1024
 # In the order in which a recipient removes their codings.
 _CODING_FIELDS = ("transfer-encoding", "content-encoding")
+_HEAD = re.compile(rb"[\r\n]*+.*?\n\r?\n", re.DOTALL)
+_CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]+)[ \t]*(?:;.*)?")
 
 
 def is_from_signal_handler(error: OSError) -> bool:
@@ -84,8 +87,35 @@ def _decompress(body: bytes, coding: str) -> bytes:
         return zlib.decompress(body, zlib.MAX_WBITS if body[0] & 0x0F == zlib.DEFLATED else -zlib.MAX_WBITS)
     if coding in ("br", "zstd", "compress", "x-compress"):
         raise ValueError(f"the coding {coding!r} is not supported, so turn it off in the proxy")
-    # The parser has removed `chunked`, and some servers name a character set here.
+    # `chunked` is already removed, and some servers name a character set here.
     return body
+
+
+class _ChunkedBody:
+    """httptools refuses whitespace in a chunk extension, and misses `chunked` before a tab or comma."""
+
+    def __init__(self, on_body: Callable[[bytes], None]) -> None:
+        self.unread = bytearray()
+        self._on_body = on_body
+        self._size: int | None = None
+        """Of the current chunk. It is None before a size, and 0 in the trailer."""
+
+    def feed(self, data: bytes) -> bool:
+        """True at the end of the body."""
+        self.unread += data
+        while (end := self.unread.find(b"\n", start := self._size or 0)) >= 0:
+            chunk, line = bytes(self.unread[:start]), self.unread[start:end].removesuffix(b"\r")
+            del self.unread[: end + 1]
+            if self._size is None and (match := _CHUNK_SIZE.fullmatch(line)):
+                self._size = int(match[1], 16)
+            elif chunk and not line:
+                self._on_body(chunk)
+                self._size = None
+            elif self._size != 0:
+                raise ConnectionError("the response is not valid HTTP: invalid chunk size")
+            elif not line:
+                return True
+        return False
 
 
 class Response:
@@ -95,6 +125,10 @@ class Response:
     body = b""
     is_complete = False
     keeps_alive = False
+    _chunked: _ChunkedBody | None = None
+    _start = b""
+    """The input up to the read that has ended the final head."""
+    _heads = 0
 
     def __init__(self, *, has_body: bool) -> None:
         self.headers: Mapping[str, str] = {}
@@ -104,34 +138,39 @@ class Response:
         self.on_body = self._chunks.append
         self._parser = httptools.HttpResponseParser(self)
         # RFC 9112 has a client accept folded fields, and lets it accept a bare LF. They endanger only intermediaries.
-        self._parser.set_dangerous_leniencies(
-            lenient_headers=True, lenient_optional_cr_before_lf=True, lenient_spaces_after_chunk_size=True
-        )
+        self._parser.set_dangerous_leniencies(lenient_headers=True, lenient_optional_cr_before_lf=True)
 
     def feed(self, data: bytes) -> None:
         """Empty data means that the connection has ended."""
-        if data:
+        if data and self._chunked:
+            self._feed_chunks(self._chunked, data)
+        elif data:
+            if self.status < 200:
+                self._start += data
             try:
                 self._parser.feed_data(data)
             except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
-                self.keeps_alive = False
+                self.keeps_alive &= self._chunked is not None
                 # httptools wraps what is raised in a callback, which may be a KeyboardInterrupt.
                 raised = error.__context__ if isinstance(error, httptools.HttpParserCallbackError) else None
                 if raised is not None and not isinstance(raised, ConnectionError):
                     raise raised from None
-                if not self.is_complete:
+                if self._chunked:
+                    self._feed_chunks(self._chunked, _HEAD.sub(b"", self._start, count=self._heads))
+                elif not self.is_complete:
                     raise ConnectionError(f"the response is not valid HTTP: {error}") from None
-        elif (
-            self.status < 200
-            or "content-length" in self.headers
-            or self._codings("transfer-encoding")[:1] == ["chunked"]
-        ):
+        elif self.status < 200 or "content-length" in self.headers or self._chunked:
             raise ConnectionError("the server closed the connection")
         else:
             self.is_complete = True
         if self.is_complete:
             del self._parser  # It refers back to this object.
             self.body = self._decoded(b"".join(self._chunks))
+
+    def _feed_chunks(self, body: _ChunkedBody, data: bytes) -> None:
+        self.is_complete = body.feed(data)
+        if self.is_complete and body.unread:
+            self.keeps_alive = False
 
     def _codings(self, field: str) -> list[str]:
         """The last applied comes first."""
@@ -162,6 +201,11 @@ class Response:
         self.headers = _decode_headers(tuple(self._header_lines))
         # After an interim response, such as 103, the final one follows.
         self._header_lines.clear()
+        self._heads += 1
+        has_body = self._has_body and self.status >= 200 and self.status not in (204, 304)
+        if has_body and self._codings("transfer-encoding")[:1] == ["chunked"]:
+            self._chunked, self.keeps_alive = _ChunkedBody(self.on_body), self._parser.should_keep_alive()
+            raise ConnectionError("a chunked body")  # Only an exception stops the parser.
 
     def on_message_complete(self) -> None:
         if self.status >= 200:
