@@ -14,6 +14,7 @@ from collections.abc import Generator, Iterable
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import PurePosixPath
+from types import SimpleNamespace
 from typing import Annotated, Any, Literal, NamedTuple
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
@@ -226,6 +227,40 @@ def test_values_convert_as_in_earlier_releases_unless_those_changed_them(release
             assert received(task, place, text) == expected
         if old is earlier[-1]:
             assert received(old, place, text) == expected
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize(
+    ("first", "later", "role"), [(0, 1, "user"), (1, 0, "user"), (0, 1, "system"), (1, 1, "system"), (1, 1, "user")]
+)
+def test_a_gather_of_message_parts_resumes_in_another_release(lanemq, released_apps, first, later, role):
+    from openai.types.chat import ChatCompletionMessageParam
+
+    def declare(release, role):
+        package = [released_apps[1], App][release].__module__.partition(".")[0]
+        app = sys.modules[package].App()
+        broker = SimpleNamespace(url=lanemq.url, token=lambda _: lanemq.token, directory=None)
+        testing = importlib.import_module(f"{package}.testing").LaneMQ(broker, None)
+
+        @app.queue("docs").task(name="child")
+        def child(messages: list[ChatCompletionMessageParam]) -> int:
+            return len(messages)
+
+        @app.queue("docs").task(name="parent")
+        async def parent(job: sys.modules[package].Job) -> list[int]:
+            messages = [{"role": role, "content": [{"type": "text", "text": "a"}]}]
+            counts = await job.gather("all", [child.prepare(messages), child.prepare([])])
+            await job.wait_for("go", timeout="1h")
+            return counts
+
+        return parent, lambda: testing.drain(app)
+
+    parent, drain = declare(first, "user")
+    ref = parent.enqueue()
+    assert drain().errors == []
+    ref.send("go")
+    errors = declare(later, role)[1]().errors
+    assert ref.result(60) == [1, 0] if role == "user" else "other children" in errors[0]
 
 
 def test_the_values_of_real_libraries_arrive_whole():

@@ -21,7 +21,7 @@ from .._client.message import RESULT_ERROR, Message
 from .._client.push import EncodedJson, Push, push_all
 from .._transport.resend import in_parts
 from .._transport.transport import Request
-from .._values.conversion import well_formed, without_values
+from .._values.conversion import Converter, well_formed, without_values
 from .._values.encoding import to_json
 from .._values.job_format import JobAddress
 from .._values.unset import parts_of
@@ -66,6 +66,7 @@ class ChildJob(Push, Generic[R_co]):
 
     _decode_result: Callable[[Any], R_co]
     _arguments: dict[str, Any]
+    _converter: Converter
     _random_key: str | None
     _forget_seconds: int
 
@@ -97,8 +98,11 @@ class Gather:
             self._check_lanes()
             notifying = max(0, min(count, (ENTRIES_MAX - log.length) // 4))
             plan = {"id": secrets.token_hex(8), "count": count, "notifying": notifying, "ms": milliseconds}
-            entry = await log.put(f"gather:{self._name}", to_json(plan | {"py": digest}))
-        if entry.value["count"] != count or entry.value.get("py", digest) != digest:
+            # A worker of release 0.7 would refuse a digest that it computes differently.
+            plan["py" if digest == self._digest(is_legacy=True) else "py2"] = digest
+            entry = await log.put(f"gather:{self._name}", to_json(plan))
+        is_same = entry.value.get("py", digest) == digest or entry.value["py"] == self._digest(is_legacy=True)
+        if entry.value["count"] != count or entry.value.get("py2", digest) != digest or not is_same:
             raise DeadLetter(
                 f"gather {self._name!r} has other children than in the job's first run: "
                 "build them from the job's arguments and the values of its steps, or rename it"
@@ -125,11 +129,12 @@ class Gather:
             await self._store(failed)
         return self._results(failed | self._outcomes, return_outcomes=return_outcomes)
 
-    def _digest(self) -> str:
+    def _digest(self, *, is_legacy: bool = False) -> str:
         digest = hashlib.sha256()
         for job in self._jobs:
             payload = pydantic_core.from_json(job._payload)
-            arguments = _canonical(job._arguments, payload["args"])
+            legacy = job._converter.legacy_json(payload["args"]) if is_legacy else None
+            arguments = _canonical(job._arguments, legacy or payload["args"])
             digest.update(b"%a\n" % ((job._as_child("")[:3], payload["task"], arguments),))
         return digest.hexdigest()[:32]
 

@@ -278,7 +278,7 @@ class Enqueuer(Generic[P, R]):
         job._task_name = task.name
         job.ref = task._ref(address)
         job._decode_result = job.ref._decode
-        job._arguments = named
+        job._arguments, job._converter = named, task._signature._arguments
         job._random_key = key if self._key is None else None
         job._forget_seconds = task.queue._forget_seconds
         return job

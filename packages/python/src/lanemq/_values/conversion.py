@@ -27,7 +27,7 @@ from .differences import LOSES_ZONE, Difference, differences, dropped_keys
 from .encoding import JSON_CONFIG, UnfitValue, to_json
 from .libraries import is_row
 from .parts import has_fields, loaded, parts
-from .schemas import adapter_for, as_parameters, decode_json, has_serializer, nodes
+from .schemas import adapter_for, as_parameters, decode_json, has_serializer, is_adjusted, nodes
 
 # JSON keeps every string, boolean and finite number, but Python's parsers refuse a number with more digits.
 DIGITS_MAX = 4000
@@ -86,6 +86,23 @@ class Converter:
     @functools.cached_property
     def _has_serializer(self) -> bool:
         return has_serializer(self.adapter.core_schema)
+
+    @functools.cached_property
+    def _unadjusted(self) -> tuple[pydantic_core.SchemaValidator, pydantic_core.SchemaSerializer] | None:
+        if not is_adjusted(schema := self.adapter.core_schema):
+            return None
+        config: Any = JSON_CONFIG
+        return pydantic_core.SchemaValidator(schema, config), pydantic_core.SchemaSerializer(schema, config)
+
+    def legacy_json(self, data: Any) -> Any:
+        """What release 0.7 made of a value whose type it converted differently, or None. It may lack items and keys."""
+        # The application's validators may raise anything.
+        with contextlib.suppress(Exception):
+            if self._unadjusted:
+                validator, serializer = self._unadjusted
+                valid = validator.validate_python(data, strict=False, by_name=True)
+                return json.loads(serializer.to_json(valid, round_trip=True, warnings=False))
+        return None
 
     def _classes(self, use: Use, call: Any) -> hints.Classes:
         return hints.Classes([*self._declared, *_classes_in(call)], allows_loaded=use == "step")

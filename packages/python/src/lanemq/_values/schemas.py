@@ -30,10 +30,14 @@ def adapter_for(
         adapter: TypeAdapter[Any] = TypeAdapter(alias("Value", kind), config=config)
         if not adapter.pydantic_complete:
             adapter.rebuild(raise_errors=False, _types_namespace=names_for_fields(kind))
-    if adapter.pydantic_complete and any(_adjusted(node) is not node for node in nodes(adapter.core_schema)):
+    if adapter.pydantic_complete and is_adjusted(adapter.core_schema):
         schema = _rewritten(adapter.core_schema)
         adapter.validator, adapter.serializer = (_compile(each, schema) for each in (SchemaValidator, SchemaSerializer))
     return adapter
+
+
+def is_adjusted(schema: Any) -> bool:
+    return any(_adjusted(node) is not node for node in nodes(schema))
 
 
 def _compile(kind: Any, schema: Any) -> Any:
