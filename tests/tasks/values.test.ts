@@ -99,6 +99,38 @@ test('no getter is called for an argument, event or result, and reading it throw
   assert.equal(User.reads, reads);
 });
 
+test('a getter of a chunk throws, and other readers get the plain JSON', async () => {
+  const task = queue.task({ name: 'chunks' }, async (_, job) => {
+    for (const chunk of [{ id: 0 }, new User(), 'a\nb']) job.write(chunk);
+    await job.sleep('nap', '1h');
+  });
+  const ref = await task.enqueue();
+  await broker.drain({ skipSleeps: true });
+  const read = [];
+  for await (const { chunks } of ref.output()) read.push(...chunks);
+  assert.deepEqual([read, read[0].token], [[{ id: 0 }, { id: 1 }, 'a\nb'], undefined]);
+  assert.throws(() => read[1].token, /token was not stored/);
+  const { partition, key: id } = ref.address;
+  const { entries } = await app.client.jobs.readLog({ queue: 'values', partition, id }, { kind: 'output' });
+  assert.deepEqual(
+    entries.flatMap(({ value }) => value.chunks),
+    read,
+  );
+});
+
+test('an object does not get the getters of others in its array', async () => {
+  const [, , result] = await copiesOf([new User(), { id: 2 }, new User()]);
+  assert.equal(result[1].token, undefined);
+  for (const index of [0, 2]) assert.throws(() => result[index].token, /token was not stored/);
+});
+
+test('a getter that the language itself reads does not throw', async () => {
+  for (const key of ['then', 'toJSON', 'toString']) {
+    for (const copy of await copiesOf(Object.defineProperty({ id: 1 }, key, { get: () => Symbol() })))
+      assert.equal(`${copy} ${JSON.stringify(copy)}`, '[object Object] {"id":1}');
+  }
+});
+
 test('a schema takes a getter that was not stored as absent', async () => {
   const input = v.object({ id: v.number(), token: v.optional(v.string()) });
   const ref = await queue.task({ name: 'optional', input }, (args) => args).enqueue(new User());

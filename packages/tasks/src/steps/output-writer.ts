@@ -3,12 +3,15 @@ import { randomBytes } from 'node:crypto';
 import { limits, sendInParts } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
 import type { OutputEntry } from '../tasks/output.ts';
+import type { Stored } from '../values/hints.ts';
 import { startTimer } from '../values/time.ts';
 import type { JobLog } from './job-log.ts';
 import { storable } from './stored-values.ts';
 
-/** A chunk as JSON, or the number of earlier chunks to keep. */
+/** A chunk from `chunkText`, or the number of earlier chunks to keep. */
 type Part = { readonly step: string | null } & ({ readonly text: string } | { readonly keep: number });
+
+type UnsentEntry = Pick<OutputEntry, 'step' | 'keep'> & { readonly chunks: readonly Stored[] };
 
 const intervalMs = 60;
 /** The interval doubles after this many entries, so that days of output do not fill the log. */
@@ -21,11 +24,14 @@ const entryBytesMax = 256 * 1024;
 /** Takes the output of a run: the writer itself, or in a child process the pipe to it. */
 export type OutputSink = Pick<OutputWriter, 'write' | 'startStep' | 'flush' | 'finish'>;
 
+/** The chunk's JSON, and on a second line any hints that fit. */
 export function chunkText(chunk: unknown): string {
-  const text = JSON.stringify(storable(chunk, 'output', 'a chunk of output').value);
+  const { value, js } = storable(chunk, 'output', 'a chunk of output');
+  const text = JSON.stringify(value);
   const bytes = Buffer.byteLength(text);
   if (bytes > chunkBytesMax) throw new DeadLetter(`a chunk has ${bytes} bytes, and the limit is ${chunkBytesMax}`);
-  return text;
+  const hints = js === undefined ? '' : `\n${JSON.stringify(js)}`;
+  return bytes + Buffer.byteLength(hints) > chunkBytesMax ? text : text + hints;
 }
 
 export class OutputWriter {
@@ -111,7 +117,7 @@ export class OutputWriter {
   #withoutRepeats(part: Part): Part[] {
     const earlier = this.#readEarlier();
     if (part.step !== null || 'keep' in part || this.#repeated >= earlier.length) return [part];
-    if (earlier[this.#repeated] === part.text) {
+    if (earlier[this.#repeated] === part.text.split('\n')[0]) {
       this.#repeated += 1;
       return [];
     }
@@ -128,8 +134,10 @@ export class OutputWriter {
       this.#sentAtMs = performance.now();
       const parts = this.#unsent.splice(0).flatMap((part) => this.#withoutRepeats(part));
       for (const { step, keep, chunks: all } of entriesOf(parts)) {
-        const append = (chunks: readonly unknown[], start: number): Promise<unknown> => {
-          const value = { step, keep: start === 0 ? keep : undefined, chunks };
+        const append = (chunks: readonly Stored[], start: number): Promise<unknown> => {
+          const hints = chunks.flatMap(({ js }, index) => (js ? [[index, js]] : []));
+          const js = hints.length > 0 ? Object.fromEntries(hints) : undefined;
+          const value = { step, keep: start === 0 ? keep : undefined, chunks: chunks.map((each) => each.value), js };
           return this.#log.append({ kind: 'output', name: `${this.#run}:${this.#entries++}`, value });
         };
         // An entry without chunks voids earlier output.
@@ -143,9 +151,9 @@ export class OutputWriter {
 }
 
 /** Concurrent steps write in turns, so their chunks are collected by step, or each would take an entry. */
-function entriesOf(parts: readonly Part[]): OutputEntry[] {
-  const entries: OutputEntry[] = [];
-  const open = new Map<string | null, { readonly chunks: unknown[]; bytes: number }>();
+function entriesOf(parts: readonly Part[]): UnsentEntry[] {
+  const entries: UnsentEntry[] = [];
+  const open = new Map<string | null, { readonly chunks: Stored[]; bytes: number }>();
   for (const part of parts) {
     const { step } = part;
     const bytes = 'text' in part ? Buffer.byteLength(part.text) + 1 : 0;
@@ -157,7 +165,10 @@ function entriesOf(parts: readonly Part[]): OutputEntry[] {
       open.set(step, entry);
       entries.push({ step, ...('keep' in part && { keep: part.keep }), chunks: entry.chunks });
     }
-    if ('text' in part) entry.chunks.push(JSON.parse(part.text));
+    if ('text' in part) {
+      const [value, js] = part.text.split('\n').map((line) => JSON.parse(line));
+      entry.chunks.push({ value, js });
+    }
     entry.bytes += bytes;
   }
   return entries;

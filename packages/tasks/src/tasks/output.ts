@@ -1,4 +1,5 @@
 /** The output of a job, as its log stores it and as a reader gets it. */
+import { restored, type Stored } from '../values/hints.ts';
 
 /** The value of an entry of the kind `output`. */
 export interface OutputEntry {
@@ -7,6 +8,8 @@ export interface OutputEntry {
   /** Only this many of the earlier chunks of `step` are still valid. */
   readonly keep?: number;
   readonly chunks: readonly unknown[];
+  /** The hints of the chunks that have any, by index. */
+  readonly js?: Readonly<Record<number, Stored['js']>>;
 }
 
 /** A change of a job's output. */
@@ -22,12 +25,13 @@ export class Output {
   #taken = 0;
   #isReset = false;
 
-  add({ step, keep, chunks }: OutputEntry): void {
+  add({ step, keep, chunks, js }: OutputEntry): void {
     if (keep !== undefined) {
       let seen = 0;
       this.#keepIf((part) => part.step !== step || seen++ < keep);
     }
-    for (const chunk of chunks) this.parts.push({ step, chunk });
+    for (const [index, value] of [...chunks].entries())
+      this.parts.push({ step, chunk: restored({ value, js: js?.[index] }) });
   }
 
   clear(): void {

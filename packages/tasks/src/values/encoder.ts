@@ -1,11 +1,21 @@
 /** Converts a value to JSON and its hints. */
 import { LaneError, type StandardSchema } from '@lanemq/client';
-import { define, escapedKey, firstObject, type Hint, isObject, markKey, type Path, type Stored } from './hints.ts';
+import {
+  define,
+  escapedKey,
+  firstObject,
+  type Hint,
+  isObject,
+  markKey,
+  type Path,
+  partsAt,
+  type Stored,
+} from './hints.ts';
 import { isValidator } from './json.ts';
 
 /**
  * Arguments and events are input, which costs nothing to refuse. A step's value and a result are work that is already
- * done. Output has no hints.
+ * done. Output is treated like input.
  */
 type Use = 'input' | 'output' | 'step' | 'result';
 
@@ -29,6 +39,28 @@ const distinct = (hints: readonly Hint[]): Hint[] => [
 /** Makes the hint of a missing property cover every object at its depth, such as the values of a map. */
 const widened = (hint: Hint): Hint =>
   hint[1] === 'missing' ? [[...hint[0].slice(1).fill(null), ...hint[0].slice(-1)], 'missing'] : hint;
+
+const forEveryIndex = (hint: Hint): Hint =>
+  hint[1] === 'missing' ? [hint[0].map((part) => (typeof part === 'number' ? null : part)), 'missing'] : hint;
+
+/** Gives the items of an array one hint if it applies to all of them. */
+function merged(hints: readonly Hint[], value: unknown): Hint[] {
+  const groups = new Map<string, Hint[]>();
+  const groupOfHint = hints.map((hint) => {
+    const key = JSON.stringify(forEveryIndex(hint));
+    const group = groups.get(key) ?? [];
+    groups.set(key, group);
+    group.push(hint);
+    return group;
+  });
+  const uniform = new Set(
+    [...groups.values()].filter((group) => {
+      const [path] = forEveryIndex(group[0]);
+      return group.length > 1 && group.length === partsAt(value, path.slice(0, -1)).filter(isObject).length;
+    }),
+  );
+  return distinct(hints.map((hint, index) => (uniform.has(groupOfHint[index]) ? forEveryIndex(hint) : hint)));
+}
 
 const bytesOf = (value: unknown): number => new TextEncoder().encode(JSON.stringify(value)).length;
 
@@ -159,7 +191,7 @@ class Encoder {
     }
     const isPlain =
       Object.getPrototypeOf(value) === Object.prototype && Object.getOwnPropertyNames(value).length === keys.length;
-    if (isPlain || this.#use === 'output') return data;
+    if (isPlain) return data;
     for (const [key, { get, set }] of hiddenProperties(value)) {
       if (get === undefined && this.#use !== 'step') continue;
       if (!this.#isInGetter) this.instance ??= data;
@@ -178,7 +210,7 @@ class Encoder {
       this.hints.push([path, 'missing']);
       return;
     }
-    this.#briefHints.push([path.map((part) => (typeof part === 'number' ? null : part)), 'missing']);
+    this.#briefHints.push([path, 'missing']);
     const count = this.hints.push([path, 'missing']);
     if (!(isRead && this.#use === 'step')) return;
     const wasInForm = this.#isInForm;
@@ -216,9 +248,12 @@ class Encoder {
   }
 
   /** The fullest hints that fit. JSON that is right without them is never refused for their size. */
-  hintsWithin(bytesLeft: number): readonly Hint[] | undefined {
+  hintsWithin(bytesMax: number, value: unknown): readonly Hint[] | undefined {
+    const bytesLeft = bytesMax - envelopeBytes - bytesOf(value);
     if (this.#use === 'step' && bytesOf(this.hints) <= bytesLeft) return this.hints;
-    const brief = distinct(this.#briefHints);
+    const exact = merged(this.#briefHints, value);
+    if (bytesOf(exact) <= bytesLeft) return exact;
+    const brief = distinct(exact.map(forEveryIndex));
     if (bytesOf(brief) <= bytesLeft) return brief;
     const wide = distinct(brief.map(widened));
     return bytesOf(wide) <= bytesLeft || this.loss ? wide : undefined;
@@ -243,7 +278,7 @@ export function encode(
   const encoder = new Encoder(use, allowsToJson, subject);
   const value = encoder.encode(original, []);
   if (encoder.hints.length === 0) return { value };
-  return { value, js: encoder.hintsWithin(bytesMax - envelopeBytes - bytesOf(value)) };
+  return { value, js: encoder.hintsWithin(bytesMax, value) };
 }
 
 /** Like `encode`, for a result or event. It has no place beside it, so one of its objects holds the hints. */
@@ -257,7 +292,7 @@ export function encodeMarked(
   const encoder = new Encoder(use, allowsToJson, subject, true);
   const value = encoder.encode(original, []);
   if (encoder.hints.length === 0) return value;
-  const js = encoder.hintsWithin(bytesMax - envelopeBytes - bytesOf(value));
+  const js = encoder.hintsWithin(bytesMax, value);
   const host = encoder.loss ? firstObject(value) : encoder.instance;
   if (!isObject(host)) throw encoder.loss;
   if (js !== undefined) host[markKey] = [{ js }];

@@ -65,7 +65,7 @@ const revivers = new Map<string, (data: never) => unknown>([
 ]);
 
 /** Any producer can write a path, so it follows only own properties. */
-const partsAt = (root: unknown, path: Path): unknown[] =>
+export const partsAt = (root: unknown, path: Path): unknown[] =>
   path.reduce(
     (found: unknown[], key) =>
       found
@@ -74,8 +74,12 @@ const partsAt = (root: unknown, path: Path): unknown[] =>
     [root],
   );
 
+/** `await`, `JSON.stringify` and string conversion read these, although the program does not. */
+const isImplicit = (key: string | number): boolean => key === 'then' || key === 'toJSON' || key in Object.prototype;
+
 function apply(root: { value: unknown }, [path, kind, detail]: Hint): void {
   const key = path.at(-1) ?? 'value';
+  if (isImplicit(key) && ['missing', 'getter'].includes(kind) && detail === undefined) return;
   for (const owner of partsAt(root, ['value', ...path].slice(0, -1)).filter(isObject)) {
     const revive = revivers.get(kind);
     if (kind === 'missing') {
