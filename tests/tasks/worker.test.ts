@@ -239,3 +239,14 @@ test("a cron job takes a lane, and an undefined option leaves the declaration's"
   await start();
   await assert.rejects((await task.enqueue()).result({ timeout: '1m' }), /dead-lettered/);
 });
+
+test('a queue that is deleted under its worker gets its options again', async (t) => {
+  const { app, start } = setUp(t);
+  const task = app.queue('deleted', { lease: '33s' }).task({ name: 'one' }, () => 1);
+  const queue = app.client.queue('deleted');
+  await start();
+  await queue.delete();
+  assert.equal(await (await task.enqueue()).result(), 1);
+  await until(async () => (await queue.configure()).options.accountSeparator === ':', 'accounts are on again');
+  assert.equal((await queue.configure()).options.leaseTime, 33);
+});

@@ -132,3 +132,16 @@ def test_health_fails_when_hung_jobs_hold_the_slots_of_one_queue(app, monkeypatc
             release.set()
 
     beside([worker], test)
+
+
+def test_a_queue_that_is_deleted_under_its_worker_gets_its_options_again(app):
+    task = app.queue("x", lease=33).task(lambda: None)
+    declared = {"leaseTime": 33, "accountSeparator": ":"}
+
+    def test():
+        task.enqueue().result(60)
+        app.client.request("DELETE", "/api/v1/resources/queues/x")
+        task.enqueue().result(60)
+        until(lambda: app.client.configure("x")["options"].items() >= declared.items())
+
+    beside([Worker(app)], test)

@@ -1,6 +1,6 @@
 /** Applies the options and cron jobs of a queue at the broker. */
 import type { LaneClient, QueueConfiguration, QueueOptionChanges } from '@lanemq/client';
-import { forgetSecondsDefault, separator } from '../tasks/job-format.ts';
+import { escapeAccount, forgetSecondsDefault, separator } from '../tasks/job-format.ts';
 import type { Queue } from '../tasks/queue.ts';
 
 const dedupSecondsDefault = 3600;
@@ -36,6 +36,18 @@ export async function applyAccounts(client: LaneClient, name: string): Promise<s
   if (setOptions.includes('accountSeparator') || options.accountSeparator) return options.accountSeparator ?? '';
   await queue.configure({ accountSeparator: separator });
   return separator;
+}
+
+/** A queue that was deleted comes back with the next push or pop, without options. This cheap read then gets 409. */
+export function hasLostAccounts(client: LaneClient, name: string): Promise<boolean> {
+  return client
+    .queue(name)
+    .account(escapeAccount(undefined))
+    .get()
+    .then(
+      () => false,
+      ({ status }) => status === 409,
+    );
 }
 
 /** Scheduling the same timer again keeps its next run. */

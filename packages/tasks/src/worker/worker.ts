@@ -13,7 +13,7 @@ import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis, within } from '../values/time.ts';
-import { applyAccounts, applyCrons, applyOptions } from './declarations.ts';
+import { applyAccounts, applyCrons, applyOptions, hasLostAccounts } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
@@ -58,6 +58,7 @@ const optionNames = [
 ];
 const tickMs = 1000;
 const sweepMs = 5000;
+const checkMs = 5000;
 /** A job counts as hung if it still runs this long after its interruption. */
 const hungMs = 5000;
 const outageWarningMs = 30_000;
@@ -104,6 +105,8 @@ export class Worker {
   readonly #exits = { max_tasks: 0, max_memory: 0, crashed: 0, killed: 0 };
   /** By queue: the number of its handlers and options. */
   readonly #declared = new Map<string, number>();
+  /** The queues whose deletion the worker can notice, unless it is checking them now. */
+  readonly #watched = new Set<Queue>();
   #processes: ProcessPool | null = null;
   #reaper: Reaper | null = null;
   #server: Server | null = null;
@@ -116,6 +119,7 @@ export class Worker {
   #isSweeping = false;
   #ownsProcess = false;
   #sweepAtMs = 0;
+  #checkAtMs = performance.now() + checkMs;
   #tickedAtMs = 0;
   #blockedForMs = 0;
 
@@ -304,13 +308,7 @@ export class Worker {
       return options;
     };
     const options = await add(queue.name, runnablesOf(queue), queue);
-    const accounts = `the fair shares of accounts in queue ${queue.name}`;
-    const found =
-      options?.accountSeparator || (await this.#apply(accounts, () => applyAccounts(this.#control, queue.name)));
-    if ((found ?? separator) !== separator)
-      this.#log('warn', `${accounts} are off, since its accountSeparator is not '${separator}'`);
-    if (this.observer === null)
-      await this.#apply(`the cron jobs of queue ${queue.name}`, () => applyCrons(this.#control, queue));
+    await this.#declareAccountsAndCrons(queue, options?.accountSeparator);
     const sweep = new FailureSweep(this.#control, queue);
     if (sweep.tasks.length === 0) return;
     if (
@@ -321,6 +319,37 @@ export class Worker {
     }
     await add(sweep.queueName, sweep.tasks, null);
     this.sweeps.push(sweep);
+  }
+
+  async #declareAccountsAndCrons(queue: Queue, current: string | undefined): Promise<void> {
+    const accounts = `the fair shares of accounts in queue ${queue.name}`;
+    const found = current || (await this.#apply(accounts, () => applyAccounts(this.#control, queue.name)));
+    if ((found ?? separator) !== separator)
+      this.#log('warn', `${accounts} are off, since its accountSeparator is not '${separator}'`);
+    if (this.observer === null)
+      await this.#apply(`the cron jobs of queue ${queue.name}`, () => applyCrons(this.#control, queue));
+    if (found === separator) this.#watched.add(queue);
+  }
+
+  async #restoreIfDeleted(queue: Queue): Promise<void> {
+    const { name } = queue;
+    this.#watched.delete(queue);
+    if (!(await hasLostAccounts(this.#control, name))) {
+      this.#watched.add(queue);
+      return;
+    }
+    this.#log('warn', `queue ${name} has lost its options, as after a deletion, so the worker applies them again`);
+    const options = await this.#apply(`the options of queue ${name}`, () =>
+      applyOptions(this.#control, name, queue.options),
+    );
+    await this.#declareAccountsAndCrons(queue, options?.accountSeparator);
+  }
+
+  #checkQueues(): void {
+    this.#checkAtMs = performance.now() + checkMs;
+    for (const queue of [...this.#watched]) {
+      this.#restoreIfDeleted(queue).catch((error: unknown) => this.#stopping.signal.aborted || this.#fail(error));
+    }
   }
 
   async #apply<T>(what: string, apply: () => Promise<T>): Promise<T | undefined> {
@@ -383,6 +412,7 @@ export class Worker {
     }
     this.#reaper?.update();
     this.#warnOfLateDeclarations();
+    if (nowMs >= this.#checkAtMs && !this.#stopping.signal.aborted) this.#checkQueues();
     if (nowMs >= this.#sweepAtMs && this.observer === null) void this.#sweep();
     this.#timer = setTimeout(() => this.#tick(), tickMs);
   }

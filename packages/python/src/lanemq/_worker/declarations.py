@@ -11,12 +11,14 @@ from .._base.runtime import log
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.retry_policy import raised_limit
 from .._transport.resend import through_outage
+from .._transport.transport import Request
 from .._values.encoding import path
-from .._values.job_format import SEPARATOR
+from .._values.job_format import SEPARATOR, escape_account
 
 T = TypeVar("T")
 
 _DEDUP_SECONDS_DEFAULT = 3600
+_CHECK_SECONDS = 5
 
 
 async def declare_options(queue: Queue) -> dict[str, Any] | None:
@@ -30,6 +32,18 @@ async def declare_options(queue: Queue) -> dict[str, Any] | None:
     if options is not None:
         await _apply(f"the accounts of queue {queue.name!r}", lambda: _apply_accounts(queue, options))
     return options
+
+
+async def until_accounts_are_lost(queue: Queue) -> None:
+    """A queue that was deleted comes back with the next push or pop, without options. This cheap read then gets 409."""
+    route = path("resources/queues/{}/accounts/{}", queue.name, escape_account(None))
+    while True:
+        await asyncio.sleep(_CHECK_SECONDS)
+        try:
+            await queue.app.client._transport.send(Request("GET", route, is_background=True))
+        except LaneError as error:
+            if error.status == 409:
+                return
 
 
 async def declare_crons(queue: Queue) -> None:
@@ -87,6 +101,7 @@ async def _apply_accounts(queue: Queue, options: dict[str, Any]) -> None:
     client = queue.app.client
     if "accountSeparator" not in options:
         await client.aconfigure(queue.name, accountSeparator=SEPARATOR)
+        options["accountSeparator"] = SEPARATOR
     elif options["accountSeparator"] != SEPARATOR:
         ignored = "priorities and accounts" if queue._account_priorities else "accounts"
         log.warning("queue %r ignores the %s of jobs: its accountSeparator is not %r", queue.name, ignored, SEPARATOR)

@@ -13,6 +13,7 @@ from typing import Any
 
 from .._base.clock import monotonic
 from .._base.durations import Duration, seconds
+from .._base.errors import LaneError
 from .._base.runtime import log, warn_unused
 from .._client.consumer import Consumer
 from .._client.executors import Executor
@@ -25,7 +26,7 @@ from .._tasks.app import App
 from .._tasks.job import Job
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task
-from .declarations import declare_crons, declare_options
+from .declarations import declare_crons, declare_options, until_accounts_are_lost
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
@@ -96,6 +97,7 @@ class Worker(Consumer):
         self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
         self._health_address = (health_host, health_port)
         self._health_server: asyncio.Server | None = None
+        self._with_accounts: set[str] = set()
         self._sweeps: list[asyncio.Task[None]] = []
         tasks = [task for queue in self._queues.values() for task in _handled_tasks(queue)]
         self._metrics = Metrics((task.queue.name, task.name) for task in tasks)
@@ -214,6 +216,17 @@ class Worker(Consumer):
 
     def _start_sweeps(self) -> None:
         self._sweeps = [self._io.spawn(sweeper.run()) for sweeper in self._sweepers.values()]
+        self._sweeps += [self._io.spawn(self._restore_after_deletions(queue)) for queue in self._queues.values()]
+
+    async def _restore_after_deletions(self, queue: Queue) -> None:
+        while queue.name in self._with_accounts:
+            await until_accounts_are_lost(queue)
+            log.warning("queue %r has lost its options, as after a deletion, so they are applied again", queue.name)
+            self._with_accounts.remove(queue.name)
+            try:
+                await self._declare(queue)
+            except LaneError as error:
+                self._fail(error)
 
     async def _declare(self, queue: Queue) -> None:
         await self._declare_options(queue)
@@ -224,6 +237,8 @@ class Worker(Consumer):
         if options is None:
             return
         self._result_ttls[queue.name] = int(options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
+        if options.get("accountSeparator"):
+            self._with_accounts.add(queue.name)
         if options.get("maxDeliveries"):
             self._limited_deliveries.add(queue.name)
         has_dlq = options.get("deadLetterQueue", True) or options.get("dlqAfterMaxRetries", True)
