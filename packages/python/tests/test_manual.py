@@ -40,6 +40,9 @@ def test_the_sentry_recipe_reports_each_failure_once_with_its_own_user(lanemq, o
 
     [recipe] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python-workers.md").read_text(), re.DOTALL)
     (tmp_path / "worker.py").write_text(recipe)
+    # Sentry imports every library that it can instrument, and these take seconds in each process.
+    for library in ("anthropic", "openai", "pydantic_ai"):
+        (tmp_path / f"{library}.py").write_text("raise ImportError")
     (tmp_path / "tasks.py").write_text((ROOT / "packages/python/tests/programs/reported.py").read_text())
     for user in ("ann", "bob"):
         lanemq.client.push("docs", {"task": "overlap", "args": {"user": user}}, partition=f"_:{user}")
