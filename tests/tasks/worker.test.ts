@@ -250,3 +250,19 @@ test('a queue that is deleted under its worker gets its options again', async (t
   await until(async () => (await queue.configure()).options.accountSeparator === ':', 'accounts are on again');
   assert.equal((await queue.configure()).options.leaseTime, 33);
 });
+
+test("a worker keeps an operator's changes, and restores a deleted queue that can no longer be spread", async (t) => {
+  const { app, warnings, start } = setUp(t);
+  const declared = { lease: '33s', perAccount: { concurrency: 2 } } as const;
+  app.queue('edited', declared).task({ name: 'one' }, () => 1);
+  const task = app.queue('narrowed', { ...declared, options: { spread: true } }).task({ name: 'one' }, () => 1);
+  const [edited, narrowed] = [app.client.queue('edited'), app.client.queue('narrowed')];
+  await start();
+  await edited.configure({ accountSeparator: '', leaseTime: 99 });
+  await narrowed.delete();
+  await task.enqueue();
+  await until(async () => (await narrowed.configure()).options.accountSeparator === ':', 'accounts are on again');
+  assert.equal((await narrowed.configure()).options.leaseTime, 33);
+  await until(async () => warnings.join().includes('edited has no accountSeparator'), 'the change is noticed');
+  assert.equal((await edited.configure()).options.leaseTime, 99);
+});

@@ -145,3 +145,18 @@ def test_a_queue_that_is_deleted_under_its_worker_gets_its_options_again(app):
         until(lambda: app.client.configure("x")["options"].items() >= declared.items())
 
     beside([Worker(app)], test)
+
+
+@pytest.mark.parametrize("separator", ["", None])
+def test_a_worker_keeps_the_options_of_an_operator_who_turns_accounts_off(app, monkeypatch, caplog, separator):
+    monkeypatch.setattr("lanemq._worker.declarations._CHECK_SECONDS", 0.05)
+    task = app.queue("x", lease=33, per_account=Limits(concurrency=2)).task(lambda: None)
+
+    def test():
+        task.enqueue().result(60)
+        app.client.configure("x", accountSeparator=separator, leaseTime=99)
+        until(lambda: "queue 'x' has" in caplog.text)
+        assert "has no accountSeparator" in caplog.text
+        assert app.client.configure("x")["options"]["leaseTime"] == 99
+
+    beside([Worker(app)], test)

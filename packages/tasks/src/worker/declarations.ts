@@ -50,6 +50,10 @@ export function hasLostAccounts(client: LaneClient, name: string): Promise<boole
     );
 }
 
+/** A worker leaves each queue with a retention option, which stays if an operator only turns accounts off. */
+export const wasDeleted = ({ setOptions = [] }: QueueConfiguration): boolean =>
+  !setOptions.some((name) => name === 'accountSeparator' || retentionOptions.includes(name));
+
 /** Scheduling the same timer again keeps its next run. */
 export async function applyCrons(client: LaneClient, { name, crons, tasks }: Queue): Promise<void> {
   for (const [task, time] of crons) {

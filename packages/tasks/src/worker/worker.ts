@@ -13,7 +13,7 @@ import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis, within } from '../values/time.ts';
-import { applyAccounts, applyCrons, applyOptions, hasLostAccounts } from './declarations.ts';
+import { applyAccounts, applyCrons, applyOptions, hasLostAccounts, wasDeleted } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
@@ -338,10 +338,23 @@ export class Worker {
       this.#watched.add(queue);
       return;
     }
+    const what = `the options of queue ${name}`;
+    const found = await this.#apply(what, () => this.#control.queue(name).configure());
+    if (found === undefined) return;
+    if (!wasDeleted(found)) {
+      // Another worker may have restored it.
+      if (found.options.accountSeparator) this.#watched.add(queue);
+      else this.#log('warn', `queue ${name} has no accountSeparator now, and the worker leaves its options unchanged`);
+      return;
+    }
     this.#log('warn', `queue ${name} has lost its options, as after a deletion, so the worker applies them again`);
-    const options = await this.#apply(`the options of queue ${name}`, () =>
-      applyOptions(this.#control, name, queue.options),
-    );
+    let options = await this.#apply(what, () => applyOptions(this.#control, name, queue.options));
+    // A push recreates a queue in one shard, which must not cost it its other options.
+    const { spread, ...others } = queue.options;
+    if (options === undefined && spread) {
+      this.#log('warn', `queue ${name} gets its options without spread`);
+      options = await this.#apply(what, () => applyOptions(this.#control, name, others));
+    }
     await this.#declareAccountsAndCrons(queue, options?.accountSeparator);
   }
 

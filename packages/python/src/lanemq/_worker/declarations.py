@@ -19,6 +19,7 @@ T = TypeVar("T")
 
 _DEDUP_SECONDS_DEFAULT = 3600
 _CHECK_SECONDS = 5
+_RETENTION_OPTIONS = {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}
 
 
 async def declare_options(queue: Queue) -> dict[str, Any] | None:
@@ -34,7 +35,22 @@ async def declare_options(queue: Queue) -> dict[str, Any] | None:
     return options
 
 
-async def until_accounts_are_lost(queue: Queue) -> None:
+async def wait_for_deletion(queue: Queue) -> bool:
+    """False if an operator has only turned accounts off. The queue then still has a retention option."""
+    while True:
+        await _until_accounts_are_lost(queue)
+        found = await _apply(f"the options of queue {queue.name!r}", lambda: queue.app.client.aconfigure(queue.name))
+        if found is None:
+            return False
+        if {"accountSeparator", *_RETENTION_OPTIONS}.isdisjoint(found["setOptions"]):
+            return True
+        # Another worker may have restored it.
+        if not found["options"].get("accountSeparator"):
+            log.warning("queue %r has no accountSeparator now, and the worker leaves its options unchanged", queue.name)
+            return False
+
+
+async def _until_accounts_are_lost(queue: Queue) -> None:
     """A queue that was deleted comes back with the next push or pop, without options. This cheap read then gets 409."""
     route = path("resources/queues/{}/accounts/{}", queue.name, escape_account(None))
     while True:
@@ -84,7 +100,7 @@ async def _apply_options(queue: Queue) -> dict[str, Any]:
     response = await _configure(queue)
     defaults: dict[str, int] = {}
     is_set = set(response["setOptions"]) | set(queue._options)
-    if not is_set & {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}:
+    if not is_set & _RETENTION_OPTIONS:
         defaults["forgetAfterSeconds"] = FORGET_SECONDS_DEFAULT
     forget = queue._options.get("forgetAfterSeconds") or 0
     # Keys have a window of their own, which `forgetAfterSeconds` only shortens.

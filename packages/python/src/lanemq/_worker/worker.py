@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import json
 import math
 import re
@@ -26,7 +27,7 @@ from .._tasks.app import App
 from .._tasks.job import Job
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task
-from .declarations import declare_crons, declare_options, until_accounts_are_lost
+from .declarations import declare_crons, declare_options, wait_for_deletion
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
@@ -219,14 +220,20 @@ class Worker(Consumer):
         self._sweeps += [self._io.spawn(self._restore_after_deletions(queue)) for queue in self._queues.values()]
 
     async def _restore_after_deletions(self, queue: Queue) -> None:
-        while queue.name in self._with_accounts:
-            await until_accounts_are_lost(queue)
-            log.warning("queue %r has lost its options, as after a deletion, so they are applied again", queue.name)
-            self._with_accounts.remove(queue.name)
-            try:
-                await self._declare(queue)
-            except LaneError as error:
-                self._fail(error)
+        try:
+            while queue.name in self._with_accounts and await wait_for_deletion(queue):
+                log.warning("queue %r has lost its options, as after a deletion, so they are applied again", queue.name)
+                self._with_accounts.remove(queue.name)
+                await self._declare_options(queue)
+                # A push recreates a queue in one shard, which must not cost it its other options.
+                if queue.name not in self._with_accounts and queue._options.get("spread"):
+                    log.warning("queue %r gets its options without spread", queue.name)
+                    single = copy.copy(queue)
+                    single._options = {name: value for name, value in queue._options.items() if name != "spread"}
+                    await self._declare_options(single)
+                await declare_crons(queue)
+        except LaneError as error:
+            self._fail(error)
 
     async def _declare(self, queue: Queue) -> None:
         await self._declare_options(queue)
