@@ -67,12 +67,12 @@ const writeFiles = {
   },
 };
 
-/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loops, push buffer, acks, transactions, lock handles, argument checks, parts of its pops, and its HTTP client for Node. */
+/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loops, push buffer, acks, transactions, lock handles, checks of arguments and of several addresses, redirects, parts of its pops, and its HTTP client for Node. */
 const withoutUnused = {
   name: 'without-unused',
   setup(builder) {
     const emptied =
-      /client[\\/]dist[\\/](arguments[\\/]|consumer[\\/](ack|ack-sender|lease|results)\.js$|transactions[\\/]transaction\.js$|keys[\\/]lock\.js$|queue-v1[\\/]queue-v1-consumer\.js$)/;
+      /client[\\/]dist[\\/](arguments[\\/]|consumer[\\/](ack|ack-sender|lease|results)\.js$|transactions[\\/]transaction\.js$|keys[\\/]lock\.js$|transport[\\/](address-check|redirects)\.js$|queue-v1[\\/]queue-v1-consumer\.js$)/;
     builder.onLoad({ filter: emptied }, ({ path }) => ({
       contents: [...readFileSync(path, 'utf8').matchAll(/^export (?:const|class|(?:async )?function) (\w+)/gm)]
         .map(
@@ -91,6 +91,10 @@ const withoutUnused = {
       contents: `${readFileSync(path, 'utf8').replace('new MessageBuffer(', 'unused(')}
         function unused() { throw new Error("the dashboard buffers no pushes") }`,
     }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]producer[\\/]shared-pushes\.js$/ }, () => ({
+      contents:
+        'export const pushItemsMax = 1000; export class SharedPushes { constructor(send) { this.send = send } }',
+    }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]option-warnings\.js$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8')
         .replace(/^const optionNames = .*?^};/ms, '')
@@ -100,7 +104,7 @@ const withoutUnused = {
       contents: 'export const socketDispatcher = undefined',
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]shard-map\.js$/ }, () => ({
-      contents: 'export class ShardMap { learn() {} ofPartition() {} } export function remember() {}',
+      contents: 'export class ShardMap { learn() {} ofPartition() {} }',
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]host-fetch\.js$/ }, () => ({
       contents: 'export function hostFetch() { throw new Error("a browser cannot set Host") }',
