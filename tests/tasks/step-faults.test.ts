@@ -123,7 +123,8 @@ test('an event from Python loses the names of its unset fields', async () => {
   const schema = v.strictObject({ n: v.number() });
   const task = (await fresh()).task({ name: 'job' }, (_, job) => job.waitFor('go', { timeout: '1d', schema }));
   const ref = await task.enqueue();
-  await ref.send('go', { n: 1, 'lanemq-unset': ['n'] });
+  const { queue, partition, key: id } = ref.address;
+  await task.queue.app.client.jobs.sendEvent({ queue, partition, id }, 'go', { n: 1, 'lanemq-unset': ['n'] });
   await drain();
   assert.deepEqual(await ref.result(), { n: 1 });
 });

@@ -18,7 +18,9 @@ export interface OutputReply {
 }
 
 function send(call: OutputCall): void {
-  const line = Buffer.from(`${JSON.stringify(call)}\n`);
+  // Newer versions of Node's readline also end a line at these two characters.
+  const json = JSON.stringify(call).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
+  const line = Buffer.from(`${json}\n`);
   for (let sent = 0; sent < line.length; ) sent += writeSync(outputFd, line, sent);
 }
 
