@@ -2,12 +2,93 @@
 import type { LaneClient, QueueConfiguration, QueueOptionChanges } from '@lanemq/client';
 import { escapeAccount, forgetSecondsDefault, separator } from '../tasks/job-format.ts';
 import type { Queue } from '../tasks/queue.ts';
+import { isLaneError } from '../values/classes.ts';
+import type { RunnerContext } from './queue-runner.ts';
 
 const dedupSecondsDefault = 3600;
 const retentionOptions = ['forgetAfterSeconds', 'retentionSeconds', 'completedRetentionSeconds'];
 
+interface Context extends Pick<RunnerContext, 'control' | 'log' | 'stopping'> {
+  readonly schedulesCrons: boolean;
+  /** Repeats a request during an outage. */
+  whenAvailable<T>(request: () => Promise<T>): Promise<T>;
+}
+
+export class Declarations {
+  readonly #context: Context;
+  /** The queues whose deletion the worker can notice, unless it is checking them now. */
+  readonly #watched = new Set<Queue>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Resolves with all options of the queue, or with undefined if the broker has refused the declared ones. */
+  applyOptions(name: string, declared: QueueOptionChanges): Promise<QueueConfiguration['options'] | undefined> {
+    return this.#apply(`the options of queue ${name}`, () => applyOptions(this.#context.control, name, declared));
+  }
+
+  async restoreDeletedQueues(): Promise<void> {
+    await Promise.all([...this.#watched].map((queue) => this.#restoreIfDeleted(queue)));
+  }
+
+  async applyAccountsAndCrons(queue: Queue, current: string | undefined): Promise<void> {
+    const accounts = `the fair shares of accounts in queue ${queue.name}`;
+    const found = current || (await this.#apply(accounts, () => applyAccounts(this.#context.control, queue.name)));
+    if ((found ?? separator) !== separator)
+      this.#context.log('warn', `${accounts} are off, since its accountSeparator is not '${separator}'`);
+    if (this.#context.schedulesCrons)
+      await this.#apply(`the cron jobs of queue ${queue.name}`, () => applyCrons(this.#context.control, queue));
+    if (found === separator) this.#watched.add(queue);
+  }
+
+  async #restoreIfDeleted(queue: Queue): Promise<void> {
+    const { name } = queue;
+    this.#watched.delete(queue);
+    if (!(await hasLostAccounts(this.#context.control, name))) {
+      this.#watched.add(queue);
+      return;
+    }
+    const what = `the options of queue ${name}`;
+    const found = await this.#apply(what, () => this.#context.control.queue(name).configure());
+    if (found === undefined) return;
+    if (!wasDeleted(found)) {
+      // Another worker may have restored it.
+      if (found.options.accountSeparator) this.#watched.add(queue);
+      else
+        this.#context.log(
+          'warn',
+          `queue ${name} has no accountSeparator now, and the worker leaves its options unchanged`,
+        );
+      return;
+    }
+    this.#context.log(
+      'warn',
+      `queue ${name} has lost its options, as after a deletion, so the worker applies them again`,
+    );
+    let options = await this.applyOptions(name, queue.options);
+    // A push recreates a queue in one shard, which must not cost it its other options.
+    const { spread, ...others } = queue.options;
+    if (options === undefined && spread) {
+      this.#context.log('warn', `queue ${name} gets its options without spread`);
+      options = await this.applyOptions(name, others);
+    }
+    await this.applyAccountsAndCrons(queue, options?.accountSeparator);
+  }
+
+  async #apply<T>(what: string, apply: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await this.#context.whenAvailable(apply);
+    } catch (error) {
+      if (!isLaneError(error) || ![403, 409].includes(error.status) || this.#context.stopping.aborted) throw error;
+      this.#context.log('warn', `${what} were not applied, and the worker goes on without them: ${error.message}`);
+      return undefined;
+    }
+  }
+}
+
 /** Applies the declared options, and defaults where the broker has none. */
-export async function applyOptions(
+async function applyOptions(
   client: LaneClient,
   name: string,
   declared: QueueOptionChanges,
@@ -30,7 +111,7 @@ export async function applyOptions(
 }
 
 /** Any job can name an account, whether or not its task does. Resolves with the separator that the queue has. */
-export async function applyAccounts(client: LaneClient, name: string): Promise<string> {
+async function applyAccounts(client: LaneClient, name: string): Promise<string> {
   const queue = client.queue(name);
   const { options, setOptions = [] } = await queue.configure();
   if (setOptions.includes('accountSeparator') || options.accountSeparator) return options.accountSeparator ?? '';
@@ -39,7 +120,7 @@ export async function applyAccounts(client: LaneClient, name: string): Promise<s
 }
 
 /** A queue that was deleted comes back with the next push or pop, without options. This cheap read then gets 409. */
-export function hasLostAccounts(client: LaneClient, name: string): Promise<boolean> {
+function hasLostAccounts(client: LaneClient, name: string): Promise<boolean> {
   return client
     .queue(name)
     .account(escapeAccount(undefined))
@@ -51,11 +132,11 @@ export function hasLostAccounts(client: LaneClient, name: string): Promise<boole
 }
 
 /** A worker leaves each queue with a retention option, which stays if an operator only turns accounts off. */
-export const wasDeleted = ({ setOptions = [] }: QueueConfiguration): boolean =>
+const wasDeleted = ({ setOptions = [] }: QueueConfiguration): boolean =>
   !setOptions.some((name) => name === 'accountSeparator' || retentionOptions.includes(name));
 
 /** Scheduling the same timer again keeps its next run. */
-export async function applyCrons(client: LaneClient, { name, crons, tasks }: Queue): Promise<void> {
+async function applyCrons(client: LaneClient, { name, crons, tasks }: Queue): Promise<void> {
   for (const [task, time] of crons) {
     const job = await tasks.get(task)?.prepare(undefined);
     const lane = client.queue(name).partition(job?.ref.address.partition as string);

@@ -6,14 +6,12 @@ import { constants } from 'node:os';
 import { type LaneClient, LaneError } from '@lanemq/client';
 import { parseSize } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
-import { separator } from '../tasks/job-format.ts';
 import { throughOutage } from '../tasks/outage.ts';
 import type { Queue } from '../tasks/queue.ts';
 import type { Runnable } from '../tasks/task.ts';
-import { isLaneError } from '../values/classes.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis, within } from '../values/time.ts';
-import { applyAccounts, applyCrons, applyOptions, hasLostAccounts, wasDeleted } from './declarations.ts';
+import { Declarations } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
@@ -44,16 +42,8 @@ export interface WorkerOptions extends SchedulerOptions {
 }
 
 const optionNames = [
-  ...[
-    'concurrency',
-    'queueConcurrency',
-    'queues',
-    'strictOrder',
-    'grace',
-    'unknownTaskWait',
-    'healthPort',
-    'healthHost',
-  ],
+  ...['concurrency', 'queueConcurrency', 'queues', 'strictOrder'],
+  ...['grace', 'unknownTaskWait', 'healthPort', 'healthHost'],
   ...['module', 'maxTasksPerChild', 'maxMemoryPerChild'],
 ];
 const tickMs = 1000;
@@ -105,8 +95,7 @@ export class Worker {
   readonly #exits = { max_tasks: 0, max_memory: 0, crashed: 0, killed: 0 };
   /** By queue: the number of its handlers and options. */
   readonly #declared = new Map<string, number>();
-  /** The queues whose deletion the worker can notice, unless it is checking them now. */
-  readonly #watched = new Set<Queue>();
+  #declarations: Declarations | null = null;
   #processes: ProcessPool | null = null;
   #reaper: Reaper | null = null;
   #server: Server | null = null;
@@ -214,7 +203,12 @@ export class Worker {
     // A module that a child cannot load fails the start, before any job is taken.
     this.#processes?.release(await this.#processes.acquire());
     const context = this.#runnerContext();
-    for (const [queue, slots] of queues) await this.#declare(queue, slots, context);
+    this.#declarations = new Declarations({
+      ...context,
+      schedulesCrons: this.observer === null,
+      whenAvailable: (request) => this.#whenAvailable(request),
+    });
+    for (const [queue, slots] of queues) await this.#declare(queue, slots, context, this.#declarations);
     // Once the app's client has reached the broker, it takes a proxy's error page for an outage.
     await this.#whenAvailable(() => this.#probe(this.#app.client)).catch(() => {});
     this.#stopping.signal.throwIfAborted();
@@ -292,15 +286,13 @@ export class Worker {
     };
   }
 
-  async #declare(queue: Queue, slots: Slots, context: RunnerContext): Promise<void> {
+  async #declare(queue: Queue, slots: Slots, context: RunnerContext, declarations: Declarations): Promise<void> {
     this.#declared.set(queue.name, declarationsOf(queue));
     const rank = this.runners.length;
     const add = async (name: string, tasks: readonly Runnable[], source: Queue | null) => {
       const runner = new QueueRunner(context, name, tasks, slots, source === null);
       const declared = this.#app.queues.get(name)?.options ?? {};
-      const options = await this.#apply(`the options of queue ${name}`, () =>
-        applyOptions(this.#control, name, declared),
-      );
+      const options = await declarations.applyOptions(name, declared);
       runner.resultSeconds = options?.forgetAfterSeconds || queue.forgetSeconds;
       runner.hasMaxDeliveries = Number((options ?? declared).maxDeliveries) > 0;
       // Failure handlers rank before their queue, whose backlog would otherwise starve them in strict order.
@@ -308,7 +300,7 @@ export class Worker {
       return options;
     };
     const options = await add(queue.name, runnablesOf(queue), queue);
-    await this.#declareAccountsAndCrons(queue, options?.accountSeparator);
+    await declarations.applyAccountsAndCrons(queue, options?.accountSeparator);
     const sweep = new FailureSweep(this.#control, queue);
     if (sweep.tasks.length === 0) return;
     if (
@@ -321,58 +313,11 @@ export class Worker {
     this.sweeps.push(sweep);
   }
 
-  async #declareAccountsAndCrons(queue: Queue, current: string | undefined): Promise<void> {
-    const accounts = `the fair shares of accounts in queue ${queue.name}`;
-    const found = current || (await this.#apply(accounts, () => applyAccounts(this.#control, queue.name)));
-    if ((found ?? separator) !== separator)
-      this.#log('warn', `${accounts} are off, since its accountSeparator is not '${separator}'`);
-    if (this.observer === null)
-      await this.#apply(`the cron jobs of queue ${queue.name}`, () => applyCrons(this.#control, queue));
-    if (found === separator) this.#watched.add(queue);
-  }
-
-  async #restoreIfDeleted(queue: Queue): Promise<void> {
-    const { name } = queue;
-    this.#watched.delete(queue);
-    if (!(await hasLostAccounts(this.#control, name))) {
-      this.#watched.add(queue);
-      return;
-    }
-    const what = `the options of queue ${name}`;
-    const found = await this.#apply(what, () => this.#control.queue(name).configure());
-    if (found === undefined) return;
-    if (!wasDeleted(found)) {
-      // Another worker may have restored it.
-      if (found.options.accountSeparator) this.#watched.add(queue);
-      else this.#log('warn', `queue ${name} has no accountSeparator now, and the worker leaves its options unchanged`);
-      return;
-    }
-    this.#log('warn', `queue ${name} has lost its options, as after a deletion, so the worker applies them again`);
-    let options = await this.#apply(what, () => applyOptions(this.#control, name, queue.options));
-    // A push recreates a queue in one shard, which must not cost it its other options.
-    const { spread, ...others } = queue.options;
-    if (options === undefined && spread) {
-      this.#log('warn', `queue ${name} gets its options without spread`);
-      options = await this.#apply(what, () => applyOptions(this.#control, name, others));
-    }
-    await this.#declareAccountsAndCrons(queue, options?.accountSeparator);
-  }
-
   #checkQueues(): void {
     this.#checkAtMs = performance.now() + checkMs;
-    for (const queue of [...this.#watched]) {
-      this.#restoreIfDeleted(queue).catch((error: unknown) => this.#stopping.signal.aborted || this.#fail(error));
-    }
-  }
-
-  async #apply<T>(what: string, apply: () => Promise<T>): Promise<T | undefined> {
-    try {
-      return await this.#whenAvailable(apply);
-    } catch (error) {
-      if (!isLaneError(error) || ![403, 409].includes(error.status) || this.#stopping.signal.aborted) throw error;
-      this.#log('warn', `${what} were not applied, and the worker goes on without them: ${error.message}`);
-      return undefined;
-    }
+    this.#declarations?.restoreDeletedQueues().catch((error: unknown) => {
+      if (!this.#stopping.signal.aborted) this.#fail(error);
+    });
   }
 
   #whenAvailable<T>(request: () => Promise<T>): Promise<T> {
