@@ -193,7 +193,9 @@ test('only a job that a handler has completed has succeeded', async () => {
 test("Python's lists of unset fields reach no schema", async () => {
   const { app, queue } = await fresh();
   const patches = v.strictObject({ patches: v.array(v.strictObject({ name: v.null() })) });
-  queue.task({ name: 'patch', input: patches }, () => ({ patches: [{ name: null, 'lanemq-unset': ['name'] }] }));
+  const result = { patches: [{ name: null, 'lanemq-unset': ['name'] }] };
+  // In a returned value, the key would be the application's own, and would be kept.
+  queue.task({ name: 'patch', input: patches }, (_, job) => app.client.ack(job.message, 'completed', { result }));
   const args = { patches: [{ name: null }] };
   const value = { task: 'patch', args, unset: { '/patches/0': ['name'] } };
   await app.client.queue('docs').partition('_:a').push(value, { transactionId: 'a' });
