@@ -13,6 +13,7 @@ import {
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './tidy/file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from './tidy/import-rules.ts';
 import {
+  cursorsAreWrittenInOnePlace,
   noMachineIsMentioned,
   nothingIsLeftForLater,
   pureFoldersStayPure,
@@ -26,6 +27,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'imported packages are declared': importsAreDeclared,
   'pure folders ask nobody for time, chance, timers or output': pureFoldersStayPure,
   'no timeout signal can be garbage-collected': timeoutSignalsAreKept,
+  'cursors are written in one place': cursorsAreWrittenInOnePlace,
   'nothing is left for later without a reason': nothingIsLeftForLater,
   'nothing mentions the machine it was written on': noMachineIsMentioned,
   'every source is reached from an entry point': noFileIsDead,

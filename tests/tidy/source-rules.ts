@@ -105,3 +105,15 @@ export const timeoutSignalsAreKept: Rule = (tree) => {
   }
   return findings;
 };
+
+/** A cursor that is written elsewhere could pass messages without a reason, and they would read as successes. */
+export const cursorsAreWrittenInOnePlace: Rule = (tree) =>
+  [...tree]
+    .filter(([path]) => partOf(path) !== undefined && !path.endsWith('/core/decisions/write-cursor.ts'))
+    .flatMap(([path, text]) =>
+      [...text.matchAll(/journal\s*\??\.\s*cursor\b/gi)].map(({ index }) => ({
+        path,
+        line: lineAt(text, index),
+        message: 'write a cursor with writeCursor, which requires the reason for its move',
+      })),
+    );

@@ -11,7 +11,7 @@ import { assert } from '../assert.ts';
 import { keepsFailures, logFailure, storeLastError } from '../jobs/failures.ts';
 import type { GroupMessage } from '../jobs/job-records.ts';
 import { recordsJobs } from '../jobs/job-state.ts';
-import { recordFailed, recordPassed } from '../jobs/outcomes.ts';
+import { recordFailed } from '../jobs/outcomes.ts';
 import { awaitEvents, suspend } from '../jobs/suspension.ts';
 import { assumedRunUs } from '../readiness/expiry.ts';
 import { refundRates } from '../readiness/rates.ts';
@@ -23,7 +23,7 @@ import type { DecisionContext, RecordFacts } from './decision.ts';
 import { fileDeadLetter } from './file-dead-letter.ts';
 import { completedRule, isLive } from './retention.ts';
 import { forgetHead, nackWaitUs, retriesMax, uncountDelivery } from './retry-policy.ts';
-import { writeCursor } from './revisit.ts';
+import { Move, type PassReason, writeCursor } from './write-cursor.ts';
 
 /** Error texts of dead letters for which no client gave one. */
 const noText = 'Retries exhausted';
@@ -52,8 +52,7 @@ export class Settlement {
   #nack: MessageStatus | null = null;
   /** The message of that nack, the number of its delivery, and the partition with its payload if it is a link. */
   #nacked = { offset: 0, attempt: 0, originPid: 0 };
-  /** Messages that are passed without success or a dead letter. */
-  readonly #passed: [from: number, to: number, outcome: 'conflated' | 'dropped' | 'skipped'][] = [];
+  readonly #move = new Move();
   /** A message failed and comes again. */
   #isCharged = false;
   /** The lease is returned whole, before a handler began. */
@@ -90,7 +89,7 @@ export class Settlement {
     this.#isCharged = false;
     this.#isUnused = false;
     if (this.letters.size > 0) this.letters.clear();
-    if (this.#passed.length > 0) this.#passed.length = 0;
+    this.#move.begin(this.cursor.committed);
   }
 
   // The three kinds of ack
@@ -99,8 +98,8 @@ export class Settlement {
   #commitWithoutLease(statuses: AckStatuses): void {
     const { cursor } = this;
     const last = statuses.lastCompletedBelow(statuses.firstNack);
-    if (this.#subscription.conflation && !cursor.revisits) this.#passBefore(last, 'conflated');
-    this.#commit(last);
+    if (this.#subscription.conflation && !cursor.revisits) this.#commit(last - 1, 'conflated');
+    this.#commit(last, 'succeeded');
     // A message that was acked late does not wait for a retry any more.
     if (cursor.backoff && cursor.attemptOffset <= cursor.committed) forgetHead(cursor);
   }
@@ -111,15 +110,15 @@ export class Settlement {
     const last = statuses.lastCompletedBelow(Number.POSITIVE_INFINITY);
     if (last <= cursor.committed) return;
     if (last >= cursor.leaseEnd || cursor.conflated || statuses.endsLease) {
-      this.#passConflated();
       this.#release();
-      this.#commit(cursor.leaseEnd);
+      this.#passConflated();
+      this.#commit(cursor.leaseEnd, 'succeeded');
       cursor.retryCount = 0;
       cursor.batchDone = true;
       this.#forgetAttempts();
     } else {
       this.#remember();
-      this.#commit(last);
+      this.#commit(last, 'succeeded');
       if (cursor.backoff) this.#countFor(last + 1);
       else cursor.attemptOffset = last + 1;
     }
@@ -137,7 +136,7 @@ export class Settlement {
     const attempt = cursor.attemptOffset === offset ? cursor.attemptCount : 1;
     this.#nacked = { offset, attempt, originPid: 0 };
     this.#release();
-    this.#commit(completed);
+    this.#commit(completed, 'succeeded');
     if (nack.suspension !== undefined && !this.#isCancelled(offset)) {
       this.#nack = nack;
       suspend(this.#context, cursor, offset, nack.suspension);
@@ -198,10 +197,10 @@ export class Settlement {
   #deadLetter(statuses: AckStatuses, offset: number, letter: PlannedLetter): void {
     const { cursor } = this;
     if (cursor.conflated) this.#passConflated();
-    else if (statuses.lastCompletedBelow(Number.POSITIVE_INFINITY) < offset) this.#passBefore(offset, 'skipped');
+    else if (statuses.lastCompletedBelow(Number.POSITIVE_INFINITY) < offset) this.#commit(offset - 1, 'skipped');
     this.#file(offset, letter);
     const next = cursor.conflated ? cursor.leaseEnd + 1 : this.#passAfter(statuses, offset, letter);
-    this.#commit(next - 1);
+    this.#commit(next - 1, 'succeeded');
     cursor.retryCount = 0;
     if (cursor.attemptOffset <= cursor.committed) this.#forgetAttempts();
     const status = statuses.byOffset.get(next)?.status;
@@ -239,9 +238,11 @@ export class Settlement {
     // A redriven message outlives retention.
     const isRedriven = revisits && state.revisits.isLetter(state.revisits.next(subscription, pid));
     const isKept = isRedriven || offset >= state.partitions.logStart[state.slotOf(pid)];
-    if (!isKept || this.#isCancelled(offset)) return;
-    if (isWanted) this.letters.set(offset, letter);
-    else this.#passed.push([offset, offset, 'dropped']);
+    const reason = !isKept || this.#isCancelled(offset) ? 'removed' : isWanted ? 'failed' : 'dropped';
+    if (reason === 'failed') this.letters.set(offset, letter);
+    // Completing a later message has completed those that the ack does not name.
+    this.#commit(offset - 1, 'succeeded');
+    this.#commit(offset, reason);
   }
 
   /** Holds the partition for as long as the ack asks, in place of the retry delay. */
@@ -299,22 +300,17 @@ export class Settlement {
   // The position and the lease
 
   #passConflated(): void {
-    if (this.cursor.conflated) this.#passBefore(this.cursor.leaseEnd, 'conflated');
-  }
-
-  /** Gives the unacked messages before `offset` an outcome. */
-  #passBefore(offset: number, outcome: 'conflated' | 'skipped'): void {
-    const first = this.cursor.committed + 1;
-    if (first < offset) this.#passed.push([first, offset - 1, outcome]);
+    if (this.cursor.conflated) this.#commit(this.cursor.leaseEnd - 1, 'conflated');
   }
 
   #isCancelled(offset: number): boolean {
     return this.#context.state.due.isCancelledAt(this.cursor.pid, offset);
   }
 
-  #commit(offset: number): void {
+  #commit(offset: number, reason: PassReason): void {
     const { cursor } = this;
     if (offset <= cursor.committed) return;
+    this.#move.pass(offset, reason);
     cursor.consumed += offset - cursor.committed;
     cursor.committed = offset;
     if (cursor.aloneThrough <= offset) cursor.aloneThrough = -1;
@@ -361,10 +357,9 @@ export class Settlement {
   emit(filed: number): number {
     const context = this.#context;
     if (this.letters.size > 0) this.#emitLetters(filed);
-    for (const [from, to, outcome] of this.#passed) recordPassed(context, this.cursor, from, to, outcome);
     if (this.#nack !== null) this.#logNack(this.#nack);
     if (this.#isUnused) refundRates(this.#context, this.#subscription, this.cursor, this.#leaseStamp);
-    writeCursor(this.#context, this.cursor);
+    writeCursor(context, this.cursor, this.#move);
     if (this.#nack !== null) this.#noteNack(this.#nack);
     if (this.#leaseStamp !== 0 && context.nowUs - this.#leaseStamp > assumedRunUs) this.#markEnd();
     return filed + this.letters.size;

@@ -9,7 +9,6 @@
 import { limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { keepsFailures, logFailure } from '../jobs/failures.ts';
-import { recordPassed } from '../jobs/outcomes.ts';
 import { popHolds } from '../readiness/holds.ts';
 import { allowedByRates, partitionRate, spendRates } from '../readiness/rates.ts';
 import { mayCrashWorker } from '../readiness/suspects.ts';
@@ -30,8 +29,9 @@ import {
   leaseSeconds,
   nextAttempt,
 } from './retry-policy.ts';
-import { enterRevisit, writeCursor } from './revisit.ts';
+import { enterRevisit } from './revisit.ts';
 import { startOf } from './subscribe.ts';
+import { Move, writeCursor } from './write-cursor.ts';
 
 /** A message that may have caused a failure is delivered without others of its partition, or without any others. */
 type Isolation = 'none' | 'partition' | 'response';
@@ -44,13 +44,12 @@ export class Claimer {
   readonly #batch: Batch;
   /** A copy of the cursor. The steps change it, and the last one writes or discards it. */
   readonly #cursor = new CursorRecord();
+  readonly #move = new Move();
   #subscription!: Subscription;
   #row = 0;
   #slot = 0;
   /** `committed` before this claim, without messages that retention has removed. */
   #before = 0;
-  /** The first message that this claim may pass. */
-  #first = 0;
 
   constructor(context: DecisionContext, command: PopCommand, response: PopResponse) {
     this.#context = context;
@@ -116,7 +115,7 @@ export class Claimer {
     this.#before = hasRevisit ? cursor.committed : kept;
     // A redriven message outlives retention.
     if (!isRedriven) cursor.committed = kept;
-    this.#first = cursor.committed + 1;
+    this.#move.begin(cursor.committed);
     this.#batch.begin(
       queue,
       this.#slot,
@@ -151,6 +150,7 @@ export class Claimer {
     if (!batch.isConflated) batch.collect(isolation === 'none' ? this.#batchSize() : 1);
     if (batch.missingAt >= 0 && batch.removedThrough < 0) return false;
     cursor.committed = Math.max(cursor.committed, batch.removedThrough);
+    this.#move.pass(cursor.committed, batch.hasExpired ? 'expired' : 'removed');
     // The deliveries and failures in the cursor belonged to a message that was just passed.
     if (cursor.backoff && cursor.attemptOffset <= cursor.committed) forgetHead(cursor);
     return true;
@@ -187,10 +187,8 @@ export class Claimer {
     const { state, schedule } = this.#context;
     const batch = this.#batch;
     const cursor = this.#cursor;
-    if (cursor.committed !== this.#before || !state.cursors.isPlaced(this.#row)) {
-      this.#recordPassed(cursor.committed + 1);
-      this.#write();
-    } else if (batch.heldUntilUs > 0) schedule.hold(this.#row, batch.heldUntilUs);
+    if (cursor.committed !== this.#before || !state.cursors.isPlaced(this.#row)) this.#write();
+    else if (batch.heldUntilUs > 0) schedule.hold(this.#row, batch.heldUntilUs);
     else schedule.giveBack(this.#row);
     this.#response.passPartition();
     if (batch.isUnfinished) this.#response.unfinished = true;
@@ -222,9 +220,9 @@ export class Claimer {
       fileRecord(this.#context, this.#subscription, this.#slot, offset, failure, this.#response.deadLetters++);
     }
     this.#logLostLease(offset);
-    this.#recordPassed(offset);
-    if (!isFiled) recordPassed(this.#context, this.#cursor, offset, offset, 'dropped');
-    passGivenUp(this.#context, this.#cursor, offset, this.#before);
+    this.#move.pass(offset - 1, 'conflated');
+    this.#move.pass(offset, isFiled ? 'failed' : 'dropped');
+    passGivenUp(this.#context, this.#cursor, this.#move, this.#before);
   }
 
   /** False: ready → held, because the message may crash its worker, and this worker has such a message already. */
@@ -247,7 +245,8 @@ export class Claimer {
     const { state, nowUs } = this.#context;
     const { end, count } = this.#batch;
     const cursor = this.#cursor;
-    this.#recordPassed(end - count);
+    this.#move.pass(this.#head() - 1, 'conflated');
+    this.#move.pass(end - 1, 'succeeded');
     cursor.committed = end - 1;
     cursor.leaseStamp = 0;
     cursor.batchDone = true;
@@ -266,7 +265,6 @@ export class Claimer {
     const { nowUs } = this.#context;
     const cursor = this.#cursor;
     const lengthUs = this.#leaseUs();
-    this.#recordPassed(cursor.committed + 1);
     this.#logLostLease(offset);
     cursor.attemptCount = nextAttempt(cursor, offset, this.#hasBackoff);
     cursor.attemptOffset = offset;
@@ -292,13 +290,6 @@ export class Claimer {
 
   // Step 4: the log and the response
 
-  /** Records the outcomes of the messages before `next`: those that were removed, then those that conflation passes. */
-  #recordPassed(next: number): void {
-    const cursor = this.#cursor;
-    if (this.#batch.hasExpired) recordPassed(this.#context, cursor, this.#first, cursor.committed, 'expired');
-    if (next > cursor.committed + 1) recordPassed(this.#context, cursor, cursor.committed + 1, next - 1, 'conflated');
-  }
-
   #logLostLease(offset: number): void {
     const { pid, subscription, leaseStamp, attemptOffset, attemptCount: attempt } = this.#cursor;
     if (leaseStamp === 0 || attemptOffset !== offset) return;
@@ -312,7 +303,7 @@ export class Claimer {
     assert(cursor.committed >= this.#before, 'a claim does not move its group back');
     cursor.consumed = cursor.committed - this.#before;
     if (cursor.aloneThrough <= cursor.committed) cursor.aloneThrough = -1;
-    writeCursor(this.#context, cursor);
+    writeCursor(this.#context, cursor, this.#move);
   }
 
   #deliver(attempt: number, isolation: Isolation): void {
@@ -324,6 +315,8 @@ export class Claimer {
     spendRates(this.#context, this.#subscription, this.#slot, count, this.#command.commitOnDelivery);
     queue.counters.delivered += count;
     if (attempt === 1 && kind === 'new') queue.counters.lagUsMax = Math.max(queue.counters.lagUsMax, nowUs - stampUs);
+    // A batch may have cancelled messages in its middle.
+    const first = this.#batch.isConflated ? end - 1 : this.#move.start + 1;
     const run = {
       queue: queue.name,
       pid: this.#cursor.pid,
@@ -332,7 +325,7 @@ export class Claimer {
       nameEnd: partitions.nameEnd(this.#slot),
       attempt,
       isRedriven: kind === 'redriven',
-      withLogs: queue.logBytes > 0 ? state.jobs.offsetsWithLogs(this.#cursor, end - count, end) : null,
+      withLogs: queue.logBytes > 0 ? state.jobs.offsetsWithLogs(this.#cursor, first, end) : null,
       pieces,
     };
     this.#response.add(run, count);

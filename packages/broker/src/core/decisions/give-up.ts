@@ -1,7 +1,7 @@
 /** Giving a record up: it becomes a dead letter, and its group goes on behind it. A pop does so by rule, an operator by hand. */
 
 import { assert } from '../assert.ts';
-import { recordFailed, recordPassed } from '../jobs/outcomes.ts';
+import { recordFailed } from '../jobs/outcomes.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import type { Subscription } from '../state/queue.ts';
 import { type DecisionContext, type NeedsLoad, needsLoad } from './decision.ts';
@@ -11,7 +11,8 @@ import { currentRecord, isFirstFrom, nextRecord } from './next-record.ts';
 import type { Refusal } from './outcomes.ts';
 import { isCancelled } from './retention.ts';
 import { forgetHead } from './retry-policy.ts';
-import { enterRevisit, writeCursor } from './revisit.ts';
+import { enterRevisit } from './revisit.ts';
+import { Move, writeCursor } from './write-cursor.ts';
 
 /** Files a record whose block is open as a dead letter. `index`: number of dead letters that the decision filed before. */
 export function fileRecord(
@@ -48,8 +49,9 @@ export function fileRecord(
   recordFailed(context, { pid, subscription: subscription.number, offset });
 }
 
-/** Moves a cursor behind a record that is given up. `before`: position of the group until now. */
-export function passGivenUp(context: DecisionContext, record: CursorRecord, offset: number, before: number): void {
+/** Moves a cursor behind a record that is given up, the last of `move`. `before`: position of the group until now. */
+export function passGivenUp(context: DecisionContext, record: CursorRecord, move: Move, before: number): void {
+  const offset = move.end;
   // Shortens the memo that answers repeated acks: the last lease had not settled this record.
   if (record.memoStamp !== 0 && record.memoStamp === record.leaseStamp) {
     record.memoCount = Math.min(record.memoCount, Math.max(0, before + 1 - record.memoFrom));
@@ -59,7 +61,7 @@ export function passGivenUp(context: DecisionContext, record: CursorRecord, offs
   record.leaseStamp = 0;
   if (record.aloneThrough <= offset) record.aloneThrough = -1;
   forgetHead(record);
-  writeCursor(context, record);
+  writeCursor(context, record, move);
 }
 
 const record = new CursorRecord();
@@ -113,15 +115,17 @@ export function decideGiveUp(
     fileRecord(context, subscription, slot, offset, { error: error ?? byOperator, retryCount: 0 }, 0);
     context.journal.revisit({ pid, subscription: subscription.number, change: 'settled', from: offset, to: offset });
     record.consumed = 1;
-    context.journal.cursor(record);
+    writeCursor(context, record, 'stay');
     return null;
   }
   if (isAgain) enterRevisit(state, record);
   else record.committed = Math.max(record.committed, partitions.logStart[slot] - 1);
-  if (subscription.conflation && !isAgain) recordPassed(context, record, record.committed + 1, offset - 1, 'conflated');
+  const move = new Move().begin(record.committed);
+  move.pass(offset - 1, subscription.conflation && !isAgain ? 'conflated' : 'removed');
+  move.pass(offset, 'failed');
   const text = error ?? schedule.notes.errorOf(row) ?? byOperator;
   fileRecord(context, subscription, slot, offset, { error: text, retryCount: record.retryCount }, 0);
-  passGivenUp(context, record, offset, record.committed);
+  passGivenUp(context, record, move, record.committed);
   return null;
 }
 

@@ -3,7 +3,7 @@
  * changes to many of them are made in slices (features/groups/group-changes.ts).
  */
 
-import { clearOutcomes, recordPassed, recordSeek } from '../jobs/outcomes.ts';
+import { clearOutcomes, recordPassed } from '../jobs/outcomes.ts';
 import { CursorRecord, type DeadLetterRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
@@ -12,6 +12,7 @@ import { type DecisionContext, idLookup } from './decision.ts';
 import { type GroupStart, resolveStart } from './group-start.ts';
 import { dropResults } from './results.ts';
 import { forgetHead } from './retry-policy.ts';
+import { writeCursor } from './write-cursor.ts';
 
 /** New position of a group in a partition. Positions outside of the partition are moved to its start or end. */
 export type SeekTarget =
@@ -75,12 +76,11 @@ export function decideSeek(
     const isKnown = cursorBit.placed | cursorBit.touched;
     if (isThere && !dropped && (cursors.flags[row] & isKnown) === isKnown) return true;
     forgetRuns(context, subscription, slot, committed + 1, cursors.committed[row]);
-    recordSeek(context, { pid, subscription: subscription.number }, committed);
     cursors.read(row, pid, record);
   }
   record.committed = committed;
   freeClaim(record);
-  context.journal.cursor(record);
+  writeCursor(context, record, 'seek');
   return true;
 }
 
@@ -122,7 +122,7 @@ export function decideTryNow(context: DecisionContext, subscription: Subscriptio
   const wasLeased = cursors.hasLiveLease(row, context.nowUs);
   cursors.read(row, partitions.pid[slot], record);
   freeClaim(record);
-  context.journal.cursor(record);
+  writeCursor(context, record, 'stay');
   return wasLeased;
 }
 

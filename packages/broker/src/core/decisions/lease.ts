@@ -10,9 +10,11 @@ import { type Queue, usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import type { ExtendOutcome } from './outcomes.ts';
 import { uncountDelivery } from './retry-policy.ts';
-import { enterRevisit, writeCursor } from './revisit.ts';
+import { enterRevisit } from './revisit.ts';
+import { Move, writeCursor } from './write-cursor.ts';
 
 const record = new CursorRecord();
+const move = new Move();
 
 /** Offset of the first kept record under the lease of a cursor. */
 export function leasedFrom({ cursors, partitions, revisits }: BrokerState, row: number): number {
@@ -25,7 +27,7 @@ export function leasedFrom({ cursors, partitions, revisits }: BrokerState, row: 
 
 /** Every live lease under an id gets a later end, but none an earlier one, and none beyond the queue's maxLeaseSeconds. */
 export function decideExtend(context: DecisionContext, leaseStamp: number, seconds: number): ExtendOutcome {
-  const { state, journal, nowUs } = context;
+  const { state, nowUs } = context;
   const { cursors, partitions } = state;
   const askedUs = nowUs + Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond;
   const pids: number[] = [];
@@ -40,7 +42,7 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
       const untilUs = withinMax(subscription.queue, leaseStamp, askedUs);
       if (untilUs > record.expiresAtUs) {
         record.expiresAtUs = untilUs;
-        journal.cursor(record);
+        writeCursor(context, record, 'stay');
       }
       pids.push(pid);
       if (state.due.cancelled > 0) {
@@ -67,11 +69,8 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
  * Lets the lease of a cursor last for a grace period from now, if it was live at `downSinceUs`. A short outage earns no
  * more than its own length. True when the lease was changed.
  */
-export function extendAfterOutage(
-  { state, journal, nowUs }: DecisionContext,
-  row: number,
-  downSinceUs: number,
-): boolean {
+export function extendAfterOutage(context: DecisionContext, row: number, downSinceUs: number): boolean {
+  const { state, nowUs } = context;
   const { cursors, partitions } = state;
   const subscription = state.subscriptionOf(row);
   if (subscription === undefined || !cursors.hasLiveLease(row, downSinceUs)) return false;
@@ -80,7 +79,7 @@ export function extendAfterOutage(
   const untilUs = withinMax(subscription.queue, record.leaseStamp, nowUs + graceUs);
   if (untilUs <= Math.max(record.expiresAtUs, nowUs)) return false;
   record.expiresAtUs = untilUs;
-  journal.cursor(record);
+  writeCursor(context, record, 'stay');
   return true;
 }
 
@@ -115,7 +114,7 @@ export function handBack(context: DecisionContext, leaseStamp: number): void {
       refundRates(context, subscription, record, leaseStamp);
       record.leaseStamp = 0;
       uncountDelivery(record);
-      writeCursor(context, record);
+      writeCursor(context, record, move.begin(record.committed));
     }
     row = next;
   }

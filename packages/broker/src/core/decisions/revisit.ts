@@ -4,10 +4,8 @@
  * and `writeCursor` restores the position when the decision is written.
  */
 import { assert } from '../assert.ts';
-import { keepRedriven } from '../jobs/forgetting.ts';
 import type { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
-import type { DecisionContext } from './decision.ts';
 import { forgetHead } from './retry-policy.ts';
 
 /**
@@ -44,18 +42,4 @@ export function leaveRevisit({ revisits, cursors, partitions }: BrokerState, rec
   const attempts = cursors.attemptsAtPosition(row) ?? revisits.suspended.get(revisit);
   if (attempts?.committed === record.committed) Object.assign(record, attempts);
   record.heldUntilUs = Math.max(record.heldUntilUs, heldUntilUs);
-}
-
-/** Writes a decided cursor record, of a revisit or not. */
-export function writeCursor(context: DecisionContext, record: CursorRecord): void {
-  const { state, journal } = context;
-  if (record.revisits) {
-    const { pid, subscription, committed: to } = record;
-    const revisit = state.revisits.next(subscription, pid);
-    const from = state.revisits.fromOf(revisit);
-    if (to >= from && state.revisits.isLetter(revisit)) keepRedriven(context, { pid, subscription, offset: from });
-    leaveRevisit(state, record);
-    if (to >= from) journal.revisit({ pid, subscription, change: 'settled', from, to });
-  }
-  journal.cursor(record);
 }

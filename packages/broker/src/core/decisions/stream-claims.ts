@@ -10,6 +10,7 @@ import { type Subscription, usPerSecond } from '../state/queue.ts';
 import { stateNamespace } from '../state/stream-keys.ts';
 import { type DecisionContext, findPartition, findQueue } from './decision.ts';
 import type { StreamQuery } from './streams.ts';
+import { writeCursor } from './write-cursor.ts';
 
 export interface PartitionClaim {
   /** Empty if the source queue has no such partition. */
@@ -47,11 +48,12 @@ export function decideStreamClaims(
 }
 
 function claim(
-  { state, journal, nowUs }: DecisionContext,
+  context: DecisionContext,
   subscription: Subscription | undefined,
   slot: number,
   leaseUs: number,
 ): PartitionClaim['status'] {
+  const { state, nowUs } = context;
   const { cursors, partitions } = state;
   const tail = partitions.nextOffset[slot] - 1;
   const isEmpty = partitions.logStart[slot] > tail;
@@ -78,7 +80,7 @@ function claim(
     record.memoFrom = cursors.memoFrom[row];
     record.memoCount = cursors.memoCount[row];
   }
-  journal.cursor(record);
+  writeCursor(context, record, 'stay');
   return 'claimed';
 }
 

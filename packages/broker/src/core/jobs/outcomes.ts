@@ -47,7 +47,8 @@ export class DeferredOutcomes {
   }
 }
 
-function rowOf({ cursors, partitions }: BrokerState, { pid, subscription }: CursorName): number {
+/** The row of a cursor that has a position, or −1. */
+export function placedRow({ cursors, partitions }: BrokerState, { pid, subscription }: CursorName): number {
   const row = cursors.find(partitions.firstCursor[partitions.findPid(pid)], subscription);
   return row >= 0 && cursors.isPlaced(row) ? row : -1;
 }
@@ -79,12 +80,12 @@ function write(
 /** @param next the first message of a cursor that has no position yet */
 function recordStart(context: DecisionContext, cursor: CursorName, next: number): void {
   if (hasRecords(context, cursor)) return;
-  const row = rowOf(context.state, cursor);
+  const row = placedRow(context.state, cursor);
   const through = row < 0 ? next - 1 : skippedThrough(context.state, row);
   if (through >= context.state.jobs.logStartOf(cursor.pid)) write(context, cursor, 0, through, 'skipped');
 }
 
-/** Call it before the cursor's own record is written. The offsets are inclusive. */
+/** For ends without a move of the cursor; `writeCursor` records the others. The offsets are inclusive. */
 export function recordPassed(
   context: DecisionContext,
   cursor: CursorName,
@@ -124,7 +125,7 @@ export function recordFailed(context: DecisionContext, message: GroupMessage): v
 /** Before a seek gives a cursor the position `committed`. */
 export function recordSeek(context: DecisionContext, cursor: CursorName, committed: number): void {
   const { cursors } = context.state;
-  const row = rowOf(context.state, cursor);
+  const row = placedRow(context.state, cursor);
   if (row < 0 || (cursors.totalConsumed[row] === 0 && !hasRecords(context, cursor))) return;
   recordPassed(context, cursor, cursors.committed[row] + 1, committed, 'skipped');
   clearOutcomes(context, cursor, committed + 1, cursors.committed[row]);
@@ -140,7 +141,7 @@ export function discardLetter(
   const { pid, offset, stampUs, index } = letter;
   const slot = state.slotOf(pid);
   const subscription = slot < 0 ? undefined : state.queueOfSlot(slot).subscription(letter.group)?.number;
-  const row = subscription === undefined ? -1 : rowOf(state, { pid, subscription });
+  const row = subscription === undefined ? -1 : placedRow(state, { pid, subscription });
   journal.deadLetterRemoved({ stampUs, index, pid });
   // After a seek back, the group gets the message anyway.
   if (subscription === undefined || row < 0 || offset > state.cursors.committed[row]) return;
@@ -159,6 +160,6 @@ export function outcomeOf(context: DecisionContext, message: GroupMessage): Reco
   const recorded = jobs.outcomes.at(message);
   if (recorded !== undefined) return recorded;
   if (hasRecords(context, message) || message.offset < jobs.logStartOf(message.pid)) return 'succeeded';
-  const row = rowOf(state, message);
+  const row = placedRow(state, message);
   return row < 0 || message.offset <= skippedThrough(state, row) ? 'skipped' : 'succeeded';
 }

@@ -37,6 +37,17 @@ const cases: Record<string, [options: object, outcomes: string, play: (machine: 
       await machine.take({ autoAck: 'true' });
     },
   ],
+  'autoAck of a batch with a cancelled message in its middle': [
+    {},
+    'succeeded cancelled succeeded',
+    async (machine) => {
+      await machine.pop('q');
+      await machine.push('a b c');
+      await machine.sendEvent('a', 'early');
+      await machine.call('DELETE', messagePath('b'));
+      assert.equal((await machine.take({ autoAck: 'true', batch: '3' })).hasLog, true);
+    },
+  ],
   'a seek': [
     {},
     'succeeded skipped succeeded',
