@@ -1,5 +1,6 @@
 /** Runs scenarios.json, as packages/python/tests/test_task_scenarios.py does. docs/testing.md describes the table. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -44,6 +45,13 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
       note: (text) => void runs.push(text),
       work: (ms) => sleep(ms),
       hold: () => until(async () => isReleased, 'the job is released'),
+      untilStopped: () => once(job.signal, 'abort').then(() => runs.push('stopped')),
+      ackItself: (result) =>
+        app.client
+          .transaction()
+          .ack(job.message, 'completed', { result })
+          .commit()
+          .then(() => null),
       enqueue: (task) => tasks[task].enqueue({ label: task }).then(() => null),
       write: (chunk) => job.write(chunk),
       step: (name, ...inner) => job.step(name, () => execute(job, label, inner)),
@@ -80,6 +88,12 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
     send: async (label, name, value, expected) => check(await refs[label].send(name, value), expected),
     cancel: async (label, expected) => check(await refs[label].cancel(), expected),
     erase: (label) => laneOf(label).delete(),
+    post: (route, body) =>
+      fetch(`${broker.url}/api/v1/${route}`, {
+        method: 'POST',
+        headers: { authorization: `Bearer ${broker.token}`, 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+      }).then(async (response) => assert.ok(response.ok, await response.text())),
     async childOf(parent, index, label) {
       const { queue, partition, key: id } = refs[parent].address;
       const { entries } = await app.client.jobs.readLog({ queue, partition, id });
@@ -114,6 +128,7 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
       assert.deepEqual(runs, expected);
     },
     ranAmongFirst: (label, count) => assert.ok(runs.slice(0, count).includes(label), String(runs.indexOf(label))),
+    ran: (label) => until(async () => runs.includes(label), `${label} has run`),
     neverRan: (label) => assert.ok(!runs.includes(label)),
   };
 

@@ -83,6 +83,13 @@ class Scenario:
             case ["hold"]:
                 while not self.is_released:
                     await asyncio.sleep(0.01)
+            case ["untilStopped"]:
+                try:
+                    await asyncio.Event().wait()
+                finally:
+                    self.runs.append("stopped")
+            case ["ackItself", result]:
+                await self.app.client.transaction().ack(job, result).acommit()
             case ["enqueue", task]:
                 await self.tasks[task].aenqueue(task)
             case ["write", chunk]:
@@ -139,6 +146,8 @@ class Scenario:
                 check(refs[label].cancel(), expected)
             case ["erase", label]:
                 self.request("DELETE", label, "resources/{lane}")
+            case ["post", route, body]:
+                self.app.client.request("POST", f"/api/v1/{route}", body)
             case ["childOf", parent, index, label]:
                 entries = self.request("GET", parent, "resources/{lane}/messages/{key}/log")["entries"]
                 [listed] = [entry["value"]["children"] for entry in entries if entry["name"] == "enqueued:all"]
@@ -168,6 +177,8 @@ class Scenario:
                 assert self.runs == expected
             case ["ranAmongFirst", label, count]:
                 assert label in self.runs[:count]
+            case ["ran", label]:
+                until(lambda: label in self.runs)
             case ["neverRan", label]:
                 assert label not in self.runs
             case _:

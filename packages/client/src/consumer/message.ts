@@ -49,6 +49,8 @@ export class Message<T = unknown> {
   readonly offset: number;
   /** Present if a client has appended to the message's log. */
   declare readonly hasLog?: true;
+  /** Present if the message was a dead letter, and has been redriven. */
+  declare readonly redriven?: true;
   readonly #context: ClientContext;
   readonly #queue: string;
   readonly #payloadText: string | null;
@@ -72,6 +74,7 @@ export class Message<T = unknown> {
     this.deliveryAttempt = wire.deliveryAttempt;
     this.offset = wire.offset;
     if (wire.hasLog) this.hasLog = true;
+    if (wire.redriven) this.redriven = true;
   }
 
   /**

@@ -187,6 +187,7 @@ class _DrainingWorker(Worker):
     async def sweep(self) -> None:
         for sweeper in self._sweepers.values():
             await sweeper.sweep()
+        await self._child_sweep.sweep(self._app_queues, takes_turns=False)
 
     def _start_handler(self, lane: Lane, message: Message) -> None:
         start = super()._start_handler

@@ -1,6 +1,6 @@
 /** A parent's side of `gather`: enqueues the children once, and collects their outcomes in the parent's log. */
 import { createHash, randomBytes } from 'node:crypto';
-import type { DeliveryStatus, PushEntry } from '@lanemq/client';
+import type { DeliveryStatus, MessageHeaders, PushEntry, PushResult } from '@lanemq/client';
 import { limits, sendInParts } from '@lanemq/protocol';
 import { ownLaneError } from '../tasks/current-job.ts';
 import { ChildrenFailed, DeadLetter } from '../tasks/errors.ts';
@@ -9,8 +9,23 @@ import { pushInBatches } from '../tasks/push-in-batches.ts';
 import type { ChildOutcome } from '../tasks/steps.ts';
 import type { Job, PreparedJob } from '../tasks/task.ts';
 import type { JobLog } from './job-log.ts';
-import { ancestorsHeader, eventHeader, heldLanes, laneHash, noticeName, parentHeader } from './parents.ts';
+import {
+  ancestorsHeader,
+  ancestorsMax,
+  claimPrefix,
+  eventHeader,
+  hasGivenUp,
+  heldLanes,
+  laneHash,
+  logEnd,
+  logHeader,
+  noticeName,
+  Parents,
+  parentHeader,
+  watchedHeader,
+} from './parents.ts';
 import { decoded } from './stored-values.ts';
+import { type ChildName, deleteWatches, putWatches, unlessRefused, type WatchName } from './watches.ts';
 
 /** The value of the checkpoint `gather:NAME`. */
 interface Plan {
@@ -21,12 +36,25 @@ interface Plan {
   readonly ms: number;
   /** A hash of the children, unless Python wrote the entry. */
   readonly js?: string;
+  /** Whether the job had been redriven. Missing if release 0.7 wrote the entry. */
+  readonly redriven?: boolean;
+}
+
+/** The value of the checkpoint `round:ID:N`, with which a redriven parent begins to wait anew. */
+interface Round {
+  /** The timeout, which a deploy may have raised. */
+  readonly ms: number;
+  /** The repairable endings in so many checkpoints are void. */
+  readonly voids: number;
+  /** The children that are enqueued again, under new keys. */
+  readonly renewed: readonly number[];
 }
 
 /** The index of a child, its outcome, and its result or error. */
 type Ending = readonly [index: number, outcome: string, value: unknown];
 
-const ancestorsMax = 50;
+/** A redrive of the parent runs these children again. */
+const repairable = ['timed_out', 'expired'];
 const listedChildrenMax = 50;
 const checkpointBytesMax = 500_000;
 const pollMsMin = 2000;
@@ -44,7 +72,9 @@ function withSortedKeys(value: unknown): unknown {
   };
 }
 
-function endingOf(index: number, { outcome, state, result, lastError }: DeliveryStatus): Ending {
+function endingOf(index: number, status: DeliveryStatus & { readonly resultError?: string }): Ending {
+  const { outcome, state, resultError, lastError } = status;
+  const result = resultError ? { [resultErrorKey]: resultError } : status.result;
   // Without an outcome, `completed` does not prove a success.
   const known = outcome ?? (state === 'dead' ? 'failed' : 'unknown');
   return [index, known, (known === 'succeeded' ? result : lastError) ?? null];
@@ -55,8 +85,11 @@ export class Gather {
   readonly #name: string;
   readonly #jobs: readonly PreparedJob[];
   readonly #plan: Plan;
-  readonly #startMs: number;
-  readonly #addresses: readonly JobAddress[];
+  #startMs: number;
+  readonly #addresses: JobAddress[];
+  #timeoutMs: number;
+  #round = 0;
+  #renewed: readonly number[] = [];
   readonly #endings = new Map<number, Ending>();
   #checkpoints = 0;
 
@@ -65,23 +98,26 @@ export class Gather {
     this.#name = name;
     this.#jobs = jobs;
     this.#plan = plan;
+    this.#timeoutMs = plan.ms;
     this.#startMs = startMs;
     this.#addresses = jobs.map((job, index) => job.addressWith(`${plan.id}-${index}`));
-    for (let entry = this.#nextCheckpoint(); entry !== undefined; entry = this.#nextCheckpoint()) {
-      for (const ending of entry.value as Ending[]) this.#endings.set(ending[0], ending);
-      this.#checkpoints += 1;
-    }
+    this.#readLog();
   }
 
-  /** Resolves once every child has been enqueued, by this run or an earlier one. */
+  /**
+   * Resolves once every child has been enqueued, by this run or an earlier one.
+   *
+   * @param isCaught an earlier run has caught the gather's failure and gone on, so a redrive must not repair it
+   */
   static async start(
     log: JobLog,
     parent: Job['message'],
     name: string,
     jobs: readonly PreparedJob[],
     timeoutMs: number,
+    isCaught = false,
   ): Promise<Gather> {
-    const held = heldLanes(parent);
+    const held = log.get(`gather:${name}`) === undefined ? heldLanes(parent) : [];
     const hash = createHash('sha256');
     for (const job of jobs) {
       const address = job.addressWith('');
@@ -95,13 +131,20 @@ export class Gather {
     const js = hash.digest('hex').slice(0, 32);
     const notifying = Math.min(jobs.length, Math.floor((limits.logEntriesMax - log.length) / 4));
     const id = randomBytes(8).toString('hex');
-    const { at, value } = await log.store(`gather:${name}`, { id, count: jobs.length, notifying, ms: timeoutMs, js });
+    const redriven = parent.redriven === true;
+    const first: Plan = { id, count: jobs.length, notifying, ms: timeoutMs, js, redriven };
+    const { at, value } = await log.store(`gather:${name}`, first);
     const plan = value as Plan;
-    if (plan.count !== jobs.length || (plan.js ?? js) !== js) {
+    const gather = new Gather(log, name, jobs, plan, Date.parse(at));
+    const isDecided = isCaught || log.get(`ended:${name}`) !== undefined;
+    // Release 0.7 did not store that a gather had returned.
+    const hasEnded = isDecided || (plan.redriven === undefined && gather.#unfinished().length === 0);
+    if (plan.count !== jobs.length || (!hasEnded && (plan.js ?? js) !== js)) {
       throw new DeadLetter(`gather ${name} has other jobs than in its first run: compute their arguments in a step`);
     }
-    const gather = new Gather(log, name, jobs, plan, Date.parse(at));
-    if (log.get(`enqueued:${name}`) === undefined) await gather.#enqueue(parent, held, plan.id === id);
+    if (log.get(gather.#enqueuedName) === undefined) await gather.#enqueue(parent, plan.id === id);
+    else if (!hasEnded && gather.#watches === undefined) await gather.#watch(parent);
+    if (redriven && !isDecided) await gather.#repair(parent, timeoutMs);
     if (plan.id !== id) await gather.#look();
     return gather;
   }
@@ -110,7 +153,7 @@ export class Gather {
   async wait(): Promise<{ readonly endMs: number; readonly untilEvents?: number } | null> {
     const unfinished = this.#unfinished();
     const { nowMs, events } = this.#log;
-    const timeoutAtMs = this.#startMs + this.#plan.ms;
+    const timeoutAtMs = this.#startMs + this.#timeoutMs;
     if (unfinished.length === 0) return null;
     if (nowMs >= timeoutAtMs) return await this.#timeOut(unfinished);
     // A child that ends without a worker sends no notice, and must be seen before it is forgotten.
@@ -124,11 +167,17 @@ export class Gather {
   async results(returnsOutcomes: boolean): Promise<unknown[]> {
     // The job goes on without these children, so redriving one must not change what later runs see.
     if (returnsOutcomes) await this.#store(this.#deadLetters);
+    const mayRun = [...this.#endings.values()].some(
+      ([, outcome]) => outcome === 'timed_out' || (outcome === 'failed' && !returnsOutcomes),
+    );
+    if (!mayRun && this.#log.get(`ended:${this.#name}`) === undefined)
+      await this.#log.throughOutage(() => deleteWatches(this.#log.client, this.#watches ?? []));
     const outcomes: ChildOutcome[] = [];
     for (const index of this.#jobs.keys()) outcomes.push(await this.#outcomeOf(index));
     if (returnsOutcomes) return outcomes;
     const failed = outcomes.filter(({ succeeded }) => !succeeded);
     if (failed.length === 0) return outcomes.map(({ result }) => result);
+    await this.#log.store(`unmet:${this.#plan.id}:${this.#round}`, null);
     const first = `child ${outcomes.indexOf(failed[0])} (${failed[0].outcome}): ${failed[0].error}`;
     const message = `${failed.length} of ${outcomes.length} children of ${this.#name} did not succeed, first ${first}`;
     throw new ChildrenFailed(message, outcomes);
@@ -137,8 +186,80 @@ export class Gather {
   /** Children that have ended, but may be redriven. They are not stored, so that the parent can be redriven too. */
   #deadLetters: Ending[] = [];
 
-  #nextCheckpoint() {
-    return this.#log.get(`children:${this.#plan.id}:${this.#checkpoints}`);
+  get #enqueuedName(): string {
+    return this.#round === 0 ? `enqueued:${this.#name}` : `renewed:${this.#plan.id}:${this.#round}`;
+  }
+
+  /** Undefined if release 0.7 has enqueued the children. */
+  get #watches(): readonly WatchName[] | undefined {
+    return Object(this.#log.get(this.#enqueuedName)?.value).watches;
+  }
+
+  #readLog(): void {
+    const { id } = this.#plan;
+    let voids = 0;
+    for (;;) {
+      const entry = this.#log.get(`round:${id}:${this.#round + 1}`);
+      if (entry === undefined) break;
+      const round = entry.value as Round;
+      this.#round += 1;
+      this.#startMs = Date.parse(entry.at);
+      this.#renewed = round.renewed;
+      this.#timeoutMs = round.ms;
+      voids = round.voids;
+      for (const index of round.renewed)
+        this.#addresses[index] = { ...this.#addresses[index], key: `${id}-${index}-${this.#round}` };
+    }
+    this.#endings.clear();
+    for (this.#checkpoints = 0; ; this.#checkpoints += 1) {
+      const entry = this.#log.get(`children:${id}:${this.#checkpoints}`);
+      if (entry === undefined) return;
+      for (const ending of entry.value as Ending[])
+        if (this.#checkpoints >= voids || !repairable.includes(ending[1])) this.#endings.set(ending[0], ending);
+    }
+  }
+
+  /** Starts the timeout again after a redrive. If the gather had failed, the children that ran out of time get another run. */
+  async #repair(parent: Job['message'], timeoutMs: number): Promise<void> {
+    const { id, redriven } = this.#plan;
+    const hasFailed = this.#log.get(`unmet:${id}:${this.#round}`) !== undefined;
+    if (!hasFailed && (redriven || this.#round > 0 || this.#unfinished().length === 0)) return;
+    const late = [...this.#endings.values()].flatMap(([index, outcome]) =>
+      hasFailed && repairable.includes(outcome) ? index : [],
+    );
+    const statuses = await this.#statuses(late);
+    const renewed = late.filter((_, at) => hasGivenUp(statuses[at].outcome));
+    const round: Round = { voids: hasFailed ? this.#checkpoints : 0, renewed, ms: Math.max(this.#plan.ms, timeoutMs) };
+    await this.#log.store(`round:${id}:${this.#round + 1}`, round);
+    this.#readLog();
+    await this.#enqueue(parent, false);
+  }
+
+  #child(index: number): ChildName {
+    const { queue, partition, key } = this.#addresses[index];
+    return { queue, partition, id: key, isKeyed: !key.startsWith(this.#plan.id) };
+  }
+
+  #byQueue(indexes: readonly number[]): Map<string, number[]> {
+    const groups = new Map<string, number[]>();
+    for (const index of indexes) {
+      const { queue } = this.#addresses[index];
+      if (!groups.has(queue)) groups.set(queue, []);
+      groups.get(queue)?.push(index);
+    }
+    return groups;
+  }
+
+  /** By the queue of the children. */
+  async #watch(parent: Job['message']): Promise<Map<string, WatchName[]>> {
+    const { client, name } = this.#log;
+    const watches = new Map<string, WatchName[]>();
+    for (const [queue, indexes] of this.#byQueue([...this.#jobs.keys()])) {
+      const watch = { parent: name, hasAncestors: heldLanes(parent).length > 1, gather: this.#plan.id, queue };
+      const children = indexes.map((index) => [index, this.#child(index)] as const);
+      watches.set(queue, await this.#log.throughOutage(() => putWatches(client, watch, this.#round, children)));
+    }
+    return watches;
   }
 
   #notifies(index: number): boolean {
@@ -159,32 +280,70 @@ export class Gather {
     return this.#log.throughOutage(() => this.#log.client.jobs.statuses(names));
   }
 
-  async #enqueue(parent: Job['message'], held: readonly string[], isFirstRun: boolean): Promise<void> {
-    let indexes = this.#unfinished();
-    if (!isFirstRun) {
-      // The deduplication window may have passed since an earlier run pushed a part of them.
-      const statuses = await this.#statuses(indexes);
-      await this.#log.refresh();
-      indexes = indexes.filter((index, at) => statuses[at].state === 'unknown' && !this.#endingOf(index));
+  async #enqueue(parent: Job['message'], isFirstRun: boolean): Promise<void> {
+    const log = this.#log;
+    const [watches, { logId }] = await Promise.all([
+      this.#watch(parent),
+      log.throughOutage(() => log.client.jobs.readLog(log.name, logEnd)),
+    ]);
+    const indexes = this.#round === 0 ? this.#unfinished() : this.#renewed;
+    try {
+      for (const [queue, own] of this.#byQueue(indexes)) {
+        const link = {
+          [parentHeader]: JSON.stringify([parent.queue, parent.partition, parent.id]),
+          [ancestorsHeader]: heldLanes(parent).slice(-ancestorsMax).join(' '),
+          ...(watches.get(queue)?.[0]?.[0] === queue && { [watchedHeader]: '1' }),
+        };
+        const pushed = await this.#push(queue, isFirstRun ? own : await this.#missing(own), link, String(logId));
+        await this.#claim(
+          own.filter((index) => this.#child(index).isKeyed && !pushed.has(index)),
+          link,
+        );
+      }
+      const listed = this.#addresses.slice(0, listedChildrenMax);
+      const children = listed.map(({ queue, partition, key }) => [queue, partition, key]);
+      await log.store(this.#enqueuedName, { children, watches: [...watches.values()].flat() });
+    } finally {
+      // If the parent has ended meanwhile, a sweep may have deleted the watches before the children were there.
+      if (log.isInterrupted || this.#watches === undefined) await this.#watch(parent);
     }
-    const shared = {
-      [parentHeader]: JSON.stringify([parent.queue, parent.partition, parent.id]),
-      [ancestorsHeader]: held.slice(-ancestorsMax).join(' '),
-    };
-    const byQueue = new Map<string, PushEntry<unknown>[]>();
-    for (const index of indexes) {
-      const { queue, partition, key } = this.#addresses[index];
-      const headers = this.#notifies(index) ? { [eventHeader]: `${this.#plan.id}:${index}`, ...shared } : shared;
-      if (!byQueue.has(queue)) byQueue.set(queue, []);
-      byQueue.get(queue)?.push({ headers, ...this.#jobs[index].entry, partition, transactionId: key });
-    }
+  }
+
+  /** The deduplication window may have passed since an earlier run pushed a part of them. */
+  async #missing(indexes: readonly number[]): Promise<number[]> {
+    const statuses = await this.#statuses(indexes);
+    await this.#log.refresh();
+    return indexes.filter((index, at) => statuses[at].state === 'unknown' && !this.#endingOf(index));
+  }
+
+  /** Returns the children that were no duplicates. */
+  async #push(queue: string, indexes: readonly number[], link: MessageHeaders, logId: string): Promise<Set<number>> {
+    const entries = indexes.map((index): PushEntry<unknown> => {
+      const { partition, id, isKeyed } = this.#child(index);
+      const { entry } = this.#jobs[index];
+      const headers = {
+        ...entry.headers,
+        ...link,
+        ...(!isKeyed && { [logHeader]: logId }),
+        ...(this.#notifies(index) && { [eventHeader]: `${this.#plan.id}:${index}` }),
+      };
+      return { ...entry, headers, partition, transactionId: id };
+    });
+    const results: PushResult[] = [];
+    const push = async (batch: readonly PushEntry<unknown>[]) =>
+      results.push(...(await this.#log.client.jobs.pushAwaited(queue, batch)));
+    await this.#log.throughOutage(() => pushInBatches(entries, push));
+    return new Set(indexes.filter((_, at) => results[at].status !== 'duplicate'));
+  }
+
+  /** Tells jobs that existed already of their further parent. */
+  async #claim(indexes: readonly number[], link: MessageHeaders): Promise<void> {
     const { jobs } = this.#log.client;
-    for (const [queue, entries] of byQueue) {
-      await this.#log.throughOutage(() => pushInBatches(entries, (batch) => jobs.pushAwaited(queue, batch)));
-    }
-    const listed = this.#addresses.slice(0, listedChildrenMax);
-    const children = listed.map(({ queue, partition, key }) => [queue, partition, key]);
-    await this.#log.store(`enqueued:${this.#name}`, { children });
+    const claim = (index: number) =>
+      this.#log.throughOutage(() =>
+        jobs.sendEvent(messageNameOf(this.#addresses[index]), claimPrefix + this.#plan.id, link).catch(unlessRefused),
+      );
+    await sendInParts(indexes, (part) => Promise.all(part.map(claim)), { itemsMax: 100 });
   }
 
   /** Finds the children that have ended without a notice of success. */
@@ -201,16 +360,24 @@ export class Gather {
   }
 
   async #timeOut(indexes: readonly number[]): Promise<null> {
-    const cancel = (index: number): Promise<unknown> => {
-      const { queue, partition, key } = this.#addresses[index];
-      return this.#log.client.queue(queue).partition(partition).cancel(key);
-    };
-    for (let at = 0; at < indexes.length; at += 100) await Promise.allSettled(indexes.slice(at, at + 100).map(cancel));
+    const parents = new Parents(this.#log.client, () => {});
+    for (const own of this.#byQueue(indexes).values()) {
+      const children = own.map((index) => this.#child(index));
+      await this.#log.throughOutage(() => parents.cancel(children, [this.#log.name.id]).catch(unlessRefused));
+    }
     await this.#store(indexes.map((index) => [index, 'timed_out', null]));
     return null;
   }
 
-  async #store(endings: readonly Ending[]): Promise<void> {
+  async #store(all: readonly Ending[]): Promise<void> {
+    const endings: Ending[] = [];
+    for (const ending of all) {
+      const [index, outcome, value] = ending;
+      // A result may fill an entry by itself.
+      if (outcome !== 'succeeded' || Buffer.byteLength(JSON.stringify(value)) < checkpointBytesMax)
+        endings.push(ending);
+      else await this.#log.store(noticeName(outcome, `${this.#plan.id}:${index}`), value, 'event');
+    }
     for (let start = 0, end = 0; start < endings.length; start = end) {
       for (let bytes = 0; end < endings.length && bytes < checkpointBytesMax; end += 1) {
         bytes += Buffer.byteLength(JSON.stringify(endings[end])) + 1;

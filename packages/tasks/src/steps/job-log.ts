@@ -35,6 +35,10 @@ export class JobLog {
     this.#job = job;
   }
 
+  get isInterrupted(): boolean {
+    return this.#job.interruption !== null;
+  }
+
   /** The broker's time. It is known once an entry is. */
   get nowMs(): number {
     return Date.parse(this.#clock.brokerTime) + performance.now() - this.#clock.localMs;

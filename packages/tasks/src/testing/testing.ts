@@ -153,7 +153,8 @@ export class TestBroker {
     await exited;
   }
 
-  async #isEmpty({ runners, sweeps }: Worker, { delayed, outbox }: DrainOptions): Promise<boolean> {
+  async #isEmpty(worker: Worker, { delayed, outbox }: DrainOptions): Promise<boolean> {
+    const { runners, sweeps } = worker;
     const { client } = this.#app;
     const isQueueEmpty = async ({ name }: Worker['runners'][number]): Promise<boolean> => {
       const due = delayed ? (await client.queue(name).due()).messages : [];
@@ -175,6 +176,7 @@ export class TestBroker {
       await replyOf(this.#child);
     }
     for (const sweep of sweeps) await sweep.sweep();
+    await worker.sweepChildren();
     return await areEmpty();
   }
 }

@@ -1,9 +1,11 @@
 /** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
-import type { Ackable, AckContext, AckStatus, HandlerContext, LaneClient, LaneError, Message } from '@lanemq/client';
+import type { Ackable, AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
+import { LaneError } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
-import { Parents, parentHeader } from '../steps/parents.ts';
+import { type Parents, parentHeader } from '../steps/parents.ts';
 import type { Suspension } from '../steps/step-runner.ts';
 import type { WaitingJobs } from '../steps/waiting-jobs.ts';
+import { unlessRefused } from '../steps/watches.ts';
 import type { App } from '../tasks/app.ts';
 import { TimeoutError } from '../tasks/errors.ts';
 import { forgetSecondsDefault } from '../tasks/job-format.ts';
@@ -28,6 +30,7 @@ export interface RunnerContext {
   /** For requests that a stop may cut off. */
   readonly control: LaneClient;
   readonly stopping: AbortSignal;
+  readonly parents: Parents;
   readonly unknownTasks: UnknownTasks;
   /** Null: every task runs in the worker's own process. */
   readonly processes: ProcessPool | null;
@@ -49,6 +52,10 @@ interface Nack extends AckContext {
 type Failed = Exclude<Outcome, { type: 'completed' | 'suspended' }>;
 
 const notStarted = { status: 'retry', error: 'the job has not started', unhandled: true } as const;
+const orphanErrors = {
+  abandoned: 'its parent has ended without success',
+  unknown: 'its parent has been forgotten, and may have been cancelled: retry the job to run it anyway',
+};
 const startFailuresMax = 5;
 /** Fits the smallest body limit that a broker can have. */
 const shortErrorLength = 100;
@@ -88,7 +95,7 @@ export class QueueRunner {
     this.slots = slots;
     const hasDeclaredLimit = context.app.queues.get(name)?.options.retryLimit !== undefined;
     this.#retryPolicy = new RetryPolicy(context.control, tasks, hasDeclaredLimit);
-    this.#parents = new Parents(this.#client, (text) => context.log('warn', `queue ${name}: ${text}`));
+    this.#parents = context.parents;
   }
 
   /** Resolves after a stop, once the running jobs are acked. */
@@ -152,18 +159,28 @@ export class QueueRunner {
     });
   }
 
+  /** Also reaches the children that no sweep can cancel. */
+  async interruptAbandoned(): Promise<void> {
+    const check = async (job: RunningJob): Promise<void> => {
+      if (job.interruption !== null || job.headers[parentHeader] === undefined) return;
+      if ((await this.#parents.fateOf(job.message)) !== 'abandoned' || !this.running.has(job)) return;
+      await this.#cancel(job.message);
+      job.interrupt(new LaneError({ code: 'cancelled', message: orphanErrors.abandoned }));
+    };
+    await Promise.all([...this.running].map(check));
+  }
+
+  async #cancel({ partition, id }: RunningJob['message']): Promise<boolean> {
+    return (await this.#client.queue(this.name).partition(partition).cancel(id).catch(unlessRefused)) !== undefined;
+  }
+
   /** Resolves false if the child must not run now, and has been acked. */
   async #isAwaited(message: Message, lease: HandlerContext): Promise<boolean> {
     try {
-      const outcome = await this.#parents.abandonment(message);
-      if (outcome === null) return true;
-      const error = `its parent has ended with the outcome ${outcome}`;
-      const cancelling = this.#client.queue(this.name).partition(message.partition).cancel(message.id);
-      const isDenied = await cancelling.then(
-        () => false,
-        (cause) => cause.status === 403 || Promise.reject(cause),
-      );
-      await this.#nack(message, { status: isDenied ? 'dlq' : 'retry', error }, lease);
+      const fate = await this.#parents.fateOf(message);
+      if (fate === 'wanted' || (fate === 'unknown' && message.redriven)) return true;
+      const isCancelled = fate === 'abandoned' && (await this.#cancel(message));
+      await this.#nack(message, { status: isCancelled ? 'retry' : 'dlq', error: orphanErrors[fate] }, lease);
     } catch (error) {
       this.#context.onOutage(error);
       await this.#nack(message, { ...notStarted, delayMs: 1000 }, lease);

@@ -5,12 +5,14 @@ import type { AddressInfo } from 'node:net';
 import { constants } from 'node:os';
 import { type LaneClient, LaneError } from '@lanemq/client';
 import { parseSize } from '@lanemq/protocol';
+import { Parents } from '../steps/parents.ts';
 import type { App } from '../tasks/app.ts';
 import { throughOutage } from '../tasks/outage.ts';
 import type { Queue } from '../tasks/queue.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis, within } from '../values/time.ts';
+import { ChildSweep } from './child-sweep.ts';
 import { Declarations } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { childMark, moduleUrl } from './load-app.ts';
@@ -48,6 +50,7 @@ const optionNames = [
 ];
 const tickMs = 1000;
 const sweepMs = 5000;
+const childSweepMs = 1500;
 const checkMs = 5000;
 /** A job counts as hung if it still runs this long after its interruption. */
 const hungMs = 5000;
@@ -108,6 +111,8 @@ export class Worker {
   #isSweeping = false;
   #ownsProcess = false;
   #sweepAtMs = 0;
+  #childSweep: ChildSweep | null = null;
+  #childSweepAtMs = 0;
   #checkAtMs = performance.now() + checkMs;
   #tickedAtMs = 0;
   #blockedForMs = 0;
@@ -268,6 +273,8 @@ export class Worker {
   }
 
   #runnerContext(): RunnerContext {
+    const parents = new Parents(this.#app.client, (text) => this.#log('warn', text));
+    this.#childSweep = new ChildSweep(this.#control, parents);
     return {
       app: this.#app,
       control: this.#control,
@@ -278,6 +285,7 @@ export class Worker {
       waitingJobs: this.waitingJobs,
       log: this.#log,
       onOutage: (error) => void this.#watchOutage(error),
+      parents,
       onFatal: this.#fail,
       onRun: (runner, result, error) => {
         if (result === 'dead') this.#sweepAtMs = 0;
@@ -372,7 +380,20 @@ export class Worker {
     this.#warnOfLateDeclarations();
     if (nowMs >= this.#checkAtMs && !this.#stopping.signal.aborted) this.#checkQueues();
     if (nowMs >= this.#sweepAtMs && this.observer === null) void this.#sweep();
+    if (nowMs >= this.#childSweepAtMs && this.observer === null) void this.sweepChildren();
     this.#timer = setTimeout(() => this.#tick(), tickMs);
+  }
+
+  /** @internal */
+  async sweepChildren(): Promise<void> {
+    if (this.#stopping.signal.aborted) return;
+    this.#childSweepAtMs = Number.POSITIVE_INFINITY;
+    // The consumers report an outage.
+    await Promise.allSettled([
+      this.#childSweep?.sweep(this.#app.queues.keys(), this.observer === null),
+      ...this.runners.map((runner) => runner.interruptAbandoned()),
+    ]);
+    this.#childSweepAtMs = performance.now() + childSweepMs;
   }
 
   async #sweep(): Promise<void> {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import functools
 import hashlib
 import json
@@ -16,7 +15,7 @@ from pydantic import BaseModel, RootModel
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
-from .._base.errors import DeadLetter, LaneError, Wait
+from .._base.errors import DeadLetter, Wait
 from .._client.message import RESULT_ERROR, Message
 from .._client.push import EncodedJson, Push, push_all
 from .._transport.resend import in_parts
@@ -25,17 +24,31 @@ from .._values.conversion import Converter, well_formed, without_values
 from .._values.encoding import to_json
 from .._values.job_format import JobAddress
 from .._values.unset import parts_of
-from .job_log import ENTRIES_MAX, JobLog
-from .parents import ANCESTORS_HEADER, EVENT_HEADER, PARENT_HEADER, blocked_lanes, lane_digest
+from .job_log import ENTRIES_MAX, JobLog, log_route
+from .parents import (
+    ANCESTORS_HEADER,
+    ANCESTORS_MAX,
+    CLAIM_PREFIX,
+    EVENT_HEADER,
+    LOG_HEADER,
+    PARENT_HEADER,
+    WATCHED_HEADER,
+    Parents,
+    blocked_lanes,
+    has_given_up,
+    lane_digest,
+    name_of,
+    read_log_end,
+    read_statuses,
+)
+from .watches import Child, JobName, batches, delete_watches, put_watches, unless_refused
 
-T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
 
-_ANCESTORS_MAX = 50
+# A redrive of the parent runs these children again.
+_REPAIRABLE = ("timed_out", "expired")
 _LISTED_CHILDREN = 50
-_STATUSES_MAX = 1024
 _PUSHES_MAX = 1024
-_CONCURRENT_CANCELS = 32
 _OUTCOMES_BYTES = 500_000
 _POLL_SECONDS_MIN = 2.0
 _POLL_SECONDS_PER_CHILD = 0.0005
@@ -89,8 +102,18 @@ class Gather:
         self._id = ""
         self._outcomes: dict[int, tuple[str, Any]] = {}
         self._checkpoints = 0
+        self._started_at = 0.0
+        self._round_ms = 0
+        self._round = 0
+        """A redriven parent begins to wait anew."""
+        self._renewed: dict[int, int] = {}
+        """The round in which a child was enqueued again, under a new key."""
+        self._voids = 0
+        """The repairable outcomes in so many checkpoints are void."""
 
-    async def check(self, milliseconds: int, *, return_outcomes: bool) -> list[Any] | Wait:
+    async def check(self, milliseconds: int, *, return_outcomes: bool, is_caught: bool = False) -> list[Any] | Wait:
+        """`is_caught`: an earlier run has caught the gather's failure and gone on, so a redrive must not repair it."""
+        is_redriven = bool(self._parent._wire.get("redriven"))
         log, count, digest = self._log, len(self._jobs), self._digest()
         entry = log.get(f"gather:{self._name}")
         is_first_run = entry is None
@@ -98,36 +121,63 @@ class Gather:
             self._check_lanes()
             notifying = max(0, min(count, (ENTRIES_MAX - log.length) // 4))
             plan = {"id": secrets.token_hex(8), "count": count, "notifying": notifying, "ms": milliseconds}
+            plan["redriven"] = is_redriven
             # A worker of release 0.7 would refuse a digest that it computes differently.
             plan["py" if digest == self._digest(is_legacy=True) else "py2"] = digest
             entry = await log.put(f"gather:{self._name}", to_json(plan))
+        self._id, self._started_at, first_notifying = entry.value["id"], entry.time, count - entry.value["notifying"]
+        # Counted before the statuses are read, so that a child which ends meanwhile still wakes the job.
+        events = log.events
+        self._read_log()
+        is_decided = is_caught or log.get(f"ended:{self._name}") is not None
+        # Release 0.7 did not store that a gather had returned.
+        has_ended = is_decided or ("redriven" not in entry.value and not self._missing())
         is_same = entry.value.get("py", digest) == digest or entry.value["py"] == self._digest(is_legacy=True)
-        if entry.value["count"] != count or entry.value.get("py2", digest) != digest or not is_same:
+        if entry.value["count"] != count or not (has_ended or (is_same and entry.value.get("py2", digest) == digest)):
             raise DeadLetter(
                 f"gather {self._name!r} has other children than in the job's first run: "
                 "build them from the job's arguments and the values of its steps, or rename it"
             )
         if not self._jobs:
             return []
-        self._id, first_notifying = entry.value["id"], count - entry.value["notifying"]
-        # Counted before the statuses are read, so that a child which ends meanwhile still wakes the job.
-        events = log.events
-        self._read_log()
-        if not log.get(f"enqueued:{self._name}"):
+        if not log.get(self._enqueued_name()):
             await self._enqueue(first_notifying, is_first_run=is_first_run)
+        elif not has_ended and self._watches() is None:
+            await self._watch()
+        if is_redriven and not is_decided:
+            await self._repair(entry.value, milliseconds)
         failed = {} if is_first_run else await self._poll()
         unfinished = [index for index in self._missing() if index not in failed]
-        now, ends_at = log.now(), entry.time + entry.value["ms"] / 1000
+        now, ends_at = log.now(), self._started_at + (self._round_ms or entry.value["ms"]) / 1000
         if unfinished and (now < ends_at or is_first_run):
             expected = sum(index >= first_notifying for index in unfinished)
-            delay = min(self._poll_seconds(now - entry.time), ends_at - now)
+            delay = min(self._poll_seconds(now - self._started_at), ends_at - now)
             return Wait("gather", self._name, ends_at, monotonic() + delay, events + expected if expected else None)
         if unfinished:
-            await driver().on_io_thread(self._cancel(unfinished))
+            await log.through_outage(lambda: driver().on_io_thread(self._cancel(unfinished)))
             await self._store(dict.fromkeys(unfinished, ("timed_out", None)))
         if return_outcomes:
             await self._store(failed)
-        return self._results(failed | self._outcomes, return_outcomes=return_outcomes)
+        may_run = self._missing() or any(outcome == "timed_out" for outcome, _ in self._outcomes.values())
+        if not may_run and not is_decided:
+            await log.through_outage(lambda: delete_watches(log.client, self._watches() or ()))
+        return await self._results(failed | self._outcomes, return_outcomes=return_outcomes)
+
+    async def _repair(self, plan: dict[str, Any], milliseconds: int) -> None:
+        """Starts the timeout again. If the gather had failed, the children that ran out of time get another run."""
+        has_failed = self._log.get(f"unmet:{self._id}:{self._round}") is not None
+        if not has_failed and (plan.get("redriven") or self._round or not self._missing()):
+            return
+        late = [index for index, (outcome, _) in self._outcomes.items() if has_failed and outcome in _REPAIRABLE]
+        renewed = [index for index, row in (await self._statuses(late)).items() if has_given_up(row.get("outcome"))]
+        value = {
+            "voids": self._checkpoints if has_failed else 0,
+            "renewed": renewed,
+            "ms": max(plan["ms"], milliseconds),
+        }
+        await self._log.put(f"round:{self._id}:{self._round + 1}", to_json(value))
+        self._read_log()
+        await self._enqueue(plan["count"] - plan["notifying"], is_first_run=False)
 
     def _digest(self, *, is_legacy: bool = False) -> str:
         digest = hashlib.sha256()
@@ -148,65 +198,124 @@ class Gather:
                 )
 
     def _address(self, index: int) -> JobAddress:
-        return self._jobs[index]._as_child(f"{self._id}-{index}")
+        key = f"{self._id}-{index}"
+        address = self._jobs[index]._as_child(key)
+        return address._replace(key=f"{key}-{self._renewed[index]}") if index in self._renewed else address
+
+    def _child(self, index: int) -> Child:
+        name = JobName(*self._address(index)[:3])
+        return Child(name, not name.id.startswith(self._id))
+
+    def _by_queue(self, indexes: Iterable[int]) -> dict[str, dict[int, Child]]:
+        groups: dict[str, dict[int, Child]] = {}
+        for index in indexes:
+            groups.setdefault(self._jobs[index].queue, {})[index] = self._child(index)
+        return groups
+
+    def _enqueued_name(self) -> str:
+        return f"renewed:{self._id}:{self._round}" if self._round else f"enqueued:{self._name}"
+
+    def _watches(self) -> list[tuple[str, str]] | None:
+        """None if release 0.7 has enqueued the children."""
+        entry = self._log.get(self._enqueued_name())
+        return entry.value.get("watches") if entry else None
+
+    async def _watch(self) -> dict[str, list[tuple[str, str]]]:
+        """By the queue of the children."""
+        parent, watches = self._parent, {}
+        watch = {
+            "parent": name_of(parent)._asdict(),
+            "hasAncestors": PARENT_HEADER in parent.headers,
+            "gather": self._id,
+        }
+        for queue, children in self._by_queue(range(len(self._jobs))).items():
+            put = functools.partial(put_watches, self._log.client, watch | {"queue": queue}, self._round, children)
+            watches[queue] = await self._log.through_outage(put)
+        return watches
 
     def _missing(self) -> list[int]:
         return [index for index in range(len(self._jobs)) if index not in self._outcomes]
 
     def _read_log(self) -> None:
+        while entry := self._log.get(f"round:{self._id}:{self._round + 1}"):
+            self._round += 1
+            self._started_at, self._voids, self._round_ms = entry.time, entry.value["voids"], entry.value["ms"]
+            self._renewed |= dict.fromkeys(entry.value["renewed"], self._round)
+            self._outcomes, self._checkpoints = {}, 0
         while entry := self._log.get(f"children:{self._id}:{self._checkpoints}"):
-            self._outcomes |= {index: (outcome, value) for index, outcome, value in entry.value}
+            void = _REPAIRABLE if self._checkpoints < self._voids else ()
+            self._outcomes |= {index: (outcome, value) for index, outcome, value in entry.value if outcome not in void}
             self._checkpoints += 1
         for index in self._missing():
             if event := self._log.get(f"lanemq:succeeded:{self._id}:{index}", "event"):
                 self._outcomes[index] = ("succeeded", event.value)
 
     async def _enqueue(self, first_notifying: int, *, is_first_run: bool) -> None:
-        parent, client = self._parent, self._log.client
-        indexes = self._missing()
-        if not is_first_run:
-            # A key alone would not do, because a queue forgets it after a while.
-            rows = await self._statuses(indexes)
-            # A child may have succeeded, and been forgotten, since the log was read.
-            await self._log.refresh()
-            self._read_log()
-            indexes = [index for index in self._missing() if rows[index]["state"] == "unknown"]
-        headers = {
-            PARENT_HEADER: json.dumps([parent.queue, parent.partition, parent._wire["id"]], separators=(",", ":")),
-            ANCESTORS_HEADER: " ".join(blocked_lanes(parent)[-_ANCESTORS_MAX:]),
-        }
-        pushes = []
-        for index in indexes:
-            job, (queue, partition, key, _) = self._jobs[index], self._address(index)
-            push = Push(queue, EncodedJson(job._payload), partition=partition, key=key, headers=job.headers | headers)
+        parent, log = self._parent, self._log
+        watches = await self._watch()
+        log_id = (await log.through_outage(lambda: read_log_end(log.client, name_of(parent))))["logId"]
+        indexes = [index for index in self._missing() if self._renewed.get(index, 0) == self._round]
+        try:
+            for queue, children in self._by_queue(indexes).items():
+                link = {
+                    PARENT_HEADER: json.dumps(name_of(parent), separators=(",", ":")),
+                    ANCESTORS_HEADER: " ".join(blocked_lanes(parent)[-ANCESTORS_MAX:]),
+                }
+                if any(holder == queue for holder, _ in watches[queue]):
+                    link[WATCHED_HEADER] = "1"
+                absent = children if is_first_run else await self._absent(children)
+                pushed = await self._push(absent, link, str(log_id), first_notifying)
+                for index, child in children.items():
+                    if child.is_keyed and index not in pushed:
+                        await self._claim(child.name, link)
+            listed = [self._address(index)[:3] for index in range(min(len(self._jobs), _LISTED_CHILDREN))]
+            names = [name for each in watches.values() for name in each]
+            await log.put(self._enqueued_name(), to_json({"children": listed, "watches": names}))
+        finally:
+            # If the parent has ended meanwhile, a sweep may have deleted the watches before the children were there.
+            if parent._stop_reason is not None or self._watches() is None:
+                await self._watch()
+
+    async def _absent(self, children: dict[int, Child]) -> dict[int, Child]:
+        """A key alone would not do, because a queue forgets it after a while."""
+        rows = await self._statuses(list(children))
+        # A child may have succeeded, and been forgotten, since the log was read.
+        await self._log.refresh()
+        self._read_log()
+        return {at: children[at] for at, row in rows.items() if row["state"] == "unknown" and at not in self._outcomes}
+
+    async def _push(
+        self, children: dict[int, Child], link: dict[str, str], log_id: str, first_notifying: int
+    ) -> set[int]:
+        """Returns the children that were no duplicates."""
+        client, pushes, results = self._log.client, [], []
+        for index, ((queue, partition, key), is_keyed) in children.items():
+            job = self._jobs[index]
+            push = Push(queue, EncodedJson(job._payload), partition=partition, key=key, headers=job.headers | link)
             push._timing, push._task_name = job._timing, job._task_name
+            if not is_keyed:
+                push.headers[LOG_HEADER] = log_id
             if index >= first_notifying:
                 push.headers[EVENT_HEADER] = f"{self._id}:{index}"
             pushes.append(push)
         with client._send_span(pushes) as trace_headers:
-            for batch in _batches(pushes, _PUSHES_MAX):
-                parent._raise_if_stopped()
+            for batch in batches(pushes, _PUSHES_MAX):
+                self._parent._raise_if_stopped()
                 send = functools.partial(push_all, client._transport, batch, trace_headers, ignore_max_size=True)
-                await self._log.through_outage(send)
-        listed = [self._address(index)[:3] for index in range(min(len(self._jobs), _LISTED_CHILDREN))]
-        await self._log.put(f"enqueued:{self._name}", to_json({"children": listed}))
+                results += await self._log.through_outage(send)
+        return {index for index, result in zip(children, results, strict=True) if not result.is_duplicate}
+
+    async def _claim(self, child: JobName, link: dict[str, str]) -> None:
+        """Tells a job that existed already of its further parent."""
+        body = to_json({"entries": [{"name": CLAIM_PREFIX + self._id, "value": link}]})
+        request = Request("POST", log_route(*child), body, is_background=True)
+        with unless_refused():
+            await self._log.through_outage(lambda: self._log.client._transport.send(request))
 
     async def _statuses(self, indexes: list[int]) -> dict[int, dict[str, Any]]:
-        rows: dict[int, dict[str, Any]] = {}
-
-        async def read(asked: list[int]) -> None:
-            addresses = map(self._address, asked)
-            entries = [{"queue": each.queue, "partition": each.partition, "id": each.key} for each in addresses]
-            request = Request("POST", "/api/v1/messages/status", to_json({"entries": entries}), is_background=True)
-            send = functools.partial(self._log.client._transport.send, request)
-            # The response may end early.
-            statuses = (await self._log.through_outage(send))["statuses"]
-            rows.update(zip(asked, statuses, strict=False))
-
-        for batch in _batches(indexes, _STATUSES_MAX):
-            while asked := [index for index in batch if index not in rows]:
-                await in_parts(asked, read)
-        return rows
+        names = [self._child(index).name for index in indexes]
+        rows = await self._log.through_outage(lambda: read_statuses(self._log.client, names))
+        return dict(zip(indexes, rows, strict=True))
 
     async def _poll(self) -> dict[int, tuple[str, Any]]:
         """Stores how children have ended. Dead letters are only returned, because they may be redriven."""
@@ -214,7 +323,8 @@ class Gather:
         for index, row in (await self._statuses(self._missing())).items():
             if row["final"]:
                 outcome = row.get("outcome", "unknown")
-                ended[index] = (outcome, row.get("result" if outcome == "succeeded" else "lastError"))
+                result = {RESULT_ERROR: row["resultError"]} if row.get("resultError") else row.get("result")
+                ended[index] = (outcome, result if outcome == "succeeded" else row.get("lastError"))
         if any(outcome != "succeeded" for outcome, _ in ended.values()):
             # A child may have succeeded, and been forgotten, since the log was read.
             await self._log.refresh()
@@ -224,10 +334,14 @@ class Gather:
         return {index: each for index, each in ended.items() if each[0] == "failed"}
 
     async def _store(self, outcomes: dict[int, tuple[str, Any]]) -> None:
-        rows = [to_json(well_formed([index, *outcome])) for index, outcome in outcomes.items()]
         groups: list[list[bytes]] = []
         size = _OUTCOMES_BYTES
-        for row in rows:
+        for index, (outcome, value) in outcomes.items():
+            row = to_json(well_formed([index, outcome, value]))
+            # A result may fill an entry by itself.
+            if outcome == "succeeded" and len(row) > _OUTCOMES_BYTES:
+                await self._log.put(f"lanemq:succeeded:{self._id}:{index}", to_json(well_formed(value)), "event")
+                continue
             if size + len(row) > _OUTCOMES_BYTES:
                 groups.append([])
                 size = 0
@@ -250,18 +364,16 @@ class Gather:
         return min(max(age / 2, soonest), _POLL_SECONDS_MAX, min(job._forget_seconds for job in self._jobs) / 4)
 
     async def _cancel(self, indexes: list[int]) -> None:
-        """Gives up in an outage, and goes on after a refusal, which may concern only one queue."""
-        for batch in _batches(indexes, _CONCURRENT_CANCELS):
-            calls = (self._log.client.acancel(*self._address(index)[:3]) for index in batch)
-            errors = await asyncio.gather(*calls, return_exceptions=True)
-            if all(isinstance(error, LaneError) and error.retriable for error in errors):
-                return
+        for children in self._by_queue(indexes).values():
+            with unless_refused():
+                await Parents(self._log.client).cancel(children.values(), (name_of(self._parent).id,))
 
-    def _results(self, ended: dict[int, tuple[str, Any]], *, return_outcomes: bool) -> list[Any]:
+    async def _results(self, ended: dict[int, tuple[str, Any]], *, return_outcomes: bool) -> list[Any]:
         outcomes = [self._outcome(index, *ended[index]) for index in range(len(self._jobs))]
         if return_outcomes:
             return outcomes
         if failures := [each for each in outcomes if not each.succeeded]:
+            await self._log.put(f"unmet:{self._id}:{self._round}", b"null")
             detail = ": ".join([failures[0].outcome, *(failures[0].error or "").splitlines()[:1]])
             counts = f"{len(failures)} of {len(outcomes)}"
             raise ChildrenFailed(f"{counts} children of gather {self._name!r} did not succeed ({detail})", outcomes)
@@ -302,7 +414,3 @@ def _canonical(value: Any, data: Any, *, is_in_set: bool = False) -> Any:
     items = [_canonical(parts.get(index), item, is_in_set=is_in_set) for index, item in enumerate(data)]
     # A member of a set cannot be matched with its JSON, so any list in it may be a set too.
     return sorted(items, key=ascii) if is_in_set else items
-
-
-def _batches(items: list[T], size: int) -> Iterable[list[T]]:
-    return (items[start : start + size] for start in range(0, len(items), size))

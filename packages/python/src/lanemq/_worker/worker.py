@@ -27,6 +27,7 @@ from .._tasks.app import App
 from .._tasks.job import Job
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task
+from .child_sweep import ChildSweep
 from .declarations import declare_crons, declare_options, wait_for_deletion
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
@@ -38,6 +39,7 @@ from .unknown_tasks import UnknownJobs
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _OUTCOMES = {"completed": "succeeded", "failed": "failed", "dlq": "dead", "retry": "retry_later"}
 _SIZE_UNITS = {"": 1, "b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
+_CHILD_SWEEP_SECONDS = 2.0
 _CONCURRENCY_DEFAULT = 10
 _HEALTH_HOST_DEFAULT = "127.0.0.1"
 _HUNG_SECONDS = 5.0
@@ -95,6 +97,8 @@ class Worker(Consumer):
         super().__init__(transport, names, self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace)
         self._appender = Appender(app.client)
         self._parents = Parents(app.client)
+        self._child_sweep = ChildSweep(app.client, self._parents)
+        self._app_queues = list(app.queues)
         self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
         self._health_address = (health_host, health_port)
         self._health_server: asyncio.Server | None = None
@@ -218,6 +222,16 @@ class Worker(Consumer):
     def _start_sweeps(self) -> None:
         self._sweeps = [self._io.spawn(sweeper.run()) for sweeper in self._sweepers.values()]
         self._sweeps += [self._io.spawn(self._restore_after_deletions(queue)) for queue in self._queues.values()]
+        self._sweeps.append(self._io.spawn(self._sweep_children()))
+
+    async def _sweep_children(self) -> None:
+        while True:
+            await asyncio.sleep(_CHILD_SWEEP_SECONDS)
+            jobs = [lane.message for lane in self._running.values() if lane.message is not None]
+            checks = [self._parents.interrupt_if_abandoned(job) for job in jobs if PARENT_HEADER in job.headers]
+            # The fetchers report an outage.
+            sweep = self._child_sweep.sweep(self._app_queues, takes_turns=True)
+            await asyncio.gather(sweep, *checks, return_exceptions=True)
 
     async def _restore_after_deletions(self, queue: Queue) -> None:
         try:

@@ -1,0 +1,77 @@
+/** Cancels the children of parents that have ended without success. It reads the watches, so it does not matter who ended them. */
+import type { DeliveryStatus, KvPage, LaneClient } from '@lanemq/client';
+import { hasGivenUp, type Parents } from '../steps/parents.ts';
+import { childrenOf, keysOf, namespace, unlessRefused, type Watch, watchPrefix } from '../steps/watches.ts';
+import { sleep } from '../values/time.ts';
+
+const pageRows = 500;
+const pagePauseMs = 100;
+/** Each refusal is an entry in the audit log, so the request is not repeated for this long. */
+const deniedMs = 600_000;
+
+export class ChildSweep {
+  readonly #client: LaneClient;
+  readonly #parents: Parents;
+  readonly #deniedUntilMs = new Map<string, number>();
+  #hasCancelled = false;
+
+  constructor(client: LaneClient, parents: Parents) {
+    this.#client = client;
+    this.#parents = parents;
+  }
+
+  /** @param takesTurns leaves a queue out if another worker has just swept it */
+  async sweep(queues: Iterable<string>, takesTurns: boolean): Promise<void> {
+    const all = new Set([...queues, ...this.#parents.queues]);
+    this.#hasCancelled = false;
+    for (const queue of all) await this.#unlessDenied(`read ${queue}`, () => this.#sweepQueue(queue, takesTurns));
+    // Those children may be parents.
+    if (this.#hasCancelled) await this.sweep(all, false);
+  }
+
+  async #sweepQueue(queue: string, takesTurns: boolean): Promise<void> {
+    const keys = keysOf(this.#client, queue);
+    const write = <T>(request: () => Promise<T>) => this.#unlessDenied(`write ${queue}`, request);
+    // A worker that may not cancel must not take the turn of one that may.
+    const turn = `turn:${this.#deniedUntilMs.size}`;
+    if (takesTurns) {
+      if ((await keys.getPrefix(namespace, watchPrefix, { limit: 1 })).rows.length === 0) return;
+      if ((await write(() => keys.putIfAbsent(namespace, turn, 0, { ttlSeconds: 1 })))?.applied === false) return;
+    }
+    for (let after: string | null = null; ; ) {
+      const page: KvPage<Watch> = await keys.getPrefix<Watch>(namespace, watchPrefix, { limit: pageRows, after });
+      const { rows } = page;
+      for (const parentQueue of new Set(rows.map(({ value }) => value.parent.queue))) {
+        const own = rows.filter(({ value }) => value.parent.queue === parentQueue);
+        const read = () => this.#client.jobs.statuses(own.map(({ value }) => value.parent));
+        for (const [at, status] of ((await this.#unlessDenied(`read ${parentQueue}`, read)) ?? []).entries()) {
+          const { key, value, version } = own[at];
+          if (await this.#settle(value, status)) await write(() => keys.delete(namespace, key, { expect: version }));
+        }
+      }
+      after = page.nextAfter;
+      if (after === null) return;
+      await write(() => keys.put(namespace, turn, 0, { ttlSeconds: 1 }));
+      await sleep(pagePauseMs);
+    }
+  }
+
+  /** True if the watch is not needed any more. */
+  async #settle(watch: Watch, status: DeliveryStatus): Promise<boolean> {
+    const { outcome } = status;
+    const isAbandoned =
+      outcome === 'failed' && watch.hasAncestors && (await this.#parents.isAbandoned(watch.parent, status));
+    if (!hasGivenUp(outcome) && !isAbandoned) return outcome === 'succeeded';
+    const counts = await this.#unlessDenied(`cancel ${watch.queue}`, () => this.#parents.cancel(childrenOf(watch)));
+    if (counts?.cancelled) this.#hasCancelled = true;
+    return counts?.shared === 0;
+  }
+
+  async #unlessDenied<T>(action: string, request: () => Promise<T>): Promise<T | undefined> {
+    if (performance.now() < (this.#deniedUntilMs.get(action) ?? 0)) return undefined;
+    return await request().catch((error) => {
+      if (error.status === 403) this.#deniedUntilMs.set(action, performance.now() + deniedMs);
+      return unlessRefused(error);
+    });
+  }
+}
