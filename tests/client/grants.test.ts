@@ -53,6 +53,24 @@ after(async () => {
   await broker.dispose();
 });
 
+it('lists workers with the queues that a token may read, until their heartbeats expire', async () => {
+  const beat = (client: LaneClient, names: string[], ttlSeconds = 60) => {
+    const queues = names.map((queue) => ({ queue, tasks: ['a'], running: 0 }));
+    const body = { id: 'secret', name: 'host:1', slots: 2, queues, ttlSeconds };
+    return client.jobs.request('', { method: 'POST', path: '/api/v1/workers/heartbeat', body });
+  };
+  const list = async (client: LaneClient) =>
+    (await client.jobs.request('', { method: 'GET', path: '/api/v1/workers' })).workers;
+  const worker = await clientWith('consume:one', 'consume:two');
+  await beat(worker, ['one', 'two']);
+  assert.deepEqual(await list(await clientWith('read:two')), [
+    { name: 'host:1', slots: 2, queues: [{ queue: 'two', tasks: ['a'], running: 0 }] },
+  ]);
+  assert.deepEqual(await list(await clientWith('read:other')), []);
+  await beat(worker, ['one'], 1);
+  await until(async () => (await list(admin)).length === 0, 'the worker is gone');
+});
+
 it('pushes, consumes, filters, locks and streams without a single refusal', async () => {
   const producer = await clientWith('push:in');
   const worker = await clientWith('consume:in', 'consume:later', 'push:out', 'keys:job');

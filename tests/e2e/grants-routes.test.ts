@@ -77,6 +77,9 @@ const namedWays = (mine) => ({
   'POST /api/v1/fetch/offsets': [
     { entries: ['mine', 'orders'].map((queue) => ({ queue, partition: 'customer', timestamp: 0 })) },
   ],
+  'POST /api/v1/workers/heartbeat': [
+    { id: 'w', name: 'w', slots: 1, queues: ['mine', 'orders'].map((queue) => ({ queue, tasks: [], running: 0 })) },
+  ],
   'POST /api/v1/messages/status': [
     { entries: ['mine', 'orders'].map((queue) => ({ queue, partition: 'customer', id: 'leased' })) },
   ],

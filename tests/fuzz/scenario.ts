@@ -506,6 +506,14 @@ const accounts = [
   step(`GET ${accountsPath}?group=$group&sort=name&after=a&limit=5&overridden=true`),
   step(`GET ${accountsPath}/acme?group=$group`),
   step(`POST ${accountsPath}/acme/resume`),
+  step('POST workers/heartbeat', {
+    id: 'w',
+    name: 'host:1',
+    slots: 2,
+    ttlSeconds: 60,
+    queues: [{ queue: '$queue-accounts', tasks: ['a'], running: 1 }],
+  }),
+  step('GET workers'),
   ...['dryRun=true', 'force=true'].map((query) => step(`DELETE ${accountsPath}/acme?${query}`)),
   step('DELETE resources/queues/$queue-accounts'),
 ];

@@ -25,6 +25,7 @@ export const spreadCorrections: readonly Correction[] = [
 ];
 
 export const corrections: readonly Correction[] = [
+  { reason: 'The release has no list of workers', request: /^\w+ \/api\/v1\/workers/ },
   {
     reason: 'Every read warns of a parameter that it ignores',
     request: /\[unknown parameter\]$/,

@@ -213,6 +213,7 @@ await test('TypeORM', async (t) => {
       if (isStep) assert.equal(user.greeting, 'Dear Ada');
       else assert.throws(() => user.greeting, /greeting was not stored/);
       assert.throws(() => user.manager, /manager was not stored/);
+      assert.equal(source.manager.create(User, user as User).name, 'Ada');
     },
   );
   assert.equal(queries.mock.callCount(), 1);

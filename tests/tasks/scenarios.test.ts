@@ -30,6 +30,7 @@ function check(actual, expected): void {
 async function runScenario(t: TestContext, scenario): Promise<void> {
   const [tasks, refs, startedAtMs] = [{}, {}, {}];
   const runs: string[] = [];
+  const failures: string[] = [];
   let isReleased = false;
   const prepare = (label, task, options) => tasks[task].prepare({ label }, options);
 
@@ -41,6 +42,7 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
       inRuns: (numbers, ...inner) =>
         numbers.includes(runs.filter((each) => each === label).length) ? execute(job, label, inner) : null,
       label: () => label,
+      id: () => job.id,
       text: (length) => 'x'.repeat(length),
       note: (text) => void runs.push(text),
       work: (ms) => sleep(ms),
@@ -87,6 +89,50 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
     },
     send: async (label, name, value, expected) => check(await refs[label].send(name, value), expected),
     cancel: async (label, expected) => check(await refs[label].cancel(), expected),
+    async enqueueMany(label, task, options, readsId) {
+      const job = await prepare(label, task, options);
+      const id = readsId && job.ref.id;
+      [refs[label]] = await app.enqueueMany([job]);
+      if (readsId) assert.equal(refs[label].id, id);
+    },
+    enqueueAgain: (earlier, label, task, options) =>
+      until(async () => {
+        await actions.enqueue(label, task, options);
+        return refs[label].id !== refs[earlier].id;
+      }, 'the key is free'),
+    sameId: (label, other) => assert.equal(refs[label].id, refs[other].id),
+    returnedId: async (label) => assert.equal(await app.job(refs[label].id).result({ timeout: 0 }), refs[label].id),
+    failures: (labels) =>
+      assert.deepEqual(
+        failures,
+        labels.map((label) => refs[label].id),
+      ),
+    retry: async (label, expected) => check(await refs[label].retry(), expected),
+    async queue(call, filter, expected = null) {
+      check((await app.queue('jobs')[call](...(filter ? [filter] : []))) ?? null, expected);
+    },
+    refuses: (call, filter) => assert.rejects(async () => app.queue('jobs')[call](filter), TypeError),
+    async jobs(filter, labels, first) {
+      const [all, paged] = [[], []];
+      for await (const job of app.queue('jobs').jobs(filter)) all.push(job);
+      for (let page = { next: undefined }; page.next !== null; paged.push(...page.jobs)) {
+        page = await app.queue('jobs').jobs(filter).page({ limit: 2, after: page.next });
+        assert.ok(page.jobs.length === 2 || (page.jobs.length < 2 && page.next === null));
+      }
+      const expected = labels.map((label) => ({ id: refs[label].id, args: { label } }));
+      check([all, paged], [expected, expected]);
+      check(all[0], first);
+    },
+    async recorded(label) {
+      const { enqueuedAt, startedAt, finishedAt, worker } = await refs[label].status();
+      assert.ok([enqueuedAt, startedAt, finishedAt].every((time) => time.getTime() > 0));
+      check(worker, `/:${process.pid}$/`);
+    },
+    async workers(expected) {
+      const running = (workers) => workers.map((each) => each.running).join();
+      await until(async () => running(await app.workers()) === running(expected), 'the heartbeats have arrived');
+      check(await app.workers(), expected);
+    },
     erase: (label) => laneOf(label).delete(),
     post: (route, body) =>
       fetch(`${broker.url}/api/v1/${route}`, {
@@ -134,8 +180,9 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
 
   app.queues.clear();
   await broker.reset();
-  for (const [name, { queue = 'jobs', does, ...options }] of Object.entries(scenario.tasks)) {
+  for (const [name, { queue = 'jobs', does, notesFailures, ...options }] of Object.entries(scenario.tasks)) {
     tasks[name] = app.queue(queue, { options: scenario.queues?.[queue] }).declare({ name, ...options });
+    if (notesFailures) tasks[name].onFailure(({ id }) => failures.push(id));
     if (does === undefined) continue;
     tasks[name].handler(({ label }, job) => {
       runs.push(label);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { after, before, test } from 'node:test';
+import { runInThisContext } from 'node:vm';
 import { App, type Job, typed } from 'lanemq/tasks';
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import * as v from 'valibot';
@@ -129,6 +130,14 @@ test('a getter that the language itself reads does not throw', async () => {
     for (const copy of await copiesOf(Object.defineProperty({ id: 1 }, key, { get: () => Symbol() })))
       assert.equal(`${copy} ${JSON.stringify(copy)}`, '[object Object] {"id":1}');
   }
+});
+
+test('a library takes a getter that was not stored as absent, with one warning', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => {});
+  const pick = runInThisContext('(row, key) => Reflect.get(row, key)', { filename: '/app/node_modules/orm/index.js' });
+  const [, , result] = await copiesOf(new User());
+  assert.deepEqual([pick(result, 'token'), pick(result, 'token'), warn.mock.callCount()], [undefined, undefined, 1]);
+  assert.throws(() => result.token, /token was not stored/);
 });
 
 test('a schema takes a getter that was not stored as absent', async () => {

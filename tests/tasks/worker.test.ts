@@ -217,6 +217,18 @@ test('bound and wrapped handlers, whose source texts are equal, cannot take the 
   assert.throws(() => queue.cron('@daily', { name: 'wrapped' }, wrapped(Date.now)), /already has a task/);
 });
 
+test('a worker refuses a name that a helper has registered twice, unless the app was closed between', async (t) => {
+  const { app, start } = setUp(t);
+  const register = async (value: number) => app.queue('helper').task({ name: 'same' }, () => value);
+  await register(1);
+  await register(2);
+  await assert.rejects(start(), /queue helper got the task same twice/);
+  await app.close();
+  const task = await register(3);
+  await start();
+  assert.equal(await (await task.enqueue()).result(), 3);
+});
+
 test('options and handlers that can have no effect are reported', async (t) => {
   const { app, warnings, start } = setUp(t, { handleSignals: true });
   await app.client.queue('unused').configure({ accountSeparator: '/' });
@@ -240,15 +252,20 @@ test("a cron job takes a lane, and an undefined option leaves the declaration's"
   await assert.rejects((await task.enqueue()).result({ timeout: '1m' }), /dead-lettered/);
 });
 
-test('a queue that is deleted under its worker gets its options again', async (t) => {
+test('a queue that is deleted under its workers gets the options of each app again', async (t) => {
   const { app, start } = setUp(t);
   const task = app.queue('deleted', { lease: '33s' }).task({ name: 'one' }, () => 1);
   const queue = app.client.queue('deleted');
+  const other = setUp(t);
+  other.app.queue('deleted', { limits: { backlog: 77 } }).task({ name: 'one' }, () => 1);
   await start();
+  await other.start();
   await queue.delete();
   assert.equal(await (await task.enqueue()).result(), 1);
-  await until(async () => (await queue.configure()).options.accountSeparator === ':', 'accounts are on again');
-  assert.equal((await queue.configure()).options.leaseTime, 33);
+  await until(async () => {
+    const { accountSeparator, leaseTime, maxSize } = (await queue.configure()).options;
+    return accountSeparator === ':' && leaseTime === 33 && maxSize === 77;
+  }, 'all options are back');
 });
 
 test("a worker keeps an operator's changes, and restores a deleted queue that can no longer be spread", async (t) => {
@@ -263,6 +280,6 @@ test("a worker keeps an operator's changes, and restores a deleted queue that ca
   await task.enqueue();
   await until(async () => (await narrowed.configure()).options.accountSeparator === ':', 'accounts are on again');
   assert.equal((await narrowed.configure()).options.leaseTime, 33);
-  await until(async () => warnings.join().includes('edited has no accountSeparator'), 'the change is noticed');
+  assert.doesNotMatch(warnings.join(), /edited/);
   assert.equal((await edited.configure()).options.leaseTime, 99);
 });

@@ -178,6 +178,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
   queues: [],
   streams: [],
   timers: [],
+  workers: [],
 };
 
 /** Parts in which nothing of the host (Node) may be used. */

@@ -22,6 +22,7 @@ import { longPollOptions, sendIfSupported } from './queues/partition-calls.ts';
 import { pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
 import { jsonOf } from './transport/snapshot.ts';
+import type { Call } from './transport/transport.ts';
 
 /** A message in one group. */
 export type MessageName = StatusesBody['entries'][number];
@@ -153,10 +154,15 @@ export class JobCalls {
   }
 
   /** @internal Like a builder's `push`, for a job that is checked and encoded already. Only spans read `item.payload`. */
-  async push(item: SentItem, payloadText: string, hasGeneratedId: boolean): Promise<void> {
+  async push(item: SentItem, payloadText: string, hasGeneratedId: boolean): Promise<PushResult> {
     const open = this.#context.order.beginPush(item.queue, [{ item, payloadText, hasGeneratedId }]);
     if (open.ready !== undefined) await open.ready;
-    await runPush(this.#context, open, {}, undefined);
+    return ((await runPush(this.#context, open, {}, undefined)) as PushResult[])[0];
+  }
+
+  /** @internal For the routes that only `lanemq/tasks` uses. An older broker's error names `feature`. */
+  request<Result>(feature: string, call: Call): Promise<Result> {
+    return sendIfSupported(this.#context, feature, call);
   }
 
   /**

@@ -120,7 +120,10 @@ export class Tracing {
       const result = await run(headers);
       const { isRefused, id } = outcomeOf(result);
       if (isRefused) fail(span, 'refused');
-      else if (id && messages.length === 1) span.setAttributes({ 'messaging.message.id': id });
+      else if (id && messages.length === 1) {
+        const labels = this.#api.labelsOf?.(messages[0].queue ?? '', [{ ...messages[0], id }]);
+        span.setAttributes({ ...labels?.attributes, 'messaging.message.id': id });
+      }
       return result;
     });
   }

@@ -409,3 +409,4 @@ export type {
   Why,
   WorkerName,
 } from './why.ts';
+export type { HeartbeatBody, HeartbeatResult, WorkerList, WorkerQueue, WorkerRow } from './workers.ts';

@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 from servers import beside, until
 
-from lanemq import Limits, Worker
+from lanemq import App, Limits, Worker
 
 
 def recording(app, names, ran, then=lambda name: None):
@@ -134,29 +134,33 @@ def test_health_fails_when_hung_jobs_hold_the_slots_of_one_queue(app, monkeypatc
     beside([worker], test)
 
 
-def test_a_queue_that_is_deleted_under_its_worker_gets_its_options_again(app):
+def test_a_queue_that_is_deleted_under_its_workers_gets_the_options_of_each_app_again(app):
     task = app.queue("x", lease=33).task(lambda: None)
-    declared = {"leaseTime": 33, "accountSeparator": ":"}
+    other = App()
+    other.queue("x", limits=Limits(backlog=77)).task(lambda: None)
+    declared = {"leaseTime": 33, "maxSize": 77, "accountSeparator": ":"}
 
     def test():
-        task.enqueue().result(60)
+        until(lambda: len(app.workers()) == 2)
         app.client.request("DELETE", "/api/v1/resources/queues/x")
         task.enqueue().result(60)
         until(lambda: app.client.configure("x")["options"].items() >= declared.items())
 
-    beside([Worker(app)], test)
+    beside([Worker(app), Worker(other)], test)
 
 
 @pytest.mark.parametrize("separator", ["", None])
 def test_a_worker_keeps_the_options_of_an_operator_who_turns_accounts_off(app, monkeypatch, caplog, separator):
-    monkeypatch.setattr("lanemq._worker.declarations._CHECK_SECONDS", 0.05)
+    monkeypatch.setattr("lanemq._worker.heartbeat._INTERVAL_SECONDS", 0.05)
     task = app.queue("x", lease=33, per_account=Limits(concurrency=2)).task(lambda: None)
+    witness = app.queue("y").task(lambda: None)
 
     def test():
         task.enqueue().result(60)
         app.client.configure("x", accountSeparator=separator, leaseTime=99)
-        until(lambda: "queue 'x' has" in caplog.text)
-        assert "has no accountSeparator" in caplog.text
+        app.client.request("DELETE", "/api/v1/resources/queues/y")
+        witness.enqueue()
+        until(lambda: "queue 'y' was deleted" in caplog.text)
         assert app.client.configure("x")["options"]["leaseTime"] == 99
 
     beside([Worker(app)], test)

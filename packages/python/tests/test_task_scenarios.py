@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 import json
+import os
 import re
 import time
 from datetime import datetime
@@ -41,10 +42,11 @@ class Scenario:
     def __init__(self, lanemq, app, scenario):
         self.lanemq, self.app = lanemq, app
         self.tasks, self.refs, self.started_at, self.runs, self.is_released = {}, {}, {}, [], False
+        self.failures = []
         for name, task in scenario["tasks"].items():
             self.declare(name, scenario.get("queues", {}), **keywords(task))
 
-    def declare(self, name, queues, queue="jobs", does=None, **options):
+    def declare(self, name, queues, queue="jobs", does=None, notes_failures=False, **options):
         async def run(job: Job, label: str) -> Any:
             self.runs.append(label)
             self.started_at[label] = time.time()
@@ -52,6 +54,8 @@ class Scenario:
 
         declared = self.app.queue(queue, options=queues.get(queue, {}))
         self.tasks[name] = (declared.declare if does is None else declared.task)(name=name, **options)(run)
+        if notes_failures:
+            self.tasks[name].on_failure(lambda failure: self.failures.append(failure.id))
 
     def prepare(self, label, task, options=()):
         return self.tasks[task].using(**keywords(options)).prepare(label)
@@ -72,6 +76,8 @@ class Scenario:
                 raise RetryLater("1h")
             case ["inRuns", numbers, *inner]:
                 return await self.execute(job, label, inner) if self.runs.count(label) in numbers else None
+            case ["id"]:
+                return job.id
             case ["label"]:
                 return label
             case ["text", length]:
@@ -121,6 +127,19 @@ class Scenario:
         assert due_at() - self.started_at[label] + 1 >= seconds_min
         assert due_at() - time.time() - 1 <= seconds_max
 
+    def jobs(self, filters, labels, first):
+        async def collect():
+            return [job async for job in queue.jobs(**filters)]
+
+        queue, pages = self.app.queue("jobs"), []
+        while not pages or pages[-1].next:
+            pages.append(queue.jobs(**filters).page(limit=2, after=pages[-1].next if pages else None))
+        assert all(len(page.jobs) == 2 for page in pages[:-1])
+        listed = list(queue.jobs(**filters))
+        for jobs in (listed, asyncio.run(collect()), [job for page in pages for job in page.jobs]):
+            check(jobs, [{"id": self.refs[label].id, "args": {"label": label}} for label in labels])
+        check(listed and listed[0], first)
+
     def play(self, script):
         for action in script:
             self.act(action, script)
@@ -144,6 +163,37 @@ class Scenario:
                 check(refs[label].send(name, value), expected)
             case ["cancel", label, expected]:
                 check(refs[label].cancel(), expected)
+            case ["enqueueMany", label, task, options, reads_id]:
+                job = self.prepare(label, task, options)
+                job_id = reads_id and job.ref.id
+                [refs[label]] = self.app.enqueue_many([job])
+                assert not reads_id or refs[label].id == job_id
+            case ["enqueueAgain", earlier, label, *rest]:
+                until(lambda: self.act(["enqueue", label, *rest], remaining) or refs[label].id != refs[earlier].id)
+            case ["sameId", label, other]:
+                assert refs[label].id == refs[other].id
+            case ["returnedId", label]:
+                assert self.app.job(refs[label].id).result(0) == refs[label].id
+            case ["failures", labels]:
+                assert self.failures == [refs[label].id for label in labels]
+            case ["retry", label, expected]:
+                check(refs[label].retry(), expected)
+            case ["queue", call]:
+                getattr(self.app.queue("jobs"), call)()
+            case ["queue", call, filters, expected]:
+                check(getattr(self.app.queue("jobs"), call)(**keywords(filters)), expected)
+            case ["refuses", call, filters]:
+                with pytest.raises((TypeError, ValueError)):
+                    getattr(self.app.queue("jobs"), call)(**keywords(filters))
+            case ["jobs", *arguments]:
+                self.jobs(*arguments)
+            case ["recorded", label]:
+                status = refs[label].status()
+                assert all(each.tzinfo for each in (status.enqueued_at, status.started_at, status.finished_at))
+                assert status.worker.endswith(f":{os.getpid()}")
+            case ["workers", expected]:
+                until(lambda: [each.running for each in self.app.workers()] == [each["running"] for each in expected])
+                check(self.app.workers(), expected)
             case ["erase", label]:
                 self.request("DELETE", label, "resources/{lane}")
             case ["post", route, body]:

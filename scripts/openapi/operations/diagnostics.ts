@@ -38,6 +38,10 @@ export interface Lanes {
   };
   /** Lists workers that are polling or hold leases. */
   listConsumers: { route: 'GET consumers'; query: Q.ByQueue & Q.ByGroup & { limit?: number }; 200: P.ConsumerList };
+  /** Lists the workers of tasks that have a current heartbeat, each with the queues that the token may read. */
+  listWorkers: { route: 'GET workers'; 200: P.WorkerList };
+  /** Reports a live worker of tasks. The list is kept in memory, up to 16 MiB per tenant. */
+  sendHeartbeat: { route: 'POST workers/heartbeat'; body: P.HeartbeatBody; 200: P.HeartbeatResult };
   /** Finds queues and groups by substring, partitions by exact name, and messages by ID. */
   find: { route: 'GET find'; query: { text: string }; 200: P.Found };
   /** Samples up to 50 events a second. Recording runs for ten seconds after each call; pass `next` as `after`. */

@@ -177,6 +177,13 @@ export const entries: BodyRule = {
       : first(body.entries, ({ queue, partition }) => grants.missing('read', queue, partition ?? undefined)),
 };
 
+export const heartbeat: BodyRule = {
+  action: 'consume',
+  text: '`consume`',
+  body: (body: { queues: readonly { queue: string }[] }, grants) =>
+    first(body.queues, ({ queue }) => grants.missing('consume', queue)) ?? grants.missingAny('consume'),
+};
+
 /** A browser that follows a job's output must not see its checkpoints. */
 export const readLog: GrantRule = {
   action: 'read',

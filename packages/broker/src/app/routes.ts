@@ -123,6 +123,7 @@ import {
 import { cancelTimer, listAllTimers, listTimers, peekTimer } from '../features/timers/http.ts';
 import { runTimerOperations } from '../features/timers/http-batch.ts';
 import { setSwitches, showSwitches } from '../features/timers/http-switches.ts';
+import { listWorkers, workerHeartbeat } from '../features/workers/http.ts';
 import { byId, filtered, guarded, inBody, inPath, inQuery } from '../http/access/route-grants.ts';
 import { issueToken } from '../http/access/token-route.ts';
 import { whoAmI } from '../http/access/whoami-route.ts';
@@ -317,6 +318,11 @@ export const routes: readonly Route[] = [
   inQuery('read', route('GET', '/api/v1/why', 'read-only', 'all', why)),
   inQuery('read', route('GET', '/api/v1/lanes', 'read-only', 'all', rankLanes)),
   filtered('read', route('GET', '/api/v1/consumers', 'read-only', 'all', listConsumers)),
+  filtered('read', route('GET', '/api/v1/workers', 'read-only', 'tenant', listWorkers)),
+  inBody(
+    rules.heartbeat,
+    traffic(additive(bodyRoute('POST', '/api/v1/workers/heartbeat', 'read-write', 'tenant', workerHeartbeat))),
+  ),
   filtered('read', route('GET', '/api/v1/find', 'read-only', 'all', find)),
   filtered('read', route('GET', '/api/v1/activity', 'read-only', 'all', showActivity)),
   filtered('read', route('GET', '/api/v1/series', 'read-only', 'all', showSeries)),

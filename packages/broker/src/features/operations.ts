@@ -18,6 +18,7 @@ import * as partitions from './partitions/operations.ts';
 import * as queues from './queues/operations.ts';
 import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
+import * as workers from './workers/operations.ts';
 
 const features = [
   accounts,
@@ -36,6 +37,7 @@ const features = [
   queues,
   streams,
   timers,
+  workers,
 ];
 
 const calls = [

@@ -123,7 +123,7 @@ function requestEnd(acks: readonly Ack[], start: number): number {
   let size = 0;
   for (let end = start; end < acks.length; end++) {
     size += acks[end].item.resultText?.length ?? 0;
-    if (size <= mergedSizeMax) continue;
+    if (size <= mergedSizeMax || end === start) continue;
     const nacks = acks.slice(start, end).filter(({ item }) => item.status !== 'completed');
     const nacked = new Set(nacks.map(({ item }) => item.partitionId));
     return Math.max(end, acks.findLastIndex(({ item }) => nacked.has(item.partitionId)) + 1);

@@ -49,7 +49,7 @@ function textOf(result: unknown, asText: boolean): string {
   const text = asText ? result : jsonOf(result, 'it');
   if (typeof text !== 'string')
     throw new TypeError(`a value of type ${typeof result} is not JSON${asText ? ' text' : ''}`);
-  const { resultBytesMax: max } = limits;
+  const { logValueBytesMax: max } = limits;
   if (text.length > max || (text.length > max / 3 && new TextEncoder().encode(text).length > max)) {
     throw new RangeError(`it has more than ${max} bytes`);
   }

@@ -8,13 +8,14 @@ from ._client.client import Client, ClientOptions, Entry
 from ._client.consumer import Consumer
 from ._client.message import Message
 from ._client.push import Push
-from ._client.status import Status
+from ._client.status import FailedAttempt, Phase, Status
 from ._client.transaction import Transaction
 from ._steps.gather import ChildOutcome, ChildrenFailed
 from ._steps.step_calls import SyncSteps
-from ._tasks.app import App
+from ._tasks.app import App, WorkerInfo
 from ._tasks.errors import Failure, JobFailed
 from ._tasks.job import Job
+from ._tasks.job_lists import JobFilter, JobList, JobPage, ListedJob
 from ._tasks.job_ref import JobRef, Updates
 from ._tasks.output import Output, OutputUpdate
 from ._tasks.queue import Limits, Queue
@@ -36,15 +37,21 @@ __all__ = [
     "Enqueuer",
     "Entry",
     "EventTimeout",
+    "FailedAttempt",
     "Failure",
     "Job",
     "JobFailed",
+    "JobFilter",
+    "JobList",
+    "JobPage",
     "JobRef",
     "LaneError",
     "Limits",
+    "ListedJob",
     "Message",
     "Output",
     "OutputUpdate",
+    "Phase",
     "PreparedJob",
     "Push",
     "Pushed",
@@ -59,6 +66,7 @@ __all__ = [
     "Transaction",
     "Updates",
     "Worker",
+    "WorkerInfo",
 ]
 
 # Dead letters and tracebacks name an exception by its module.

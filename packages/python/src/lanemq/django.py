@@ -32,12 +32,13 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules
 from pydantic import AfterValidator
 
+from ._base.decorators import supplied_positions
 from ._base.drivers import run_blocking
 from ._base.durations import Duration
 from ._base.errors import LaneError, RetryLater, Suspended
 from ._base.runtime import log, warn_unused
 from ._client.client import ClientOptions
-from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
+from ._client.message import Ack, Handler, within
 from ._tasks.app import App
 from ._tasks.errors import Failure
 from ._tasks.job import Job
@@ -419,7 +420,7 @@ class _Run:
             if self._job._stop_reason == "timeout":
                 raise TimeoutError
             value = _plain_json(value)
-            within(to_json(value), RESULT_BYTES_MAX)
+            within(to_json(value), self._job._result_bytes_max)
         except Exception as error:
             # After an unusable result the job still completes, with this error in place of the result.
             self.fail(error)
@@ -474,8 +475,12 @@ def _as_enqueued(task: tasks.Task[Any, Any], headers: Mapping[str, str]) -> task
 def _bind(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:
     """The arguments by name. Raises TypeError if they cannot fit."""
     parameters = parameters_of(task.func)
+    supplied = object()
+    positional = [*[supplied] * task.takes_context, *args]
+    for index in supplied_positions(task.func) or ():
+        positional.insert(index, supplied)
     try:
-        bound = inspect.Signature(list(parameters.values())).bind(*[None] * task.takes_context, *args, **kwargs)
+        bound = inspect.Signature(list(parameters.values())).bind(*positional, **kwargs)
     except TypeError:
         if not hasattr(task.func, "__wrapped__"):
             raise
@@ -483,7 +488,7 @@ def _bind(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any
         defaults = {name: each.default for name, each in parameters.items() if each.default is not each.empty}
         return ({"args": list(args)} if args else defaults) | kwargs
     bound.apply_defaults()
-    return dict(list(bound.arguments.items())[task.takes_context :])
+    return {name: value for name, value in bound.arguments.items() if value is not supplied}
 
 
 def _account_and_lane(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> list[str | None]:
@@ -496,7 +501,8 @@ def _account_and_lane(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: d
             f"so pass {min(missing)!r} by name for its account or lane"
         )
     # Most decorators change no arguments, so a call that fits both with and without a supplied one cannot be refused.
-    if args and fields - kwargs.keys() and hasattr(task.func, "__wrapped__") and len(args) + len(kwargs) < len(named):
+    may_be_shifted = supplied_positions(task.func) is None and len(args) + len(kwargs) < len(named)
+    if args and fields - kwargs.keys() and may_be_shifted:
         _warn_of_positions(task.module_path, min(fields - kwargs.keys()))
     return [format_template(template, named) for template in templates]
 

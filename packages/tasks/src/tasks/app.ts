@@ -1,8 +1,9 @@
 /** An application's queues, hooks and connection. */
 import { LaneClient, type LaneClientOptions, type PushEntry } from '@lanemq/client';
+import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
-import { decodeId } from './job-format.ts';
+import { decodeId, idHeaders } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { tracingOfJobs } from './job-spans.ts';
 import { pushInBatches } from './push-in-batches.ts';
@@ -11,6 +12,16 @@ import type { Job, PreparedJob } from './task.ts';
 
 /** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
+
+/** A live worker, as of its latest heartbeat. */
+export interface WorkerInfo {
+  /** `HOST:PID`, as in the status of its jobs. */
+  readonly name: string;
+  readonly queues: readonly string[];
+  readonly tasks: readonly string[];
+  readonly slots: number;
+  readonly running: number;
+}
 
 /** @internal */
 export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>;
@@ -65,16 +76,40 @@ export class App {
     );
   }
 
+  /** The live workers of both SDKs, in all queues that the token may read. */
+  async workers(...none: []): Promise<WorkerInfo[]> {
+    if (none.length > 0) throw new TypeError('workers() takes no filter');
+    const { workers } = await this.client.jobs.request<WorkerList>('listing workers', {
+      method: 'GET',
+      path: '/api/v1/workers',
+    });
+    return workers.map(({ name, slots, queues }) => ({
+      name,
+      queues: queues.map(({ queue }) => queue),
+      tasks: [...new Set(queues.flatMap(({ tasks }) => tasks))],
+      slots,
+      running: queues.reduce((sum, { running }) => sum + running, 0),
+    }));
+  }
+
   /** Enqueues the jobs from `task.prepare` in few requests. After a failure, repeat it with the same jobs. */
   async enqueueMany<Result>(
     jobs: Iterable<PreparedJob<Result> | PromiseLike<PreparedJob<Result>>>,
   ): Promise<JobRef<Result>[]> {
     const prepared = await Promise.all(jobs);
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
-    for (const { ref, entry } of prepared) byQueue.get(ref.address.queue)?.push(entry);
+    const unnamed = new Map<PushEntry<unknown>, JobRef<Result>>();
+    for (const { ref, entry } of prepared) {
+      const sent = ref.takesMessageId ? { ...entry, headers: { ...entry.headers, ...idHeaders } } : entry;
+      if (ref.takesMessageId) unnamed.set(sent, ref);
+      byQueue.get(ref.address.queue)?.push(sent);
+    }
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(([queue, entries]) =>
-      pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch)),
+      pushInBatches(entries, async (batch) => {
+        const results = await this.client.queue(queue).pushMany(batch);
+        for (const [index, entry] of batch.entries()) unnamed.get(entry)?.setMessageId(results[index].message_id);
+      }),
     );
     for (const push of await Promise.allSettled(pushes)) if (push.status === 'rejected') throw push.reason;
     return prepared.map(({ ref }) => ref);
@@ -84,6 +119,7 @@ export class App {
   async close(): Promise<void> {
     const client = this.#client;
     this.#client = null;
+    for (const { registrations } of this.queues.values()) registrations.endBoot();
     await client?.close();
   }
 

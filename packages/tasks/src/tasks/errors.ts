@@ -27,8 +27,8 @@ export class JobFailed extends Error {
   override readonly name = 'JobFailed';
   readonly status: JobStatus;
 
-  constructor(message: string, status: JobStatus, options?: ErrorOptions) {
-    super(message, options);
+  constructor(message: string, status: JobStatus, options?: ErrorOptions & { readonly id?: string }) {
+    super(options?.id === undefined ? message : `${message}\nJob ID: ${options.id}`, options);
     this.status = status;
   }
 }

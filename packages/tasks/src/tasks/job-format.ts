@@ -4,6 +4,9 @@ import type { DeliveryStatus, MessageHeaders, MessageName } from '@lanemq/client
 export const defaultGroup = '__QUEUE_MODE__';
 export const separator = ':';
 export const outboxHeader = 'lanemq-outbox-until';
+/** The job's ID has the message ID in place of the key, which a later job may have too. */
+export const idHeader = 'lanemq-job-id';
+export const idHeaders: MessageHeaders = { [idHeader]: 'message' };
 /** The only key of the result that stands for an unusable one. */
 export const resultErrorKey = 'lanemq-result-error';
 export const forgetSecondsDefault = 3600;
@@ -14,13 +17,41 @@ const keyInPartitionMax = 64;
 export interface JobAddress {
   readonly queue: string;
   readonly partition: string;
-  /** The message's `transactionId`. */
+  /** The message's `transactionId`. In a reference from a job's ID, it may be the message ID, which all routes take too. */
   readonly key: string;
+  /** Present if the job's ID has it in place of `key`. */
+  readonly messageId?: string;
   /** Until this Unix time the job cannot have been forgotten, so if the broker lacks it, it is still in the outbox. */
   readonly outboxUntil: number;
 }
 
+export type JobPhase =
+  | 'queued'
+  | 'delayed'
+  | 'running'
+  | 'retrying'
+  | 'waiting'
+  | NonNullable<DeliveryStatus['outcome']>;
+
+export interface FailedAttempt {
+  readonly attempt: number;
+  readonly error: string;
+  readonly at: Date;
+}
+
 export interface JobStatus {
+  /** Where the job is, and after its end the `outcome`. */
+  readonly phase: JobPhase;
+  /** What a `waiting` job waits for; otherwise null. */
+  readonly waitsFor: unknown;
+  /** The times and the worker are null until they are known, and always if the broker is older than 0.8. */
+  readonly enqueuedAt: Date | null;
+  /** Of the latest attempt. */
+  readonly startedAt: Date | null;
+  readonly finishedAt: Date | null;
+  readonly worker: string | null;
+  /** The recent ones, oldest first. */
+  readonly errors: readonly FailedAttempt[];
   readonly state: DeliveryStatus['state'];
   readonly final: boolean;
   /** A handler has completed it. `state` is also `completed` if it expired or was skipped, for example. */
@@ -33,7 +64,7 @@ export interface JobStatus {
   readonly progress: unknown;
   /** As JSON, without the task's `output` schema. */
   readonly result: unknown;
-  /** Why the worker could not store the result. */
+  /** Why the result is missing: it could not be stored, or has expired. */
   readonly resultError: string | null;
 }
 
@@ -69,17 +100,28 @@ export function addressOf(message: {
   readonly queue: string;
   readonly partition: string;
   readonly transactionId: string;
+  readonly id?: string | undefined;
+  /** In a dead letter, whose `id` is its own. */
+  readonly messageId?: string | null;
+  /** In a list: a later job has the same key. */
+  readonly superseded?: boolean;
   readonly headers?: MessageHeaders | null;
 }): JobAddress {
-  const { queue, partition, transactionId: key, headers } = message;
+  const { queue, partition, transactionId: key, headers, messageId = message.id } = message;
+  if (messageId && (message.superseded || headers?.[idHeader] !== undefined))
+    return { queue, partition, key, messageId, outboxUntil: 0 };
   const until = headers?.[outboxHeader] ?? '';
   return { queue, partition, key, outboxUntil: /^\d{1,15}$/.test(until) ? Number(until) : 0 };
 }
 
-export const messageNameOf = ({ queue, partition, key }: JobAddress): MessageName => ({ queue, partition, id: key });
+export const messageNameOf = ({ queue, partition, key, messageId }: JobAddress): MessageName => ({
+  queue,
+  partition,
+  id: messageId ?? key,
+});
 
-export function encodeId({ queue, partition, key, outboxUntil }: JobAddress): string {
-  const ascii = JSON.stringify([queue, partition, key, outboxUntil]).replace(
+export function encodeId({ queue, partition, key, messageId, outboxUntil }: JobAddress): string {
+  const ascii = JSON.stringify([queue, partition, messageId ?? key, outboxUntil]).replace(
     /[^ -~]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

@@ -9,15 +9,9 @@ import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, sleep, startTimer } from '../values/time.ts';
 import { holdsLane, ownLaneError } from './current-job.ts';
 import { JobFailed, TimeoutError } from './errors.ts';
-import {
-  accountOf,
-  checkName,
-  encodeId,
-  type JobAddress,
-  type JobStatus,
-  messageNameOf,
-  resultErrorKey,
-} from './job-format.ts';
+import { accountOf, checkName, encodeId, type JobAddress, type JobStatus, messageNameOf } from './job-format.ts';
+import { askQueue } from './job-lists.ts';
+import { statusOf } from './job-status.ts';
 import { throughOutage } from './outage.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
 
@@ -73,16 +67,29 @@ export class JobRef<Result = unknown> {
   readonly address: JobAddress;
   readonly #app: { readonly client: LaneClient };
   readonly #output: StandardSchema | undefined;
+  #takesMessageId: boolean;
 
   /** @internal */
-  constructor(app: { readonly client: LaneClient }, address: JobAddress, output?: StandardSchema) {
+  constructor(app: { readonly client: LaneClient }, address: JobAddress, output?: StandardSchema, hasOwnKey = false) {
     this.address = address;
     this.#app = app;
     this.#output = output;
+    this.#takesMessageId = hasOwnKey;
+  }
+
+  /** @internal A later job may have the same key, so the ID should have the message ID, unless it has been read already. */
+  get takesMessageId(): boolean {
+    return this.#takesMessageId;
+  }
+
+  /** @internal */
+  setMessageId(messageId: string | null): void {
+    if (this.#takesMessageId && messageId) Object.assign(this, { address: { ...this.address, messageId } });
   }
 
   /** Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer. */
   get id(): string {
+    this.#takesMessageId &&= this.address.messageId !== undefined;
     return encodeId(this.address);
   }
 
@@ -104,7 +111,8 @@ export class JobRef<Result = unknown> {
     const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : millis('timeout', options.timeout);
     const endMs = performance.now() + limitMs;
     if (holdsLane(this.address)) await this.#refuseOwnLane();
-    const late = (state: string): Error => new TimeoutError(`the job is still ${state} after ${limitMs / 1000} s`);
+    const late = (state: string): Error =>
+      new TimeoutError(`the job is still ${state} after ${limitMs / 1000} s (job ${this.id})`);
     const status = await withController(options.signal, async (controller) => {
       for (;;) {
         const leftMs = Math.max(0, endMs - performance.now());
@@ -116,9 +124,12 @@ export class JobRef<Result = unknown> {
       }
     });
     const failure = failureOf(status);
-    if (failure !== null) throw new JobFailed(`the job ${failure}`, status);
+    if (failure !== null) throw new JobFailed(`the job ${failure}`, status, { id: this.id });
     return await this.decode(markedResults.get(status)).catch((cause: Error) => {
-      throw new JobFailed(status.result === null ? cause.message.split(':')[0] : cause.message, status, { cause });
+      throw new JobFailed(status.result === null ? cause.message.split(':')[0] : cause.message, status, {
+        cause,
+        id: this.id,
+      });
     });
   }
 
@@ -157,7 +168,9 @@ export class JobRef<Result = unknown> {
       if (page.final && page.outcome === 'succeeded' && page.state !== 'unknown' && !isForgotten) return;
       if (page.final) {
         const status = await this.status();
-        throw new JobFailed(`the job ${failureOf(status) ?? 'has been forgotten, with its output'}`, status);
+        throw new JobFailed(`the job ${failureOf(status) ?? 'has been forgotten, with its output'}`, status, {
+          id: this.id,
+        });
       }
       // A broker that is stopping ends polls at once.
       if (page.next === from && performance.now() - askedAtMs < 100) await sleep(100);
@@ -203,7 +216,22 @@ export class JobRef<Result = unknown> {
    */
   async cancel(): Promise<boolean> {
     try {
-      return (await this.#lane().cancel(this.address.key)).changed;
+      return (await this.#lane().cancel(messageNameOf(this.address).id)).changed;
+    } catch (cause) {
+      throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
+    }
+  }
+
+  /**
+   * Runs a failed job again, with its ID and its stored steps. False if it has not failed.
+   *
+   * @throws LaneError `not_found` if the job is unknown.
+   */
+  async retry(): Promise<boolean> {
+    const { queue: name, partition, id } = messageNameOf(this.address);
+    const route = ['partitions', partition, 'messages', id, 'retry'];
+    try {
+      return (await askQueue<{ changed: boolean }>({ app: this.#app, name }, 'POST', route)).changed;
     } catch (cause) {
       throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
     }
@@ -223,21 +251,10 @@ export class JobRef<Result = unknown> {
 
   async #poll(options: StatusOptions): Promise<JobStatus> {
     const waitIfUnknown = this.#mayBeInOutbox();
-    const row = await this.#lane().status(this.address.key, { wait: false, waitIfUnknown, ...options });
-    const isInOutbox = waitIfUnknown && row.state === 'unknown';
-    const resultError = Object(row.result)[resultErrorKey] ?? null;
-    const outcome = isInOutbox ? null : (row.outcome ?? null);
-    const status: JobStatus = {
-      state: isInOutbox ? 'pending' : row.state,
-      final: row.final && !isInOutbox,
-      succeeded: outcome === null ? row.state === 'completed' : outcome === 'succeeded',
-      outcome,
-      attempts: row.attempts ?? 0,
-      error: row.lastError,
-      progress: row.progress ?? null,
-      result: resultError === null ? unmarked(row.result ?? null).value : null,
-      resultError,
-    };
+    const row = await this.#lane().status(messageNameOf(this.address).id, { wait: false, waitIfUnknown, ...options });
+    const status = statusOf(row);
+    if (waitIfUnknown && row.state === 'unknown')
+      return { ...status, phase: 'queued', state: 'pending', final: false, succeeded: false, outcome: null };
     markedResults.set(status, row.result ?? null);
     return status;
   }

@@ -32,9 +32,9 @@ export function tracingOfJobs(
       if (task === null || payloads.some((payload) => taskOf(payload) !== task)) return undefined;
       if (!isTaskQueue(queue) && !('args' in Object(payloads[0]))) return undefined;
       const attributes: Record<string, string> = { 'lanemq.task': task };
-      const [{ partition = '', transactionId = '', headers = null }] = messages;
+      const [{ id, partition = '', transactionId = '', headers = null }] = messages;
       if (messages.length === 1)
-        attributes['lanemq.job.id'] = encodeId(addressOf({ queue, partition, transactionId, headers }));
+        attributes['lanemq.job.id'] = encodeId(addressOf({ id, queue, partition, transactionId, headers }));
       return { name: task, attributes };
     },
     failureOf(error) {

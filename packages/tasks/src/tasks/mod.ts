@@ -2,7 +2,7 @@
 export { RetryLater, type StandardSchema } from '@lanemq/client';
 export { type Json, type JsonValue, typed } from '../values/json.ts';
 export type { Duration } from '../values/time.ts';
-export { App, type Hook } from './app.ts';
+export { App, type Hook, type WorkerInfo } from './app.ts';
 export {
   ChildProcessError,
   ChildrenFailed,
@@ -12,7 +12,8 @@ export {
   Suspended,
   TimeoutError,
 } from './errors.ts';
-export type { JobStatus } from './job-format.ts';
+export type { FailedAttempt, JobPhase, JobStatus } from './job-format.ts';
+export type { BulkOptions, JobFilter, JobList, JobPage, ListedJob } from './job-lists.ts';
 export { JobRef } from './job-ref.ts';
 export type { OutboxConnection } from './outbox.ts';
 export type { OutputUpdate } from './output.ts';

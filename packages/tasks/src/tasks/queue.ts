@@ -6,7 +6,8 @@ import { checkOptions } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
 import type { App } from './app.ts';
 import { CallOrder } from './call-order.ts';
-import { escapeAccount, forgetSecondsDefault, separator } from './job-format.ts';
+import { escapeAccount, forgetSecondsDefault, type JobPhase, separator } from './job-format.ts';
+import { askQueue, type BulkOptions, changeJobs, filterOf, type JobFilter, JobList } from './job-lists.ts';
 import { JobRef } from './job-ref.ts';
 import { Registrations } from './registrations.ts';
 import { type Declaration, type Handler, type RunOptions, runnableOf, Task, type TaskOptions } from './task.ts';
@@ -133,6 +134,41 @@ export class Queue {
   /** A job that SQL or HTTP has enqueued, by its partition and `transactionId`. */
   job(partition: string, key: string): JobRef {
     return new JobRef(this.app, { queue: this.name, partition, key, outboxUntil: 0 });
+  }
+
+  /** The number of jobs in each phase. */
+  async counts(...filter: [] | [Pick<JobFilter, 'account'>]): Promise<Record<JobPhase, number>> {
+    const fields = filterOf('counts()', filter, ['account']);
+    return (await askQueue<{ counts: Record<JobPhase, number> }>(this, 'GET', ['jobs', 'counts'], fields)).counts;
+  }
+
+  /** The matching jobs, newest first. */
+  jobs(...filter: [] | [JobFilter]): JobList {
+    return new JobList(this, filter);
+  }
+
+  /** Runs the matching failed jobs again, with their IDs and stored steps. Resolves with their number. */
+  retry(...options: [] | [BulkOptions]): Promise<number> {
+    return changeJobs(this, 'retry', options);
+  }
+
+  /** Cancels the matching jobs: without `phase`, the unfinished ones. Resolves with their number. */
+  cancel(...options: [] | [BulkOptions]): Promise<number> {
+    return changeJobs(this, 'cancel', options);
+  }
+
+  /** No job starts until `resume`, on any worker. Running jobs finish, and `enqueue` still works. */
+  async pause(...none: []): Promise<void> {
+    await this.#whole('pause()', none).pause();
+  }
+
+  async resume(...none: []): Promise<void> {
+    await this.#whole('resume()', none).resume();
+  }
+
+  #whole(call: string, given: readonly unknown[]) {
+    if (given.length > 0) throw new TypeError(`${call} applies to the whole queue, and takes no filter`);
+    return this.app.client.queue(this.name);
   }
 
   /** Overrides `perAccount` for one customer, and sets its share of the workers. */

@@ -7,6 +7,16 @@ export class Registrations {
   readonly #sources = new Map<string, string>();
   /** Registered since the last `await`. A loop can give one name to several closures of the same function. */
   readonly #recent = new Set<string>();
+  readonly #ofThisBoot = new Set<string>();
+  /** A name that the same code has registered twice in one boot, as a shared helper does. */
+  duplicate: string | null = null;
+  replacements = 0;
+
+  /** A worker has started, or the app was closed. */
+  endBoot(): void {
+    this.#ofThisBoot.clear();
+    this.duplicate = null;
+  }
 
   /** False if the name is taken by other code. `method` is the one that the application has called. */
   add(name: string, code: unknown, method: CallableFunction): boolean {
@@ -17,6 +27,9 @@ export class Registrations {
     if (this.#recent.has(name) || (this.#sources.get(name) ?? source) !== source) return false;
     if (this.#recent.size === 0) queueMicrotask(() => this.#recent.clear());
     this.#recent.add(name);
+    if (this.#ofThisBoot.has(name)) this.duplicate ??= name;
+    if (this.#sources.has(name)) this.replacements += 1;
+    this.#ofThisBoot.add(name);
     this.#sources.set(name, source);
     return true;
   }

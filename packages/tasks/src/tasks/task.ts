@@ -14,7 +14,7 @@ import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
-import { escapeAccount, type JobAddress, laneOfKey, outboxHeader, separator } from './job-format.ts';
+import { escapeAccount, idHeaders, type JobAddress, laneOfKey, outboxHeader, separator } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
 import type { Queue } from './queue.ts';
@@ -215,8 +215,14 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const { app } = this.queue;
     const { queue, partition, key: transactionId } = address;
     const item = { queue, partition, transactionId, payload: { task: this.name }, ...timing };
-    await app.client.jobs.push(item, json, hasGeneratedKey);
-    return new JobRef(app, address, this.declaration.output);
+    const ref = new JobRef<Result>(app, address, this.declaration.output, !hasGeneratedKey);
+    const pushed = await app.client.jobs.push(
+      hasGeneratedKey ? item : { ...item, headers: idHeaders },
+      json,
+      hasGeneratedKey,
+    );
+    ref.setMessageId(pushed.message_id);
+    return ref;
   }
 
   /** Enqueues through the outbox: the job exists if and only if the connection's transaction commits. */
@@ -280,7 +286,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const value = JSON.parse(json);
     const message = { partition, transactionId: key, ...timing };
     return {
-      ref: new JobRef(queue.app, address, declaration.output),
+      ref: new JobRef(queue.app, address, declaration.output, !hasGeneratedKey),
       forgetSeconds: queue.forgetSeconds,
       addressWith: (other) =>
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,

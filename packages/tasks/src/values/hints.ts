@@ -1,4 +1,5 @@
 /** Hints travel beside a value's JSON, and restore what JSON lacks: getters, and values such as a `bigint` or a `Map`. */
+import { readMissing } from './missing-getter.ts';
 
 /** Null stands for every index or key. */
 export type Path = readonly (string | number | null)[];
@@ -28,16 +29,17 @@ export function define(owner: object, key: string | number, value: unknown, enum
 }
 
 /** Like the getter of a class, it is not enumerable. */
-function defineGetter(owner: object, key: string | number, get: () => unknown): void {
+function defineGetter(owner: object, key: string | number, get: (getter: CallableFunction) => unknown): void {
   const accessors = {
     get [key](): unknown {
-      return get();
+      return get(property?.get as CallableFunction);
     },
     set [key](value: unknown) {
       define(owner, key, value);
     },
   };
-  Object.defineProperty(owner, key, { ...Object.getOwnPropertyDescriptor(accessors, key), enumerable: false });
+  const property = Object.getOwnPropertyDescriptor(accessors, key);
+  Object.defineProperty(owner, key, { ...property, enumerable: false });
 }
 
 const fromBase64 = (text: string): Uint8Array =>
@@ -84,10 +86,7 @@ function apply(root: { value: unknown }, [path, kind, detail]: Hint): void {
     const revive = revivers.get(kind);
     if (kind === 'missing') {
       if (Object.getOwnPropertyDescriptor(owner, key)?.enumerable || (Array.isArray(owner) && key in owner)) continue;
-      defineGetter(owner, key, () => {
-        const cause = 'it is a getter outside a step, threw, is too large or is not plain data';
-        throw new TypeError(`${key} was not stored: ${cause}. Copy what you need from it into a plain object`);
-      });
+      defineGetter(owner, key, (getter) => readMissing(key, getter));
     } else if (kind === 'getter') {
       defineGetter(owner, key, () => detail);
     } else if (Object.hasOwn(owner, key) && (revive !== undefined || kind === 'same')) {

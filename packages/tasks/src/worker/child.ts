@@ -43,6 +43,7 @@ async function serve(request: ChildRequest): Promise<void> {
     progress: (value) => throttle.report(value),
     output,
   });
+  job.resultBytesMax = request.resultBytesMax;
   const { tracing } = app.options;
   const start = () => run(task, job, app.hooks);
   const context = tracing?.propagation.extract(tracing.context.active(), traceHeaders);

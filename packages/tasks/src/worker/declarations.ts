@@ -1,6 +1,6 @@
 /** Applies the options and cron jobs of a queue at the broker. */
 import type { LaneClient, QueueConfiguration, QueueOptionChanges } from '@lanemq/client';
-import { escapeAccount, forgetSecondsDefault, separator } from '../tasks/job-format.ts';
+import { forgetSecondsDefault, separator } from '../tasks/job-format.ts';
 import type { Queue } from '../tasks/queue.ts';
 import { isLaneError } from '../values/classes.ts';
 import type { RunnerContext } from './queue-runner.ts';
@@ -16,8 +16,6 @@ interface Context extends Pick<RunnerContext, 'control' | 'log' | 'stopping'> {
 
 export class Declarations {
   readonly #context: Context;
-  /** The queues whose deletion the worker can notice, unless it is checking them now. */
-  readonly #watched = new Set<Queue>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -28,10 +26,6 @@ export class Declarations {
     return this.#apply(`the options of queue ${name}`, () => applyOptions(this.#context.control, name, declared));
   }
 
-  async restoreDeletedQueues(): Promise<void> {
-    await Promise.all([...this.#watched].map((queue) => this.#restoreIfDeleted(queue)));
-  }
-
   async applyAccountsAndCrons(queue: Queue, current: string | undefined): Promise<void> {
     const accounts = `the fair shares of accounts in queue ${queue.name}`;
     const found = current || (await this.#apply(accounts, () => applyAccounts(this.#context.control, queue.name)));
@@ -39,34 +33,13 @@ export class Declarations {
       this.#context.log('warn', `${accounts} are off, since its accountSeparator is not '${separator}'`);
     if (this.#context.schedulesCrons)
       await this.#apply(`the cron jobs of queue ${queue.name}`, () => applyCrons(this.#context.control, queue));
-    if (found === separator) this.#watched.add(queue);
   }
 
-  async #restoreIfDeleted(queue: Queue): Promise<void> {
-    const { name } = queue;
-    this.#watched.delete(queue);
-    if (!(await hasLostAccounts(this.#context.control, name))) {
-      this.#watched.add(queue);
-      return;
-    }
-    const what = `the options of queue ${name}`;
-    const found = await this.#apply(what, () => this.#context.control.queue(name).configure());
-    if (found === undefined) return;
-    if (!wasDeleted(found)) {
-      // Another worker may have restored it.
-      if (found.options.accountSeparator) this.#watched.add(queue);
-      else
-        this.#context.log(
-          'warn',
-          `queue ${name} has no accountSeparator now, and the worker leaves its options unchanged`,
-        );
-      return;
-    }
-    this.#context.log(
-      'warn',
-      `queue ${name} has lost its options, as after a deletion, so the worker applies them again`,
-    );
-    let options = await this.applyOptions(name, queue.options);
+  /** `queue` is undefined for a queue of failure handlers that the app does not declare. */
+  async restore(name: string, queue: Queue | undefined): Promise<void> {
+    this.#context.log('warn', `queue ${name} was deleted and created again, so the worker applies its options again`);
+    let options = await this.applyOptions(name, queue?.options ?? {});
+    if (queue === undefined) return;
     // A push recreates a queue in one shard, which must not cost it its other options.
     const { spread, ...others } = queue.options;
     if (options === undefined && spread) {
@@ -118,22 +91,6 @@ async function applyAccounts(client: LaneClient, name: string): Promise<string> 
   await queue.configure({ accountSeparator: separator });
   return separator;
 }
-
-/** A queue that was deleted comes back with the next push or pop, without options. This cheap read then gets 409. */
-function hasLostAccounts(client: LaneClient, name: string): Promise<boolean> {
-  return client
-    .queue(name)
-    .account(escapeAccount(undefined))
-    .get()
-    .then(
-      () => false,
-      ({ status }) => status === 409,
-    );
-}
-
-/** A worker leaves each queue with a retention option, which stays if an operator only turns accounts off. */
-const wasDeleted = ({ setOptions = [] }: QueueConfiguration): boolean =>
-  !setOptions.some((name) => name === 'accountSeparator' || retentionOptions.includes(name));
 
 /** Scheduling the same timer again keeps its next run. */
 async function applyCrons(client: LaneClient, { name, crons, tasks }: Queue): Promise<void> {

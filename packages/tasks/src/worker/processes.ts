@@ -26,6 +26,7 @@ export type ChildRequest =
       readonly type: 'run';
       readonly task: string;
       readonly message: Job['message'];
+      readonly resultBytesMax: number;
       readonly traceHeaders: Record<string, string>;
     };
 
@@ -210,7 +211,13 @@ export class ProcessPool {
     let writer: Promise<OutputSink> | undefined;
     child.output = () => (writer ??= log.load().then(() => new OutputWriter(log)));
     const reply = child.ask(
-      { type: 'run', task: job.task, message, traceHeaders: this.#app.traceHeaders() },
+      {
+        type: 'run',
+        task: job.task,
+        message,
+        resultBytesMax: job.resultBytesMax,
+        traceHeaders: this.#app.traceHeaders(),
+      },
       job.progress,
     );
     job.onInterrupt = () => child.kill();

@@ -1,5 +1,5 @@
 /** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
-import type { Ackable, AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
+import type { AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
 import { LaneError } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import { type Parents, parentHeader } from '../steps/parents.ts';
@@ -8,7 +8,7 @@ import type { WaitingJobs } from '../steps/waiting-jobs.ts';
 import { unlessRefused } from '../steps/watches.ts';
 import type { App } from '../tasks/app.ts';
 import { TimeoutError } from '../tasks/errors.ts';
-import { forgetSecondsDefault } from '../tasks/job-format.ts';
+import { addressOf, encodeId, forgetSecondsDefault } from '../tasks/job-format.ts';
 import { standingFor } from '../tasks/job-spans.ts';
 import { throughOutage } from '../tasks/outage.ts';
 import type { Runnable } from '../tasks/task.ts';
@@ -63,8 +63,8 @@ const shortErrorLength = 100;
 /** Thrown for a failed run that needs no ack from the client's consumer, so that the job's span is marked as failed. */
 class Settled extends Error {}
 
-const subjectOf = (task: unknown, { queue, partition, transactionId }: RunningJob['message']): string =>
-  `task ${task} (job ${transactionId} in partition ${partition} of queue ${queue})`;
+const subjectOf = (task: unknown, message: RunningJob['message']): string =>
+  `task ${task} (job ${encodeId(addressOf(message))} in partition ${message.partition} of queue ${message.queue})`;
 
 export class QueueRunner {
   readonly name: string;
@@ -78,6 +78,8 @@ export class QueueRunner {
   /** Failed runs whose ack may have taken effect, but which are not reported yet. */
   settling = 0;
   resultSeconds = forgetSecondsDefault;
+  /** What every broker stores, until a heartbeat tells the queue's limit. */
+  resultBytesMax: number = limits.resultBytesMax;
   /** Whether the queue has `maxDeliveries`. If so, a delivery that a stop interrupts must not count towards it. */
   hasMaxDeliveries = false;
   readonly #context: RunnerContext;
@@ -136,6 +138,7 @@ export class QueueRunner {
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
     const job = new RunningJob(app, task.name, message, lease);
+    job.resultBytesMax = this.resultBytesMax;
     const timer = task.timeoutMs === null ? undefined : this.#limit(job, task.timeoutMs, metrics);
     this.running.add(job);
     if (child === null) this.recent.add(task.name);
@@ -319,7 +322,11 @@ export class QueueRunner {
   }
 
   /** Resolves true if the job is a dead letter now. Outlasts an outage for as long as the lease may. */
-  async #nack(message: Ackable, { status, delayMs, ...rest }: Nack, lease: HandlerContext): Promise<boolean> {
+  async #nack(
+    message: RunningJob['message'],
+    { status, delayMs, ...rest }: Nack,
+    lease: HandlerContext,
+  ): Promise<boolean> {
     const { stopping, skipsDelays, log, onOutage } = this.#context;
     const isSkipped = skipsDelays && status !== 'dlq' && !rest.unhandled && !rest.suspend;
     const asked = isSkipped ? 0 : (delayMs ?? (status === 'retry' ? 0 : undefined));
@@ -335,7 +342,10 @@ export class QueueRunner {
       if (isLaneError(error) && error.status === 413 && rest.error && rest.error.length > shortErrorLength) {
         return await this.#nack(message, { status, ...context, error: rest.error.slice(0, shortErrorLength) }, lease);
       }
-      log('warn', `a job of queue ${this.name} runs again when its lease expires: ${describe(error)}`);
+      log(
+        'warn',
+        `${subjectOf(Object(message.data).task, message)} runs again when its lease expires: ${describe(error)}`,
+      );
       return false;
     }
   }

@@ -3,7 +3,7 @@
  * process does that. It spares detached programs. Jobs in child processes have a process group instead.
  *
  * Node reports only programs that are started asynchronously. A worker that owns its process finds the others, and those whose
- * parent has ended, by a mark in the environment that they inherit.
+ * parent has ended, by a mark in the environment that they inherit. Inside an application, only the programs of jobs get a mark.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -21,7 +21,7 @@ const attempt = (work) => { try { return work(); } catch {} };
 const read = (pid, file) => attempt(() => readFileSync('/proc/' + pid + '/' + file, 'latin1')) ?? '';
 const stat = (pid, field) => Number(read(pid, 'stat').split(') ').pop().split(' ')[field]);
 const all = () => (attempt(() => readdirSync('/proc')) ?? []).map(Number).filter(Boolean);
-let last = { pids: [] };
+let last = { pids: [], marks: [] };
 function kill(pid) {
   const isDetached = last.session === null ? attempt(() => process.kill(-pid, 0)) : stat(pid, 3) !== last.session;
   if (isDetached) return;
@@ -34,8 +34,8 @@ require('node:readline').createInterface({ input: process.stdin })
   .on('line', (line) => { last = JSON.parse(line); })
   .on('close', () => {
     last.pids.forEach(kill);
-    for (const pid of last.mark ? all() : [])
-      if (stat(pid, 3) === last.session && read(pid, 'environ').includes(last.mark)) kill(pid);
+    for (const pid of last.marks.length > 0 ? all() : [])
+      if (stat(pid, 3) === last.session && last.marks.some((mark) => read(pid, 'environ').includes(mark))) kill(pid);
   });`;
 /** An idle shell needs far less memory than Node. */
 const shell = ['/bin/sh', '-c', `trap '' TERM; while read -r line; do last=$line; done; echo "$last" | "$@"`, 'lanemq'];
@@ -54,23 +54,52 @@ export class Reaper {
   /** Each program with its job. */
   readonly #programs = new Map<ChildProcess, object>();
   readonly #session = ownSession();
+  readonly #jobVariable = `_LANEMQ_JOB_${randomUUID().slice(0, 8)}`;
+  readonly #jobMarks = new Map<object, string>();
   #mark: string | null = null;
   #process: ChildProcess | null = null;
 
   constructor(isRunning: (job: object) => boolean, ownsProcess: boolean) {
     this.#isRunning = isRunning;
     subscribe('child_process', this.#onProgram);
-    if (!ownsProcess || this.#session === null) return;
+    if (this.#session === null) return;
+    if (ownsProcess) this.#markProcess();
+    else this.#markJobs();
+  }
+
+  #markProcess(): void {
     this.#mark = randomUUID();
     process.env[variable] = this.#mark;
     this.#send();
   }
 
+  /** Node gives a program the inherited properties of `process.env` too, and only those can be getters. */
+  #markJobs(): void {
+    const get = (): string => {
+      const job = current.getStore()?.job;
+      if (job === undefined || !this.#isRunning(job)) return '';
+      if (!this.#jobMarks.has(job)) {
+        this.#jobMarks.set(job, randomUUID());
+        this.#send();
+      }
+      return this.#jobMarks.get(job) as string;
+    };
+    // An application may have replaced `process.env` with a plain object.
+    if (Object.getPrototypeOf(Object.getPrototypeOf(process.env) ?? process.env) === null)
+      Object.setPrototypeOf(process.env, {});
+    Object.defineProperty(Object.getPrototypeOf(process.env), this.#jobVariable, {
+      get,
+      enumerable: true,
+      configurable: true,
+    });
+  }
+
   /** Forgets the programs of jobs that have ended. */
   update(): void {
-    const { size } = this.#programs;
+    const size = this.#programs.size + this.#jobMarks.size;
     for (const [child, job] of this.#programs) if (!this.#isRunning(job)) this.#programs.delete(child);
-    if (this.#programs.size < size) this.#send();
+    for (const job of this.#jobMarks.keys()) if (!this.#isRunning(job)) this.#jobMarks.delete(job);
+    if (this.#programs.size + this.#jobMarks.size < size) this.#send();
   }
 
   /** The programs of a job that could not be stopped stay watched until this process exits. */
@@ -78,6 +107,7 @@ export class Reaper {
     unsubscribe('child_process', this.#onProgram);
     this.update();
     if (hasRunningJobs) return;
+    delete Object.getPrototypeOf(process.env)?.[this.#jobVariable];
     if (process.env[variable] === this.#mark) delete process.env[variable];
     this.#process?.kill('SIGKILL');
   }
@@ -98,7 +128,8 @@ export class Reaper {
   #send(): void {
     this.#process ??= this.#start();
     const pids = [...this.#programs.keys()].map(({ pid }) => pid);
-    this.#process?.stdin?.write(`${JSON.stringify({ pids, session: this.#session, mark: this.#mark })}\n`);
+    const marks = this.#mark === null ? [...this.#jobMarks.values()] : [this.#mark];
+    this.#process?.stdin?.write(`${JSON.stringify({ pids, session: this.#session, marks })}\n`);
   }
 
   #start(): ChildProcess | null {

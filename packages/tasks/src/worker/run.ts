@@ -88,14 +88,11 @@ function outcomeOfError(task: Runnable, cause: unknown): Outcome {
 }
 
 /** The work is done, so an unusable result must not make it run again. */
-async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Outcome> {
+async function outcomeOfValue({ output }: Runnable, value: unknown, bytesMax: number): Promise<Outcome> {
   try {
-    const result = JSON.stringify(
-      encodeMarked(value, 'result', allowsToJson(output), 'invalid result', limits.resultBytesMax),
-    );
+    const result = JSON.stringify(encodeMarked(value, 'result', allowsToJson(output), 'invalid result', bytesMax));
     const bytes = Buffer.byteLength(result);
-    if (bytes > limits.resultBytesMax)
-      throw new Error(`it has ${bytes} bytes, and the limit is ${limits.resultBytesMax}`);
+    if (bytes > bytesMax) throw new Error(`it has ${bytes} bytes, and the limit is ${bytesMax}`);
     if (bytes > 2 * resultDepthMax && depthOf(JSON.parse(result)) > resultDepthMax) {
       throw new Error(`it has more than ${resultDepthMax} levels`);
     }
@@ -195,7 +192,9 @@ export async function run(
 ): Promise<Outcome> {
   try {
     const value = await (hooks.length === 0 ? call(task, job) : callWithHooks(hooks, task, job, call));
-    return value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value);
+    return value === undefined || value === null
+      ? withoutResult
+      : await outcomeOfValue(task, value, job.resultBytesMax);
   } catch (error) {
     // A hook may have wrapped the error.
     const { suspension } = job;

@@ -1,6 +1,7 @@
 /** The `Job` that a handler gets, in the worker or in a child process. */
 import { createHash } from 'node:crypto';
 import type { MessageHeaders } from '@lanemq/client';
+import { limits } from '@lanemq/protocol';
 import type { OutputSink } from '../steps/output-writer.ts';
 import { heldLanes, laneHash } from '../steps/parents.ts';
 import { StepRunner, type Suspension } from '../steps/step-runner.ts';
@@ -36,6 +37,7 @@ export class RunningJob implements Job {
   isInHooks = false;
   /** A child process may have written to the log since the delivery. */
   hasRunInChild = false;
+  resultBytesMax: number = limits.resultBytesMax;
   readonly #app: App;
   readonly #host: JobHost;
   #controller: AbortController | null = null;

@@ -15,6 +15,7 @@ import { type Duration, millis, within } from '../values/time.ts';
 import { ChildSweep } from './child-sweep.ts';
 import { Declarations } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
+import { Heartbeat } from './heartbeat.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
 import { ProcessPool } from './processes.ts';
@@ -51,7 +52,6 @@ const optionNames = [
 const tickMs = 1000;
 const sweepMs = 5000;
 const childSweepMs = 1500;
-const checkMs = 5000;
 /** A job counts as hung if it still runs this long after its interruption. */
 const hungMs = 5000;
 const outageWarningMs = 30_000;
@@ -69,9 +69,10 @@ function memoryBytes(size: number | string | undefined): number {
 const isUnavailable = ({ retriable, request, status }: LaneError): boolean =>
   retriable || (request !== null && status !== 0 && status !== 401);
 
-const declarationsOf = ({ tasks, options }: Queue): number =>
+const declarationsOf = ({ tasks, options, registrations }: Queue): number =>
   [...tasks.values()].flatMap((task) => [task.runnable, task.failureHandler]).filter(Boolean).length +
-  Object.keys(options).length;
+  Object.keys(options).length +
+  registrations.replacements;
 
 const isHung = ({ interruption }: RunningJob): boolean =>
   interruption !== null && performance.now() - interruption.atMs > hungMs;
@@ -98,7 +99,7 @@ export class Worker {
   readonly #exits = { max_tasks: 0, max_memory: 0, crashed: 0, killed: 0 };
   /** By queue: the number of its handlers and options. */
   readonly #declared = new Map<string, number>();
-  #declarations: Declarations | null = null;
+  #heartbeat: Heartbeat | null = null;
   #processes: ProcessPool | null = null;
   #reaper: Reaper | null = null;
   #server: Server | null = null;
@@ -113,7 +114,6 @@ export class Worker {
   #sweepAtMs = 0;
   #childSweep: ChildSweep | null = null;
   #childSweepAtMs = 0;
-  #checkAtMs = performance.now() + checkMs;
   #tickedAtMs = 0;
   #blockedForMs = 0;
 
@@ -200,6 +200,7 @@ export class Worker {
   async #start(): Promise<void> {
     if (childMark in globalThis) throw new TypeError('the module of a child process must not start a worker');
     const queues = this.#scheduler.assign(this.#app);
+    this.#refuseDuplicateNames();
     this.#stopping.signal.throwIfAborted();
     this.#processes = this.#createPool([...queues.keys()]);
     this.#warnOfUnusedOptions(queues);
@@ -208,14 +209,16 @@ export class Worker {
     // A module that a child cannot load fails the start, before any job is taken.
     this.#processes?.release(await this.#processes.acquire());
     const context = this.#runnerContext();
-    this.#declarations = new Declarations({
+    const declarations = new Declarations({
       ...context,
       schedulesCrons: this.observer === null,
       whenAvailable: (request) => this.#whenAvailable(request),
     });
-    for (const [queue, slots] of queues) await this.#declare(queue, slots, context, this.#declarations);
+    for (const [queue, slots] of queues) await this.#declare(queue, slots, context, declarations);
     // Once the app's client has reached the broker, it takes a proxy's error page for an outage.
     await this.#whenAvailable(() => this.#probe(this.#app.client)).catch(() => {});
+    this.#stopping.signal.throwIfAborted();
+    await this.#startHeartbeat(context, declarations);
     this.#stopping.signal.throwIfAborted();
     this.#reaper = new Reaper(
       (job) => this.runners.some(({ running }) => running.has(job as RunningJob)),
@@ -228,6 +231,19 @@ export class Worker {
     this.#tick();
     const tasks = this.runners.map(({ name, tasks }) => `${name}: ${[...tasks.keys()].join(', ')}`);
     this.#log('info', `the worker is ready, with ${this.#scheduler.slots} slots (${tasks.join('; ')})`);
+  }
+
+  #refuseDuplicateNames(): void {
+    for (const { name, registrations } of this.#app.queues.values()) {
+      if (registrations.duplicate !== null) {
+        const cure = 'give each task its own name, or call app.close() before the application boots again';
+        const message = `queue ${name} got the ${registrations.duplicate} twice: ${cure}`;
+        // An earlier test may have booted the application without a worker.
+        if (this.observer === null) throw new TypeError(message);
+        this.#log('warn', message);
+      }
+      registrations.endBoot();
+    }
   }
 
   #warnOfUnusedOptions(served: ReadonlyMap<Queue, Slots>): void {
@@ -321,11 +337,15 @@ export class Worker {
     this.sweeps.push(sweep);
   }
 
-  #checkQueues(): void {
-    this.#checkAtMs = performance.now() + checkMs;
-    this.#declarations?.restoreDeletedQueues().catch((error: unknown) => {
-      if (!this.#stopping.signal.aborted) this.#fail(error);
-    });
+  #startHeartbeat(context: RunnerContext, declarations: Declarations): Promise<void> {
+    const onRecreated = async (name: string): Promise<void> => {
+      if (context.stopping.aborted) return;
+      await declarations.restore(name, this.#app.queues.get(name)).catch((error: unknown) => {
+        if (!context.stopping.aborted) this.#fail(error);
+      });
+    };
+    this.#heartbeat = new Heartbeat({ ...context, runners: this.runners, slots: this.#scheduler.slots, onRecreated });
+    return this.#heartbeat.start();
   }
 
   #whenAvailable<T>(request: () => Promise<T>): Promise<T> {
@@ -378,7 +398,6 @@ export class Worker {
     }
     this.#reaper?.update();
     this.#warnOfLateDeclarations();
-    if (nowMs >= this.#checkAtMs && !this.#stopping.signal.aborted) this.#checkQueues();
     if (nowMs >= this.#sweepAtMs && this.observer === null) void this.#sweep();
     if (nowMs >= this.#childSweepAtMs && this.observer === null) void this.sweepChildren();
     this.#timer = setTimeout(() => this.#tick(), tickMs);
@@ -439,6 +458,7 @@ export class Worker {
     this.#state = 'stopped';
     clearTimeout(this.#timer);
     this.#reaper?.close(this.#running().length > 0);
+    await within(tickMs, Promise.resolve(this.#heartbeat?.stop()));
     await Promise.all([this.#control.close(), this.#processes?.close()]);
     await within(tickMs, Promise.resolve(this.#started));
     this.#server?.close().closeAllConnections();

@@ -36,6 +36,12 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
     appends: [{ leaseId: lease, partitionId: pid, offset: 1, entries: [{ name: 'x' }] }],
   }),
   'POST /api/v1/resources/queues/*/partitions/*/messages/*/log': () => ({ entries: [{ name: 'x' }] }),
+  'POST /api/v1/workers/heartbeat': () => ({
+    id: 'w',
+    name: 'w',
+    slots: 1,
+    queues: [{ queue: entry.queue, tasks: [], running: 0 }],
+  }),
   'POST /api/v1/messages/status': () => ({ entries: [{ ...entry, id: 'leased' }] }),
   'POST /api/v1/transaction': (ids) => ({
     operations: [

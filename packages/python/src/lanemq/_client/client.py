@@ -20,11 +20,10 @@ from .._base.runtime import log
 from .._transport.credentials import TLS, TokenSource
 from .._transport.transport import Request, Settings, Transport
 from .._values.encoding import check_names, check_options, path, result_seconds, to_json
-from .._values.unset import without_result_keys
 from .consumer import Consumer
-from .message import DEFAULT_GROUP, RESULT_ERROR, Handler, Hook, Message
+from .message import DEFAULT_GROUP, Handler, Hook, Message
 from .push import Push, SendSpan, push_all
-from .status import Status
+from .status import Status, status_of
 from .transaction import Transaction, incr_operation, key_operation, put_operation
 
 _STATUS_WAIT_MAX = 60.0
@@ -87,6 +86,16 @@ class Client:
             raise ValueError(f"{method!r} is not an HTTP method")
         encoded = None if body is None else to_json(body)
         return await self._transport.send(Request(method, path, encoded, is_repeatable=method == "GET"))
+
+    async def _request_feature(self, feature: str, method: str, path: str, body: Any = None) -> Any:
+        try:
+            return await self.arequest(method, path, body)
+        except LaneError as error:
+            if error.code != "no_such_route":
+                raise
+            raise LaneError(
+                f"the broker does not support {feature}: upgrade it", error.code, status=error.status
+            ) from error
 
     # Messages
 
@@ -162,20 +171,7 @@ class Client:
             query["waitIfUnknown"] = "true"
         route = path("resources/queues/{}/partitions/{}/messages/{}/status", queue, partition, key)
         row = await self._transport.send(Request("GET", f"{route}?{urlencode(query)}&waitMs={{wait}}", wait=wait))
-        result = row.get("result")
-        result_error = result.get(RESULT_ERROR) if isinstance(result, dict) and len(result) == 1 else None
-        return Status(
-            state=row["state"],
-            final=row["final"],
-            attempts=row["attempts"] or 0,
-            error=row["lastError"],
-            progress=row.get("progress"),
-            result=None if result_error else without_result_keys(result),
-            result_error=result_error,
-            offset=row["offset"],
-            progress_version=row.get("progressVersion", 0),
-            outcome=row.get("outcome"),
-        )
+        return status_of(row)
 
     async def acancel(self, queue: str, partition: str, key: str) -> bool:
         """Cancels a message, and interrupts its handler. False if it was already completed or cancelled."""

@@ -28,6 +28,7 @@ DEFAULT_GROUP = "__QUEUE_MODE__"
 RESULT_ERROR = "lanemq-result-error"
 """The only key of the result that stands for an unusable one, which would otherwise look like None."""
 RESULT_BYTES_MAX = 64 * 1024
+"""What every queue and broker stores. A worker's heartbeat may tell it a higher limit."""
 THREAD_POLL_SECONDS = 0.02
 _PROGRESS_BYTES_MAX = 8 * 1024
 _ERROR_BYTES_MAX = 4096
@@ -90,6 +91,15 @@ class Message:
             self._on_progress(self, within(to_json(value), _PROGRESS_BYTES_MAX))
         except Exception as error:
             log.warning("the progress of %s was not stored: %s", self, error)
+
+    @property
+    def _id(self) -> str | None:
+        """The message ID. The `id` of a dead letter is its own."""
+        return self._wire.get("messageId") or self._wire.get("id")
+
+    @property
+    def _result_bytes_max(self) -> int:
+        return self._wire.get("resultBytesMax") or RESULT_BYTES_MAX
 
     def _stop(self, reason: StopReason) -> None:
         """Interrupts the run after a response that tells of a cancellation or a lost lease. On the I/O thread."""
@@ -238,7 +248,7 @@ class Handler:
     def call(self, message: Message) -> Any:
         return self.function(message)
 
-    def encode_result(self, value: Any) -> bytes:
+    def encode_result(self, message: Message, value: Any) -> bytes:
         return to_json(value)
 
     async def on_failure(self, message: Message, ack: Ack) -> Ack:
@@ -340,7 +350,7 @@ class Handler:
     def _completed(self, message: Message, value: Any) -> Ack:
         """The work is done, so an unusable result must not make it run again."""
         try:
-            result = None if value is None else within(self.encode_result(value), RESULT_BYTES_MAX)
+            result = None if value is None else within(self.encode_result(message, value), message._result_bytes_max)
         except BaseException as error:
             log.error("the result of %s was not stored: %s", message, error)
             result = to_json({RESULT_ERROR: ascii(error)[:500]})

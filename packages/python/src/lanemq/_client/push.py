@@ -47,6 +47,8 @@ class Push:
     """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
 
     _task_name: str | None = None
+    _id: str | None = None
+    """The message ID, once it is stored."""
     _unsent_key: object = None  # An instance that release 0.6 has pickled lacks it.
 
     def __init__(
@@ -105,7 +107,7 @@ async def push_all(
     stored: list[Pushed | None] = [None] * len(items)
     try:
         for indexes in _requests_for(items):
-            await in_parts(indexes, lambda part: _push_items(transport, options, items, is_new, part, stored))
+            await in_parts(indexes, lambda part: _push_items(transport, options, pushes, items, is_new, part, stored))
     except LaneError as error:
         error.stored = stored
         if any(stored):
@@ -117,6 +119,7 @@ async def push_all(
 async def _push_items(
     transport: Transport,
     options: bytes,
+    pushes: list[Push],
     items: list[bytes],
     is_new: list[bool],
     indexes: list[int],
@@ -139,6 +142,7 @@ async def _push_items(
                 # Without an idempotency key, the broker takes a retry for a duplicate.
                 is_duplicate = row["status"] == "duplicate" and not (has_lost_response and is_new[index])
                 stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
+                pushes[index]._id = row.get("message_id")
         rest = [index for index in indexes if stored[index] is None]
         if indexes == rest:
             raise LaneError(f"the broker refused the messages: {rows[0].get('error')}", "items_refused")

@@ -57,6 +57,7 @@ class Scheduler:
         self._pools = [self._create_pool(each, group) for each in slots]
         self._pool_of = {queue: pool for pool in self._pools for queue in pool.slots.queues}
         self._result_ttls = dict.fromkeys(self._pool_of, result_ttl)
+        self._result_limits: dict[str, int] = {}
         self._leases: set[Lease] = set()
         self._running: dict[str, Lane] = {}
         """By partition ID."""
@@ -134,6 +135,7 @@ class Scheduler:
             if lane is None:
                 lane = lease.lanes[partition_id] = Lane(lease, partition_id, now)
             wire["resultTtlSeconds"] = result_ttl
+            wire["resultBytesMax"] = self._result_limits.get(queue)
             lane.messages.append(self._message_type(queue, wire, self._post_progress))
         pool, is_refused = self._pool_of[queue], False
         pool.arriving += 1

@@ -2,12 +2,27 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
+from datetime import datetime
 from typing import Any, Literal
+
+from .._values.unset import without_result_keys
+from .message import RESULT_ERROR
 
 Outcome = Literal[
     "succeeded", "failed", "cancelled", "expired", "conflated", "skipped", "dropped", "purged", "replayed", "unknown"
 ]
+Phase = Literal["queued", "delayed", "running", "retrying", "waiting", Outcome]
+
+# For brokers before 0.8. The other states have the names of their phases.
+_PHASES = {"pending": "queued", "leased": "running", "completed": "succeeded", "dead": "failed"}
+
+
+@dataclass(frozen=True, slots=True)
+class FailedAttempt:
+    attempt: int
+    error: str
+    at: datetime
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,13 +34,62 @@ class Status:
     progress: Any = None
     result: Any = None
     result_error: str | None = None
-    """Why the worker could not store the result."""
+    """Why the result is missing: it could not be stored, or has expired."""
     offset: int | None = field(default=None, compare=False)
     progress_version: int = field(default=0, compare=False, repr=False)
     outcome: Outcome | None = field(default=None, compare=False)
     """How it has ended; None until it is final, and from a broker before 0.7."""
+    phase: Phase = field(default="unknown", compare=False)
+    """Where the job is, and after its end the `outcome`."""
+    waits_for: Any = field(default=None, compare=False)
+    """What a waiting job waits for."""
+    enqueued_at: datetime | None = field(default=None, compare=False)
+    """The times and the worker are None until they are known, and from a broker before 0.8."""
+    started_at: datetime | None = field(default=None, compare=False)
+    """Of the latest attempt."""
+    finished_at: datetime | None = field(default=None, compare=False)
+    worker: str | None = field(default=None, compare=False)
+    errors: tuple[FailedAttempt, ...] = field(default=(), compare=False)
+    """The recent ones, oldest first."""
+
+    def __setstate__(self, state: list[Any]) -> None:
+        """A pickle of an earlier release lacks the last fields."""
+        for index, each in enumerate(fields(self)):
+            object.__setattr__(self, each.name, state[index] if index < len(state) else each.default)
 
     @property
     def succeeded(self) -> bool:
         """A handler has completed it. `state` is also "completed" if it expired or was skipped, for example."""
         return self.state == "completed" and self.outcome in (None, "succeeded")
+
+
+def status_of(row: dict[str, Any]) -> Status:
+    result, state = row.get("result"), row["state"]
+    result_error = result.get(RESULT_ERROR) if isinstance(result, dict) and len(result) == 1 else None
+    derived: Any = row.get("outcome") or ("waiting" if "suspension" in row else _PHASES.get(state, state))
+    return Status(
+        state=state,
+        final=row["final"],
+        attempts=row["attempts"] or 0,
+        error=row["lastError"],
+        progress=row.get("progress"),
+        result=None if result_error else without_result_keys(result),
+        result_error=result_error or row.get("resultError"),
+        offset=row["offset"],
+        progress_version=row.get("progressVersion", 0),
+        outcome=row.get("outcome"),
+        phase=row.get("phase", derived),
+        waits_for=row.get("waitsFor"),
+        enqueued_at=_time(row.get("enqueuedAt")),
+        started_at=_time(row.get("startedAt")),
+        finished_at=_time(row.get("finishedAt")),
+        worker=row.get("worker"),
+        errors=tuple(
+            FailedAttempt(each["attempt"], each["error"] or "", datetime.fromisoformat(each["at"]))
+            for each in row.get("errors", ())
+        ),
+    )
+
+
+def _time(text: str | None) -> datetime | None:
+    return datetime.fromisoformat(text) if text else None

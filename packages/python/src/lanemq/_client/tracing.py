@@ -20,7 +20,7 @@ def _attributes(message: Message | Push, task: str | None) -> dict[str, Any]:
     if task is not None:
         attributes["lanemq.task"] = task
         attributes["lanemq.job.id"] = address_of(
-            message.queue, message.partition, message.key, message.headers
+            message.queue, message.partition, message.key, message.headers, message._id
         ).encode()
     return attributes
 
@@ -69,10 +69,13 @@ def send_span(pushes: Sequence[Push]) -> Iterator[dict[str, str]]:
     shared = {name: value for name, value in first.items() if all(each.get(name) == value for each in others)}
     if others:
         shared["messaging.batch.message_count"] = len(pushes)
-    with _span("send", shared, trace.SpanKind.PRODUCER, []):
+    with _span("send", shared, trace.SpanKind.PRODUCER, []) as span:
         headers: dict[str, str] = {}
         propagate.inject(headers)
         yield headers
+        if not others:
+            # The job's ID may have the message ID.
+            span.set_attributes(_attributes(pushes[0], pushes[0]._task_name))
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from .._base.durations import Duration, whole_seconds
 from .._base.errors import LaneError
 from .._transport.transport import Request, Transport
 from .._values.encoding import result_seconds, to_json
-from .message import RESULT_BYTES_MAX, Ack, Message, within
+from .message import Ack, Message, within
 from .push import Push, SendSpan
 
 
@@ -46,7 +46,7 @@ class Transaction:
 
     def ack(self, message: Message, result: Any = None, *, result_ttl: Duration | None = None) -> Self:
         """Completes a message, in place of the ack after its handler. `result_ttl` defaults to the consumer's."""
-        ack = Ack("completed", result=None if result is None else within(to_json(result), RESULT_BYTES_MAX))
+        ack = Ack("completed", result=None if result is None else within(to_json(result), message._result_bytes_max))
         ttl = None if result_ttl is None else result_seconds(result_ttl)
         self._acks.append(ack.encode(message, ttl, type="ack", consumerGroup=message._wire["consumerGroup"]))
         self._messages.append(message)

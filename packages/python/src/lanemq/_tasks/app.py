@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, TypeVar, Unpack
 
-from .._base.drivers import run_blocking
+from .._base.drivers import blocking, run_blocking
 from .._base.durations import Duration, whole_seconds
 from .._base.runtime import warn_unused
 from .._client.client import Client, ClientOptions
@@ -16,9 +17,21 @@ from .._values.job_format import SEPARATOR, JobAddress
 from .job import Job
 from .job_ref import JobRef
 from .queue import Limits, Queue
-from .task import PreparedJob
+from .task import PreparedJob, push_jobs
 
 R = TypeVar("R")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WorkerInfo:
+    """A live worker, as of its latest heartbeat."""
+
+    name: str
+    """`HOST:PID`, as in the status of its jobs."""
+    queues: list[str]
+    tasks: list[str]
+    slots: int
+    running: int
 
 
 class App:
@@ -87,10 +100,26 @@ class App:
             raise ValueError(f"the job belongs to the queue {address.queue!r}, which this app does not declare")
         return JobRef(self.client, address, lambda result: result)
 
+    async def aworkers(self) -> list[WorkerInfo]:
+        """The live workers of both SDKs, in all queues that the token may read."""
+        response = await self.client._request_feature("listing workers", "GET", "/api/v1/workers")
+        return [
+            WorkerInfo(
+                name=row["name"],
+                queues=[each["queue"] for each in row["queues"]],
+                tasks=list(dict.fromkeys(task for each in row["queues"] for task in each["tasks"])),
+                slots=row["slots"],
+                running=sum(each["running"] for each in row["queues"]),
+            )
+            for row in response["workers"]
+        ]
+
+    workers = blocking(aworkers)
+
     async def aenqueue_many(self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:
         """Enqueues the jobs from `task.prepare(...)` in as few requests as possible."""
         jobs = list(jobs)
-        await self.client.apush_many(jobs)
+        await push_jobs(self.client, jobs)
         return [job.ref for job in jobs]
 
     def enqueue_many(self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:

@@ -15,7 +15,7 @@ class Job(StepCalls):
 
     @property
     def _address(self) -> JobAddress:
-        return address_of(self.queue, self.partition, self.key, self.headers)
+        return address_of(self.queue, self.partition, self.key, self.headers, self._id)
 
     @property
     def id(self) -> str:
@@ -33,4 +33,4 @@ class Job(StepCalls):
         return account_of(self.partition)
 
     def __repr__(self) -> str:
-        return f"task {self.task!r} ({super().__repr__()})"
+        return f"task {self.task!r} (job {self.id} in partition {self.partition!r} of queue {self.queue!r})"

@@ -21,9 +21,11 @@ from .._steps.step_runner import check_name
 from .._transport.resend import through_outage
 from .._transport.transport import Request
 from .._values.conversion import encode_event
+from .._values.encoding import path
 from .._values.job_format import JobAddress, account_of
 from .errors import JobFailed
 from .job import current_job
+from .job_lists import FEATURE
 from .output import Output
 
 R_co = TypeVar("R_co", covariant=True)
@@ -37,6 +39,9 @@ _RELAY_SECONDS = 10.0
 class JobRef(Generic[R_co]):
     """Refers to an enqueued job. Store `id`, and get the reference back with `app.job(id)` or `task.job(id)`."""
 
+    _takes_message_id = False
+    """A later job may have the same key, so the ID should have the message ID, unless it has been read already."""
+
     def __init__(self, client: Client, address: JobAddress, decode: Callable[[Any], R_co]) -> None:
         self._client = client
         self._address = address
@@ -45,6 +50,7 @@ class JobRef(Generic[R_co]):
     @property
     def id(self) -> str:
         """Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer."""
+        self._takes_message_id = False
         return self._address.encode()
 
     @property
@@ -73,14 +79,14 @@ class JobRef(Generic[R_co]):
             wait_if_unknown=may_be_in_outbox and wait > 0,
         )
         if status.state == "unknown" and may_be_in_outbox:
-            return replace(status, state="pending", final=False, outcome=None)
+            return replace(status, state="pending", phase="queued", final=False, outcome=None)
         return status
 
     async def _poll_through_outage(self, wait: float, progress_after: int | None = None) -> Status:
         return await through_outage(lambda: self._poll(wait, progress_after), self._log_outage, pause=1)
 
     def _log_outage(self, error: LaneError) -> None:
-        log.warning("still waiting for %s: %s", self, error)
+        log.warning("still waiting for job %s: %s", self.id, error)
 
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Waits for the result. Raises JobFailed if there will be none, and TimeoutError after `timeout`."""
@@ -94,26 +100,29 @@ class JobRef(Generic[R_co]):
                 if status.final:
                     break
                 if monotonic() >= deadline:
-                    raise TimeoutError(f"the job is still {status.state} after {limit:g} s")
+                    raise TimeoutError(f"the job is still {status.state} after {limit:g} s (job {self.id})")
         self._check_success(status)
         if status.result_error:
-            raise JobFailed(f"the job completed, but its result was not stored: {status.result_error}", status)
+            raise self._failure(f"the job completed, but its result was not stored: {status.result_error}", status)
         try:
             return self._decode(status.result)
         except ValueError as error:
             reason = "was not stored or has expired" if status.result is None else f"has another type: {error}"
-            raise JobFailed(f"the job completed, but its result {reason}", status) from error
+            raise self._failure(f"the job completed, but its result {reason}", status) from error
+
+    def _failure(self, message: str, status: Status) -> JobFailed:
+        return JobFailed(f"{message}\nJob ID: {self.id}", status)
 
     def _check_success(self, status: Status) -> None:
         if status.state == "dead":
-            raise JobFailed(f"the job was dead-lettered: {status.error}", status)
+            raise self._failure(f"the job was dead-lettered: {status.error}", status)
         if status.state != "completed":
             reason = (
                 "was cancelled" if status.state == "cancelled" else "is unknown: it never arrived, or was forgotten"
             )
-            raise JobFailed(f"the job {reason}", status)
+            raise self._failure(f"the job {reason}", status)
         if not status.succeeded:
-            raise JobFailed(f"the job did not succeed: its outcome is {status.outcome}", status)
+            raise self._failure(f"the job did not succeed: its outcome is {status.outcome}", status)
 
     async def _refuse_deadlock(self) -> None:
         job, (queue, partition, _, _) = current_job.get(), self._address
@@ -169,12 +178,22 @@ class JobRef(Generic[R_co]):
             self._note_outbox(error)
             raise
 
+    async def aretry(self) -> bool:
+        """Runs a failed job again, with its ID and its stored steps. False if it has not failed."""
+        route = path("resources/queues/{}/partitions/{}/messages/{}/retry", *self._address[:3])
+        try:
+            return bool((await self._client._request_feature(FEATURE, "POST", route))["changed"])
+        except LaneError as error:
+            self._note_outbox(error)
+            raise
+
     def result(self, timeout: Duration | None = None) -> R_co:
         """The blocking form of `aresult`."""
         return run_blocking(self.aresult(timeout))
 
     status = blocking(astatus)
     cancel = blocking(acancel)
+    retry = blocking(aretry)
     send = blocking(asend)
 
 
@@ -187,6 +206,8 @@ class Updates:
             return await self._job.astatus()
         version = last.progress_version
         while (status := await self._job._poll_through_outage(_UPDATE_POLL_SECONDS, version)) == last:
+            if (status.phase, status.waits_for) != (last.phase, last.waits_for):
+                break
             version = status.progress_version
         return status
 

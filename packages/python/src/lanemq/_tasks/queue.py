@@ -7,8 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from .._base.drivers import blocking
+from .._client.status import Phase
+from .._values.encoding import path
 from .._values.job_format import SEPARATOR, JobAddress, escape_account
 from .job import Job
+from .job_lists import AccountFilter, JobFilter, JobList, change_jobs, count_jobs
 from .job_ref import JobRef
 from .task import Task, TaskOptions
 
@@ -119,6 +122,29 @@ class Queue:
         """A job that another language or SQL has enqueued, by its partition and `transactionId`."""
         return JobRef(self.app.client, JobAddress(self.name, partition, key), lambda result: result)
 
+    async def acounts(self, **filters: Unpack[AccountFilter]) -> dict[Phase, int]:
+        """The number of jobs in each phase."""
+        return await count_jobs(self.app.client, self.name, filters)
+
+    def jobs(self, **filters: Unpack[JobFilter]) -> JobList:
+        """The matching jobs, newest first."""
+        return JobList(self.app.client, self.name, filters)
+
+    async def aretry(self, *, dry_run: bool = False, **filters: Unpack[JobFilter]) -> int:
+        """Runs the matching failed jobs again, with their IDs and stored steps. Returns their number."""
+        return await change_jobs(self.app.client, self.name, "retry", filters, dry_run)
+
+    async def acancel(self, *, dry_run: bool = False, **filters: Unpack[JobFilter]) -> int:
+        """Cancels the matching jobs: without `phase`, the unfinished ones. Returns their number."""
+        return await change_jobs(self.app.client, self.name, "cancel", filters, dry_run)
+
+    async def apause(self) -> None:
+        """No job starts until `resume`, on any worker. Running jobs finish, and `enqueue` still works."""
+        await self.app.client.arequest("POST", path("resources/queues/{}/pause", self.name), {})
+
+    async def aresume(self) -> None:
+        await self.app.client.arequest("POST", path("resources/queues/{}/resume", self.name))
+
     async def aconfigure_account(
         self, account: str, limits: Limits | None = None, *, weight: int | None = None, priority: int | None = None
     ) -> None:
@@ -128,6 +154,11 @@ class Queue:
         await self.app.client.aconfigure(self.name, accountSeparator=SEPARATOR)
         await self.app.client.aconfigure_account(self.name, escape_account(account), **settings)
 
+    counts = blocking(acounts)
+    retry = blocking(aretry)
+    cancel = blocking(acancel)
+    pause = blocking(apause)
+    resume = blocking(aresume)
     configure_account = blocking(aconfigure_account)
 
     @property

@@ -89,9 +89,9 @@ class Signature:
     def _result(self) -> Converter:
         return Converter(self._hints.get("return", Any), self._function)
 
-    def encode_result(self, value: Any) -> bytes:
+    def encode_result(self, value: Any, bytes_max: int = RESULT_BYTES_MAX) -> bytes:
         try:
-            return self._result.encode_returned(value, f"task {self._name!r}", "result", RESULT_BYTES_MAX)
+            return self._result.encode_returned(value, f"task {self._name!r}", "result", bytes_max)
         except TypeError:
             raise  # Django reports an unsupported type by this class.
         except Exception as error:

@@ -28,15 +28,17 @@ from typing import (
 
 from pydantic import PydanticUserError
 
+from .._base.drivers import run_blocking
 from .._base.durations import Duration, seconds
 from .._base.errors import DeadLetter, RetryLater
 from .._base.runtime import log
+from .._client.client import Client
 from .._client.message import Ack, Handler, Message, RunIn, leaves
 from .._client.push import EncodedJson, new_key
 from .._steps.gather import ChildJob
 from .._values.conversion import without_values
 from .._values.encoding import check_options
-from .._values.job_format import OUTBOX_HEADER, SEPARATOR, JobAddress, escape_account
+from .._values.job_format import ID_HEADER, OUTBOX_HEADER, SEPARATOR, JobAddress, escape_account
 from . import outbox
 from .errors import Failure
 from .job import Job, current_job
@@ -218,6 +220,18 @@ class PreparedJob(ChildJob[R_co]):
     ref: JobRef[R_co]
 
 
+async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
+    unnamed = [job for job in jobs if job.ref._takes_message_id]
+    for job in unnamed:
+        job.headers[ID_HEADER] = "message"
+    try:
+        await client.apush_many(jobs)
+    finally:
+        for job in unnamed:
+            if job._id and job.ref._takes_message_id:
+                job.ref._address = job.ref._address._replace(key=job._id)
+
+
 @dataclass(frozen=True, slots=True)
 class Enqueuer(Generic[P, R]):
     """A task with the options of `using`."""
@@ -233,7 +247,7 @@ class Enqueuer(Generic[P, R]):
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
         job, client = self._build(args, kwargs), self._task.queue.app.client
         if self._database is None:
-            client.push_many([job])
+            run_blocking(push_jobs(client, [job]))
         else:
             with client._send_span([job]) as trace_headers:
                 outbox.write(self._database, job, trace_headers)
@@ -242,7 +256,7 @@ class Enqueuer(Generic[P, R]):
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
         job, client = self._build(args, kwargs), self._task.queue.app.client
         if self._database is None:
-            await client.apush_many([job])
+            await push_jobs(client, [job])
         else:
             with client._send_span([job]) as trace_headers:
                 await outbox.awrite(self._database, job, trace_headers)
@@ -277,6 +291,7 @@ class Enqueuer(Generic[P, R]):
         job.headers.update(self._headers)
         job._task_name = task.name
         job.ref = task._ref(address)
+        job.ref._takes_message_id = self._key is not None
         job._decode_result = job.ref._decode
         job._arguments, job._converter = named, task._signature._arguments
         job._random_key = key if self._key is None else None
@@ -361,8 +376,8 @@ class TaskHandler(Handler):
         current_job.set(message)
         return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))
 
-    def encode_result(self, value: Any) -> bytes:
-        return self.task._signature.encode_result(value)
+    def encode_result(self, message: Message, value: Any) -> bytes:
+        return self.task._signature.encode_result(value, message._result_bytes_max)
 
     async def on_failure(self, message: Message, ack: Ack) -> Ack:
         return await self.retry_policy.decide(self.task.queue.app.client._transport, message, ack)

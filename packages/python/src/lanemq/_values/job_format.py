@@ -10,6 +10,8 @@ from urllib.parse import unquote
 
 SEPARATOR = ":"
 OUTBOX_HEADER = "lanemq-outbox-until"
+ID_HEADER = "lanemq-job-id"
+"""The job's ID has the message ID in place of the key, which a later job may have too."""
 _NO_ACCOUNT = "_"
 
 
@@ -31,6 +33,7 @@ class JobAddress(NamedTuple):
     queue: str
     partition: str
     key: str
+    """The message's `transactionId`, or its message ID."""
     outbox_until: int = 0
     """Until this Unix time the job cannot have been forgotten, so if the broker lacks it, it is still in the outbox."""
 
@@ -49,6 +52,8 @@ class JobAddress(NamedTuple):
         raise ValueError(f"{job_id[:100]!r} is not a job ID")
 
 
-def address_of(queue: str, partition: str, key: str, headers: Mapping[str, str]) -> JobAddress:
+def address_of(queue: str, partition: str, key: str, headers: Mapping[str, str], message_id: str | None) -> JobAddress:
+    if message_id and ID_HEADER in headers:
+        return JobAddress(queue, partition, message_id)
     until = headers.get(OUTBOX_HEADER, "")
     return JobAddress(queue, partition, key, int(until[:20]) if until.isdecimal() else 0)

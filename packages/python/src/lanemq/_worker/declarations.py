@@ -11,14 +11,12 @@ from .._base.runtime import log
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.retry_policy import raised_limit
 from .._transport.resend import through_outage
-from .._transport.transport import Request
 from .._values.encoding import path
-from .._values.job_format import SEPARATOR, escape_account
+from .._values.job_format import SEPARATOR
 
 T = TypeVar("T")
 
 _DEDUP_SECONDS_DEFAULT = 3600
-_CHECK_SECONDS = 5
 _RETENTION_OPTIONS = {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}
 
 
@@ -33,33 +31,6 @@ async def declare_options(queue: Queue) -> dict[str, Any] | None:
     if options is not None:
         await _apply(f"the accounts of queue {queue.name!r}", lambda: _apply_accounts(queue, options))
     return options
-
-
-async def wait_for_deletion(queue: Queue) -> bool:
-    """False if an operator has only turned accounts off. The queue then still has a retention option."""
-    while True:
-        await _until_accounts_are_lost(queue)
-        found = await _apply(f"the options of queue {queue.name!r}", lambda: queue.app.client.aconfigure(queue.name))
-        if found is None:
-            return False
-        if {"accountSeparator", *_RETENTION_OPTIONS}.isdisjoint(found["setOptions"]):
-            return True
-        # Another worker may have restored it.
-        if not found["options"].get("accountSeparator"):
-            log.warning("queue %r has no accountSeparator now, and the worker leaves its options unchanged", queue.name)
-            return False
-
-
-async def _until_accounts_are_lost(queue: Queue) -> None:
-    """A queue that was deleted comes back with the next push or pop, without options. This cheap read then gets 409."""
-    route = path("resources/queues/{}/accounts/{}", queue.name, escape_account(None))
-    while True:
-        await asyncio.sleep(_CHECK_SECONDS)
-        try:
-            await queue.app.client._transport.send(Request("GET", route, is_background=True))
-        except LaneError as error:
-            if error.status == 409:
-                return
 
 
 async def declare_crons(queue: Queue) -> None:

@@ -28,9 +28,10 @@ from .._tasks.job import Job
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task
 from .child_sweep import ChildSweep
-from .declarations import declare_crons, declare_options, wait_for_deletion
+from .declarations import declare_crons, declare_options
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
+from .heartbeat import Heartbeat
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
 from .orphans import killing_orphans
 from .processes import ProcessExecutor, import_path
@@ -102,7 +103,7 @@ class Worker(Consumer):
         self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
         self._health_address = (health_host, health_port)
         self._health_server: asyncio.Server | None = None
-        self._with_accounts: set[str] = set()
+        self._heartbeat = Heartbeat(transport, self._slots, self._describe_queues, self._restore, self._result_limits)
         self._sweeps: list[asyncio.Task[None]] = []
         tasks = [task for queue in self._queues.values() for task in _handled_tasks(queue)]
         self._metrics = Metrics((task.queue.name, task.name) for task in tasks)
@@ -213,6 +214,7 @@ class Worker(Consumer):
         await self._serve_health()
         for queue in self._queues.values():
             await self._declare(queue)
+        await self._heartbeat.start()
         self._start_sweeps()
         tasks = "; ".join(
             f"{name}: {', '.join(task.name for task in _handled_tasks(queue))}" for name, queue in self._queues.items()
@@ -221,7 +223,6 @@ class Worker(Consumer):
 
     def _start_sweeps(self) -> None:
         self._sweeps = [self._io.spawn(sweeper.run()) for sweeper in self._sweepers.values()]
-        self._sweeps += [self._io.spawn(self._restore_after_deletions(queue)) for queue in self._queues.values()]
         self._sweeps.append(self._io.spawn(self._sweep_children()))
 
     async def _sweep_children(self) -> None:
@@ -233,19 +234,25 @@ class Worker(Consumer):
             sweep = self._child_sweep.sweep(self._app_queues, takes_turns=True)
             await asyncio.gather(sweep, *checks, return_exceptions=True)
 
-    async def _restore_after_deletions(self, queue: Queue) -> None:
+    def _describe_queues(self) -> list[dict[str, Any]]:
+        running = Counter(queue for queue, _ in self._count_running().elements())
+        return [
+            {"queue": name, "tasks": [task.name for task in _handled_tasks(queue)], "running": running[name]}
+            for name, queue in self._queues.items()
+        ]
+
+    async def _restore(self, name: str) -> None:
+        if self._is_stopping:
+            return
+        log.warning("queue %r was deleted and created again, so its options are applied again", name)
+        queue = self._queues[name]
         try:
-            while queue.name in self._with_accounts and await wait_for_deletion(queue):
-                log.warning("queue %r has lost its options, as after a deletion, so they are applied again", queue.name)
-                self._with_accounts.remove(queue.name)
-                await self._declare_options(queue)
-                # A push recreates a queue in one shard, which must not cost it its other options.
-                if queue.name not in self._with_accounts and queue._options.get("spread"):
-                    log.warning("queue %r gets its options without spread", queue.name)
-                    single = copy.copy(queue)
-                    single._options = {name: value for name, value in queue._options.items() if name != "spread"}
-                    await self._declare_options(single)
-                await declare_crons(queue)
+            # A push recreates a queue in one shard, which must not cost it its other options.
+            if queue._options.get("spread") and await declare_options(queue) is None:
+                log.warning("queue %r gets its options without spread", name)
+                queue = copy.copy(queue)
+                queue._options = {option: value for option, value in queue._options.items() if option != "spread"}
+            await self._declare(queue)
         except LaneError as error:
             self._fail(error)
 
@@ -258,8 +265,6 @@ class Worker(Consumer):
         if options is None:
             return
         self._result_ttls[queue.name] = int(options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
-        if options.get("accountSeparator"):
-            self._with_accounts.add(queue.name)
         if options.get("maxDeliveries"):
             self._limited_deliveries.add(queue.name)
         has_dlq = options.get("deadLetterQueue", True) or options.get("dlqAfterMaxRetries", True)
@@ -271,6 +276,7 @@ class Worker(Consumer):
         for sweep in self._sweeps:
             sweep.cancel()
         await super()._shut_down()
+        await self._heartbeat.stop()
         if self._health_server is not None:
             self._health_server.close()
         with contextlib.suppress(TimeoutError):

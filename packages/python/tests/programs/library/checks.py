@@ -169,10 +169,13 @@ def test_a_step_cannot_write_in_a_transaction_that_outlasts_it(lanemq):
 def test_a_decorator_can_supply_an_argument(lanemq, caplog):
     assert finished(lanemq, tasks.shelve.enqueue("Emma")).return_value == ["shelf", "Emma"]
     assert tasks.lend.job(tasks.lend.enqueue(reader="ann").id).account == "ann"
+    for args in (["ann"], ["ann", 7]):
+        for task in (tasks.lend, tasks.renew):
+            assert task.job(task.enqueue(*args).id).account == "ann"
     with pytest.raises(TypeError, match="'reader' by name"):
-        tasks.lend.enqueue("ann")
+        tasks.recall.enqueue("ann")
     assert "by name" not in caplog.text
-    tasks.lend.enqueue("ann", 7)
+    tasks.recall.enqueue("ann", 7)
     assert "pass 'reader' by name" in caplog.text
 
 

@@ -130,6 +130,22 @@ def lend(shelf, reader, days=14):
     return [shelf, reader]
 
 
+@task(account="{reader}", queue_name="loans")
+@with_shelf
+@transaction.atomic
+@with_shelf
+def renew(shelf, other_shelf, reader, days=14, fee=0): ...
+
+
+def with_shelf_indirectly(function):
+    return functools.wraps(function)(lambda *args: functools.partial(function, "shelf")(*args))
+
+
+@task(account="{reader}", queue_name="loans")
+@with_shelf_indirectly
+def recall(shelf, reader, days=14): ...
+
+
 @task(cron="0 0 1 1 *", account="{reader}", lane="fines", queue_name="loans")
 def remind(reader="{all}"): ...
 

@@ -1,0 +1,52 @@
+/** The latest heartbeat of each worker. It is only in memory: the next heartbeats rebuild it after a restart or failover. */
+import type { HeartbeatBody, WorkerRow } from '@lanemq/protocol';
+
+const tenantBytesMax = 16 * 1024 * 1024;
+const entryBytes = 512;
+const usPerSecond = 1_000_000;
+
+interface Tenant {
+  bytes: number;
+  /** By ID. As JSON text, a row has a known size. */
+  readonly workers: Map<string, { readonly text: string; readonly endUs: number }>;
+}
+
+const bytesOf = (text: string | undefined): number => (text === undefined ? 0 : entryBytes + text.length);
+
+function remove(tenant: Tenant, id: string): void {
+  tenant.bytes -= bytesOf(tenant.workers.get(id)?.text);
+  tenant.workers.delete(id);
+}
+
+export class Registry {
+  readonly #tenants = new Map<number, Tenant>();
+  #expireAtUs = 0;
+
+  /** False if the tenant's list is full. */
+  put(number: number, { id, ttlSeconds, ...row }: Required<HeartbeatBody>, nowUs: number): boolean {
+    this.#expire(nowUs);
+    const tenant = this.#tenants.get(number) ?? { bytes: 0, workers: new Map() };
+    remove(tenant, id);
+    if (row.queues.length === 0) return true;
+    const text = JSON.stringify(row);
+    if (tenant.bytes + bytesOf(text) > tenantBytesMax) return false;
+    tenant.bytes += bytesOf(text);
+    tenant.workers.set(id, { text, endUs: nowUs + ttlSeconds * usPerSecond });
+    this.#tenants.set(number, tenant);
+    return true;
+  }
+
+  list(number: number, nowUs: number): WorkerRow[] {
+    this.#expire(nowUs);
+    return Array.from(this.#tenants.get(number)?.workers.values() ?? [], ({ text }) => JSON.parse(text));
+  }
+
+  #expire(nowUs: number): void {
+    if (nowUs < this.#expireAtUs) return;
+    this.#expireAtUs = nowUs + usPerSecond;
+    for (const [number, tenant] of this.#tenants) {
+      for (const [id, { endUs }] of tenant.workers) if (endUs <= nowUs) remove(tenant, id);
+      if (tenant.workers.size === 0) this.#tenants.delete(number);
+    }
+  }
+}

@@ -1,0 +1,46 @@
+/** The workers of tasks, as they report themselves. */
+
+/** A worker's share in one queue. */
+export interface WorkerQueue {
+  /** Name of the queue. */
+  readonly queue: string;
+  /** The tasks for which it has a handler. */
+  readonly tasks: readonly string[];
+  /** Its running jobs of this queue. */
+  readonly running: number;
+}
+
+/** A live worker. */
+export interface WorkerRow {
+  /** As in the `consumer` of its pops. The SDKs use `HOST:PID`. */
+  readonly name: string;
+  /** How many jobs it can run at a time. */
+  readonly slots: number;
+  /** The queues that it serves. A heartbeat without any removes the worker. */
+  readonly queues: readonly WorkerQueue[];
+}
+
+/** Replaces the worker's previous heartbeat. */
+export interface HeartbeatBody extends WorkerRow {
+  /** A random string that identifies the worker. It is never shown. */
+  readonly id: string;
+  /** How long the worker is listed, from 1 to 60. Default: 10. */
+  readonly ttlSeconds?: number;
+}
+
+/** Response to a heartbeat. */
+export interface HeartbeatResult {
+  /** In the order of the request. */
+  readonly queues: readonly {
+    /** Changes if the queue is deleted and created again. Null if it does not exist. */
+    readonly queueId: string | null;
+    /** The largest result that the queue stores now. */
+    readonly resultBytesMax: number;
+  }[];
+}
+
+/** The live workers. */
+export interface WorkerList {
+  /** Sorted by name. */
+  readonly workers: readonly WorkerRow[];
+}

@@ -1,0 +1,82 @@
+"""Keeps the worker in the broker's list. The responses tell it of changes to its queues."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import secrets
+import socket
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from .._base.errors import LaneError
+from .._base.runtime import log, runtime
+from .._transport.transport import Request, Transport
+from .._values.encoding import to_json
+
+_INTERVAL_SECONDS = 2.0
+_TIMEOUT_SECONDS = 10.0
+_STOP_SECONDS = 0.5
+
+
+@dataclass
+class Heartbeat:
+    """Runs on the I/O thread."""
+
+    transport: Transport
+    slots: int
+    describe_queues: Callable[[], list[dict[str, Any]]]
+    on_recreated: Callable[[str], Awaitable[None]]
+    """The queue was deleted, and a push or pop has brought it back without options."""
+    result_limits: dict[str, int]
+    """Gets the size of the largest result that each queue stores."""
+    _id: str = field(default_factory=secrets.token_hex)
+    _queue_ids: dict[str, str | None] = field(default_factory=dict)
+    _beating: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _task: asyncio.Task[None] | None = None
+    _has_warned: bool = False
+
+    async def start(self) -> None:
+        """Returns after the first heartbeat, whether or not it has arrived."""
+        self._task = runtime().spawn(self._repeat())
+        await self._beat()
+
+    async def stop(self) -> None:
+        if self._task is None:
+            return
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_STOP_SECONDS), self._beating:
+                await self._send([])
+        self._task.cancel()
+
+    async def _repeat(self) -> None:
+        while True:
+            await asyncio.sleep(_INTERVAL_SECONDS)
+            await self._beat()
+
+    async def _beat(self) -> None:
+        async with self._beating:
+            queues = self.describe_queues()
+            for sent, row in zip(queues, await self._send(queues), strict=False):
+                name, queue_id = sent["queue"], row["queueId"]
+                is_recreated = queue_id not in (None, self._queue_ids.get(name, queue_id))
+                self._queue_ids[name], self.result_limits[name] = queue_id, row["resultBytesMax"]
+                if is_recreated:
+                    await self.on_recreated(name)
+
+    async def _send(self, queues: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        name = f"{socket.gethostname()}:{os.getpid()}"
+        # A worker may have been created before a fork.
+        body = to_json({"id": f"{self._id}:{os.getpid()}", "name": name, "slots": self.slots, "queues": queues})
+        request = Request("POST", "/api/v1/workers/heartbeat", body, timeout=_TIMEOUT_SECONDS, is_background=True)
+        try:
+            response = await self.transport.send(request)
+        except LaneError as error:
+            # The fetchers report an outage, and an older broker may be upgraded later.
+            if not (error.retriable or error.code == "no_such_route" or self._has_warned):
+                self._has_warned = True
+                log.warning("the worker is not listed, since its heartbeat was refused: %s", error)
+            return []
+        return response.get("queues", []) if isinstance(response, dict) else []

@@ -1,0 +1,52 @@
+/** A message's status as that of a job. */
+import type { DeliveryStatus } from '@lanemq/client';
+import { unmarked } from '../values/hints.ts';
+import { type JobPhase, type JobStatus, resultErrorKey } from './job-format.ts';
+
+/** For brokers before 0.8. */
+const phasesOfStates: Record<DeliveryStatus['state'], JobPhase> = {
+  pending: 'queued',
+  delayed: 'delayed',
+  leased: 'running',
+  retrying: 'retrying',
+  completed: 'succeeded',
+  dead: 'failed',
+  cancelled: 'cancelled',
+  unknown: 'unknown',
+};
+
+const dateOf = (time: string | null | undefined): Date | null => (time ? new Date(time) : null);
+
+interface JobRecord {
+  readonly phase?: JobPhase;
+  readonly waitsFor?: unknown;
+  readonly enqueuedAt?: string | null;
+  readonly startedAt?: string | null;
+  readonly finishedAt?: string | null;
+  readonly worker?: string | null;
+  readonly errors?: readonly { readonly attempt: number; readonly error: string | null; readonly at: string }[];
+  readonly resultError?: string | null;
+}
+
+export function statusOf(row: Omit<DeliveryStatus, keyof JobRecord> & JobRecord): JobStatus {
+  const { state, final, outcome = null } = row;
+  const resultError = Object(row.result)[resultErrorKey] ?? row.resultError ?? null;
+  return {
+    phase: row.phase ?? outcome ?? (row.suspension ? 'waiting' : phasesOfStates[state]),
+    waitsFor: row.waitsFor ?? null,
+    state,
+    final,
+    succeeded: outcome === null ? state === 'completed' : outcome === 'succeeded',
+    outcome,
+    enqueuedAt: dateOf(row.enqueuedAt),
+    startedAt: dateOf(row.startedAt),
+    finishedAt: dateOf(row.finishedAt),
+    attempts: row.attempts ?? 0,
+    worker: row.worker ?? null,
+    error: row.lastError,
+    errors: (row.errors ?? []).map(({ attempt, error, at }) => ({ attempt, error: error ?? '', at: new Date(at) })),
+    progress: row.progress ?? null,
+    result: resultError === null ? unmarked(row.result ?? null).value : null,
+    resultError,
+  };
+}

@@ -1,0 +1,83 @@
+/** Keeps the worker in the broker's list. The responses tell it of changes to its queues. */
+import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import type { LaneError } from '@lanemq/client';
+import type { HeartbeatBody, HeartbeatResult } from '@lanemq/protocol';
+import type { QueueRunner, RunnerContext } from './queue-runner.ts';
+
+const intervalMs = 2000;
+const timeoutMillis = 10_000;
+
+interface Context extends Pick<RunnerContext, 'control' | 'log'> {
+  readonly runners: readonly QueueRunner[];
+  readonly slots: number;
+  /** The queue was deleted, and a push or pop has brought it back without options. */
+  readonly onRecreated: (queue: string) => Promise<void>;
+}
+
+export class Heartbeat {
+  readonly #context: Context;
+  readonly #id = randomUUID();
+  readonly #queueIds = new Map<string, string | null>();
+  #beating: Promise<void> = Promise.resolve();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isStopped = false;
+  #hasWarned = false;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Resolves after the first heartbeat, whether or not it has arrived. */
+  start(): Promise<void> {
+    this.#beating = this.#beat().then(() => {
+      if (!this.#isStopped) this.#timer = setTimeout(() => this.start(), intervalMs);
+    });
+    return this.#beating;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    await this.#beating;
+    await this.#send([]);
+  }
+
+  async #beat(): Promise<void> {
+    const { runners, onRecreated } = this.#context;
+    const rows = await this.#send(
+      runners.map(({ name, tasks, running }) => ({ queue: name, tasks: [...tasks.keys()], running: running.size })),
+    );
+    for (const [index, runner] of runners.entries()) {
+      if (rows[index] === undefined) return;
+      const { queueId, resultBytesMax } = rows[index];
+      const earlier = this.#queueIds.get(runner.name);
+      this.#queueIds.set(runner.name, queueId);
+      runner.resultBytesMax = resultBytesMax;
+      if (earlier !== undefined && queueId !== null && queueId !== earlier) await onRecreated(runner.name);
+    }
+  }
+
+  async #send(queues: HeartbeatBody['queues']): Promise<HeartbeatResult['queues']> {
+    const { control, slots, log } = this.#context;
+    const body: HeartbeatBody = { id: this.#id, name: `${hostname()}:${process.pid}`, slots, queues };
+    const call = {
+      method: 'POST',
+      path: '/api/v1/workers/heartbeat',
+      body,
+      hasKey: false,
+      attempts: 1,
+      timeoutMillis,
+    } as const;
+    try {
+      return (await control.jobs.request<HeartbeatResult>('heartbeats', call)).queues ?? [];
+    } catch (error) {
+      const { retriable, code, message } = error as LaneError;
+      // The consumers report an outage, and an older broker may be upgraded later.
+      if (retriable || code === 'no_such_route' || this.#isStopped || this.#hasWarned) return [];
+      this.#hasWarned = true;
+      log('warn', `the worker is not listed, since its heartbeat was refused: ${message}`);
+      return [];
+    }
+  }
+}
