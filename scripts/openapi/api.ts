@@ -19,6 +19,7 @@ export type * as deadLetters from './operations/dead-letters.ts';
 export type * as diagnostics from './operations/diagnostics.ts';
 export type * as edgeTables from './operations/edge-tables.ts';
 export type * as ephemeral from './operations/ephemeral.ts';
+export type * as jobs from './operations/jobs.ts';
 export type * as kvAndLocks from './operations/kv-and-locks.ts';
 export type * as messages from './operations/messages.ts';
 export type * as partitions from './operations/partitions.ts';

@@ -32,7 +32,7 @@ const selectNothing = `afterwards autoAck autopilot batch commitOnDelivery confl
 const synonyms = ['lane'];
 
 /** These describe a key, lock, timer or position that other fields name. They are neither part of its address nor a condition. */
-export const itemLabels = ['error', 'id', 'index', 'messageId', 'name', 'status', 'text', 'timestamp'];
+export const itemLabels = ['error', 'id', 'index', 'messageId', 'name', 'phase', 'status', 'text', 'timestamp'];
 
 function fieldsOf(schema: Schema, named: Schemas): string[] {
   const { properties = {}, anyOf = [] } = resolve(schema, named);

@@ -287,6 +287,9 @@ const changes: Readonly<Record<string, readonly Request[]>> = {
   'POST /api/v1/messages/*/*/retry': [
     ({ pids }) => ({ path: `/api/v1/messages/${pids['lane-1']}/lane-1-a/retry`, json: { toAllGroups: false } }),
   ],
+  'POST /api/v1/resources/queues/*/partitions/*/messages/*/retry': [
+    `${queue}/partitions/lane-2/messages/lane-2-a/retry`,
+  ],
   'DELETE /api/v1/messages/*/*': [({ pids }) => ({ path: `/api/v1/messages/${pids['lane-2']}/lane-2-a` })],
   'POST /api/v1/due/*/*': [
     ({ pids }) => ({ path: `/api/v1/due/${pids['lane-7']}/lane-7-later`, json: { delayMs: 3 * hours } }),
@@ -322,7 +325,7 @@ const changes: Readonly<Record<string, readonly Request[]>> = {
 
 /** Routes that are about the work of producers and consumers, which other tests compare, or that are not about queues with partitions. */
 const elsewhere =
-  /\/(accounts|push|pop|ack|lease|log|transaction|ephemeral|kv|locks|timers|raft|metrics|health|openapi\.json|whoami|auth|tokens|tenants|quotas?|kv-timers|maintenance|events|graph|streams|system-metrics)(\/|$)|^(POST|DELETE) \/api\/v1\/(due\/\*$|due\/\*\/\*$|due\/queues|dlq\/\*\/replay|traces$|stats|resources\/tenant)|\/queue\/v1\//;
+  /\/(accounts|jobs|push|pop|ack|lease|log|transaction|ephemeral|kv|locks|timers|raft|metrics|health|openapi\.json|whoami|auth|tokens|tenants|quotas?|kv-timers|maintenance|events|graph|streams|system-metrics)(\/|$)|^(POST|DELETE) \/api\/v1\/(due\/\*$|due\/\*\/\*$|due\/queues|dlq\/\*\/replay|traces$|stats|resources\/tenant)|\/queue\/v1\//;
 
 /** Fields that differ although the queue is the same: ids, cursors, durations, and figures of the process or of whole logs. */
 const ownFields =

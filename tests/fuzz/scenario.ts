@@ -514,6 +514,20 @@ const accounts = [
     queues: [{ queue: '$queue-accounts', tasks: ['a'], running: 1 }],
   }),
   step('GET workers'),
+  step('GET resources/queues/$queue-accounts/jobs/counts?account=acme'),
+  step('GET resources/queues/$queue-accounts/jobs?account=acme&task=t&phase=queued&limit=5&after=e30'),
+  step('GET resources/queues/$queue-accounts/jobs'),
+  step('POST push', { items: [{ ...message, queue: '$queue-accounts', partition: 'acme:1', transactionId: 'job' }] }),
+  step('POST resources/queues/$queue-accounts/partitions/acme:1/messages/job/retry'),
+  ...['retry', 'cancel'].map((action) =>
+    step(`POST resources/queues/$queue-accounts/jobs/${action}`, {
+      account: 'acme',
+      task: 't',
+      phase: 'failed',
+      dryRun: false,
+      after: 'e30',
+    }),
+  ),
   ...['dryRun=true', 'force=true'].map((query) => step(`DELETE ${accountsPath}/acme?${query}`)),
   step('DELETE resources/queues/$queue-accounts'),
 ];

@@ -26,6 +26,12 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   { reason: 'The release has no list of workers', request: /^\w+ \/api\/v1\/workers/ },
+  { reason: 'The routes of jobs are new', request: /\/resources\/queues\/\S+\/(jobs|retry)\b/ },
+  {
+    reason: 'A status has the phase, times, worker and errors of its message',
+    request: /\/messages\/(\S+\/)?status/,
+    accepts: /\/(phase|enqueuedAt|startedAt|finishedAt|worker|errors): was absent/,
+  },
   {
     reason: 'Every read warns of a parameter that it ignores',
     request: /\[unknown parameter\]$/,

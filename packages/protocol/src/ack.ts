@@ -28,7 +28,12 @@ export interface AckItem {
   readonly suspend?: true;
   /** With `suspend`: a number of entries from outside, counting those that the log has already. */
   readonly untilEvents?: number;
-  /** With `completed`: JSON of at most 64 KiB, stored with the ack and shown in the message's status. Null means none. */
+  /** With `suspend`, on a queue with `forgetAfterSeconds`: JSON of at most 4 KiB that the status shows during the wait. */
+  readonly waitsFor?: unknown;
+  /**
+   * With `completed`: JSON that is stored with the ack and shown in the message's status. Null means none. At most 1 MiB on a
+   * queue with `forgetAfterSeconds`, and 64 KiB on others.
+   */
   readonly result?: unknown;
   /** How long `result` is kept. Default 3600. */
   readonly resultTtlSeconds?: number;

@@ -129,6 +129,8 @@ export const limits = {
   progressBytesMax: 8 * 1024,
   /** Default lifetime of both. The longest is `kvTtlSecondsMax`. */
   resultTtlSecondsDefault: 3600,
+  /** JSON bytes of what a suspended message waits for. */
+  waitsForBytesMax: 4096,
   /** A response with many statuses ends after this many bytes of results and progress. */
   statusesBytesMax: 8 * 1024 * 1024,
   /** JSON bytes of the value of a log entry, and bytes of its name. */

@@ -148,6 +148,7 @@ export {
   SessionPool,
   sessionKey,
 } from './idempotency.ts';
+export type { JobChange, JobChangeBody, JobCounts, JobPage, JobRetry, ListedJob } from './job-lists.ts';
 export { taskOf } from './job-task.ts';
 export type {
   KvChanges,
@@ -230,7 +231,10 @@ export type {
 export { hasTimeZone, parseDate, parseIsoTime } from './parse-time.ts';
 export { parseBoolean, parseDuration, parseSize } from './parse-values.ts';
 export {
+  type AttemptError,
   type DeliveryStatus,
+  type JobPhase,
+  jobPhases,
   type MessageCancellation,
   type MessageOutcome,
   type MessageState,
@@ -241,6 +245,7 @@ export {
   type PartitionRateBody,
   type Statuses,
   type StatusesBody,
+  unfinishedPhases,
 } from './partitions.ts';
 export type { Delivery, WireMessage } from './pop.ts';
 export type { MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';

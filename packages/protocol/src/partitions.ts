@@ -111,6 +111,30 @@ export const messageOutcomes = [
   'unknown',
 ] as const;
 
+export const unfinishedPhases = ['queued', 'delayed', 'running', 'retrying', 'waiting'] as const;
+
+/**
+ * Where a job stands. After its end, that is its outcome.
+ *
+ * - `queued`: it needs only a worker, or its turn in the partition.
+ * - `delayed`: it is not due yet.
+ * - `running`: a worker has its lease.
+ * - `retrying`: an attempt has failed, and another will follow.
+ * - `waiting`: it is suspended until a time, an event or the end of its children.
+ */
+export type JobPhase = (typeof unfinishedPhases)[number] | MessageOutcome;
+
+export const jobPhases: readonly JobPhase[] = /* @__PURE__ */ [unfinishedPhases, messageOutcomes].flat();
+
+/** A failed attempt. */
+export interface AttemptError {
+  /** Counts from 1, and again after each suspension or redrive. */
+  readonly attempt: number;
+  readonly error: string | null;
+  /** ISO time of the failure. */
+  readonly at: string;
+}
+
 /** What has happened to a message in one group. */
 export interface DeliveryStatus {
   readonly queue: string;
@@ -122,9 +146,25 @@ export interface DeliveryStatus {
   readonly final: boolean;
   /** Present if `final`, once every member of the cluster runs 0.7 or later. */
   readonly outcome?: MessageOutcome;
+  /** Where it stands. Brokers before 0.8 omit it. */
+  readonly phase?: JobPhase;
+  /** ISO time of the push; absent for `unknown`. */
+  readonly enqueuedAt?: string;
+  /** ISO time at which the latest attempt began. Once that is over, only queues with `forgetAfterSeconds` keep it. */
+  readonly startedAt?: string;
+  /** ISO time at which it was dead-lettered, or on a queue with `forgetAfterSeconds` also completed or cancelled. */
+  readonly finishedAt?: string;
+  /** The consumer name of the latest attempt, kept like `startedAt`. */
+  readonly worker?: string;
+  /** Up to ten recent failures from the message's log, oldest first. */
+  readonly errors?: readonly AttemptError[];
+  /** In the phase `waiting`: the `waitsFor` of the ack. */
+  readonly waitsFor?: unknown;
+  /** On a queue with `forgetAfterSeconds`: why the result of the ack is missing. */
+  readonly resultError?: string;
   /** Offset in the partition; null for `unknown`, and if only the result is left. */
   readonly offset: number | null;
-  /** Deliveries so far, or the failures of a dead letter; null if not known, as after completion. */
+  /** Deliveries so far, or the failures of a dead letter; null if not known. */
   readonly attempts: number | null;
   /** The error of the last failure. Unless the state is `dead`, it is cut to 200 characters. */
   readonly lastError: string | null;

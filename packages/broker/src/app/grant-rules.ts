@@ -283,3 +283,12 @@ export const streamCycle: BodyRule = {
   url: any('consume'),
   body: pushedItems,
 };
+
+/** Only the shard knows the queue's separator, so it checks a token's partitions against the account. */
+export function jobs(action: GrantAction): GrantRule {
+  return {
+    action,
+    text: `\`${action}\`, on the queue or on one account's partitions`,
+    url: ({ names: [queue] }, grants) => grants.missing(action, queue, grants.plain.partition ?? undefined),
+  };
+}

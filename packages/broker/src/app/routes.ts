@@ -92,6 +92,7 @@ import {
   startGroupFrom,
 } from '../features/groups/http.ts';
 import { pause, resume } from '../features/groups/http-pause.ts';
+import { cancelJobs, countJobs, listJobs, retryJob, retryJobs } from '../features/jobs/http.ts';
 import {
   keyOperation,
   listKeyNamespaces,
@@ -258,6 +259,18 @@ export const routes: readonly Route[] = [
       route('POST', `${queues}/*/partitions/*/resume`, 'read-write', 'partition', resume('partition')),
     ),
   ),
+
+  guarded(rules.jobs('read'), route('GET', `${queues}/*/jobs`, 'read-only', 'all', listJobs)),
+  guarded(rules.jobs('read'), route('GET', `${queues}/*/jobs/counts`, 'read-only', 'all', countJobs)),
+  guarded(
+    rules.jobs('manage'),
+    noted('jobs.retry', bodyRoute('POST', `${queues}/*/jobs/retry`, 'read-write', 'all', retryJobs)),
+  ),
+  guarded(
+    rules.jobs('manage'),
+    noted('jobs.cancel', bodyRoute('POST', `${queues}/*/jobs/cancel`, 'read-write', 'all', cancelJobs)),
+  ),
+  inPath('manage', noted('job.retry', single(route('POST', `${message}/retry`, 'read-write', 'partition', retryJob)))),
 
   inPath('read', route('GET', `${queues}/*/accounts`, 'read-only', 'all', listAccounts)),
   inPath('read', route('GET', account, 'read-only', accountShard, showAccount)),

@@ -61,6 +61,7 @@ export const ackFields = [
   'suspend',
   'untilEvents',
   'retryLimit',
+  'waitsFor',
   'result',
   'resultTtlSeconds',
   'consumerGroup',
@@ -79,15 +80,17 @@ const property = {
   suspend: 7,
   untilEvents: 8,
   retryLimit: 9,
-  result: 10,
-  resultTtlSeconds: 11,
-  consumerGroup: 12,
-  acknowledgments: 13,
-  answer: 14,
+  waitsFor: 10,
+  result: 11,
+  resultTtlSeconds: 12,
+  consumerGroup: 13,
+  acknowledgments: 14,
+  answer: 15,
 } as const;
 
 const delayName = asciiBytes('delayMs');
 const eventsName = asciiBytes('untilEvents');
+const waitsName = asciiBytes('waitsFor');
 const limitName = asciiBytes('retryLimit');
 const resultName = asciiBytes('result');
 const countsWord = asciiBytes('"counts"');
@@ -125,6 +128,8 @@ interface OpenItem {
   suspendAt: number;
   /** −1 = none. */
   untilEvents: number;
+  /** JSON text. */
+  waitsFor: string | null;
   /** −1 = none. */
   retryLimit: number;
   /** −1 = none. */
@@ -146,6 +151,7 @@ function openItem(): OpenItem {
     delayMs: -1,
     suspendAt: -1,
     untilEvents: -1,
+    waitsFor: null,
     retryLimit: -1,
     resultStart: -1,
     resultEnd: 0,
@@ -165,6 +171,7 @@ function clearItem(item: OpenItem): void {
   item.delayMs = -1;
   item.suspendAt = -1;
   item.untilEvents = -1;
+  item.waitsFor = null;
   item.retryLimit = -1;
   item.resultStart = -1;
   item.resultTtlSeconds = limits.resultTtlSecondsDefault;
@@ -199,6 +206,7 @@ export class AckScan {
   private delaysMs: number[] | null = null;
   /** Null until an item suspends. */
   private suspensions: number[] | null = null;
+  private waitsFor: (string | null)[] | null = null;
   /** Null until an item has a retry limit. */
   private retryLimits: number[] | null = null;
   /** Null until an item has a result. */
@@ -305,6 +313,7 @@ export class AckScan {
       errors: this.errors,
       ...(this.delaysMs !== null && { delaysMs: this.delaysMs }),
       ...(this.suspensions !== null && { suspensions: this.suspensions }),
+      ...(this.waitsFor !== null && { waitsFor: this.waitsFor }),
       ...(this.retryLimits !== null && { retryLimits: this.retryLimits }),
       ...(this.results !== null && { results: this.results }),
       offsets: null,
@@ -341,6 +350,13 @@ export class AckScan {
         else if (name === property.retryLimit) item.retryLimit = readCount(scanner.bytes, valueAt, p, 'retryLimit');
         else if (scanner.bytes[valueAt] === ascii.lowerT) item.suspendAt = valueAt;
         if (depth === 1 && scanner.bytes[valueAt] !== ascii.lowerN) [ownStart, ownEnd] = [nameAt, names.after - 1];
+      } else if (name === property.waitsFor) {
+        const valueAt = p;
+        p = scanner.value(p, depth);
+        if (p - valueAt > limits.waitsForBytesMax)
+          throw new JsonError('value', valueAt, `"waitsFor" has more than ${limits.waitsForBytesMax} bytes`);
+        if (scanner.bytes[valueAt] !== ascii.lowerN) item.waitsFor = textOf(scanner.bytes, valueAt, p);
+        if (depth === 1 && item.waitsFor !== null) [ownStart, ownEnd] = [nameAt, names.after - 1];
       } else if (name === property.result || name === property.resultTtlSeconds) {
         const valueAt = p;
         p = scanner.value(p, depth);
@@ -472,10 +488,13 @@ export class AckScan {
       this.suspensions ??= new Array<number>(index).fill(-1);
     } else if (untilEvents >= 0) this.unread.note(eventsName, 0, eventsName.length);
     this.suspensions?.push(suspendAt < 0 ? -1 : untilEvents < 0 ? untilTimeOnly : untilEvents);
+    if (item.waitsFor !== null && suspendAt < 0) this.unread.note(waitsName, 0, waitsName.length);
+    else if (item.waitsFor !== null) this.waitsFor ??= new Array<string | null>(index).fill(null);
+    this.waitsFor?.push(suspendAt < 0 ? null : item.waitsFor);
   }
 
   private resultOf({ resultStart, resultEnd, resultTtlSeconds }: OpenItem): SentResult {
-    const fits = resultEnd - resultStart <= limits.resultBytesMax;
+    const fits = resultEnd - resultStart <= limits.logValueBytesMax;
     return { text: fits ? textOf(this.scanner.bytes, resultStart, resultEnd) : null, ttlSeconds: resultTtlSeconds };
   }
 
@@ -552,6 +571,7 @@ export class AckScan {
     this.delaysMs = null;
     this.results = null;
     this.suspensions = null;
+    this.waitsFor = null;
     this.retryLimits = null;
   }
 

@@ -1,6 +1,7 @@
 export { isBinaryAck, scanBinaryAck } from './ack-binary.ts';
 export { ackFields, hashAckItems, meansFailure, type ScannedAck, scanAckBody } from './ack-items.ts';
 export { scanKvScope, scanStreamAddress, scanTimerPartitions } from './address-scan.ts';
+export { decodeAttempt } from './attempt-record.ts';
 export { decodeBase64, encodeBase64 } from './base64.ts';
 export type { BinaryTools } from './binary-reader.ts';
 export { BlockReader, hasLinks, recordBytes, visitMessageKeys } from './block-reader.ts';

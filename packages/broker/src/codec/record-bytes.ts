@@ -22,6 +22,7 @@ import {
   readUuid,
   recordType,
 } from '../core/mod.ts';
+import { readAttemptRecord, writeAttempt } from './attempt-record.ts';
 import { BlockReader } from './block-reader.ts';
 import { readDeadLetter, readLetterRemoved, writeDeadLetter, writeLetterRemoved } from './dead-letter-records.ts';
 import { edgeReaders, edgeWriters } from './edge-records.ts';
@@ -468,6 +469,7 @@ const { writers, readers } = recordCodec<typeof recordType, Omit<Journal, 'edges
   },
   logStart: { write: writeLogStart, read: (_, view, at, _length, to) => to.logStart?.(readLogStart(view, at)) },
   timerScheduled: { write: writeTimer, read: readTimer },
+  attempt: { write: writeAttempt, read: readAttemptRecord },
   logRun: { write: writeLogRun, read: readLogRun },
 });
 

@@ -169,6 +169,7 @@ export {
   trimRequests,
 } from './decisions/requests.ts';
 export {
+  keepProgress,
   progressKey,
   type Reference,
   type ResultKey,
@@ -339,11 +340,30 @@ export {
   writeId,
   writeIdBytes,
 } from './ids.ts';
+export { attemptRowBytes } from './jobs/attempt-table.ts';
+export { type AttemptDraft, draftAttempt, recordsAttempts } from './jobs/attempts.ts';
 export { markEnd, nextEndMarkUs } from './jobs/forgetting.ts';
-export type { GroupMessage, LogEntry, NewLogRun } from './jobs/job-records.ts';
-export { recordsJobs } from './jobs/job-state.ts';
+export {
+  type Attempt,
+  attemptEnds,
+  type GroupMessage,
+  type LogEntry,
+  type NewLogRun,
+  type StoredAttempt,
+} from './jobs/job-records.ts';
+export { type JobWatcher, recordsJobs } from './jobs/job-state.ts';
 export { logRowBytes, type Run as LogRun, runRowBytes } from './jobs/log-table.ts';
+export { MessageRows } from './jobs/message-rows.ts';
 export { discardLetter, outcomeOf } from './jobs/outcomes.ts';
+export {
+  claimedRange,
+  isBeforeStart,
+  type JobPlace,
+  liveOffsets,
+  phaseOf,
+  phaseRules,
+  type TimedPhase,
+} from './jobs/phases.ts';
 export { resumeIfReady, suspensionOf, untilTimeOnly } from './jobs/suspension.ts';
 export type { JsonKind } from './json-kinds.ts';
 export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
@@ -428,6 +448,7 @@ export {
 } from './record-kinds.ts';
 export { refusedAction } from './state/audit-log.ts';
 export { BrokerState, type StateObserver } from './state/broker-state.ts';
+export { grownFloat64, grownUint8 } from './state/columns.ts';
 export { claimBit, cursorBit } from './state/cursor-table.ts';
 export type { LetterPlace, LetterSelection } from './state/dead-letters.ts';
 export { GroupCounters } from './state/group-counters.ts';

@@ -8,7 +8,9 @@ import type { PushItems } from './decisions/commands.ts';
 import type { EdgeJournal, EdgeRecordHandlers } from './edges/edge-records.ts';
 import type { BrokerIdentity } from './ids.ts';
 import type {
+  Attempt,
   EndMarkRecord,
+  GroupMessage,
   GroupRange,
   LastErrorRecord,
   LogAwaitedRecord,
@@ -17,6 +19,7 @@ import type {
   RecordedOutcome,
   RedriveEndedRecord,
   RedrivesForgottenRecord,
+  StoredAttempt,
   StoredLogRun,
 } from './jobs/job-records.ts';
 import { type JsonMethods, json } from './json-kinds.ts';
@@ -497,6 +500,7 @@ export const recordType = {
   endMark: json<EndMarkRecord>(105),
   redriveEnded: json<RedriveEndedRecord>(106),
   redrivesForgotten: json<RedrivesForgottenRecord>(107),
+  attempt: 108,
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */
@@ -542,6 +546,7 @@ export interface RecordHandlers extends RecordMethods {
   dueRecord(pid: number, offset: number, dueUs: number, stampUs: number, isDate: boolean): void;
   timerScheduled(timer: StoredTimer): void;
   logRun(run: StoredLogRun): void;
+  attempt(attempt: StoredAttempt): void;
 }
 
 /**
@@ -563,4 +568,5 @@ export interface Journal extends RecordMethods {
   ): void;
   timerScheduled(timer: NewTimer): void;
   logRun(run: NewLogRun): void;
+  attempt(message: GroupMessage, attempt: Attempt): void;
 }

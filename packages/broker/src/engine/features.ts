@@ -50,6 +50,8 @@ export const features = [
   'ready-watches',
   // Reads compressed frames in the shared log.
   'compressed-frames',
+  // Reads the record `attempt`, and counts, lists, retries and cancels jobs.
+  'attempts',
 ] as const;
 
 export type Feature = (typeof features)[number];
@@ -83,4 +85,10 @@ export const jobsNotUpgraded: Refusal = {
   ok: false,
   code: 'retry',
   message: 'message logs and suspension need every member of the cluster to be upgraded: nothing was done',
+};
+
+export const jobListsNotUpgraded: Refusal = {
+  ok: false,
+  code: 'retry',
+  message: 'counting, listing and changing jobs need every member of the cluster to be upgraded: nothing was done',
 };

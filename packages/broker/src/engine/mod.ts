@@ -57,6 +57,7 @@ export {
   awaitsMembers,
   type Feature,
   features,
+  jobListsNotUpgraded,
   jobsNotUpgraded,
   resultsNotUpgraded,
 } from './features.ts';

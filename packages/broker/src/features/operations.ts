@@ -11,6 +11,7 @@ import * as delayed from './delayed/operations.ts';
 import * as diagnostics from './diagnostics/operations.ts';
 import * as fetch from './fetch/operations.ts';
 import * as groups from './groups/operations.ts';
+import * as jobs from './jobs/operations.ts';
 import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
 import * as logs from './logs/operations.ts';
@@ -30,6 +31,7 @@ const features = [
   diagnostics,
   fetch,
   groups,
+  jobs,
   kv,
   locks,
   logs,

@@ -8,9 +8,11 @@
  */
 
 import { assert } from '../assert.ts';
+import { draftAttempt, recordsAttempts } from '../jobs/attempts.ts';
+import type { Attempt } from '../jobs/job-records.ts';
 import type { CursorRecord } from '../record-kinds.ts';
 import { cursorBit } from '../state/cursor-table.ts';
-import type { Subscription } from '../state/queue.ts';
+import { defaultGroup, type Subscription } from '../state/queue.ts';
 import { AckResolver } from './ack-resolve.ts';
 import { Settlement } from './ack-settlement.ts';
 import { AckStatuses } from './ack-statuses.ts';
@@ -71,6 +73,7 @@ export class AckDecider {
     const outcome = this.#emptyOutcome(items.count);
     outcome.completed = items.results && new Float64Array(items.count).fill(-1);
     outcome.completedEarlier = outcome.completed?.slice();
+    outcome.attempts = undefined;
     const targets = this.#targets;
     targets.split(items, overlay === null ? 0 : overlay.ackCalls++, outcome);
     // Two targets of a call, one with and one without a lease id, may have the same cursor.
@@ -207,7 +210,33 @@ export class AckDecider {
     assert(hasChange || settlement.letters.size === 0, 'a dead letter moves its group');
     this.#respond(settlement, before);
     if (!hasChange) return 'nothing';
+    if (recordsAttempts(this.#context, subscription.queue)) this.#noteAttempts(settlement.cursor, subscription, before);
     return subscription.queue.origins.length === 0 || settlement.findOrigins() ? 'planned' : 'needs-load';
+  }
+
+  /** Named groups read streams of messages, so only their results are worth a record. */
+  #noteAttempts({ pid, committed }: CursorRecord, subscription: Subscription, before: number): void {
+    const { order, begin, count } = this.#numbers;
+    const { statuses, results, suspensions } = this.#items;
+    const row = this.#context.schedule.rowOf(subscription, this.#span.slot);
+    for (let i = 0; i < count; i++) {
+      const [item, offset] = [order[begin + i], this.#resolver.offsets[i]];
+      if (offset <= before || this.#outcome.errors[item] !== ackError.none) continue;
+      const status = this.#statuses.byOffset.get(offset)?.status ?? ackStatus.completed;
+      const isApplied = offset <= committed || offset === this.#statuses.firstNack;
+      if (!isApplied || status !== statuses[item] || status === ackStatus.unhandled) continue;
+      const isSuspended = (suspensions?.[item] ?? -1) >= 0;
+      if (subscription.group !== defaultGroup && !results?.[item] && !isSuspended) continue;
+      let end: Attempt['end'] = status === ackStatus.completed ? 'completed' : 'failed';
+      if (status === ackStatus.retry) end = isSuspended ? 'suspended' : 'returned';
+      this.#outcome.attempts ??= [];
+      this.#outcome.attempts[item] = draftAttempt(
+        this.#context,
+        { pid, subscription: subscription.number, offset },
+        row,
+        end,
+      );
+    }
   }
 
   /** Only the group's next message can wait in its place. Under conflation, a newer one would replace it. */
@@ -280,6 +309,7 @@ function newOutcome(capacity: number): OpenOutcome {
     noop: new Uint8Array(capacity),
     completed: undefined,
     completedEarlier: undefined,
+    attempts: undefined,
   };
 }
 

@@ -112,6 +112,8 @@ export interface AckItems {
   readonly delaysMs?: readonly number[];
   /** For each item that suspends its message, the number of events that ends the wait; else −1. Absent if none does. */
   readonly suspensions?: readonly number[];
+  /** `waitsFor` of each item, as JSON text. Absent if no item has one. */
+  readonly waitsFor?: readonly (string | null)[];
   /** `retryLimit` of each item; −1 = it has none. Absent if no item has one. */
   readonly retryLimits?: readonly number[];
   /** The result of each item; null = it has none. Absent if no item has one. */

@@ -122,6 +122,11 @@ export interface DecisionContext {
   readonly ids: Ids;
   /** Without it, no routes can be created. */
   readonly fanOut?: FanOut;
+  /** Without it, no `transactionId` is held beyond the deduplication window. */
+  readonly jobKeys?: {
+    /** Offset of an unfinished job with this fingerprint that is older than the window, or one of `idLookup`. */
+    findUnfinished(slot: number, hashHigh: number, hashLow: number, windowUs: number): number;
+  };
   /** Number of the tenant whose command it is: the names in it are those of this tenant. */
   readonly tenant: number;
   /** Missing unless the command comes with a scoped token. */

@@ -95,8 +95,7 @@ function forgetRuns(
   const { jobs, partitions } = context.state;
   dropResults(context, subscription, slot, from, to);
   const range = { pid: partitions.pid[slot], subscription: subscription.number, from, to };
-  const log = jobs.logs.next(range, from);
-  if (log >= 0 && jobs.logs.offset[log] <= to) context.journal.logsDropped(range);
+  if (jobs.logs.hasRowsIn(range) || jobs.attempts.hasRowsIn(range)) context.journal.logsDropped(range);
 }
 
 /** Makes a group forget a partition. Its next pop there starts as the first one did. */

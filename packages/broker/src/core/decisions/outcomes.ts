@@ -1,4 +1,5 @@
 import type { ErrorCode } from '@lanemq/protocol';
+import type { AttemptDraft } from '../jobs/attempts.ts';
 
 /** A refusal: nothing was changed. Refusals are returned, not thrown. */
 export interface Refusal {
@@ -145,6 +146,8 @@ export interface AckOutcome {
   readonly completed?: Float64Array | undefined;
   /** Likewise for items of the last lease that an earlier ack has completed, perhaps by naming a later message. */
   readonly completedEarlier?: Float64Array | undefined;
+  /** By item: the attempts that are still to be recorded. Whoever records them removes the field. */
+  attempts?: (AttemptDraft | undefined)[] | undefined;
   /** Present once results were handled: why that of an item is not stored; null = it is, or there is none. */
   readonly resultErrors?: readonly (string | null)[] | undefined;
 }

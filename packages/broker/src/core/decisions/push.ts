@@ -30,7 +30,7 @@ import { itemStatus, type PushOutcome, type Refusal } from './outcomes.ts';
 import type { Overlay } from './overlay.ts';
 import { newOutcome, type WholeOutcome } from './push-parts.ts';
 import { storageRefusal, tooManyRefusal } from './quota.ts';
-import { offsetOfId, offsetOfMessageId, unlessOrphan } from './record-lookup.ts';
+import { hasId, offsetOfId, offsetOfMessageId, unlessOrphan } from './record-lookup.ts';
 import { supersedeResults } from './results.ts';
 import { partitionElsewhere } from './spread.ts';
 
@@ -350,6 +350,7 @@ export class PushDecider {
       if (!this.#outlastsRetries(this.#groupQueue[group])) this.isDeduplicated = false;
       // A duplicate is possible only when the partition was written inside the window.
       const mayKnow = slot >= 0 && windowUs > 0 && partitions.lastStampUs[slot] >= context.nowUs - windowUs;
+      const holdsKeys = slot >= 0 && windowUs > 0 && this.#groupQueue[group]?.isJobQueue;
       const single = this.#groupCount[group] === 1;
       const mask = tableSize(this.#groupCount[group]) - 1;
       if (!single) this.#idTable.fill(0, 0, mask + 1);
@@ -367,11 +368,12 @@ export class PushDecider {
               continue;
             }
           }
-          if (mayKnow) {
-            const known = this.#findStored(context, items, item, slot, pid, context.nowUs - windowUs, outcome);
-            if (known === idLookup.missing) complete = false;
-            if (known !== idLookup.absent) continue;
-          }
+          let known: number = idLookup.absent;
+          if (mayKnow) known = this.#findStored(context, items, item, slot, pid, context.nowUs - windowUs, outcome);
+          if (holdsKeys && known === idLookup.absent)
+            known = this.#findUnfinished(context, items, item, slot, windowUs);
+          if (known === idLookup.missing) complete = false;
+          if (known !== idLookup.absent) continue;
         } else this.isDeduplicated = false;
         if (items.hasClientIds === true && !this.#checkClientId(context, items, item, slot, pid)) complete = false;
         fresh++;
@@ -460,6 +462,23 @@ export class PushDecider {
       }
       bucket = (bucket + 1) & mask;
     }
+  }
+
+  /** Like `#findStored`, for a job that holds its id beyond the window because it has not ended. */
+  #findUnfinished(context: DecisionContext, items: PushItems, item: number, slot: number, windowUs: number): number {
+    const { state, blocks, jobKeys } = context;
+    if (jobKeys === undefined) return idLookup.absent;
+    const { hashes, slices, bytes } = items;
+    const [h, s] = [item * pushHash.stride, item * pushSlice.stride];
+    const offset = jobKeys.findUnfinished(slot, hashes[h + pushHash.idHigh], hashes[h + pushHash.idLow], windowUs);
+    if (offset < 0) return offset;
+    const block = blocks.open(slot, state.partitions.pid[slot], offset, offset);
+    if (block === undefined) return idLookup.missing;
+    const index = offset - block.firstOffset;
+    if (!hasId(block, index, bytes, slices[s + pushSlice.idStart], slices[s + pushSlice.idEnd])) return idLookup.absent;
+    fillDuplicate(this.#outcome, item, offset, block.pid, block.stampUs, index);
+    if (block.messageIdStart >= 0) this.#noteMessageId(this.#outcome, item, block.bytes, block.messageIdStart);
+    return offset;
   }
 
   /** Finds a stored record with the item's id and fills in the outcome. Returns its offset or one of `idLookup`. */

@@ -4,6 +4,7 @@
  *
  * A value begins with `[pid,offset,`: the place at which the group read the message.
  */
+import type { GroupMessage } from '../jobs/job-records.ts';
 import type { Place } from '../links/link-release.ts';
 import { type KvEntry, kvPlace, namesOfPlace } from '../state/kv-table.ts';
 import { forEachKeyIn } from '../state/partition-keys.ts';
@@ -126,6 +127,24 @@ export function dropResults(
     });
     for (const place of stale) write(context, tenant, namesOfPlace(place), null);
   }
+}
+
+/** Makes a job's progress outlast the wait that an ack has just begun, and takes that extension back once the job ends. */
+export function keepProgress(context: DecisionContext, queue: Queue, message: GroupMessage): void {
+  if (!hasKeys(context, queue, progressKind)) return;
+  const { state, schedule, journal, nowUs } = context;
+  const { cursors } = state;
+  const subscription = state.subscriptions.get(message.subscription) as Subscription;
+  const slot = state.slotOf(message.pid);
+  const key = progressKey(subscription, state.partitions.nameText(slot), message);
+  const entry = state.kv.find(kvPlace(queue.tenant, key.namespace, key.key), nowUs);
+  if (entry === null) return;
+  const claim = cursors.claim[schedule.rowOf(subscription, slot)];
+  const waits = claim >= 0 && cursors.attemptOffset[claim] === message.offset;
+  const expiresUs = waits
+    ? Math.max(entry.expiresUs, cursors.heldUntilUs[claim] + queue.forgetUs)
+    : Math.min(entry.expiresUs, nowUs + 2 * queue.completedUs);
+  if (expiresUs !== entry.expiresUs) journal.kvExtended({ ...key, tenant: queue.tenant, stampUs: nowUs, expiresUs });
 }
 
 /** Under `forgetAfterSeconds`, removes the progress of the messages that retention removes, which end before `to`. */

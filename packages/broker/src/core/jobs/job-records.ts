@@ -87,3 +87,31 @@ export interface StoredLogRun extends LogRun, StoredValue {
   readonly events: number;
   readonly failures: number;
 }
+
+/** How an attempt has ended. The record stores the index. `returned`: the job comes again without having failed. */
+export const attemptEnds = ['completed', 'failed', 'suspended', 'returned', 'cancelled'] as const;
+
+/** The latest attempt of a job. A cluster writes it once every member has the feature `attempts`. */
+export interface Attempt {
+  readonly end: (typeof attemptEnds)[number];
+  /** 0 = the job was cancelled before it ran. */
+  readonly number: number;
+  /** 0 = not known. */
+  readonly startedUs: number;
+  readonly endedUs: number;
+  /** '' = not known. */
+  readonly worker: string;
+  /** When the result stops being shown; 0 = it stays with the job. */
+  readonly expiresUs: number;
+  /** Why a result is not stored; '' = it is, or there was none. */
+  readonly resultError: string;
+  /** The result, or what a suspended job waits for: JSON text or its ciphertext. '' = there is none. */
+  readonly value: string | Uint8Array;
+}
+
+/** The summary is the start of the stored bytes: everything but `value`. The lengths are 0 if a repair has lost them. */
+export interface StoredAttempt extends GroupMessage, StoredValue {
+  readonly hasResult: boolean;
+  readonly summaryLength: number;
+  readonly summaryChecksum: number;
+}

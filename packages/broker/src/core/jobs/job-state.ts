@@ -3,16 +3,26 @@
 import type { DecisionContext } from '../decisions/decision.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { claimBit } from '../state/cursor-table.ts';
-import type { Queue } from '../state/queue.ts';
+import { defaultGroup, type Queue } from '../state/queue.ts';
+import { AttemptTable } from './attempt-table.ts';
 import type { CursorName, EndMarkRecord, GroupMessage } from './job-records.ts';
 import { LogTable } from './log-table.ts';
 import { OutcomeTable } from './outcome-table.ts';
 import { RedrivenJobs } from './redriven-jobs.ts';
 
+/** Keeps derived data about jobs, such as their counts. */
+export interface JobWatcher {
+  readonly memoryBytes: number;
+  /** A record is about to change the messages at [from, to], or the partition's claim. The range may be empty. */
+  changing(pid: number, from: number, to: number): void;
+}
+
 export class JobState {
+  watcher: JobWatcher | null = null;
   /** A record of job-records.ts has been applied. */
   isUsed = false;
   readonly logs: LogTable;
+  readonly attempts: AttemptTable;
   readonly outcomes = new OutcomeTable();
   readonly redriven = new RedrivenJobs();
   /** By pid, in order. */
@@ -22,6 +32,7 @@ export class JobState {
   constructor(state: BrokerState) {
     this.#state = state;
     this.logs = new LogTable(state.queueByNumber);
+    this.attempts = new AttemptTable(state.queueByNumber);
   }
 
   /** Infinity = the partition is gone. */
@@ -43,6 +54,17 @@ export class JobState {
       this.redriven.find(message) >= 0 ||
       deadLetters.rowsAt(pid, offset).some((letter) => letter.group === group)
     );
+  }
+
+  /** True while the default group is still going to get the message, or has it. */
+  isUnfinished(slot: number, offset: number): boolean {
+    const { partitions, cursors, due, revisits } = this.#state;
+    const pid = partitions.pid[slot];
+    if (due.isCancelledAt(pid, offset)) return false;
+    const subscription = this.#state.queueOfSlot(slot).subscription(defaultGroup)?.number ?? 0;
+    const row = cursors.find(partitions.firstCursor[slot], subscription);
+    const isAhead = offset >= partitions.logStart[slot] && (row < 0 || offset > cursors.committed[row]);
+    return isAhead || revisits.holds(subscription, pid, offset);
   }
 
   /** The log of a link goes with the partition that has its payload. */
@@ -106,28 +128,15 @@ export class JobState {
     return isChanged;
   }
 
-  /** Messages of the partition from `offset` on may not be kept any more. */
-  released(pid: number, offset: number): void {
-    if (!this.isUsed) return;
-    this.logs.suspect(pid, offset);
-    this.outcomes.suspect(pid, offset);
-    const marks = this.endMarks.get(pid);
-    if (marks === undefined) return;
-    const logStart = this.logStartOf(pid);
-    const kept = marks.filter((mark) => mark.offset >= logStart);
-    if (kept.length > 0) this.endMarks.set(pid, kept);
-    else this.endMarks.delete(pid);
-  }
-
-  /** A group is going to run finished messages of the partition. */
-  reopened(pid: number): void {
-    if (this.endMarks.size > 0) this.endMarks.delete(pid);
+  /** The messages at [from, to] may not be kept any more. */
+  released(pid: number, from: number, to: number): void {
+    this.watcher?.changing(pid, from, to);
+    for (const table of [this.logs, this.outcomes, this.attempts]) table.suspect(pid, from);
   }
 
   /** A group, or a partition with the payloads of links, was deleted. */
   suspectAll(): void {
-    this.logs.suspectAll();
-    this.outcomes.suspectAll();
+    for (const table of [this.logs, this.outcomes, this.attempts]) table.suspectAll();
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { grownFloat64, grownUint32, RowAllocator } from '../state/columns.ts';
 import { OrderedRows } from '../state/ordered-rows.ts';
-import type { CursorName, GroupMessage } from './job-records.ts';
+import type { CursorName, GroupMessage, GroupRange } from './job-records.ts';
 
 export const rowsAtFirst = 16;
 /** Holds the key of a search. */
@@ -57,6 +57,11 @@ export abstract class MessageRows {
     this.#seek(pid, subscription, offset);
     const row = this.#order.atOrAfter(probe);
     return row >= 0 && this.pid[row] === pid && this.subscription[row] === subscription ? row : -1;
+  }
+
+  hasRowsIn(range: GroupRange): boolean {
+    const row = this.next(range, range.from);
+    return row >= 0 && this.offset[row] <= range.to;
   }
 
   /** The cursor's last row. It must have one. */

@@ -39,7 +39,7 @@ export const jobOutcomes: StateKind<'outcome' | 'lastError' | 'endMark' | 'redri
     },
     redrivesForgotten(state, { stampUs }) {
       const { jobs } = state;
-      jobs.redriven.forget(stampUs, (pid, offset) => jobs.released(pid, offset));
+      jobs.redriven.forget(stampUs, (pid, offset) => jobs.released(pid, offset, offset));
       state.seen(stampUs);
       state.mix(jobs.redriven.size);
     },

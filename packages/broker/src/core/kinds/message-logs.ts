@@ -26,9 +26,14 @@ export const messageLogs: StateKind<'logRun' | 'logAwaited' | 'logsDropped'> = {
       state.mix(record.events);
     },
     logsDropped(state, record) {
-      const { logs } = state.jobs;
+      const { logs, attempts } = state.jobs;
       const next = (): number => logs.next(record, record.from);
       for (let row = next(); row >= 0 && logs.offset[row] <= record.to; row = next()) logs.remove(row);
+      for (const row of attempts.within(record.pid, record.from, record.to + 1)) {
+        // A cancelled job does not run again, so it keeps its outcome and its result.
+        const runsAgain = !state.due.isCancelledAt(record.pid, attempts.offset[row]);
+        if (runsAgain && attempts.subscription[row] === record.subscription) attempts.remove(row);
+      }
       state.mix(record.to);
     },
   },
@@ -52,7 +57,7 @@ export const messageLogs: StateKind<'logRun' | 'logAwaited' | 'logsDropped'> = {
         const lost = logs.runsOf(row).filter(({ address }) => addresses.has(address));
         // Later entries keep their positions.
         for (const { from, to } of lost) logs.put(row, { address: 0, length: 0, checksum: 0 }, from, to);
-        if (lost.length > 0) losses.push(lossOf(state, logs.messageOf(row)));
+        if (lost.length > 0) losses.push(lossOf(state, logs.messageOf(row), 'log entries'));
       }
       return losses;
     },
@@ -73,9 +78,8 @@ export const messageLogs: StateKind<'logRun' | 'logAwaited' | 'logsDropped'> = {
     },
   },
   queueDeletion: {
-    deleted({ jobs }, { owner, logBytes }) {
+    deleted(_, { owner, logBytes }) {
       owner.bytes -= logBytes;
-      jobs.suspectAll();
     },
   },
   tenantDeletion: null,
@@ -91,9 +95,9 @@ function ensureLog(state: BrokerState, message: GroupMessage, stampUs: number): 
   return row < 0 ? jobs.logs.create(message, queue, stampUs) : row;
 }
 
-function lossOf(state: BrokerState, { pid, offset }: GroupMessage): Loss {
+export function lossOf(state: BrokerState, { pid, offset }: GroupMessage, what: string): Loss {
   const slot = state.slotOf(pid);
   const { tenant, name } = state.queueOfSlot(slot);
   const place = `partition ${JSON.stringify(state.partitions.nameText(slot))} of queue ${JSON.stringify(name)}`;
-  return { tenant, text: `log entries of the message at offset ${offset} in ${place}` };
+  return { tenant, text: `${what} of the message at offset ${offset} in ${place}` };
 }

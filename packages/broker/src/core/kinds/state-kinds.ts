@@ -5,6 +5,7 @@ import type { BrokerState } from '../state/broker-state.ts';
 import { auditEntries } from './audit-entries.ts';
 import { ephemeralDeclarations } from './ephemeral-declarations.ts';
 import { idempotencyKeys } from './idempotency-keys.ts';
+import { jobAttempts } from './job-attempts.ts';
 import { jobOutcomes } from './job-outcomes.ts';
 import { keys } from './keys.ts';
 import { messageLogs } from './message-logs.ts';
@@ -24,6 +25,7 @@ const kinds = [
   auditEntries,
   messageLogs,
   jobOutcomes,
+  jobAttempts,
 ] as const;
 
 export const stateKinds: readonly StateKind[] = kinds;

@@ -23,6 +23,7 @@ type GatedFeature =
   | 'cancelled-groups'
   | 'accounts'
   | 'forget-after'
+  | 'attempts'
   | 'jobs';
 
 export interface FanOut {

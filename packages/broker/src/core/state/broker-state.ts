@@ -10,6 +10,7 @@ import { accountLimitOptions } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { EdgeState } from '../edges/edge-state.ts';
 import { type BrokerIdentity, firstNumber, shardOf, shardsMax } from '../ids.ts';
+import { addJobEffects } from '../jobs/job-effects.ts';
 import { JobState } from '../jobs/job-state.ts';
 import type { ValueWalk } from '../kinds/state-kind.ts';
 import { dutiesOf, KindHandlers } from '../kinds/state-kinds.ts';
@@ -481,8 +482,6 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
       row = next;
     }
     this.observer?.partitionRemoved(slot);
-    this.jobs.released(this.partitions.pid[slot], 0);
-    this.jobs.reopened(this.partitions.pid[slot]);
     if (this.due.size > 0) this.due.forgetBelow(this.partitions.pid[slot], Number.POSITIVE_INFINITY);
     if (this.pausedPartitions.size > 0) this.setPartitionPause({ pid: this.partitions.pid[slot], pausedAtUs: 0 });
     this.partitions.remove(slot);
@@ -663,7 +662,6 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     queue.owner.metadataBytes -= this.positionNotes.forget(number);
     this.subscriptions.delete(number);
     this.revisits.forget(number);
-    this.jobs.suspectAll();
   }
 
   subscriptionDeleted(record: SubscriptionDeletedRecord): void {
@@ -724,14 +722,10 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     const position = Math.max(record.committed, gone);
     const { placedPending, placedRecords } = subscription;
     if ((cursors.flags[row] & cursorBit.placed) !== 0) {
-      if (record.committed < cursors.committed[row]) {
-        subscription.queue.rewind();
-        this.jobs.reopened(record.pid);
-      }
+      if (record.committed < cursors.committed[row]) subscription.queue.rewind();
       subscription.placedPending -= position - Math.max(cursors.committed[row], gone);
       if (Math.max(cursors.committed[row], gone) < next - 1) subscription.placedBehind--;
     } else {
-      this.jobs.reopened(record.pid);
       // Without a position, the group counted from its start.
       if (subscription.mode !== 'all' && record.leaseStamp === 0 && position < next - 1) subscription.queue.rewind();
       // An unregistered group did not count here at all.
@@ -813,7 +807,6 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
       if (isExpiry) subscription.missed += missed;
     }
     if (this.due.size > 0) this.due.forgetBelow(pid, logStart);
-    this.jobs.released(pid, before);
     this.mix(logStart);
     this.mix(queue.retainedRecords);
     this.observer?.logStartMoved(queue, slot, records);
@@ -942,7 +935,6 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     // The group's start may now lie inside a partition where it has no position.
     if (subscription.mode === 'new') subscription.restarted = true;
     cursors.unplace(row);
-    this.jobs.outcomes.clear({ pid, subscription: number });
     subscription.queue.rewind();
     this.setPositionNote({ pid, subscription: number, offset: 0, metadata: null });
     this.mix(pid);
@@ -973,7 +965,6 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     const queue = this.queueByNumber.get(row.queueNumber);
     assert(queue !== undefined, 'a dead letter belongs to a known queue');
     queue.deadLetterCount--;
-    this.jobs.released(row.pid, row.offset);
     this.mix(row.offset);
     this.mix(this.deadLetters.count);
   }
@@ -1022,10 +1013,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
         break;
     }
     this.#lagChanged(subscription, slot, subscription.revisits - before, 0);
-    if (change === 'range') {
-      subscription.queue.rewind();
-      this.jobs.reopened(pid);
-    } else if (change !== 'letter') this.jobs.released(pid, from);
+    if (change === 'range') subscription.queue.rewind();
     this.mix(subscription.revisits);
     this.mix(to);
     // The other changes are followed by a cursor record, which tells the observer.
@@ -1103,3 +1091,5 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     return this.queueByNumber.get(this.partitions.queueNumber[slot]) as Queue;
   }
 }
+
+addJobEffects(BrokerState.prototype);

@@ -231,6 +231,11 @@ export class Queue {
     return Math.min(this.dedupMaxUs, Math.max(this.dedupUs, nowUs - partitions.oldestStampUs(slot)));
   }
 
+  /** True when it has `forgetAfterSeconds` and no links. Its jobs keep their records and IDs until they are forgotten. */
+  get isJobQueue(): boolean {
+    return this.forgetUs > 0 && this.origins.length === 0;
+  }
+
   /** True when `forgetAfterSeconds` applies to its messages, or to the payloads of its links. */
   get hasForgettableJobs(): boolean {
     return this.forgetUs > 0 || this.origins.some(({ forgetUs }) => forgetUs > 0);

@@ -86,10 +86,15 @@ export function readMessage(
 }
 
 /** The record with this transactionId or message ID. */
-export function findIn(session: Session, address: Address, id: string): Promise<RecordView | null> {
+export function findIn(
+  session: Session,
+  address: Address,
+  id: string,
+  jobKeys: Session['jobKeys'] | null = null,
+): Promise<RecordView | null> {
   const { access, host, state } = session;
   const pace = new ReadPace(host.scheduler);
-  return findRecord(state, access, host.cipher, pace, (text) => hashOf(session, text), address, id);
+  return findRecord(state, access, host.cipher, pace, (text) => hashOf(session, text), address, id, jobKeys);
 }
 
 export function readPeek(session: Session, request: PeekRequest, reply: Reply<PeekView | null>): void {

@@ -11,6 +11,7 @@ import {
   idIndexMax,
   idText,
   isGone,
+  isLive,
   leasedFrom,
   messageKeyOf,
   namesakeIn,
@@ -18,6 +19,7 @@ import {
   type Queue,
 } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
+import type { JobKeys } from '../../runtime/jobs/job-keys.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
 import { accountHoldsOn, type GroupStanding, groupHoldsOn, standingOf } from '../../runtime/reads/group-standing.ts';
@@ -192,6 +194,7 @@ const parts: IdParts = { stampUs: 0, number: 0, index: 0 };
 /**
  * Finds the record of a partition that has this transactionId, the newest of several, or this message id. The index
  * knows ids as long as deduplication needs them; for older ones the newest `messagesScannedMax` records are searched.
+ * With `jobKeys`, every message that is kept is found, also before the start of the partition.
  */
 export async function findRecord(
   state: BrokerState,
@@ -201,11 +204,13 @@ export async function findRecord(
   hash: (text: Uint8Array) => { high: number; low: number },
   address: Address,
   transactionId: string,
+  jobKeys: Pick<JobKeys, 'find'> | null = null,
 ): Promise<RecordView | null> {
   const id = utf8(transactionId);
   const { slot, pid } = address;
   const { high, low } = hash(id);
-  const isInRange = (offset: number): boolean => offset >= address.logStart && offset < address.end;
+  const isInRange = (offset: number): boolean =>
+    offset < address.end && (jobKeys === null ? offset >= address.logStart : isLive(state, pid, offset, 1));
   const isIt = (record: RecordView): boolean => record.transactionId === transactionId || record.id === transactionId;
   const recordAt = async (offset: number): Promise<RecordView | null> => {
     if (state.slotOf(pid) !== slot) return null;
@@ -233,6 +238,10 @@ export async function findRecord(
       const record = await recordAt(first + index);
       if (record !== null) return record;
     }
+  }
+  if (jobKeys !== null) {
+    const offset = await jobKeys.find(pid, high, low);
+    return offset !== undefined && isInRange(offset) ? recordAt(offset) : null;
   }
   let bytes = 0;
   const oldest = Math.max(address.logStart, address.end - limits.messagesScannedMax);

@@ -8,7 +8,7 @@ import { failedRead } from '../../runtime/reads/failed-read.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { sightOf } from '../../runtime/reads/sight.ts';
 
-class Refused extends Error {
+export class Refused extends Error {
   readonly refusal: Refusal;
 
   constructor(refusal: Refusal) {
@@ -23,9 +23,14 @@ export function walked<Outcome extends object | null>(
   caller: Caller,
   begin: (sight: Sight) => Walk<Outcome>,
 ): Promise<Outcome> {
+  return asked<Outcome>(caller, (reply) => session.walk(() => begin(sightOf(session)), reply));
+}
+
+/** Resolves with the outcome of an operation, or rejects with its refusal. */
+export function asked<Outcome>(caller: Caller, run: (reply: Reply<Outcome>) => void): Promise<Outcome> {
   return new Promise((resolve, reject) => {
     let outcome: Outcome | null = null;
-    session.walk(() => begin(sightOf(session)), {
+    run({
       caller,
       encode: (encoded) => {
         outcome = encoded;
@@ -55,6 +60,27 @@ export function readInSteps<Outcome>(
       else reply.send(failedRead(session, `${what} could not be read`, error));
     },
   );
+}
+
+/** Reads what a request is about, then calls `next`, or sends the refusal. */
+export function readThen<Found>(
+  session: Session,
+  what: string,
+  reply: Pick<Reply<never>, 'caller' | 'send'>,
+  read: (caller: Caller) => Promise<Found>,
+  next: (found: Found) => void,
+): void {
+  // The read changes nothing, so it must not write the request's audit entry.
+  const { audit, ...caller } = reply.caller;
+  let outcome: Found;
+  const searched: Reply<Found> = {
+    caller,
+    encode: (encoded) => {
+      outcome = encoded;
+    },
+    send: (failure) => (failure === null ? next(outcome) : reply.send(failure)),
+  };
+  readInSteps(session, what, searched, () => read(caller));
 }
 
 /** A walk that ends at once. */

@@ -8,6 +8,7 @@ import {
   cancelAt,
   controlsRefusal,
   type DecisionContext,
+  isBeforeStart,
   isLive,
   linksInProgress,
   type NeedsLoad,
@@ -21,7 +22,7 @@ import {
 } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { standingOf } from '../../runtime/reads/group-standing.ts';
-import { isBeforeStart, isSameOrigin, type Located, linkIn, originOf } from './located-message.ts';
+import { isSameOrigin, type Located, linkIn, originOf } from './located-message.ts';
 import type { MessageName } from './views.ts';
 
 type Group = CancelledGroup | { readonly subscription: number; readonly state: 'pending' };

@@ -24,7 +24,7 @@ function partitionName([queue, partition]: readonly string[]): PartitionName {
   return { queue, partition };
 }
 
-function messageName(names: readonly string[]): MessageName {
+export function messageName(names: readonly string[]): MessageName {
   if (names[2] === '') throw new BadParameter('the transactionId or message ID is empty');
   return { id: names[2], ...partitionName(names) };
 }
@@ -90,14 +90,25 @@ export const messageStatus = endpoint({
   respond: (view, request, { times }) => ok(statusJson(view, request, times)),
 });
 
-function statusJson(
-  { nextDeliveryUs, progress, result, ...view }: StatusView,
+export function statusJson(
+  { nextDeliveryUs, enqueuedUs, startedUs, finishedUs, errors, progress, result, waitsFor, ...view }: StatusView,
   { queue, partition, group }: GroupMessageName,
   times: Times,
 ): string {
-  const nextDeliveryAt = times.textOrNull(nextDeliveryUs);
-  const known = JSON.stringify({ queue, partition, group, ...view, nextDeliveryAt } satisfies DeliveryStatus);
-  const texts = `${progress ? `,"progress":${progress}` : ''}${result ? `,"result":${result}` : ''}`;
+  const known = JSON.stringify({
+    queue,
+    partition,
+    group,
+    ...view,
+    nextDeliveryAt: times.textOrNull(nextDeliveryUs),
+    ...(enqueuedUs && { enqueuedAt: times.text(enqueuedUs) }),
+    ...(startedUs && { startedAt: times.text(startedUs) }),
+    ...(finishedUs && { finishedAt: times.text(finishedUs) }),
+    ...(errors && { errors: errors.map(({ attempt, error, atUs }) => ({ attempt, error, at: times.text(atUs) })) }),
+  } satisfies DeliveryStatus);
+  const texts = Object.entries({ progress, result, waitsFor })
+    .map(([name, text]) => (text ? `,"${name}":${text}` : ''))
+    .join('');
   return `${known.slice(0, -1)}${texts}}`;
 }
 

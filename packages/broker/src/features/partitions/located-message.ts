@@ -6,10 +6,8 @@ import {
   isLive,
   namesakeIn,
   type OriginPlace,
-  outcomeOf,
   type Place,
   type Queue,
-  type Subscription,
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
@@ -20,7 +18,7 @@ import { ReadPace } from '../../runtime/reads/read-pace.ts';
 import { type RecordView, viewRecord } from '../../runtime/reads/record-view.ts';
 import { addressOf, findIn } from '../browse/message-reads.ts';
 import type { Address } from '../browse/message-views.ts';
-import { found, readInSteps, walked } from '../browse/stepped-read.ts';
+import { found, readThen, walked } from '../browse/stepped-read.ts';
 import type { MessageName } from './views.ts';
 
 export interface Located extends Place {
@@ -38,9 +36,14 @@ async function locate(session: Session, caller: Caller, name: MessageName): Prom
     const queue = findQueue(sight, name.queue);
     return found(addressOf(sight, queue === undefined ? -1 : slotOfName(session, queue, name.partition)));
   });
-  const record =
-    address && ((await findIn(session, address, name.id)) ?? (await findLetter(session, address, name.id)));
-  if (!record) return null;
+  if (address === null || session.state.slotOf(address.pid) < 0) return null;
+  const record = session.state.queueOfSlot(address.slot).isJobQueue
+    ? await findIn(session, address, name.id, session.jobKeys)
+    : ((await findIn(session, address, name.id)) ?? (await findLetter(session, address, name.id)));
+  return record && foundOf(record);
+}
+
+export function foundOf(record: RecordView): Found {
   return {
     pid: record.pid,
     offset: record.offset,
@@ -82,22 +85,6 @@ async function findLetter(session: Session, { slot, pid, logStart }: Address, id
 export function originOf({ ids, state }: DecisionContext, { pid, offset }: Place): OriginPlace | undefined {
   const facts = ids.record(state.slotOf(pid), pid, offset);
   return facts && (facts.origin?.originPid ? facts.origin : { originPid: pid, originOffset: offset });
-}
-
-/** True for a message from before the group's start, unless the group has consumed that far back after a seek. */
-export function isBeforeStart(
-  context: DecisionContext,
-  subscription: Subscription,
-  row: number,
-  message: Located,
-): boolean {
-  const { cursors, jobs } = context.state;
-  if (!subscription.registered || message.stampUs >= subscription.sinceUs) return false;
-  if (row < 0) return true;
-  if (message.offset > cursors.committed[row] - cursors.totalConsumed[row]) return false;
-  // A later seek forward moves the cursor without counting, so the count alone does not tell.
-  const inGroup = { pid: message.pid, subscription: subscription.number, offset: message.offset };
-  return message.offset < jobs.logStartOf(message.pid) || outcomeOf(context, inGroup) === 'skipped';
 }
 
 export function isSameOrigin(a: OriginPlace, b: OriginPlace): boolean {
@@ -154,15 +141,5 @@ export function withMessage(
   reply: Pick<Reply<never>, 'caller' | 'send'>,
   next: (message: Found | null) => void,
 ): void {
-  // The search changes nothing, so it must not write the request's audit entry.
-  const { audit, ...caller } = reply.caller;
-  let message: Found | null = null;
-  const searched: Reply<Found | null> = {
-    caller,
-    encode: (located) => {
-      message = located;
-    },
-    send: (failure) => (failure === null ? next(message) : reply.send(failure)),
-  };
-  readInSteps(session, 'a message', searched, () => locate(session, caller, name));
+  readThen(session, 'a message', reply, (caller) => locate(session, caller, name), next);
 }

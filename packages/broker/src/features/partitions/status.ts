@@ -5,6 +5,7 @@ import {
   type DeadLetterRecord,
   findQueue,
   type GroupMessage,
+  isBeforeStart,
   isCancelled,
   isGivenUpText,
   isGone,
@@ -32,7 +33,7 @@ import { standingOf } from '../../runtime/reads/group-standing.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
 import type { WaitingStatus } from '../../runtime/reads/status-waiters.ts';
 import { FetchedFacts } from '../../runtime/store/store-access.ts';
-import { type Found, isBeforeStart, type Located, linkIn, originOf, withMessage } from './located-message.ts';
+import { type Found, type Located, linkIn, originOf, withMessage } from './located-message.ts';
 import type { GroupMessageName, StatusRequest, StatusView } from './views.ts';
 
 /** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
@@ -63,7 +64,7 @@ interface Use<Output> {
   output(standing: Standing): Output | Refusal | NeedsLoad;
 }
 
-const undecryptable: Refusal = {
+export const undecryptable: Refusal = {
   ok: false,
   code: 'encryption_key_missing',
   message: 'the result is encrypted, and the broker has no key or another one: start it with LANEMQ_ENCRYPTION_KEY',
@@ -194,12 +195,14 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const { state: messageState, outcome: known, ...rest } = view;
     // An older leader may have passed the message without a record.
     const hasOutcome = final && schedule.deferredOutcomes.isEmpty && recordsJobs(context);
+    const outcome = hasOutcome ? (known ?? this.#outcome(view.state, logged)) : undefined;
     // On Node 20, a leading spread would give each of these objects a hidden class of its own.
     const status = {
       state: messageState,
       ...rest,
       final,
-      ...(hasOutcome && { outcome: known ?? this.#outcome(view.state, logged) }),
+      ...(outcome && { outcome, phase: outcome }),
+      ...(this.#message !== null && view.offset !== null && { enqueuedUs: this.#message.stampUs }),
       ...(row >= 0 && logs.length[row] > 0 && { log: { length: logs.length[row], events: logs.events[row] } }),
     };
     const place = this.#copy && state.slotOf(this.#copy.pid) >= 0 ? this.#copy : null;
@@ -306,7 +309,7 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     }
     if (copy === null) {
       const isToCome = queue.backfill !== null && queue.backfill.nextUs <= message.stampUs;
-      return isToCome ? { ...unknown, state: 'pending', offset } : unknown;
+      return isToCome ? { ...unknown, state: 'pending', phase: 'queued', offset } : unknown;
     }
     this.slot = state.slotOf(copy.pid);
     const view = this.slot < 0 ? unknown : this.#viewOf(copy, origin);
@@ -327,7 +330,13 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const isHead = row >= 0 && subscription !== undefined && currentRecord(state, subscription, row, nowUs) === offset;
     const lastError = isHead ? schedule.notes.errorOf(row) : null;
     if (lease !== null && offset >= lease.from && offset <= lease.end) {
-      return { ...unknown, state: 'leased', attempts: Math.max(1, standing.attemptCount), lastError };
+      const worker = schedule.notes.workerOf(row)?.consumer;
+      const attempt = {
+        attempts: Math.max(1, standing.attemptCount),
+        startedUs: lease.stampUs,
+        ...(worker && { worker }),
+      };
+      return { ...unknown, state: 'leased', phase: 'running', ...attempt, lastError };
     }
     const position = row < 0 ? -1 : cursors.committed[row];
     const isPassed = offset <= Math.max(position, partitions.logStart[slot] - 1);
@@ -351,6 +360,7 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const waiting = attempts > 0 ? 'retrying' : isDelayed ? 'delayed' : 'pending';
     return {
       state: waiting,
+      phase: attempts > 0 ? 'retrying' : isSuspended ? 'waiting' : ownUs > nowUs ? 'delayed' : 'queued',
       offset,
       attempts,
       lastError,
@@ -360,8 +370,8 @@ export class StatusRead<Output extends object> implements WaitingStatus {
   }
 }
 
-function deadView({ offset, error, retryCount }: DeadLetterRecord): MessageView {
+function deadView({ offset, error, retryCount, stampUs }: DeadLetterRecord): MessageView {
   // The broker's text for lost leases has the number of deliveries, which the dead letter does not.
   const attempts = isGivenUpText(error) ? null : retryCount + 1;
-  return { state: 'dead', offset, attempts, lastError: error, nextDeliveryUs: 0 };
+  return { state: 'dead', offset, attempts, lastError: error, nextDeliveryUs: 0, finishedUs: stampUs };
 }

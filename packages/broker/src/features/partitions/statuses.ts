@@ -3,23 +3,60 @@
 import { limits } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
+import { isRefusal } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
+import { failedRead } from '../../runtime/reads/failed-read.ts';
+import type { Found } from './located-message.ts';
 import { StatusRead } from './status.ts';
+import { type History, planHistory, readHistory } from './status-history.ts';
 import type { GroupMessageName, StatusRequest, StatusView } from './views.ts';
 
 /** Statuses of one request that are read at the same time. */
 const concurrency = 64;
 
+interface ReadOptions {
+  /** The message, if the caller has found it. */
+  readonly message?: Found;
+  readonly withResult?: boolean;
+  readonly isRepeat?: boolean;
+}
+
 /** Returns a function that ends the wait. */
-export function readStatus(session: Session, request: StatusRequest, reply: Reply<StatusView>): () => void {
+export function readStatus(
+  session: Session,
+  request: StatusRequest,
+  reply: Reply<StatusView>,
+  options: ReadOptions = {},
+): () => void {
   const { progressAfter } = request;
-  const read = new StatusRead(session, request, reply, {
+  let history: History;
+  const respond = (view: StatusView | Refusal): void => {
+    if (!isRefusal(view)) reply.encode(view);
+    reply.send(isRefusal(view) ? view : null);
+  };
+  const failed = (error: unknown): void => {
+    // The values may have been replaced or deleted since the decision.
+    if (options.isRepeat) reply.send(failedRead(session, 'the record of a job could not be read', error));
+    else readStatus(session, { ...request, waitMs: 0 }, reply, { ...options, isRepeat: true });
+  };
+  const planned: Reply<History> = {
+    caller: reply.caller,
+    encode: (outcome) => {
+      history = outcome;
+    },
+    send(failure) {
+      if (failure !== null) reply.send(failure);
+      else if (history.attempt === null && history.runs.length === 0) respond(history.status);
+      else readHistory(session, history, options.withResult ?? true).then(respond, failed);
+    },
+  };
+  const read = new StatusRead(session, request, planned, {
     ...(progressAfter !== null && {
       hasNews: ({ status }) => status === undefined || (status.progressVersion ?? 0) > progressAfter,
     }),
-    output: ({ status }) => status,
+    output: (standing) => planHistory(session, standing),
   });
-  read.start();
+  read.start(options.message);
   return () => read.cancel();
 }
 

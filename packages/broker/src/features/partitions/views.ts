@@ -1,5 +1,5 @@
 /** Inputs and outputs of the operations on one partition. */
-import type { DeliveryStatus } from '@lanemq/protocol';
+import type { AttemptError, DeliveryStatus } from '@lanemq/protocol';
 
 export interface PartitionName {
   readonly queue: string;
@@ -41,12 +41,28 @@ export interface ProgressRequest {
   readonly ttlSeconds: number;
 }
 
-/** `nextDeliveryUs`: a stamp; 0 = not known. `progress` and `result` are JSON texts. */
+/** `nextDeliveryUs`: a stamp; 0 = not known. `progress`, `result` and `waitsFor` are JSON texts. */
 export type StatusView = Pick<
   DeliveryStatus,
-  'state' | 'final' | 'offset' | 'attempts' | 'lastError' | 'progressVersion' | 'outcome' | 'suspension' | 'log'
+  | 'state'
+  | 'final'
+  | 'offset'
+  | 'attempts'
+  | 'lastError'
+  | 'progressVersion'
+  | 'outcome'
+  | 'suspension'
+  | 'log'
+  | 'phase'
+  | 'worker'
+  | 'resultError'
 > & {
   readonly progress?: string;
   readonly result?: string;
+  readonly waitsFor?: string;
   readonly nextDeliveryUs: number;
+  readonly enqueuedUs?: number;
+  readonly startedUs?: number;
+  readonly finishedUs?: number;
+  readonly errors?: readonly (Omit<AttemptError, 'at'> & { readonly atUs: number })[];
 };

@@ -2,16 +2,18 @@
 
 import type { AckBody, AckItem, TransactionBody } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
-import { jobsNotUpgraded, resultsNotUpgraded } from '../../engine/mod.ts';
+import { jobListsNotUpgraded, jobsNotUpgraded, resultsNotUpgraded } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { parseJson } from '../exchange/small-body.ts';
 
 const ackPaths: readonly string[] = ['/api/v1/ack', '/api/v1/ack/batch', '/api/v1/transaction'];
 const jobPaths = /^\/api\/v1\/(log|messages\/status|resources\/.*\/messages\/\*\/log(\/events)?)$/;
+const jobListPaths = /^\/api\/v1\/resources\/.*\/(jobs(\/\w+)?|messages\/\*\/retry)$/;
 
 const gates = {
   result: { feature: 'results', refusal: resultsNotUpgraded },
   suspend: { feature: 'jobs', refusal: jobsNotUpgraded },
+  jobLists: { feature: 'attempts', refusal: jobListsNotUpgraded },
 } as const;
 
 /** Refuses an ack with this field while a member of the cluster does not know it. */
@@ -22,6 +24,7 @@ export function olderMemberRefusal({ peers }: Call['services'], field: keyof typ
 
 /** An older leader would respond with a 404, which also means that a message does not exist. */
 export function forwardedRouteRefusal({ services }: Call, path: string): Refusal | null {
+  if (jobListPaths.test(path)) return olderMemberRefusal(services, 'jobLists');
   return jobPaths.test(path) ? olderMemberRefusal(services, 'suspend') : null;
 }
 

@@ -3,14 +3,22 @@ import { cancelledText, limits } from '@lanemq/protocol';
 import {
   type AckItems,
   type AckOutcome,
+  type AttemptDraft,
   ackError,
   type DecisionContext,
+  draftAttempt,
   idLookup,
+  type Place,
+  type ResultKey,
+  recordsAttempts,
   resultKey,
   type SentResult,
+  type Subscription,
   supersededKey,
 } from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
+import { utf8Length } from '../loop/text.ts';
+import { mayOutliveJob, storeAttempt } from './ack-attempts.ts';
 import { foreignOrigin, readResult, writeResult } from './result-keys.ts';
 
 /** Whether a later message of the partition has the item's ID. Undefined = that must be loaded. */
@@ -25,11 +33,13 @@ function isSuperseded({ state, ids }: DecisionContext, items: AckItems, item: nu
 }
 
 /** Call it before the planned ack is emitted. False: something that `storeResults` needs must be loaded first. */
-export function loadForResults(context: DecisionContext, items: AckItems, outcome: AckOutcome): boolean {
+export function loadForResults(session: Session, items: AckItems, outcome: AckOutcome): boolean {
+  const { context } = session;
   let isLoaded = true;
   for (const [item, result] of items.results?.entries() ?? []) {
     const offset = Math.max(outcome.completed?.[item] ?? -1, outcome.completedEarlier?.[item] ?? -1);
     if (!result || offset < 0 || outcome.errors[item] !== ackError.none) continue;
+    if (outcome.attempts?.[item] && !mayOutliveJob(session, items.pids[item], result)) continue;
     if (isSuperseded(context, items, item, offset) === undefined) isLoaded = false;
     if (foreignOrigin(context, { pid: items.pids[item], offset }) === undefined) isLoaded = false;
   }
@@ -38,33 +48,70 @@ export function loadForResults(context: DecisionContext, items: AckItems, outcom
 
 /** Call it in the decision of the ack, so that both are in one entry of the log. */
 export function storeResults(session: Session, group: string, items: AckItems, outcome: AckOutcome): AckOutcome {
-  const { results, pids, hashes } = items;
+  const { results, waitsFor } = items;
+  const { attempts } = outcome;
+  outcome.attempts = undefined;
+  // First, so that a second item for the same message cannot replace its result.
+  attempts?.forEach((attempt, item) => {
+    if (attempt && !results?.[item]) storeAttempt(session, attempt, null, waitsFor?.[item] ?? null);
+  });
   if (results === undefined) return outcome;
-  const { state } = session;
-  const store = ({ text, ttlSeconds }: SentResult, item: number): string | null => {
-    const pid = pids[item];
-    const slot = outcome.errors[item] === ackError.none ? state.slotOf(pid) : -1;
-    const subscription = slot < 0 ? undefined : state.queueOfSlot(slot).subscription(group);
-    if (subscription === undefined) return 'the ack was refused';
-    if (text === null) return `it has more than ${limits.resultBytesMax} bytes`;
+  const ack = { group, items, outcome };
+  const resultErrors = results.map(
+    (result, item) => result && storeResult(session, ack, item, result, attempts?.[item]),
+  );
+  return { ...outcome, resultErrors };
+}
+
+/** Returns why the result is not stored; null = it is. */
+function storeResult(
+  session: Session,
+  { group, items, outcome }: { readonly group: string; readonly items: AckItems; readonly outcome: AckOutcome },
+  item: number,
+  result: SentResult,
+  attempt: AttemptDraft | undefined,
+): string | null {
+  const { state, context } = session;
+  const pid = items.pids[item];
+  const slot = outcome.errors[item] === ackError.none ? state.slotOf(pid) : -1;
+  const subscription = slot < 0 ? undefined : state.queueOfSlot(slot).subscription(group);
+  if (subscription === undefined) return 'the ack was refused';
+  const completed = outcome.completed?.[item] ?? -1;
+  const offset = completed < 0 ? (outcome.completedEarlier?.[item] ?? -1) : completed;
+  const message = { pid, subscription: subscription.number, offset };
+  const keyOf = (): ResultKey => {
     const partition = state.partitions.nameText(slot);
-    const completed = outcome.completed?.[item] ?? -1;
-    const offset = completed < 0 ? (outcome.completedEarlier?.[item] ?? -1) : completed;
-    const key =
-      offset >= 0 && isSuperseded(session.context, items, item, offset)
-        ? supersededKey(subscription, partition, { pid, offset })
-        : resultKey(subscription, partition, hashes[2 * item], hashes[2 * item + 1]);
-    if (completed < 0) {
-      // A repeated ack finds its own result.
-      const stored = readResult(session, key);
-      if (stored?.pid === pid && (offset < 0 || stored.offset === offset)) return null;
-      const isDead = offset >= 0 && state.deadLetters.rowsAt(pid, offset).some((letter) => letter.group === group);
-      if (offset < 0 || isDead) return 'this ack did not complete the message';
-    }
-    if (state.due.isCancelledAt(pid, offset)) return cancelledText;
-    const keptSeconds = Math.min(ttlSeconds, subscription.queue.forgetUs / 1e6 || ttlSeconds);
-    const written = writeResult(session, subscription, key, { pid, offset, text, ttlSeconds: keptSeconds });
-    return typeof written === 'number' ? null : written.message;
+    return offset >= 0 && isSuperseded(context, items, item, offset)
+      ? supersededKey(subscription, partition, message)
+      : resultKey(subscription, partition, items.hashes[2 * item], items.hashes[2 * item + 1]);
   };
-  return { ...outcome, resultErrors: results.map((result, item) => result && store(result, item)) };
+  if (completed < 0) {
+    // A repeated ack finds its own result.
+    const stored = readResult(session, keyOf());
+    if (stored?.pid === pid && (offset < 0 || stored.offset === offset)) return null;
+    const isDead = offset >= 0 && state.deadLetters.rowsAt(pid, offset).some((letter) => letter.group === group);
+    if (offset < 0 || isDead) return 'this ack did not complete the message';
+    if (state.jobs.attempts.hasResult(message)) return null;
+  }
+  if (!recordsAttempts(context, subscription.queue)) return storeKey(session, subscription, keyOf(), message, result);
+  const error = storeAttempt(session, attempt ?? draftAttempt(context, message, -1, 'completed'), result, null);
+  const hasKey =
+    mayOutliveJob(session, pid, result) && storeKey(session, subscription, keyOf(), message, result) === null;
+  return hasKey ? null : error;
+}
+
+function storeKey(
+  session: Session,
+  subscription: Subscription,
+  key: ResultKey,
+  { pid, offset }: Place,
+  { text, ttlSeconds }: SentResult,
+): string | null {
+  const isLarge =
+    text === null || (text.length * 3 > limits.resultBytesMax && utf8Length(text) > limits.resultBytesMax);
+  if (isLarge) return `it has more than ${limits.resultBytesMax} bytes`;
+  if (session.state.due.isCancelledAt(pid, offset)) return cancelledText;
+  const keptSeconds = Math.min(ttlSeconds, subscription.queue.forgetUs / 1e6 || ttlSeconds);
+  const written = writeResult(session, subscription, key, { pid, offset, text, ttlSeconds: keptSeconds });
+  return typeof written === 'number' ? null : written.message;
 }

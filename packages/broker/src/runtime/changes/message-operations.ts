@@ -219,7 +219,7 @@ export class MessageOperations implements LargePushHost {
         hashAckItems(items, this.hasher);
         const outcome = this.#ackDecider.plan(context, group, groupBytes, items, null);
         if (outcome.ok !== true) return outcome;
-        if (!loadForResults(context, items, outcome)) return needsLoad;
+        if (!loadForResults(this.#session, items, outcome)) return needsLoad;
         this.#ackDecider.emit();
         tally.counters.ackedItems += outcome.count;
         return storeResults(this.#session, group, items, outcome);
@@ -286,14 +286,14 @@ export class MessageOperations implements LargePushHost {
           encrypted,
           isCycle: request.isCycle === true,
           isLoaded: hasResults
-            ? (outcomes) => acks.every(({ items }, call) => loadForResults(context, items, outcomes[call]))
+            ? (outcomes) => acks.every(({ items }, call) => loadForResults(this.#session, items, outcomes[call]))
             : undefined,
           ...(request.isTracedByAcks === true ? { isTracedByAcks: true } : {}),
         });
         if (outcome.ok === true && outcome.isCommitted) {
           for (const { count } of outcome.acks) tally.counters.ackedItems += count;
           if (outcome.push !== null) tally.countPushed(outcome.push);
-          if (hasResults) {
+          if (hasResults || outcome.acks.some(({ attempts }) => attempts !== undefined)) {
             const stored = acks.map(({ group, items }, call) =>
               storeResults(this.#session, group, items, outcome.acks[call]),
             );

@@ -31,6 +31,8 @@ import { PauseEnds } from '../changes/pause-ends.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
 import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
+import { JobIndexes } from '../jobs/job-indexes.ts';
+import { JobKeys } from '../jobs/job-keys.ts';
 import { Backfills } from '../links/backfills.ts';
 import { pushFanOut } from '../links/push-fan-out.ts';
 import { RouteViews } from '../links/route-views.ts';
@@ -120,6 +122,8 @@ export class Session {
   readonly claimSums = new ClaimSums(this);
   readonly backfills = new Backfills(this);
   readonly logs = new ActiveLogs(this);
+  readonly jobIndexes: JobIndexes;
+  readonly jobKeys = new JobKeys(this);
   readonly routes = new RouteViews(this);
 
   readonly messages: MessageOperations;
@@ -141,6 +145,7 @@ export class Session {
     this.store = store;
     this.state = state;
     this.hasher = hasher;
+    this.jobIndexes = new JobIndexes(this);
     this.access = new StoreAccess(store, host.scheduler);
     this.journal = new DraftJournal(store.log.draft, state, hasher);
     this.tenancy = { ...tenancyDefaults, ...options.tenancy };
@@ -175,6 +180,7 @@ export class Session {
       blocks: this.access,
       ids: this.access,
       fanOut: pushFanOut(this),
+      jobKeys: this.jobKeys,
       tenant: nobody,
       scope: undefined,
       request: undefined,
@@ -193,6 +199,8 @@ export class Session {
         access: this.access,
         backfills: this.backfills,
         logs: this.logs,
+        jobIndexes: this.jobIndexes,
+        jobKeys: this.jobKeys,
         store,
         submit: (operation) => this.submit(operation),
         requestSnapshot: (unlessUnderWay) => {

@@ -869,7 +869,7 @@ export function unlessDamaged<Found>(lookup: Promise<Found>): Promise<Found | un
 }
 
 /** Undefined also if the lookup needs a bucket that cannot be read now. */
-function unlessUnreadable<Found>(lookup: Promise<Found>): Promise<Found | undefined> {
+export function unlessUnreadable<Found>(lookup: Promise<Found>): Promise<Found | undefined> {
   return unlessDamaged(lookup).catch((error: unknown) =>
     error instanceof ObjectStoreError ? undefined : Promise.reject(error),
   );

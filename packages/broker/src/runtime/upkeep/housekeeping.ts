@@ -60,6 +60,8 @@ export interface HousekeepingHost extends ReclaimerHost {
   readonly scheduler: Scheduler;
   readonly backfills: { start(): void; stop(): Promise<void> };
   readonly logs: Pick<ActiveLogs, 'releaseIdle'>;
+  readonly jobIndexes: { maintain(): void };
+  readonly jobKeys: { releaseIdle(): void };
   readonly hasFollowers: boolean;
   /** False while a cluster member could not read the records of tiering. */
   mayTier(): boolean;
@@ -173,6 +175,8 @@ export class Housekeeping {
       await this.#removeExpired();
       await this.#host.logs.releaseIdle((work) => this.#decide(work));
       this.#steps.goOn();
+      this.#host.jobIndexes.maintain();
+      this.#host.jobKeys.releaseIdle();
       this.#reclaiming ??= this.#reclaim();
     } catch (error) {
       // The shard reports failures of the log by itself; after other errors of the disk, the next pass tries again.

@@ -1,0 +1,83 @@
+/** Retries or cancels jobs. Each job's phase is checked again in the decision that changes it. */
+
+import type { JobRetry } from '@lanemq/protocol';
+import { defaultGroup, type JobPlace, type NeedsLoad, phaseOf, type Refusal } from '../../core/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
+import { decideReplay } from '../../runtime/changes/replay.ts';
+import { isNeedsLoad, isRefusal } from '../../runtime/loop/operations.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { readThen } from '../browse/stepped-read.ts';
+import { decideCancel } from '../partitions/cancellation.ts';
+import { type Selected, selectJobs } from './selection.ts';
+import type { ChangeRequest, ChangeView } from './views.ts';
+
+export function decideRetry(session: Session, job: JobPlace): JobRetry | Refusal | NeedsLoad {
+  const { context, state } = session;
+  if (phaseOf(context, job, context.nowUs)?.[0] !== 'failed') return { changed: false };
+  // After a seek back, a job may have failed twice.
+  for (const letter of state.deadLetters.rowsAt(job.pid, job.offset)) {
+    if (letter.group !== defaultGroup) continue;
+    const outcome = decideReplay(session, letter, { toAllGroups: false });
+    if (isNeedsLoad(outcome)) return outcome;
+    if (outcome.result === 'refused') return outcome.refusal;
+  }
+  return { changed: true };
+}
+
+export function changeJobs(session: Session, request: ChangeRequest, reply: Reply<ChangeView>): void {
+  // Retried jobs must run in their lane's order. A cancellation goes backwards, so that it frees no job that it is about to cancel.
+  const direction = request.action === 'retry' ? 1 : -1;
+  readThen(
+    session,
+    'jobs',
+    reply,
+    (caller) => selectJobs(session, caller, request, { direction, withRecords: false }),
+    (selected) => session.submit(new JobChanges(session, request, selected, reply)),
+  );
+}
+
+class JobChanges extends SlicedOperation<ChangeView> {
+  readonly #session: Session;
+  readonly #request: ChangeRequest;
+  readonly #selected: Selected;
+  #done = 0;
+  #count = 0;
+
+  constructor(session: Session, request: ChangeRequest, selected: Selected, reply: Reply<ChangeView>) {
+    super(session.turns.budget, reply);
+    this.#session = session;
+    this.#request = request;
+    this.#selected = selected;
+  }
+
+  protected slice(): ChangeView | Refusal | NeedsLoad | Unfinished {
+    const { jobs, next } = this.#selected;
+    while (this.#done < jobs.length) {
+      const outcome = this.#change(jobs[this.#done]);
+      if (isNeedsLoad(outcome)) return outcome;
+      if (isRefusal(outcome)) return this.refused(outcome);
+      if (outcome.changed) this.#count++;
+      this.changed = this.#count > 0 && !this.#request.dryRun;
+      if (++this.#done % 16 === 0 && this.isTimeOver) return unfinished;
+    }
+    return { changed: this.#count, next };
+  }
+
+  protected override refused(refusal: Refusal): Refusal {
+    return this.changed
+      ? { ...refusal, message: `after ${this.#count} jobs were changed: ${refusal.message}` }
+      : refusal;
+  }
+
+  #change(job: JobPlace): JobRetry | Refusal | NeedsLoad {
+    const { context, state } = this.#session;
+    const { queue, phases, action, dryRun } = this.#request;
+    const phase = phaseOf(context, job, context.nowUs)?.[0];
+    const isSelected = phase !== undefined && phases.includes(phase);
+    if (!isSelected || dryRun) return { changed: isSelected };
+    if (action === 'retry') return decideRetry(this.#session, job);
+    const partition = state.partitions.nameText(state.slotOf(job.pid));
+    return decideCancel(this.#session, { queue, partition, id: `at offset ${job.offset}` }, job);
+  }
+}

@@ -1,0 +1,126 @@
+/** Routes under /api/v1/resources/queues/{queue}/jobs, and the retry of one job. */
+import { type JobChange, type JobChangeBody, type JobPhase, jobPhases, unfinishedPhases } from '@lanemq/protocol';
+import * as v from 'valibot';
+import type { Times } from '../../answers/mod.ts';
+import { defaultGroup } from '../../core/mod.ts';
+import type { Handler } from '../../http/call.ts';
+import { endpoint } from '../../http/endpoint.ts';
+import { BadParameter } from '../../http/exchange/bad-input.ts';
+import * as field from '../../http/exchange/body-schema.ts';
+import { type QueryParameters, shown } from '../../http/exchange/query-parameters.ts';
+import { ok } from '../../http/exchange/read-route.ts';
+import { messageName, statusJson } from '../partitions/http.ts';
+import * as operations from './operations.ts';
+import type { ChangeRequest, Cursor, JobView } from './views.ts';
+
+const pageJobs = { default: 100, max: 1000 } as const;
+
+const cursorSchema = v.record(
+  v.pipe(v.string(), v.digits()),
+  v.nullable(v.strictTuple([v.number(), v.number(), v.number()])),
+);
+
+function cursorText(cursor: Cursor | null): string | null {
+  return cursor && Buffer.from(JSON.stringify(cursor)).toString('base64url');
+}
+
+function cursorOf(text: string | null): Cursor {
+  try {
+    return text === null ? {} : v.parse(cursorSchema, JSON.parse(Buffer.from(text, 'base64url').toString()));
+  } catch {
+    throw new BadParameter('after must be the next of an earlier response');
+  }
+}
+
+/** An empty value is usually a variable that was not set, and must not widen the request. */
+function filterOf(query: QueryParameters, name: string): string | null {
+  const value = query.text(name);
+  if (value === '') throw new BadParameter(`${name} is empty. Give it a value, or omit it`);
+  return value;
+}
+
+function phasesOf(name: string | null, allowed: readonly JobPhase[], byDefault = allowed): readonly JobPhase[] {
+  if (name === null) return byDefault;
+  const phases = allowed.filter((phase) => phase === name);
+  if (phases.length === 0) throw new BadParameter(`phase must be one of ${allowed.join(', ')}, got ${shown(name)}`);
+  return phases;
+}
+
+/** GET …/jobs/counts */
+export const countJobs = endpoint({
+  query: 'reject',
+  input: ({ names: [queue], query }) => ({ queue, account: filterOf(query, 'account') }),
+  operation: operations.count,
+  respond: (counts) => ok({ counts: Object.fromEntries(jobPhases.map((phase, i) => [phase, counts[i]])) }),
+});
+
+/** GET …/jobs */
+export const listJobs = endpoint({
+  query: 'reject',
+  admission: 'search',
+  input: ({ names: [queue], query }) => ({
+    queue,
+    account: filterOf(query, 'account'),
+    task: filterOf(query, 'task'),
+    phases: phasesOf(filterOf(query, 'phase'), jobPhases),
+    after: cursorOf(filterOf(query, 'after')),
+    limit: Math.min(Math.max(query.integer('limit') ?? pageJobs.default, 1), pageJobs.max),
+  }),
+  operation: operations.list,
+  respond: ({ jobs, next }, { queue }, { times }) =>
+    ok(`{"jobs":[${jobs.map((job) => jobJson(queue, job, times)).join()}],"next":${JSON.stringify(cursorText(next))}}`),
+});
+
+function jobJson(queue: string, job: JobView, times: Times): string {
+  const { partition, id, transactionId, superseded } = job;
+  const names = JSON.stringify({ id, transactionId, superseded }).slice(1, -1);
+  const status = statusJson(job.status, { queue, partition, id, group: defaultGroup }, times).slice(1, -1);
+  return `{${names},${status},"headers":${job.headers},"data":${job.data}}`;
+}
+
+const filter = v.optional(field.nonEmpty('{name} must be a string that is not empty, or be omitted'));
+
+const changeBody = field.object(
+  {
+    account: filter,
+    task: filter,
+    phase: filter,
+    dryRun: v.optional(field.boolean, false),
+    after: v.nullish(field.string, null),
+  } satisfies field.Entries<JobChangeBody>,
+  { message: 'the body must be a JSON object', unknown: (name) => `nothing was changed: there is no filter ${name}` },
+);
+
+function changeJobs(action: ChangeRequest['action'], byDefault: readonly JobPhase[]): Handler {
+  const allowed = [...new Set<JobPhase>([...byDefault, 'failed'])];
+  return endpoint({
+    query: 'reject',
+    body: { name: `bad ${action} body`, schema: changeBody },
+    input: ({ names: [queue], body }) => ({
+      action,
+      queue,
+      account: body.account ?? null,
+      task: body.task ?? null,
+      phases: phasesOf(body.phase ?? null, allowed, byDefault),
+      dryRun: body.dryRun,
+      after: cursorOf(body.after),
+      limit: pageJobs.max,
+    }),
+    operation: operations.change,
+    respond: ({ changed, next }) => ok({ changed, next: cursorText(next) } satisfies JobChange),
+  });
+}
+
+/** POST …/jobs/retry */
+export const retryJobs = changeJobs('retry', ['failed']);
+
+/** POST …/jobs/cancel */
+export const cancelJobs = changeJobs('cancel', unfinishedPhases);
+
+/** POST …/messages/{id}/retry */
+export const retryJob = endpoint({
+  query: 'reject',
+  input: ({ names }) => messageName(names),
+  operation: operations.retry,
+  respond: (retry) => ok(retry),
+});

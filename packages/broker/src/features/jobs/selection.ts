@@ -1,0 +1,137 @@
+/** Finds the jobs that a request means, one bounded page at a time. Call these within `readInSteps`. */
+
+import { jobPhases, limits } from '@lanemq/protocol';
+import type { BlockReader } from '../../codec/mod.ts';
+import { defaultGroup, findQueue, type JobPlace, type Queue, type Refusal } from '../../core/mod.ts';
+import { type Caller, jobListsNotUpgraded } from '../../engine/mod.ts';
+import { type JobIndex, separatorOf } from '../../runtime/jobs/job-index.ts';
+import { requireFeature } from '../../runtime/loop/feature-gate.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { ReadPace } from '../../runtime/reads/read-pace.ts';
+import { recordFilter } from '../../runtime/reads/record-filter.ts';
+import { type RecordView, viewRecord } from '../../runtime/reads/record-view.ts';
+import { asked, Refused } from '../browse/stepped-read.ts';
+import type { CountRequest, Cursor, PageRequest, Position } from './views.ts';
+
+/** A filter by task reads at most this many jobs for one page. */
+const scannedJobsMax = 5000;
+
+interface Opened {
+  readonly index: JobIndex;
+  /** The account's key in the index; null = all accounts. */
+  readonly account: number | null;
+}
+
+export interface SelectedJob extends JobPlace {
+  /** Null unless it had to be read. */
+  readonly record: RecordView | null;
+}
+
+export interface Selected {
+  readonly jobs: readonly SelectedJob[];
+  readonly next: Cursor | null;
+  readonly reachedUs: number;
+}
+
+export const positionOf = ({ stampUs, pid, offset }: JobPlace): Position => [stampUs, pid, offset];
+
+const keyMissing: Refusal = {
+  ok: false,
+  code: 'encryption_key_missing',
+  message: 'a filter by task needs the key of these jobs: start the broker with LANEMQ_ENCRYPTION_KEY',
+};
+
+/** The account that the caller means and may see. A token for the partitions of one account need not name it. */
+function accountFor({ context: { scope } }: Session, queue: Queue, named: string | null): string | null | Refusal {
+  const pattern = scope?.grants.plain.partition ?? '*';
+  if (pattern === '*') return named;
+  const separator = separatorOf(queue);
+  const prefix = pattern.slice(0, -1);
+  const account = named ?? prefix.slice(0, -separator.length);
+  if (pattern.endsWith('*') && (account + separator).startsWith(prefix)) return account;
+  const message = `the token is limited to the partitions ${pattern}: name an account that lies wholly within them`;
+  return { ok: false, code: 'forbidden', message };
+}
+
+function open(session: Session, request: CountRequest): Opened | Refusal | null {
+  const { context, state, schedule } = session;
+  if (!state.jobs.attempts.isUsed && !requireFeature(session, 'attempts')) return jobListsNotUpgraded;
+  const queue = findQueue(context, request.queue);
+  if (queue === undefined) return null;
+  if (queue.route !== null || queue.forGroup(defaultGroup) !== queue) {
+    const message = `${queue.name} delivers links to other messages, which cannot be listed as jobs`;
+    return { ok: false, code: 'reading_queue', message };
+  }
+  const account = accountFor(session, queue, request.account);
+  if (account !== null && typeof account !== 'string') return account;
+  schedule.deferredOutcomes.flush(context);
+  const index = session.jobIndexes.open(queue);
+  return 'ok' in index ? index : { index, account: account === null ? null : index.accountKey(account) };
+}
+
+/** The queue's index, up to date; null = there is no such queue. */
+export async function currentIndex(session: Session, caller: Caller, request: CountRequest): Promise<Opened | null> {
+  for (;;) {
+    const opened = await asked<Opened | null>(caller, (reply) => session.decide(() => open(session, request), reply));
+    await opened?.index.update();
+    if (opened === null || opened.index.isValid) return opened;
+  }
+}
+
+export async function selectJobs(
+  session: Session,
+  caller: Caller,
+  request: PageRequest,
+  { direction, withRecords }: { readonly direction: 1 | -1; readonly withRecords: boolean },
+): Promise<Selected> {
+  const { shard } = session.state.identity;
+  const position = request.after[shard];
+  const opened = position === null ? null : await currentIndex(session, caller, request);
+  if (opened === null) return { jobs: [], next: null, reachedUs: 0 };
+  const wanted = request.task === null ? request.limit : scannedJobsMax;
+  const candidates = await opened.index.select({
+    account: opened.account,
+    phases: request.phases.reduce((bits, phase) => bits | (1 << jobPhases.indexOf(phase)), 0),
+    direction,
+    after: position ? { stampUs: position[0], pid: position[1], offset: position[2] } : null,
+    // One more tells whether there is another page.
+    limit: wanted + 1,
+  });
+  const page = candidates.slice(0, wanted);
+  const { jobs, seen } =
+    withRecords || request.task !== null
+      ? await readMatching(session, request, page)
+      : { jobs: page.map((job) => ({ record: null, ...job })), seen: page.length };
+  if (seen === candidates.length) return { jobs, next: null, reachedUs: 0 };
+  return { jobs, next: { [shard]: positionOf(page[seen - 1]) }, reachedUs: page[seen - 1].stampUs };
+}
+
+/** Reads candidates until the page is full, or enough bytes are read. `seen`: how many it has looked at. */
+async function readMatching(
+  { state, access, host }: Session,
+  { queue, task, limit }: PageRequest,
+  candidates: readonly JobPlace[],
+): Promise<{ jobs: SelectedJob[]; seen: number }> {
+  const matches = recordFilter(task === null ? [] : [{ field: 'data.task', op: '=', value: task }]);
+  const pace = new ReadPace(host.scheduler);
+  const jobs: SelectedJob[] = [];
+  let block = null as BlockReader | null;
+  let [seen, bytes] = [0, 0];
+  for (const job of candidates) {
+    const { pid, offset } = job;
+    if (jobs.length === limit) break;
+    if (block?.pid !== pid || offset < block.firstOffset || offset >= block.firstOffset + block.count) {
+      if (bytes >= limits.messagesPageBytes) break;
+      const slot = state.slotOf(pid);
+      block = slot < 0 ? null : await access.readBlockIfKept(state, slot, pid, offset);
+      bytes += block?.length ?? 0;
+    }
+    seen++;
+    if (block === null) continue;
+    const record = viewRecord(state.identity, host.cipher, block, offset - block.firstOffset);
+    if (task !== null && record.payload === null) throw new Refused(keyMissing);
+    if (matches({ queue, partition: '', ...record })) jobs.push({ record, ...job });
+    await pace.read(record.payload?.length ?? 0);
+  }
+  return { jobs, seen };
+}

@@ -1,0 +1,48 @@
+/** Inputs and outputs of the operations on a queue's jobs. */
+import type { JobPhase, ListedJob } from '@lanemq/protocol';
+import type { StatusView } from '../partitions/views.ts';
+
+/** A job's place in the order of its shard. A tuple, so that its stamp is not converted between shards. */
+export type Position = readonly [stampUs: number, pid: number, offset: number];
+
+/** By shard: the last job that was looked at; null = all were. A shard that is missing starts at its first job. */
+export type Cursor = Readonly<Record<number, Position | null>>;
+
+export interface CountRequest {
+  readonly queue: string;
+  readonly account: string | null;
+}
+
+export interface PageRequest extends CountRequest {
+  readonly task: string | null;
+  readonly phases: readonly JobPhase[];
+  readonly after: Cursor;
+  readonly limit: number;
+}
+
+export interface ChangeRequest extends PageRequest {
+  readonly action: 'retry' | 'cancel';
+  readonly dryRun: boolean;
+}
+
+export interface JobView extends Pick<ListedJob, 'partition' | 'id' | 'transactionId' | 'superseded'> {
+  readonly position: Position;
+  readonly enqueuedUs: number;
+  readonly status: StatusView;
+  /** JSON texts. */
+  readonly headers: string;
+  readonly data: string;
+}
+
+/** `next` is null after the last page. */
+export interface PageView {
+  readonly jobs: readonly JobView[];
+  readonly next: Cursor | null;
+  /** No job of a later page is newer than this. */
+  readonly reachedUs: number;
+}
+
+export interface ChangeView {
+  readonly changed: number;
+  readonly next: Cursor | null;
+}

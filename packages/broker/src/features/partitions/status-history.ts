@@ -1,0 +1,107 @@
+/** The parts of a status that are on disk: the job's latest attempt with its result, and the errors of earlier ones. */
+
+import type { JobPhase } from '@lanemq/protocol';
+import { decodeAttempt } from '../../codec/mod.ts';
+import type { Attempt, LogRun, Refusal, StoredAttempt } from '../../core/mod.ts';
+import { decrypted } from '../../runtime/changes/result-keys.ts';
+import { readRuns } from '../../runtime/logs/read-runs.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { utf8Text } from '../../runtime/loop/text.ts';
+import { copyRecent } from '../../runtime/reads/value-read.ts';
+import { type Standing, undecryptable } from './status.ts';
+import type { StatusView } from './views.ts';
+
+const errorsMax = 10;
+/** Errors are searched for in this much of the end of a log. Runs that do not fit, such as large steps, are passed over. */
+const searched = { entries: 2000, bytes: 128 * 1024 } as const;
+
+/** For each outcome that has a time: how the attempt that caused it has ended. */
+const finalAttempts: Partial<Record<JobPhase, Attempt['end']>> = {
+  succeeded: 'completed',
+  cancelled: 'cancelled',
+  dropped: 'failed',
+  purged: 'failed',
+  replayed: 'failed',
+};
+
+export interface History {
+  readonly status: StatusView;
+  readonly attempt: StoredAttempt | null;
+  readonly runs: readonly LogRun[];
+}
+
+/** Runs in the decision. */
+export function planHistory({ state: { jobs } }: Session, { status, logged }: Standing): History {
+  if (logged === null || !jobs.isKept(logged)) return { status, attempt: null, runs: [] };
+  const { attempts, logs } = jobs;
+  const row = status.state === 'leased' ? -1 : attempts.find(logged);
+  const log = jobs.logOf(logged);
+  const runs: LogRun[] = [];
+  if (log >= 0 && logs.failures[log] > 0) {
+    let bytes = 0;
+    for (const run of logs.runsOf(log, logs.length[log] - searched.entries).reverse()) {
+      if (bytes + run.length > searched.bytes) continue;
+      bytes += run.length;
+      runs.push(run);
+    }
+  }
+  return { status, attempt: row < 0 ? null : attempts.recordOf(row), runs: runs.reverse() };
+}
+
+/** Rejects with StoreDamage. */
+export async function readHistory(
+  session: Session,
+  { status, attempt, runs }: History,
+  withResult: boolean,
+): Promise<StatusView | Refusal> {
+  const failures = (await readRuns(session, runs)).flat().filter(({ kind }) => kind === 'failure');
+  const errors = failures
+    .slice(-errorsMax)
+    .map(({ value, stampUs }) => ({ atUs: stampUs, ...JSON.parse(utf8Text(value)) }));
+  const view = errors.length === 0 ? status : { ...status, errors };
+  return attempt === null ? view : withAttempt(session, view, attempt, withResult);
+}
+
+async function withAttempt(
+  session: Session,
+  status: StatusView,
+  stored: StoredAttempt,
+  withResult: boolean,
+): Promise<StatusView | Refusal> {
+  const { phase } = status;
+  const lacksResult = phase === 'succeeded' && status.result === undefined;
+  if (stored.length === 0)
+    return lacksResult && stored.hasResult ? { ...status, resultError: 'a repair has lost it' } : status;
+  const attempt = await readAttempt(session, stored, phase === 'waiting' || (lacksResult && withResult));
+  const { end, number, startedUs, endedUs, worker, expiresUs } = attempt;
+  const isFinal = phase !== undefined && finalAttempts[phase] === end;
+  const view = {
+    ...status,
+    ...(startedUs > 0 && { startedUs }),
+    ...(worker !== '' && { worker }),
+    ...(isFinal && { finishedUs: endedUs, attempts: number }),
+  };
+  const value = clearText(session, attempt.value);
+  if (phase === 'waiting') return end === 'suspended' && value ? { ...view, waitsFor: value } : view;
+  if (!lacksResult || !isFinal) return view;
+  if (attempt.resultError !== '') return { ...view, resultError: attempt.resultError };
+  if (expiresUs > 0 && expiresUs <= session.context.nowUs) return { ...view, resultError: 'it has expired' };
+  if (value === null) return undecryptable;
+  return value === '' ? view : { ...view, result: value };
+}
+
+async function readAttempt(session: Session, stored: StoredAttempt, withValue: boolean): Promise<Attempt> {
+  const { address, summaryLength } = stored;
+  const [length, checksum] = withValue ? [stored.length, stored.checksum] : [summaryLength, stored.summaryChecksum];
+  const places = [{ address, length, checksum, at: 0 }];
+  const bytes = new Uint8Array(length);
+  if (!copyRecent(session, places, bytes)) await session.access.readValues(places, bytes);
+  return decodeAttempt(bytes, summaryLength);
+}
+
+/** Null if it cannot be decrypted. */
+function clearText({ host }: Session, value: Attempt['value']): string | null {
+  if (typeof value === 'string') return value;
+  const clear = decrypted(host.cipher, value);
+  return clear && utf8Text(clear);
+}

@@ -1,0 +1,61 @@
+/** Records the attempts that an ack ends, with their results. */
+import { cancelledText, limits } from '@lanemq/protocol';
+import {
+  type AttemptDraft,
+  attemptRowBytes,
+  keepProgress,
+  type Queue,
+  type SentResult,
+  storageRefusal,
+} from '../../core/mod.ts';
+import type { Session } from '../loop/session.ts';
+import { utf8 } from '../loop/text.ts';
+import { keyMissing } from './storage-refusals.ts';
+
+/** Gives the attempt its value. Returns why that cannot be stored; '' = it can. */
+function setValue({ state, host }: Session, queue: Queue, attempt: AttemptDraft, text: string | null): string {
+  if (text === null) return `it has more than ${limits.logValueBytesMax} bytes`;
+  if (attempt.end === 'cancelled') return cancelledText;
+  if (host.isDiskFull()) return 'storage is full';
+  const refusal = storageRefusal(state.tenants, queue.tenant);
+  if (refusal !== null) return refusal.message;
+  if (!queue.options.encryptionEnabled) attempt.value = text;
+  else if (host.cipher === null) return keyMissing.message;
+  else {
+    const bytes = utf8(text);
+    attempt.value = host.cipher.encrypt(bytes, 0, bytes.length);
+  }
+  return '';
+}
+
+/** Call it after the ack's cursor is written. Returns why the result is not stored; null = it is, or there is none. */
+export function storeAttempt(
+  session: Session,
+  attempt: AttemptDraft,
+  result: SentResult | null,
+  waitsFor: string | null,
+): string | null {
+  const { state, context } = session;
+  const { pid, offset } = attempt;
+  if (!state.jobs.isKept(attempt)) return result && 'retention has removed the message';
+  const queue = state.queueOfSlot(state.slotOf(pid));
+  if (state.due.isCancelledAt(pid, offset)) attempt.end = 'cancelled';
+  keepProgress(context, queue, attempt);
+  if (result !== null) {
+    attempt.resultError = setValue(session, queue, attempt, result.text);
+    const ttlUs = result.ttlSeconds * 1e6;
+    if (ttlUs < queue.forgetUs) attempt.expiresUs = context.nowUs + ttlUs;
+  } else if (waitsFor !== null) setValue(session, queue, attempt, waitsFor);
+  // A result is recorded even when memory is short, or it would read as null.
+  else if (state.tenants.memory.admit(0, attemptRowBytes, true) !== null) return null;
+  context.journal.attempt(attempt, attempt);
+  return attempt.resultError || null;
+}
+
+/** True if retention may remove the job, and its attempt, while the result is still promised. */
+export function mayOutliveJob({ state, context }: Session, pid: number, { ttlSeconds }: SentResult): boolean {
+  const slot = state.slotOf(pid);
+  const { ageUs, completedUs, forgetUs } = state.queueOfSlot(slot);
+  const keptUs = Math.min(ttlSeconds * 1e6, forgetUs);
+  return completedUs < keptUs || (ageUs > 0 && state.partitions.oldestStampUs(slot) + ageUs < context.nowUs + keptUs);
+}

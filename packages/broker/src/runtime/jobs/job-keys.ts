@@ -1,0 +1,151 @@
+/**
+ * Finds jobs by their `transactionId` after the deduplication index has forgotten it. Keeping that index instead would let
+ * one job that waits for a year keep the IDs of every message. So a partition with old jobs is read once, and its IDs stay
+ * in memory while they are in use.
+ */
+
+import { defaultGroup, idLookup, isLive, liveOffsets } from '../../core/mod.ts';
+import type { Session } from '../loop/session.ts';
+import { utf8 } from '../loop/text.ts';
+import { ReadPace } from '../reads/read-pace.ts';
+import { uuidText } from '../reads/record-view.ts';
+
+/** Unused IDs stay for this time, plus some for each of them: a long partition costs more to read again. */
+const idleUs = 60_000_000;
+const idleUsPerId = 100_000;
+const retryUs = 10_000_000;
+const idHeapBytes = 64;
+
+interface PartitionKeys {
+  /** The newest offset of each fingerprint. */
+  readonly offsets: Map<number, number>;
+  /** The first offset that was not read. No message from there on is older than `readUs`. */
+  next: number;
+  readUs: number;
+  usedUs: number;
+  failedUs: number;
+  reading: Promise<void> | null;
+}
+
+const fingerprint = (high: number, low: number): number => (high >>> 11) * 2 ** 32 + (low >>> 0);
+
+export class JobKeys {
+  readonly #session: Session;
+  readonly #byPid = new Map<number, PartitionKeys>();
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** For an ID that the index lacks. The caller compares the message's ID. */
+  async find(pid: number, high: number, low: number): Promise<number | undefined> {
+    const { state, context } = this.#session;
+    const slot = state.slotOf(pid);
+    if (slot < 0) return undefined;
+    const { completedUs, dedupMaxUs } = state.queueOfSlot(slot);
+    const indexedSinceUs = context.nowUs - Math.max(completedUs, dedupMaxUs);
+    if (state.partitions.createdAtUs[slot] >= indexedSinceUs) return undefined;
+    const keys = this.#keysOf(pid);
+    if (keys.readUs < indexedSinceUs) await this.#read(slot, keys);
+    return keys.offsets.get(fingerprint(high, low));
+  }
+
+  /** See `DecisionContext.jobKeys`. */
+  findUnfinished(slot: number, high: number, low: number, windowUs: number): number {
+    const { state, context, access } = this.#session;
+    const { nowUs } = context;
+    // Reading begins halfway through the window, so that a steady producer never waits for it.
+    const halfwayUs = nowUs - windowUs / 2;
+    const oldestUs = this.#oldestUnfinishedUs(slot, halfwayUs);
+    if (oldestUs === undefined) return idLookup.missing;
+    if (oldestUs >= halfwayUs) return idLookup.absent;
+    const keys = this.#keysOf(state.partitions.pid[slot]);
+    if (keys.readUs < halfwayUs && nowUs - keys.failedUs > retryUs) {
+      // Old messages that cannot be read must not stop pushes.
+      const reading = this.#read(slot, keys).catch(() => {});
+      if (Math.max(keys.readUs, oldestUs) < nowUs - windowUs) {
+        access.facts.awaited = reading;
+        return idLookup.missing;
+      }
+    }
+    const offset = keys.offsets.get(fingerprint(high, low));
+    return offset !== undefined && state.jobs.isUnfinished(slot, offset) ? offset : idLookup.absent;
+  }
+
+  /** No unfinished job is older than this stamp, or than `wantedUs`. Undefined = it must be loaded. */
+  #oldestUnfinishedUs(slot: number, wantedUs: number): number | undefined {
+    const { state, schedule, access } = this.#session;
+    const { partitions, cursors } = state;
+    if (partitions.createdAtUs[slot] >= wantedUs) return wantedUs;
+    const queue = state.queueOfSlot(slot);
+    const group = queue.subscription(defaultGroup);
+    if (group === undefined && queue.subscriptions.length > 0) return wantedUs;
+    const row = group === undefined ? -1 : schedule.rowOf(group, slot);
+    if (row >= 0 && state.nextRevisit(row) >= 0) return 0;
+    const first = Math.max(row < 0 ? 0 : cursors.committed[row] + 1, partitions.logStart[slot]);
+    if (first === partitions.nextOffset[slot] || partitions.oldestStampUs(slot) >= wantedUs) return wantedUs;
+    const pid = partitions.pid[slot];
+    if (!this.#byPid.has(pid)) return access.stampAt(slot, pid, first);
+    return access.stampOf(slot, pid, first) || partitions.oldestStampUs(slot);
+  }
+
+  #keysOf(pid: number): PartitionKeys {
+    let keys = this.#byPid.get(pid);
+    if (keys === undefined) {
+      keys = { offsets: new Map(), next: 0, readUs: 0, usedUs: 0, failedUs: 0, reading: null };
+      this.#byPid.set(pid, keys);
+    }
+    keys.usedUs = this.#session.context.nowUs;
+    return keys;
+  }
+
+  #read(slot: number, keys: PartitionKeys): Promise<void> {
+    keys.reading ??= this.#readToEnd(slot, this.#session.state.partitions.pid[slot], keys)
+      .catch((error: unknown) => {
+        keys.failedUs = this.#session.host.clock.nowUs();
+        throw error;
+      })
+      .finally(() => {
+        keys.reading = null;
+      });
+    return keys.reading;
+  }
+
+  async #readToEnd(slot: number, pid: number, keys: PartitionKeys): Promise<void> {
+    const { state, access, host, hasher } = this.#session;
+    const pace = new ReadPace(host.scheduler);
+    // The caller may be in the middle of a decision.
+    await new Promise<void>((resolve) => host.scheduler.soon(resolve));
+    let checked = 0;
+    for (const [key, offset] of keys.offsets) {
+      if (!isLive(state, pid, offset, 1)) keys.offsets.delete(key);
+      if (++checked % 32 === 0) await pace.read(0);
+    }
+    for (;;) {
+      const [offset] = liveOffsets(state, pid, keys.next, state.partitions.nextOffset[slot]);
+      if (offset === undefined) break;
+      const block = await access.readBlockIfKept(state, slot, pid, offset);
+      const refusal = state.tenants.memory.admit((block?.count ?? 0) * idHeapBytes, 0, true);
+      if (refusal !== null) throw new Error(refusal.message);
+      for (let index = 0; block !== null && index < block.count; index++) {
+        keys.offsets.set(fingerprint(block.hashHigh(index), block.hashLow(index)), block.firstOffset + index);
+        if (block.select(index).messageIdStart < 0) continue;
+        const id = utf8(uuidText(block.bytes, block.messageIdStart));
+        hasher.hash(id, 0, id.length);
+        keys.offsets.set(fingerprint(hasher.high, hasher.low), block.firstOffset + index);
+      }
+      keys.next = block === null ? offset + 1 : block.firstOffset + block.count;
+      await pace.read(block?.length ?? 0);
+    }
+    keys.readUs = host.clock.nowUs();
+  }
+
+  /** Called by housekeeping. */
+  releaseIdle(): void {
+    const { state, context } = this.#session;
+    for (const [pid, { offsets, usedUs, reading }] of this.#byPid) {
+      const isIdle = reading === null && context.nowUs - usedUs > idleUs + offsets.size * idleUsPerId;
+      if (isIdle || state.slotOf(pid) < 0) this.#byPid.delete(pid);
+    }
+  }
+}

@@ -1,0 +1,152 @@
+/** One row for each job of a queue, with what counts and lists need. Chunks of rows have bounds, by which scans skip them. */
+
+import { jobPhases } from '@lanemq/protocol';
+import { grownFloat64, grownUint8, type JobPlace, MessageRows, type TimedPhase } from '../../core/mod.ts';
+
+export const jobRowBytes = 52;
+const chunkRows = 1024;
+/** Counts are maintained for this many accounts. Another account's first request scans the rows. */
+const countedAccountsMax = 10_000;
+const never = Number.POSITIVE_INFINITY;
+
+interface Chunk {
+  readonly first: number;
+  oldestUs: number;
+  newestUs: number;
+  /** No phase in it ends by itself before this. */
+  untilUs: number;
+}
+
+export interface Selection {
+  /** The hash of an account; null = all. */
+  readonly account: number | null;
+  /** A bit for each index of `jobPhases`. */
+  readonly phases: number;
+  /** 1 = oldest first, −1 = newest first. */
+  readonly direction: 1 | -1;
+  readonly after: JobPlace | null;
+  readonly limit: number;
+}
+
+export class JobTable extends MessageRows {
+  stampUs = new Float64Array(this.pid.length);
+  #untilUs = new Float64Array(this.pid.length);
+  #account = new Float64Array(this.pid.length);
+  #phase = new Uint8Array(this.pid.length);
+  readonly #chunks: Chunk[] = [];
+  readonly #counts = jobPhases.map(() => 0);
+  readonly #accountCounts = new Map<number, number[]>();
+
+  protected grow(capacity: number): void {
+    this.stampUs = grownFloat64(this.stampUs, capacity);
+    this.#untilUs = grownFloat64(this.#untilUs, capacity);
+    this.#account = grownFloat64(this.#account, capacity);
+    this.#phase = grownUint8(this.#phase, capacity);
+  }
+
+  rowOf(pid: number, offset: number): number {
+    return this.find({ pid, subscription: 1, offset });
+  }
+
+  placeOf(row: number): JobPlace {
+    return { pid: this.pid[row], offset: this.offset[row], stampUs: this.stampUs[row] };
+  }
+
+  /** Call `setPhase` next. */
+  insert({ pid, offset, stampUs }: JobPlace, account: number): number {
+    const row = this.add({ pid, subscription: 1 }, offset);
+    const number = Math.floor(row / chunkRows);
+    this.#chunks[number] ??= { first: number * chunkRows, oldestUs: never, newestUs: 0, untilUs: never };
+    const chunk = this.#chunks[number];
+    chunk.oldestUs = Math.min(chunk.oldestUs, stampUs);
+    chunk.newestUs = Math.max(chunk.newestUs, stampUs);
+    this.stampUs[row] = stampUs;
+    this.#account[row] = account;
+    this.#count(row, 1);
+    return row;
+  }
+
+  setPhase(row: number, timed: TimedPhase): void {
+    this.#count(row, -1);
+    if (timed === null) {
+      this.remove(row);
+      return;
+    }
+    const chunk = this.#chunks[Math.floor(row / chunkRows)];
+    this.#phase[row] = jobPhases.indexOf(timed[0]);
+    this.#untilUs[row] = timed[1] ?? never;
+    chunk.untilUs = Math.min(chunk.untilUs, this.#untilUs[row]);
+    this.#count(row, 1);
+  }
+
+  #count(row: number, change: 1 | -1): void {
+    this.#counts[this.#phase[row]] += change;
+    const counts = this.#accountCounts.size === 0 ? undefined : this.#accountCounts.get(this.#account[row]);
+    if (counts !== undefined) counts[this.#phase[row]] += change;
+  }
+
+  /** In the order of `jobPhases`. */
+  countsOf(account: number | null): number[] {
+    if (account === null) return [...this.#counts];
+    let counts = this.#accountCounts.get(account);
+    if (counts === undefined) {
+      if (this.#accountCounts.size === countedAccountsMax) this.#accountCounts.clear();
+      counts = jobPhases.map(() => 0);
+      const [accounts, end] = [this.#account, this.rowLimit];
+      for (let row = 1; row < end; row++) {
+        if (accounts[row] === account && this.subscription[row] !== 0) counts[this.#phase[row]]++;
+      }
+      this.#accountCounts.set(account, counts);
+    }
+    return [...counts];
+  }
+
+  /** The jobs whose phase may have ended by a stamp, chunk by chunk. The caller must set their phases again. */
+  *takeElapsed(nowUs: number): Generator<JobPlace[]> {
+    for (const chunk of this.#chunks) {
+      if (chunk.untilUs > nowUs) continue;
+      const jobs: JobPlace[] = [];
+      chunk.untilUs = never;
+      for (let row = Math.max(1, chunk.first), end = this.#endOf(chunk); row < end; row++) {
+        if (this.subscription[row] === 0) continue;
+        if (this.#untilUs[row] <= nowUs) jobs.push(this.placeOf(row));
+        else chunk.untilUs = Math.min(chunk.untilUs, this.#untilUs[row]);
+      }
+      yield jobs;
+    }
+  }
+
+  #endOf({ first }: Chunk): number {
+    return Math.min(first + chunkRows, this.rowLimit);
+  }
+
+  /** Yields its cost after each chunk. Rows may change meanwhile, since a job keeps its row. */
+  *select(selection: Selection): Generator<number, JobPlace[]> {
+    const { direction, after, limit } = selection;
+    const compare = (a: JobPlace, b: JobPlace): number =>
+      direction * (a.stampUs - b.stampUs || a.pid - b.pid || a.offset - b.offset);
+    const startOf = (chunk: Chunk): number => (direction === 1 ? chunk.oldestUs : -chunk.newestUs);
+    let found: JobPlace[] = [];
+    for (const chunk of this.#chunks.toSorted((a, b) => startOf(a) - startOf(b))) {
+      const last = found.length === limit ? direction * found[limit - 1].stampUs : never;
+      if (startOf(chunk) > last) break;
+      const more = this.#matchesIn(chunk, selection, last).filter((job) => after === null || compare(after, job) < 0);
+      if (more.length > 0) found = found.concat(more).sort(compare).slice(0, limit);
+      yield 10 + (more.length > 0 ? (more.length + limit) / 8 : 0);
+    }
+    return found;
+  }
+
+  /** @param last the highest stamp that is wanted, times the direction */
+  #matchesIn(chunk: Chunk, { account, phases, direction, after }: Selection, last: number): JobPlace[] {
+    const first = after === null ? -never : direction * after.stampUs;
+    const jobs: JobPlace[] = [];
+    const [phase, accounts] = [this.#phase, this.#account];
+    for (let row = Math.max(1, chunk.first), end = this.#endOf(chunk); row < end; row++) {
+      if (((phases >> phase[row]) & 1) === 0 || (account !== null && accounts[row] !== account)) continue;
+      const at = direction * this.stampUs[row];
+      if (at >= first && at <= last && this.subscription[row] !== 0) jobs.push(this.placeOf(row));
+    }
+    return jobs;
+  }
+}

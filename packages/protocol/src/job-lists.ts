@@ -1,0 +1,56 @@
+/** Counts and lists of a queue's jobs, and changes to many of them. A job is a message as the default group reads it. */
+import type { DeliveryStatus, JobPhase } from './partitions.ts';
+
+/** The jobs of a queue or an account that are not forgotten yet. */
+export interface JobCounts {
+  /** By phase. Every phase is present. */
+  readonly counts: Readonly<Record<JobPhase, number>>;
+}
+
+/** A job with its status, but without its result. */
+export interface ListedJob extends Omit<DeliveryStatus, 'result'> {
+  /** The message ID. */
+  readonly id: string;
+  readonly transactionId: string;
+  readonly headers: Readonly<Record<string, string>> | null;
+  /** The payload; null if it is encrypted and the broker lacks the key. */
+  readonly data: unknown;
+  /** A later message of the partition has the same `transactionId`, so only `id` names this one. */
+  readonly superseded?: true;
+}
+
+/** One page of jobs. */
+export interface JobPage {
+  /** The most recently enqueued first. */
+  readonly jobs: readonly ListedJob[];
+  /** Send it as `after` for the next page, even if this one is short or empty. Null on the last page. */
+  readonly next: string | null;
+}
+
+/** Selects the jobs to retry or cancel. A filter that is null or empty is refused. */
+export interface JobChangeBody {
+  /** Only the jobs of this account. */
+  readonly account?: string;
+  /** Only the jobs whose payload has this `task`. */
+  readonly task?: string;
+  /** Only the jobs in this phase. Default: `failed` for a retry, and every unfinished phase for a cancellation. */
+  readonly phase?: JobPhase;
+  /** Counts the jobs without changing them. */
+  readonly dryRun?: boolean;
+  /** The `next` of the previous response. */
+  readonly after?: string | null;
+}
+
+/** What one request to retry or cancel jobs has done. */
+export interface JobChange {
+  /** The number of jobs that it has changed, or would change in a dry run. */
+  readonly changed: number;
+  /** Repeat the request with this as `after`, until it is null. */
+  readonly next: string | null;
+}
+
+/** The retry of one job. */
+export interface JobRetry {
+  /** False if its phase was not `failed`. */
+  readonly changed: boolean;
+}
