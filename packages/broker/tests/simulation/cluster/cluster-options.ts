@@ -47,6 +47,8 @@ export interface ClusterOptions {
   readonly idles?: boolean;
   /** If present, partition-client.ts runs too. */
   readonly partitionRoundEnded?: () => void;
+  /** If present, job-client.ts runs too. */
+  readonly jobRoundEnded?: () => void;
   /** If present, account-client.ts runs too. */
   readonly accountRoundEnded?: () => void;
   /** Bytes that stay in the shared log when it is trimmed; null = it never is. */

@@ -28,6 +28,7 @@ import { Trace } from '../trace.ts';
 import { runAccountRounds } from './account-client.ts';
 import { ClusterAudit, type Sent } from './cluster-audit.ts';
 import type { ClusterFaults, ClusterOptions } from './cluster-options.ts';
+import { runJobRounds } from './job-client.ts';
 import { type Call, runPartitionRounds } from './partition-client.ts';
 
 const { pipelinedBytesMin } = ownerLimits;
@@ -548,7 +549,7 @@ class ClusterWorld {
   }
 
   #controlPartitions(): void {
-    const { partitionRoundEnded, accountRoundEnded } = this.#options;
+    const { partitionRoundEnded, accountRoundEnded, jobRoundEnded } = this.#options;
     const call: Call = (send, take) =>
       new Promise((resolve) =>
         this.#next(() =>
@@ -557,6 +558,7 @@ class ClusterWorld {
       );
     const fail = (error: Error): void => this.#fail(error);
     if (partitionRoundEnded) runPartitionRounds(call, popOf(group), partitionRoundEnded).catch(fail);
+    if (jobRoundEnded) runJobRounds(call, popOf(group), jobRoundEnded).catch(fail);
     if (accountRoundEnded) runAccountRounds(call, popOf(group), accountRoundEnded).catch(fail);
   }
 

@@ -21,7 +21,7 @@ const queue = 'lanes';
 const intervalUs = 4_000_000;
 const delayMs = 9000;
 
-function ensure(holds: boolean, promise: string): void {
+export function ensure(holds: boolean, promise: string): void {
   if (!holds) throw new Violation(promise);
 }
 
@@ -89,7 +89,7 @@ export async function runPartitionRounds(call: Call, base: PopRequest, roundEnde
   }
 }
 
-function firstOf({ leaseStamp, runs }: PopOutcome) {
+export function firstOf({ leaseStamp, runs }: PopOutcome) {
   if (runs.length === 0) return null;
   const [{ pid, pieces }] = runs;
   const [{ bytes, view, at, fromIndex, toIndex }] = pieces;

@@ -1,0 +1,155 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { messagePath } from '../partitions/job-machine.ts';
+import { groupPath, jobsPath, RecordsMachine } from './records-machine.ts';
+
+const named = (count: number, more: (n: number) => object = () => ({})) =>
+  Array.from({ length: count }, (_, n) => ({ transactionId: `n${n}`, ...more(n) }));
+const seconds = (from?: string, to?: string) => Math.round((Date.parse(String(to)) - Date.parse(String(from))) / 1000);
+
+describe('the record of a job', () => {
+  it('has its times, attempts, errors, worker and a large result, outside the key-value store', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    const result = 'é'.repeat(200_000);
+    await machine.push('a');
+    for (const error of ['first', 'second']) await machine.run({ status: 'failed', error, delayMs: 0 });
+    await machine.pass(2);
+    const job = await machine.take({ consumer: 'w3' });
+    await machine.pass(3);
+    assert.equal((await machine.settle(job, { result })).resultError, null);
+    await machine.settle(job, { result: 'a repeated ack' });
+    await machine.pass(2);
+    await machine.restart();
+    const status = await machine.record('a');
+    assert.deepEqual(
+      [status.phase, status.attempts, status.worker, status.result === result],
+      ['succeeded', 3, 'w3', true],
+    );
+    assert.deepEqual(
+      status.errors?.map(({ attempt, error }) => `${attempt} ${error}`),
+      ['1 first', '2 second'],
+    );
+    assert.deepEqual(
+      [seconds(status.enqueuedAt, status.startedAt), seconds(status.startedAt, status.finishedAt)],
+      [2, 3],
+    );
+    assert.equal(machine.store.state.kv.count, 0);
+    await machine.pass(60);
+    const { jobs, tenants } = machine.store.state;
+    assert.deepEqual([(await machine.record('a')).phase, jobs.attempts.size, tenants.of(0).bytes], ['unknown', 0, 0]);
+  });
+
+  it('says why a result is missing', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.push('brief none');
+    for (const fields of [{ result: 1, resultTtlSeconds: 2 }, {}]) await machine.run(fields);
+    assert.equal((await machine.record('brief')).result, 1);
+    await machine.pass(3);
+    const errors = (await machine.jobs()).map(({ resultError }) => resultError);
+    assert.deepEqual(errors, [undefined, 'it has expired']);
+  });
+
+  it('says that a repair has lost a result', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.push('a');
+    await machine.run({ result: 'precious' });
+    await machine.enqueue(...named(1000));
+    await machine.push('b c d e');
+    await machine.damageAndRepair('precious', () => 0);
+    assert.equal((await machine.record('a')).resultError, 'a repair has lost it');
+  });
+
+  it('keeps a result for its time when retention removes the job earlier', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { maxWaitTimeSeconds: 3 });
+    await machine.push('a');
+    await machine.run({ result: 1 });
+    await machine.pass(10);
+    assert.deepEqual([await machine.counts(), (await machine.record('a')).result], [{}, 1]);
+  });
+
+  it('goes with a seek back', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.push('a');
+    await machine.run({ result: 1 });
+    await machine.call('POST', `${groupPath}/seek`, { toBeginning: true });
+    await machine.take({ autoAck: 'true' });
+    const { phase, result } = await machine.record('a');
+    assert.deepEqual([phase, result], ['succeeded', undefined]);
+  });
+
+  it('keeps the progress, key and ID of a job that waits at the head of a long lane', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 20 });
+    const [first] = await machine.enqueue({ transactionId: 'a' });
+    const job = await machine.take();
+    const { partitionId, offset } = job;
+    await machine.call('POST', `lease/${job.leaseId}/progress`, { partitionId, offset, progress: 7, ttlSeconds: 20 });
+    await machine.settle(job, { status: 'retry', suspend: true, untilEvents: 1, waitsFor: ['approval'] });
+    await machine.enqueue(...named(11_500));
+    await machine.push('b c d');
+    await machine.pass(1000);
+    await machine.restart();
+    const again = await machine.enqueue({ transactionId: 'a' }, { transactionId: 'n5' }, { transactionId: 'new' });
+    assert.deepEqual(
+      again.map(({ status }) => status),
+      ['duplicate', 'duplicate', 'queued'],
+    );
+    assert.equal(again[0].message_id, first.message_id);
+    const { phase, waitsFor, progress } = await machine.record('a');
+    assert.deepEqual([phase, waitsFor, progress], ['waiting', ['approval'], 7]);
+    await machine.call('DELETE', messagePath('a'));
+    assert.ok((await machine.record('a')).finishedAt);
+    assert.equal((await machine.enqueue({ transactionId: 'a' }))[0].status, 'queued');
+    assert.equal((await machine.record(first.message_id)).phase, 'cancelled');
+    assert.equal((await machine.jobs({ phase: 'cancelled' }))[0].superseded, true);
+  });
+});
+
+describe('many jobs', () => {
+  it('are found long after they failed, and are retried in the order of their lane', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 20 });
+    const pushed = await machine.enqueue(...named(1100));
+    for (let part = 0; part < 2; part++) await machine.ack(await machine.pop('q'), () => 'dlq');
+    await machine.push('last');
+    await machine.run();
+    await machine.pass(1000);
+    await machine.restart();
+    assert.deepEqual(await machine.counts(), { failed: 1100 });
+    for (const id of ['n1099', pushed[1099].message_id]) assert.equal((await machine.record(id)).phase, 'failed');
+    await machine.call('POST', `${jobsPath}/retry`, {});
+    assert.equal((await machine.take()).transactionId, 'n0');
+    assert.deepEqual(await machine.counts(), { running: 1, queued: 999, failed: 100 });
+  });
+
+  for (const shards of [1, 3]) {
+    it(`are cancelled only within the filter, and not by a dry run, on ${shards} shards`, async (t) => {
+      const machine = await RecordsMachine.with(t, shards);
+      await machine.enqueue(
+        ...named(6600, (n) => ({ partition: `${n % 3 ? 'ab' : 'a'}:${n % 7}`, payload: { task: n % 2 ? 'x' : 'y' } })),
+      );
+      const filter = { account: 'a', task: 'x' };
+      assert.equal(await machine.change('cancel', { ...filter, dryRun: true }), 1100);
+      assert.equal(await machine.change('cancel', filter), 1100);
+      assert.equal(await machine.change('cancel', filter), 0);
+      assert.deepEqual(await machine.counts({ account: 'ab' }), { queued: 4400 });
+      assert.deepEqual(await machine.jobs({ task: 'y', phase: 'cancelled' }), []);
+    });
+  }
+
+  it('are never all meant by a bad filter', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.push('a');
+    for (const body of [
+      { account: null },
+      { task: '' },
+      { acount: 'a' },
+      { phase: 'succeeded' },
+      { after: 'x' },
+      { dryRun: 1 },
+    ])
+      assert.equal((await machine.send('POST', `${jobsPath}/cancel`, body)).status, 400, JSON.stringify(body));
+    assert.equal((await machine.send('POST', `${jobsPath}/cancel?account=b`, {})).status, 400);
+    for (const query of ['?account=', '?lane=p', '?phase=dead', '/counts?task=t'])
+      assert.equal((await machine.send('GET', jobsPath + query)).status, 400, query);
+    assert.deepEqual(await machine.counts(), { queued: 1 });
+  });
+});
