@@ -28,7 +28,7 @@ function check(actual, expected): void {
 }
 
 async function runScenario(t: TestContext, scenario): Promise<void> {
-  const [tasks, refs, startedAtMs] = [{}, {}, {}];
+  const [tasks, refs] = [{}, {}];
   const runs: string[] = [];
   const failures: string[] = [];
   let isReleased = false;
@@ -151,11 +151,13 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
       until(async () => ['retrying', 'delayed'].includes((await refs[label].status()).state), `${label} waits`),
     async retryAfter(label, secondsMin, secondsMax) {
       const { key } = refs[label].address;
-      const dueMs = async () => Date.parse((await laneOf(label).status(key, { wait: false })).nextDeliveryAt);
-      await until(async () => (await dueMs()) > Date.now() + 60_000, `${label} waits long for its retry`);
-      // The job has failed between its start and now. The two clocks may differ a little.
-      const [least, most] = [(await dueMs()) - Date.now() - 1000, (await dueMs()) - startedAtMs[label] + 1000];
-      assert.ok(most >= secondsMin * 1000 && least <= secondsMax * 1000, `${least} to ${most} ms`);
+      const delay = async () => {
+        const { nextDeliveryAt, errors } = await laneOf(label).status(key, { wait: false });
+        return Math.round((Date.parse(nextDeliveryAt) - Date.parse(errors?.at(-1).at)) / 1000);
+      };
+      await until(async () => (await delay()) > 60, `${label} waits long for its retry`);
+      const seconds = await delay();
+      assert.ok(seconds >= secondsMin && seconds <= secondsMax, `${seconds} s`);
     },
     status: async (label, expected) => check(await refs[label].status(), expected),
     result: async (label, expected) => check(await refs[label].result({ timeout: 0 }), expected),
@@ -186,7 +188,6 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
     if (does === undefined) continue;
     tasks[name].handler(({ label }, job) => {
       runs.push(label);
-      startedAtMs[label] = Date.now();
       return execute(job, label, does);
     });
   }

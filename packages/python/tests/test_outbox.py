@@ -6,6 +6,7 @@ import asyncpg
 import psycopg
 import pytest
 import sqlalchemy
+from servers import until
 from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session
 
@@ -79,6 +80,8 @@ def test_every_driver_enqueues_if_and_only_if_its_transaction_commits(lanemq, ap
     engine.dispose()
 
     lanemq.relay(database)
+    # PostgreSQL turns a delay into a date by its own clock, which may be ahead of the broker's.
+    until(lambda: all(job.status().phase == "queued" for job in committed))
     assert lanemq.drain(app).completed == len(committed) == 11
     assert [job.result() for job in committed] == [[job.id, AWKWARD] for job in committed]
 

@@ -41,7 +41,7 @@ def check(actual, expected):
 class Scenario:
     def __init__(self, lanemq, app, scenario):
         self.lanemq, self.app = lanemq, app
-        self.tasks, self.refs, self.started_at, self.runs, self.is_released = {}, {}, {}, [], False
+        self.tasks, self.refs, self.runs, self.is_released = {}, {}, [], False
         self.failures = []
         for name, task in scenario["tasks"].items():
             self.declare(name, scenario.get("queues", {}), **keywords(task))
@@ -49,7 +49,6 @@ class Scenario:
     def declare(self, name, queues, queue="jobs", does=None, notes_failures=False, **options):
         async def run(job: Job, label: str) -> Any:
             self.runs.append(label)
-            self.started_at[label] = time.time()
             return await self.execute(job, label, does)
 
         declared = self.app.queue(queue, options=queues.get(queue, {}))
@@ -118,14 +117,15 @@ class Scenario:
         return self.app.client.request(method, "/api/v1/" + route.format(lane=lane, key=key))
 
     def retry_after(self, label, seconds_min, seconds_max):
-        def due_at():
-            text = self.request("GET", label, "resources/{lane}/messages/{key}/status")["nextDeliveryAt"]
-            return datetime.fromisoformat(text).timestamp() if text else 0
+        def delay():
+            status = self.request("GET", label, "resources/{lane}/messages/{key}/status")
+            if not status["nextDeliveryAt"]:
+                return 0
+            due_at, failed_at = map(datetime.fromisoformat, (status["nextDeliveryAt"], status["errors"][-1]["at"]))
+            return round((due_at - failed_at).total_seconds())
 
-        until(lambda: due_at() > time.time() + 60)
-        # The job has failed between its start and now. The two clocks may differ a little.
-        assert due_at() - self.started_at[label] + 1 >= seconds_min
-        assert due_at() - time.time() - 1 <= seconds_max
+        until(lambda: delay() > 60)
+        assert seconds_min <= delay() <= seconds_max
 
     def jobs(self, filters, labels, first):
         async def collect():

@@ -65,12 +65,13 @@ def test_backoff_doubles_with_jitter_up_to_its_limit(lanemq, app, failures, nomi
     async def fail(n: int):
         raise ValueError
 
-    def retry_times():
+    def delays():
         statuses = [
             request("GET", f"/api/v1/resources/queues/docs/partitions/_:{n}/messages/fail:key/status") for n in range(8)
         ]
         if all((each["state"], each["attempts"]) == ("retrying", failures + 1) for each in statuses):
-            return [datetime.fromisoformat(each["nextDeliveryAt"]).timestamp() for each in statuses]
+            read = datetime.fromisoformat
+            return [(read(each["nextDeliveryAt"]) - read(each["errors"][-1]["at"])).total_seconds() for each in statuses]
 
     request = lanemq.client.request
     app.enqueue_many(fail.using(key="key").prepare(n) for n in range(8))
@@ -82,10 +83,9 @@ def test_backoff_doubles_with_jitter_up_to_its_limit(lanemq, app, failures, nomi
             "/api/v1/ack/batch",
             {"acknowledgments": [each | {"status": "failed", "delayMs": 0} for each in nacks]},
         )
-    started_at = time.time()
-    times = beside([Worker(app)], lambda: until(retry_times))
-    assert all(started_at + nominal * 0.75 - 1 <= at <= time.time() + nominal + 1 for at in times)
-    assert max(times) - min(times) > 1
+    seconds = beside([Worker(app)], lambda: until(delays))
+    assert all(nominal * 0.75 <= round(each) <= nominal for each in seconds)
+    assert max(seconds) - min(seconds) > 1
 
 
 def test_a_timeout_cancels_a_coroutine_and_the_dead_letter_shows_where(lanemq, app):
