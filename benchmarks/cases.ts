@@ -17,6 +17,7 @@ import { headline } from './cases/headline.ts';
 import { idle } from './cases/idle.ts';
 import { isolation } from './cases/isolation.ts';
 import { jobLogs } from './cases/job-logs.ts';
+import { jobRecords } from './cases/job-records.ts';
 import { longOperations } from './cases/long-operations.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
 import { outbox } from './cases/outbox.ts';
@@ -65,6 +66,11 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   },
   { ...edgeQueue, name: 'queue-v1', summary: 'enqueue, poll and commit in the Actionbase queue/v1 API' },
   { ...jobLogs, name: 'job-logs', summary: 'appends to logs, 1,000,000 suspended jobs, and wake-ups' },
+  {
+    ...jobRecords,
+    name: 'job-records',
+    summary: '100,000 results of 40 KB in 512 MiB; counts and lists among 1,000,000 jobs',
+  },
   { ...pendingTimers, name: 'timers', summary: '1,000,000 pending timers; 200,000 that fire at once' },
   { ...transactions, name: 'transactions', summary: 'ack, push and key write per transaction, 32 connections' },
   {

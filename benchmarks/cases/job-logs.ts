@@ -3,9 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { BenchOptions } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
+import { ack, call, type Delivery, pop } from '../support/job-requests.ts';
 import { Latency } from '../support/latency.ts';
 import { processUsage } from '../support/process-usage.ts';
-import { openConnections, type RawConnection, requestHead } from '../support/raw-connection.ts';
+import { openConnections, type RawConnection } from '../support/raw-connection.ts';
 import { type CaseFigures, type PhaseFigures, sumOf } from '../support/report.ts';
 import type { BenchCase } from './case.ts';
 
@@ -14,23 +15,6 @@ const rounds = 4;
 const jobsPerRequest = 500;
 const restMs = 10_000;
 const wakeUps = 1000;
-
-interface Delivery {
-  readonly transactionId: string;
-  readonly partitionId: string;
-  readonly leaseId: string;
-  readonly offset: number;
-}
-
-async function call<Body>(connection: RawConnection, method: string, path: string, body?: object): Promise<Body> {
-  const bytes = Buffer.from(body === undefined ? '' : JSON.stringify(body));
-  const answer = await connection.request(
-    Buffer.concat([Buffer.from(requestHead(method, `/api/v1/${path}`, bytes.length)), bytes]),
-  );
-  const text = answer.bytes.toString('utf8', answer.bodyStart, answer.bodyEnd);
-  if (answer.status >= 300 || text.includes('"success":false')) throw new Error(`${path}: ${text.slice(0, 300)}`);
-  return JSON.parse(text || 'null') as Body;
-}
 
 /** Pushes a job to each of `count` new partitions, and leases as many. */
 async function startJobs(connection: RawConnection, queue: string, first: number, count: number): Promise<Delivery[]> {
@@ -44,21 +28,6 @@ async function startJobs(connection: RawConnection, queue: string, first: number
   const jobs: Delivery[] = [];
   while (jobs.length < count) jobs.push(...(await pop(connection, queue, count - jobs.length)));
   return jobs;
-}
-
-async function pop(connection: RawConnection, queue: string, count: number): Promise<Delivery[]> {
-  const path = `pop/queue/${queue}?batch=${count}&partitions=${count}&leaseSeconds=3600&wait=true`;
-  return (await call<{ messages: Delivery[] } | null>(connection, 'GET', path))?.messages ?? [];
-}
-
-function ack(connection: RawConnection, jobs: readonly Delivery[], fields: object): Promise<unknown> {
-  const acknowledgments = jobs.map(({ transactionId, partitionId, leaseId }) => ({
-    transactionId,
-    partitionId,
-    leaseId,
-    ...fields,
-  }));
-  return call(connection, 'POST', 'ack/batch', { acknowledgments });
 }
 
 function append(connection: RawConnection, jobs: readonly Delivery[], name: string, value: string): Promise<unknown> {
