@@ -240,6 +240,21 @@ const handOvers = [
   [2, 'b3'],
 ] as const;
 
+const jobsPath = '/api/v1/resources/queues/records';
+
+/** Runs a job whose result is its partition. */
+async function finishJob({ client }: BrokerProcess, partition: string): Promise<void> {
+  await send(client, 'POST', '/api/v1/configure', {
+    json: { queue: 'records', options: { forgetAfterSeconds: 3600 } },
+  });
+  await send(client, 'POST', '/api/v1/push', {
+    json: { items: [{ queue: 'records', partition, transactionId: 't', payload: 1 }] },
+  });
+  const headers = { 'idempotency-key': `pop-${partition}` };
+  const [job] = JSON.parse(await send(client, 'GET', '/api/v1/pop/queue/records?wait=true', { headers })).messages;
+  await send(client, 'POST', '/api/v1/ack', { json: { ...ackOf(job), result: partition } });
+}
+
 async function assertUpgradesFrom(release: string, t: TestContext): Promise<void> {
   const { cluster, brokers, load, upgrade, lead } = await begin(t, release);
   const stream = await beginStream(t, brokers);
@@ -252,22 +267,36 @@ async function assertUpgradesFrom(release: string, t: TestContext): Promise<void
       for (const [index, key] of keys.entries()) assert.equal(await increment(broker, key), index + 1);
     }
   };
+  await finishJob(brokers[0], 'before');
   await upgrade(brokers[0]);
   for (const [shard, to] of handOvers) {
     await lead(shard, to);
     await stream.goesOn();
     keys.push(`${shard}-${to}`);
+    await finishJob(brokers[0], `${shard}-${to}`);
+    assert.equal((await brokers[0].client.request('GET', `${jobsPath}/jobs/counts`)).status, 503);
     await repeatAll();
   }
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
   await Promise.all([load.audit(), stream.audit()]);
   await repeatAll();
+  assert.equal(
+    JSON.parse(await send(brokers[1].client, 'GET', `${jobsPath}/jobs/counts`)).counts.succeeded,
+    keys.length,
+  );
+  await finishJob(brokers[1], 'after');
   const ephemeral = await EphemeralLoad.begin(brokers, 'upgraded');
   t.after(() => ephemeral.abandon());
   await brokers[0].restart();
   await cluster.ready();
   await ephemeral.audit();
+  for (const partition of [...keys, 'after']) {
+    const status = JSON.parse(
+      await send(brokers[0].client, 'GET', `${jobsPath}/partitions/${partition}/messages/t/status`),
+    );
+    assert.deepEqual([status.result, 'finishedAt' in status], [partition, partition === 'after']);
+  }
 }
 
 for (const [release, declare] of [

@@ -120,6 +120,53 @@ it('a read token sees only output, and appends nothing', async () => {
   assert.deepEqual(await next(await stream(browser), 9), ['shown', 'end']);
 });
 
+for (const spread of [false, true]) {
+  it(`a token for one account counts and lists only its jobs, with spread ${spread}`, async () => {
+    const queue = `customers-${spread}`;
+    const [operator, path] = [new JobCalls(broker, queue, admin), `resources/queues/${queue}/jobs`];
+    await operator.call('POST', 'configure', { queue, options: { spread } });
+    const items = ['a', 'a:1', 'a:2', 'a:3', 'ab:1', 'b:1', 'b:2'].map((partition) => ({
+      queue,
+      partition,
+      payload: 1,
+    }));
+    await operator.call('POST', 'push', { items });
+    const holder = async (partition: string) =>
+      new JobCalls(
+        broker,
+        queue,
+        (await operator.call('POST', 'tokens', { grants: [`read:${queue}`], partition })).token,
+      );
+    const reader = await holder('a:*');
+    assert.deepEqual((await reader.call('GET', path)).jobs.map(({ partition }) => partition).sort(), [
+      'a:1',
+      'a:2',
+      'a:3',
+    ]);
+    assert.equal((await reader.call('GET', `${path}/counts?account=a`)).counts.queued, 3);
+    assert.equal((await reader.send('GET', `${path}/counts?account=ab`)).status, 403);
+    assert.equal((await reader.send('POST', `${path}/cancel`, {})).status, 403);
+    for (const partition of ['a:1', 'a:1*'])
+      assert.equal((await (await holder(partition)).send('GET', `${path}?account=a`)).status, 403);
+  });
+}
+
+it('a result is encrypted with its queue, and one that is too large says so', async () => {
+  const statuses: object[] = [];
+  for (const result of ['clear-result', 'x'.repeat(limits.logValueBytesMax)]) {
+    const jobs = new JobCalls(broker, `results-${result.length}`, admin);
+    await jobs.ack(await jobs.start({ encryptionEnabled: true, forgetAfterSeconds: 3600 }), { result });
+    const status = await jobs.status();
+    statuses.push(status.result ?? status.resultError);
+  }
+  assert.deepEqual(statuses, ['clear-result', 'it has more than 1048576 bytes']);
+  for (const path of await readdir(broker.dataFolder, { recursive: true })) {
+    // Compaction may remove a segment meanwhile.
+    const bytes = path.endsWith('.seg') ? await readFile(join(broker.dataFolder, path)).catch(() => '') : '';
+    assert.ok(!bytes.includes('clear-result'), path);
+  }
+});
+
 it('a search reads encrypted payloads, and only those that the token may read', async () => {
   for (const queue of ['sealed', 'foreign']) {
     const jobs = new JobCalls(broker, queue, admin);

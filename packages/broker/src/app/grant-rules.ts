@@ -285,10 +285,8 @@ export const streamCycle: BodyRule = {
 };
 
 /** Only the shard knows the queue's separator, so it checks a token's partitions against the account. */
-export function jobs(action: GrantAction): GrantRule {
-  return {
-    action,
-    text: `\`${action}\`, on the queue or on one account's partitions`,
-    url: ({ names: [queue] }, grants) => grants.missing(action, queue, grants.plain.partition ?? undefined),
-  };
-}
+export const readJobs: GrantRule = {
+  action: 'read',
+  text: "`read`, on the queue or on one account's partitions",
+  url: ({ names: [queue] }, grants) => grants.missing('read', queue, grants.plain.partition ?? undefined),
+};

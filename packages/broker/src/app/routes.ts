@@ -260,16 +260,10 @@ export const routes: readonly Route[] = [
     ),
   ),
 
-  guarded(rules.jobs('read'), route('GET', `${queues}/*/jobs`, 'read-only', 'all', listJobs)),
-  guarded(rules.jobs('read'), route('GET', `${queues}/*/jobs/counts`, 'read-only', 'all', countJobs)),
-  guarded(
-    rules.jobs('manage'),
-    noted('jobs.retry', bodyRoute('POST', `${queues}/*/jobs/retry`, 'read-write', 'all', retryJobs)),
-  ),
-  guarded(
-    rules.jobs('manage'),
-    noted('jobs.cancel', bodyRoute('POST', `${queues}/*/jobs/cancel`, 'read-write', 'all', cancelJobs)),
-  ),
+  guarded(rules.readJobs, route('GET', `${queues}/*/jobs`, 'read-only', 'all', listJobs)),
+  guarded(rules.readJobs, route('GET', `${queues}/*/jobs/counts`, 'read-only', 'all', countJobs)),
+  inPath('manage', noted('jobs.retry', bodyRoute('POST', `${queues}/*/jobs/retry`, 'read-write', 'all', retryJobs))),
+  inPath('manage', noted('jobs.cancel', bodyRoute('POST', `${queues}/*/jobs/cancel`, 'read-write', 'all', cancelJobs))),
   inPath('manage', noted('job.retry', single(route('POST', `${message}/retry`, 'read-write', 'partition', retryJob)))),
 
   inPath('read', route('GET', `${queues}/*/accounts`, 'read-only', 'all', listAccounts)),

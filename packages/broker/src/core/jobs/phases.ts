@@ -35,7 +35,10 @@ export function phaseOf(context: DecisionContext, job: JobPlace, nowUs: number):
   const queue = state.queueOfSlot(slot);
   const group = queue.subscription(defaultGroup);
   const message = { pid, subscription: group?.number ?? 0, offset };
-  if (!isRetained && !state.jobs.isKept(message)) return null;
+  const isDead =
+    queue.deadLetterCount > 0 && deadLetters.rowsAt(pid, offset).some((letter) => letter.group === defaultGroup);
+  // A dead letter outlives its group.
+  if (!isRetained && !state.jobs.isKept(message)) return isDead ? ['failed'] : null;
   const dueRow = due.size === 0 ? -1 : due.find(pid, offset);
   if (dueRow >= 0 && due.isCancelled(dueRow)) {
     const own = due.groupsAt(pid, offset).find(({ subscription }) => subscription === group?.number);
@@ -49,8 +52,7 @@ export function phaseOf(context: DecisionContext, job: JobPlace, nowUs: number):
   }
   if (group !== undefined && !(group.revisits > 0 && state.revisits.holds(group.number, pid, offset))) {
     const isPassed = row >= 0 && offset <= cursors.committed[row];
-    const mayBeDead = (isPassed || !isRetained) && queue.deadLetterCount > 0;
-    if (mayBeDead && deadLetters.rowsAt(pid, offset).some((letter) => letter.group === defaultGroup)) return ['failed'];
+    if (isDead && (isPassed || !isRetained)) return ['failed'];
     if (isBeforeStart(context, group, row, job)) return ['skipped'];
     if (isPassed) return [outcomeOf(context, message)];
     if (!isRetained) return null;

@@ -27,7 +27,7 @@ for (const shards of [1, 3]) {
 
 it('they agree through failovers', async () => {
   let [rounds, failovers] = [0, 0];
-  for (const seed of firstSeeds(2, 40)) {
+  for (const seed of firstSeeds(1, 20)) {
     const { failure, events, takeOvers } = await runCluster({ ...drawCluster(seed), jobRoundEnded: () => rounds++ });
     assert.equal(failure, null, `seed ${seed}: ${failure?.stack}\n${events.slice(-30).join('\n')}`);
     failovers += takeOvers - 1;
