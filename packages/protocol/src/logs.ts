@@ -14,6 +14,9 @@ export const logEntryKinds = ['checkpoint', 'output', 'event', 'failure'] as con
  */
 export type LogEntryKind = (typeof logEntryKinds)[number];
 
+/** The checkpoint by which a worker asks for another event of this name, and the name under which that event is stored. */
+export const reopenedEventName = (name: string, round: number): string => `lanemq:reopened:${round}:${name}`;
+
 /** An entry to append. */
 export interface NewLogEntry {
   /** At most 255 bytes. Of entries with the same kind and name, only the first is stored. */

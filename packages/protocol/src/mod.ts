@@ -202,6 +202,7 @@ export {
   type LogPage,
   logEntryKinds,
   type NewLogEntry,
+  reopenedEventName,
 } from './logs.ts';
 export type {
   ConsumptionMode,

@@ -98,11 +98,11 @@ def built(release: str) -> Path:
 
 
 @contextlib.contextmanager
-def broker_at(time: str, root: Path, data: Path) -> Iterator[str]:
+def broker_at(time: str, root: Path, data: Path, day: int = 1) -> Iterator[str]:
     """Yields the URL of a broker whose clock starts at a time of the fixtures' day, just after a boot."""
     clock = data.with_name("clock.cjs")
     clock.write_text(
-        f"const {{ now }} = Date, shift = Date.parse('2026-06-01T{time}Z') - now();"
+        f"const {{ now }} = Date, shift = Date.parse('2026-06-{day:02}T{time}Z') - now();"
         "Date.now = () => now() + shift; require('os').uptime = process.uptime;"
     )
     command = ["node", "--require", clock, root / "packages/broker/bin/lanemq.js", "serve", "--data", data]

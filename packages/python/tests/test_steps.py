@@ -326,7 +326,7 @@ def test_waits_end_by_the_brokers_clock_and_hold_only_their_lane(lanemq, app, ca
 
     def test():
         assert refs[3].result(60) and refs[0].result(60)
-        until(lambda: len(entries(refs[1], "checkpoint")) == 3)
+        until(lambda: "wait:go" in [entry["name"] for entry in entries(refs[1], "checkpoint")])
         assert not refs[2].status().final
         refs[1].send("go")
         assert began + 0.3 < refs[1].result(60) <= refs[2].result(60)

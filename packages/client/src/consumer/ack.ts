@@ -45,6 +45,8 @@ export interface AckContext {
   readonly suspend?: boolean;
   /** With `suspend`: a number of entries from outside, counting those that the log has already. */
   readonly untilEvents?: number | undefined;
+  /** With `suspend`: JSON of at most 4 KiB, which `status()` shows during the wait. */
+  readonly waitsFor?: unknown;
   /** With `completed`: JSON of at most 64 KiB, which `status()` shows. If it cannot be stored, that is logged. */
   readonly result?: unknown;
   /** How long the result is kept, such as `'10m'`. Default `'1h'`. */
@@ -186,7 +188,7 @@ export function ackItems(
   log: Log,
   messages: readonly Ackable[],
   status: AckStatus | boolean,
-  { error, delayMs, retryLimit, unhandled, suspend, untilEvents, result, resultTtl }: AckContext,
+  { error, delayMs, retryLimit, unhandled, suspend, untilEvents, waitsFor, result, resultTtl }: AckContext,
 ): OutgoingAck[] {
   const settings = resultSettings(resultTtl === undefined ? {} : { ttl: resultTtl });
   const items = messages.map((message) => {
@@ -196,7 +198,12 @@ export function ackItems(
       (message._error ?? error) as string | undefined,
     );
     if (suspend && item.status === 'retry')
-      return { ...item, suspend, ...(untilEvents !== undefined && { untilEvents }) };
+      return {
+        ...item,
+        suspend,
+        ...(untilEvents !== undefined && { untilEvents }),
+        ...(waitsFor !== undefined && { waitsFor }),
+      };
     if (retryLimit !== undefined && item.status === 'failed') return { ...item, retryLimit };
     if (unhandled && item.status === 'retry') return { ...item, unhandled };
     return item.status === 'completed' ? withResult(log, item, message._result ?? result, settings) : item;

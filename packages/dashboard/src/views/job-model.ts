@@ -74,8 +74,10 @@ function addCheckpoint(job: Job, entry: LogEntry): void {
 function addEvent(job: Job, { name, at, outside, value }: LogEntry): void {
   const [, outcome, id, index] = /^lanemq:(succeeded|failed):(\w+):(\d+)$/.exec(name) ?? [];
   if (outcome === undefined) {
+    const [, corrected] = /^lanemq:reopened:\d+:(.+)/s.exec(name) ?? [];
+    if (corrected !== undefined && !outside) return;
     const fields = outside ? { kind: 'event', value: cutJson(value) } : { kind: 'timeout' };
-    job.rows.set(`wait:${name}`, { name, at, ...fields });
+    job.rows.set(`wait:${corrected ?? name}`, { name: corrected ?? name, at, ...fields });
     return;
   }
   // A child that has failed can still succeed, after a redrive.

@@ -107,7 +107,7 @@ export class Gather {
   /**
    * Resolves once every child has been enqueued, by this run or an earlier one.
    *
-   * @param isCaught an earlier run has caught the gather's failure and gone on, so a redrive must not repair it
+   * @param caught the failures after which an earlier run has gone on, so that a redrive must not repair them
    */
   static async start(
     log: JobLog,
@@ -115,7 +115,7 @@ export class Gather {
     name: string,
     jobs: readonly PreparedJob[],
     timeoutMs: number,
-    isCaught = false,
+    caught?: readonly Ending[],
   ): Promise<Gather> {
     const held = log.get(`gather:${name}`) === undefined ? heldLanes(parent) : [];
     const hash = createHash('sha256');
@@ -136,7 +136,8 @@ export class Gather {
     const { at, value } = await log.store(`gather:${name}`, first);
     const plan = value as Plan;
     const gather = new Gather(log, name, jobs, plan, Date.parse(at));
-    const isDecided = isCaught || log.get(`ended:${name}`) !== undefined;
+    for (const ending of caught ?? []) if (ending[1] !== 'succeeded') gather.#endings.set(ending[0], ending);
+    const isDecided = caught !== undefined || log.get(`ended:${name}`) !== undefined;
     // Release 0.7 did not store that a gather had returned.
     const hasEnded = isDecided || (plan.redriven === undefined && gather.#unfinished().length === 0);
     if (plan.count !== jobs.length || (!hasEnded && (plan.js ?? js) !== js)) {
@@ -162,6 +163,15 @@ export class Gather {
     const endMs = Math.min(timeoutAtMs, nowMs + Math.min(pollMs, pollMsMax, (forgetSeconds * 1000) / 4));
     const notices = unfinished.filter((index) => this.#notifies(index)).length;
     return { endMs, ...(notices > 0 && { untilEvents: events + notices }) };
+  }
+
+  /** When the last child ended, as far as the notices tell. */
+  get endedMs(): number {
+    return this.#jobs.reduce((last, _, index) => {
+      const kind = this.#endingOf(index)?.[1] === 'succeeded' ? 'succeeded' : 'failed';
+      const notice = this.#log.get(noticeName(kind, `${this.#plan.id}:${index}`), 'event');
+      return Math.max(last, notice === undefined ? this.#log.nowMs : Date.parse(notice.at));
+    }, this.#startMs);
   }
 
   async results(returnsOutcomes: boolean): Promise<unknown[]> {

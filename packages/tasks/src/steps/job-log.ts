@@ -1,11 +1,12 @@
 /** The log of a leased job: the entries that it has, appends to it, and the broker's clock. */
 import { type LaneClient, LaneError, type MessageName } from '@lanemq/client';
-import type { LogEntry, NewLogEntry } from '@lanemq/protocol';
+import type { LogEntry, LogPage, NewLogEntry } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
 import { throughOutage } from '../tasks/outage.ts';
 import { Output, type OutputEntry } from '../tasks/output.ts';
 import { isLaneError } from '../values/classes.ts';
 import type { JobRun } from './job-run.ts';
+import { emptyLog, keepLog, takeLog } from './log-cache.ts';
 
 export type Entry = Pick<LogEntry, 'at' | 'outside' | 'value'>;
 
@@ -46,19 +47,32 @@ export class JobLog {
 
   /** Reads what earlier runs have stored, once. */
   load(): Promise<void> {
-    this.#loaded ??= this.#job.message.hasLog || this.#job.hasRunInChild ? this.#read(true) : this.#reading;
+    this.#loaded ??= this.#job.message.hasLog || this.#job.hasRunInChild ? this.#readAll() : this.#reading;
     return this.#loaded;
   }
 
   /** Reads the entries that have been added since the last read. */
   refresh(): Promise<void> {
-    const read = (): Promise<void> => this.#read(false);
+    const read = (): Promise<void> => this.#readNew();
     this.#reading = this.#reading.then(read, read);
     return this.#reading;
   }
 
   get(name: string, kind: LogEntry['kind'] = 'checkpoint'): Entry | undefined {
     return this.#entries.get(`${kind} ${name}`);
+  }
+
+  /** With their names, in the order of the log. */
+  checkpoints(): [string, Entry][] {
+    const prefix = 'checkpoint ';
+    return [...this.#entries].flatMap(([key, entry]) =>
+      key.startsWith(prefix) ? [[key.slice(prefix.length), entry]] : [],
+    );
+  }
+
+  /** Frees the cached entries of a job that will not run again. */
+  forget(): void {
+    takeLog(this.name.id);
   }
 
   /** Returns the entry of this name: the existing one, or else a new one with `value`. */
@@ -101,22 +115,47 @@ export class JobLog {
     });
   }
 
-  async #read(isFirst: boolean): Promise<void> {
+  async #readAll(): Promise<void> {
+    let log = takeLog(this.name.id);
     for (;;) {
-      const page = await this.throughOutage(() => this.client.jobs.readLog(this.name, { from: this.#next }));
+      const page = await this.#readPage(log.next);
       // Running the steps again would repeat their effects.
-      if (page.logId === null && isFirst && this.#job.message.hasLog)
-        throw new Error('the log of the job has been deleted');
-      this.#clock = { brokerTime: page.now, localMs: performance.now() };
-      for (const entry of page.entries) {
-        if (entry.kind !== 'output') this.#entries.set(`${entry.kind} ${entry.name}`, entry);
-        else if (isFirst) this.output.add(entry.value as OutputEntry);
+      if (page.logId === null && this.#job.message.hasLog) throw new Error('the log of the job has been deleted');
+      if (log.next > 0 && (page.logId !== log.logId || page.length < log.next)) {
+        log = emptyLog();
+        continue;
       }
-      this.#next = page.next;
+      const text = JSON.stringify(page.entries);
+      Object.assign(log, { logId: page.logId, next: page.next, size: log.size + text.length });
+      log.pages.push(text);
       if (page.next < page.length) continue;
-      this.length = Math.max(this.length, page.length);
-      this.events = page.events;
+      const entries = log.pages.flatMap((each): LogEntry[] => JSON.parse(each));
+      for (const { kind, value } of entries) if (kind === 'output') this.output.add(value as OutputEntry);
+      this.#add({ ...page, entries });
+      keepLog(this.name.id, log);
       return;
     }
+  }
+
+  async #readNew(): Promise<void> {
+    for (;;) {
+      const page = await this.#readPage(this.#next);
+      this.#add(page);
+      if (page.next >= page.length) return;
+    }
+  }
+
+  async #readPage(from: number): Promise<LogPage> {
+    const page = await this.throughOutage(() => this.client.jobs.readLog(this.name, { from }));
+    this.#clock = { brokerTime: page.now, localMs: performance.now() };
+    return page;
+  }
+
+  #add({ entries, next, length, events }: LogPage): void {
+    for (const entry of entries) if (entry.kind !== 'output') this.#entries.set(`${entry.kind} ${entry.name}`, entry);
+    this.#next = next;
+    if (next < length) return;
+    this.length = Math.max(this.length, length);
+    this.events = events;
   }
 }

@@ -77,11 +77,13 @@ export class OutputWriter {
     if (this.#steps.delete(step)) this.#add({ step, keep: 0 });
   }
 
-  /** For a run that has succeeded: voids what only earlier runs wrote, outside steps or in a step that never finished. */
+  /** For a run that has succeeded: voids what only earlier runs wrote, outside steps or in a step that never ended. */
   async finish(): Promise<void> {
     await this.#log.load();
     await this.flush();
     if (this.#readEarlier().splice(this.#repeated).length > 0) this.#unsent.push({ step: null, keep: this.#repeated });
+    for (const [key, { value }] of this.#log.checkpoints())
+      if (key.startsWith('failed:')) this.#startedSteps.add(Object(value).name);
     for (const step of this.#steps) {
       if (step === null || this.#startedSteps.has(step) || this.#log.get(`step:${step}`) !== undefined) continue;
       this.#unsent.push({ step, keep: 0 });

@@ -2,7 +2,7 @@
 import type { LaneClient } from '@lanemq/client';
 import { defaultGroup } from '../tasks/job-format.ts';
 import type { Job } from '../tasks/task.ts';
-import type { Wait } from './step-runner.ts';
+import type { Wait } from './waits.ts';
 
 /** Waits that end this close together are skipped together. */
 const togetherMs = 1000;

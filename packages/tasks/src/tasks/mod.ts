@@ -18,7 +18,7 @@ export { JobRef } from './job-ref.ts';
 export type { OutboxConnection } from './outbox.ts';
 export type { OutputUpdate } from './output.ts';
 export { type CronOptions, type Limits, Queue, type QueueOptions } from './queue.ts';
-export type { ChildOutcome, GatherOptions, Steps } from './steps.ts';
+export type { ChildOutcome, GatherOptions, Steps, WaitOptions } from './steps.ts';
 export {
   type EnqueueOptions,
   type Failure,

@@ -18,7 +18,12 @@ export type ChildOutcome<Result = unknown> = {
 export type Child<Result = unknown> = PreparedJob<Result> | PromiseLike<PreparedJob<Result>>;
 type ResultOf<Job> = Job extends Child<infer Result> ? Result : never;
 
-export interface GatherOptions {
+export interface WaitOptions {
+  /** Withdraws the wait, which then throws the signal's reason. The children of a `gather` go on. */
+  readonly signal?: AbortSignal;
+}
+
+export interface GatherOptions extends WaitOptions {
   /** Unfinished children are then cancelled. Default: 30 days. */
   readonly timeout?: Duration;
 }
@@ -38,11 +43,11 @@ export interface Steps {
   /** An idempotency key for an outside API, which is the same in every run of this job. */
   stepKey(name: string): string;
   /** Waits without a worker. The end is fixed on the first run. */
-  sleep(name: string, until: Duration | Date): Promise<void>;
+  sleep(name: string, until: Duration | Date, options?: WaitOptions): Promise<void>;
   /** Waits without a worker for the value of `ref.send(name, value)`. Throws `EventTimeout`. */
   waitFor<Value = unknown>(
     name: string,
-    options: { readonly timeout: Duration; readonly schema?: StandardSchema<unknown, Value> },
+    options: WaitOptions & { readonly timeout: Duration; readonly schema?: StandardSchema<unknown, Value> },
   ): Promise<Value>;
   /** Enqueues the jobs once, and waits without a worker until all have ended. Throws `ChildrenFailed`. */
   gather<const Jobs extends readonly Child[]>(

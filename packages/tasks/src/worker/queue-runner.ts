@@ -197,9 +197,9 @@ export class QueueRunner {
     lease: HandlerContext,
     metrics: TaskMetrics,
   ): Promise<undefined> {
-    const { delayMs, untilEvents, waits } = suspension;
+    const { delayMs, untilEvents, waits, waitsFor } = suspension;
     this.#context.waitingJobs?.add(message, waits);
-    await this.#nack(message, { status: 'retry', suspend: true, delayMs, untilEvents }, lease);
+    await this.#nack(message, { status: 'retry', suspend: true, delayMs, untilEvents, waitsFor }, lease);
     metrics.runs.suspended += 1;
     this.#context.onRun(this, 'suspended', null);
     return undefined;

@@ -126,8 +126,10 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
       Promise.resolve(current.run({ job, steps: noSteps }, handler, args, job)).then(resolve, reject);
     });
   } catch (cause) {
+    job.steps?.noteFailure(cause);
     // A job whose output is incomplete must not be suspended, but another failure comes first.
     await job.end(false)?.catch((error: unknown) => (cause instanceof Suspended ? Promise.reject(error) : null));
+    job.steps?.throwIfMisused();
     if (cause instanceof Suspended) job.suspension = job.steps?.suspension ?? null;
     const reason = job.interruption?.reason;
     throw reason instanceof TimeoutError && cause !== reason ? new TimeoutError(reason.message, { cause }) : cause;
@@ -135,6 +137,7 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
   const hasStopped = job.interruption?.reason instanceof TimeoutError || job.mayHaveStopped;
   const ending = job.end(!hasStopped);
   if (ending !== undefined) await ending;
+  job.steps?.throwIfMisused();
   if (hasStopped) job.throwIfInterrupted();
   return value;
 }

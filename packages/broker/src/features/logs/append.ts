@@ -1,6 +1,6 @@
 /** Appends to the logs of messages: under a lease, or from outside. */
 
-import { limits } from '@lanemq/protocol';
+import { limits, reopenedEventName } from '@lanemq/protocol';
 import { logEntryHeaderBytes, utf8BytesMax, writeUtf8 } from '../../codec/mod.ts';
 import {
   defaultGroup,
@@ -95,6 +95,16 @@ function limitRefusal({ state, context, host }: Session, row: number, entries: r
   );
 }
 
+/** A worker that cannot use an event reopens its name with a checkpoint. The next event takes the name of that checkpoint. */
+function openName(names: ReadonlySet<string>, sent: string): string {
+  for (let name = sent, round = 1; ; round += 1) {
+    const next = reopenedEventName(sent, round);
+    if (!names.has(keyOf({ kind: 'event', name })) || !names.has(keyOf({ kind: 'checkpoint', name: next })))
+      return name;
+    name = next;
+  }
+}
+
 /** @param closed refuses entries that the log does not have yet */
 function append(
   session: Session,
@@ -113,7 +123,8 @@ function append(
   const added = new Set<string>();
   const entries: LogEntry[] = [];
   const stored: boolean[] = [];
-  for (const { kind, name, text } of sent) {
+  for (const { kind, name: sentName, text } of sent) {
+    const name = isOutside ? openName(names, sentName) : sentName;
     const key = keyOf({ kind, name });
     stored.push(!names.has(key) && !added.has(key));
     if (!stored.at(-1)) continue;

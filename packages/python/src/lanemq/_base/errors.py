@@ -68,6 +68,7 @@ class Wait(NamedTuple):
     wake_at: float
     """By the monotonic clock. A gather wakes before its end, to look at its children."""
     until_events: int | None
+    is_awaited: bool = True
 
 
 class Suspended(BaseException):

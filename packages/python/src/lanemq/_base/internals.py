@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextvars import Context, ContextVar
 from types import FrameType
 from typing import Any, ParamSpec, cast
@@ -19,6 +19,7 @@ P = ParamSpec("P")
 
 _GATHER_CALLBACK = "gather.<locals>._done_callback"
 _SHIELD_CALLBACK = "shield.<locals>._inner_done_callback"
+_WAIT_CALLBACK = "_wait.<locals>._on_completion"
 _ANYIO = "anyio._backends._asyncio"
 
 
@@ -55,6 +56,46 @@ def is_left_over(task: asyncio.Task[Any]) -> bool:
         elif isinstance(getattr(callback, "__self__", None), asyncio.Task):
             return False
     return has_outlived_gather
+
+
+def _waiters(future: asyncio.Future[Any]) -> Iterator[asyncio.Future[Any] | None]:
+    """The tasks and futures that wait for this one, and None for each callback that is not known."""
+    for callback, _ in cast(Any, future)._callbacks or ():
+        name, owner = getattr(callback, "__qualname__", None), getattr(callback, "__self__", None)
+        if name in (_GATHER_CALLBACK, _SHIELD_CALLBACK, _WAIT_CALLBACK):
+            cells = dict(zip(callback.__code__.co_freevars, callback.__closure__, strict=True))
+            yield cells["waiter" if name == _WAIT_CALLBACK else "outer"].cell_contents
+        elif isinstance(owner, asyncio.TaskGroup):
+            if cast(Any, owner)._exiting:
+                yield cast(Any, owner)._parent_task
+        elif not isinstance(owner, set | list):
+            yield owner if isinstance(owner, asyncio.Task) else None
+
+
+def _all_waiters(task: asyncio.Task[Any], main: object) -> list[asyncio.Future[Any] | None]:
+    found: list[asyncio.Future[Any] | None] = [task]
+    for each in found:
+        if each is not None and each is not main and not each.done():
+            found += [waiter for waiter in _waiters(each) if waiter not in found]
+    return found
+
+
+@_false_on_error
+def is_detached(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
+    """`main` does not wait for the task at present, not even through other tasks."""
+    return not any(each is None or each is main for each in _all_waiters(task, main))
+
+
+@_false_on_error
+def raise_in_waiters(task: asyncio.Task[Any], main: asyncio.Task[Any] | None, error: BaseException) -> bool:
+    """For a task that is about to raise `error`: `asyncio.wait` and `gather` raise it too, and return no result."""
+    for each in _all_waiters(task, main):
+        if each is not None and each is not main and not each.done():
+            # Otherwise asyncio logs that nothing has retrieved the error.
+            each.add_done_callback(lambda done: done.cancelled() or done.exception())
+            if not isinstance(each, asyncio.Task):
+                each.set_exception(error)
+    return True
 
 
 @_false_on_error

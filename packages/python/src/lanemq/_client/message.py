@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import json
 import time
 import traceback
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any, Literal, TypeAlias
 
 from .._base import orm
@@ -31,6 +33,8 @@ RESULT_BYTES_MAX = 64 * 1024
 """What every queue and broker stores. A worker's heartbeat may tell it a higher limit."""
 THREAD_POLL_SECONDS = 0.02
 _PROGRESS_BYTES_MAX = 8 * 1024
+_LISTED_WAITS_MAX = 10
+_WAITS_BYTES_MAX = 4000
 _ERROR_BYTES_MAX = 4096
 _DELAY_SECONDS_MAX = 366 * 86_400
 
@@ -197,12 +201,24 @@ class Ack:
         if self.is_unhandled:
             item["unhandled"] = True
         if self.waits:
-            item["suspend"] = True
+            item["suspend"], item["waitsFor"] = True, _waits_for(self.waits)
             if counts := [wait.until_events for wait in self.waits if wait.until_events is not None]:
                 item["untilEvents"] = min(counts)
         if self.result is not None:
             item["resultTtlSeconds"] = result_ttl or wire["resultTtlSeconds"]
         return with_field(item, "result", self.result)
+
+
+def _waits_for(waits: Sequence[Wait]) -> list[dict[str, str]]:
+    listed = []
+    for wait in [wait for wait in waits if wait.is_awaited][:_LISTED_WAITS_MAX]:
+        listed.append({"kind": "children" if wait.kind == "gather" else wait.kind, "name": wait.name})
+        with contextlib.suppress(ValueError, OverflowError, OSError):
+            until = datetime.fromtimestamp(wait.ends_at, UTC).isoformat(timespec="milliseconds")
+            listed[-1]["until"] = until.replace("+00:00", "Z")
+    while len(json.dumps(listed)) > _WAITS_BYTES_MAX:
+        listed.pop()
+    return listed
 
 
 def leaves(error: BaseException) -> list[BaseException]:

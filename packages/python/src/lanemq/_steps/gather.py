@@ -41,6 +41,7 @@ from .parents import (
     read_log_end,
     read_statuses,
 )
+from .waits import Over
 from .watches import Child, JobName, batches, delete_watches, put_watches, unless_refused
 
 R_co = TypeVar("R_co", covariant=True)
@@ -111,8 +112,8 @@ class Gather:
         self._voids = 0
         """The repairable outcomes in so many checkpoints are void."""
 
-    async def check(self, milliseconds: int, *, return_outcomes: bool, is_caught: bool = False) -> list[Any] | Wait:
-        """`is_caught`: an earlier run has caught the gather's failure and gone on, so a redrive must not repair it."""
+    async def check(self, milliseconds: int, caught: list[Any] | None, *, return_outcomes: bool) -> Wait | Over:
+        """`caught`: the failures after which an earlier run has gone on, so that a redrive must not repair them."""
         is_redriven = bool(self._parent._wire.get("redriven"))
         log, count, digest = self._log, len(self._jobs), self._digest()
         entry = log.get(f"gather:{self._name}")
@@ -129,7 +130,9 @@ class Gather:
         # Counted before the statuses are read, so that a child which ends meanwhile still wakes the job.
         events = log.events
         self._read_log()
-        is_decided = is_caught or log.get(f"ended:{self._name}") is not None
+        failures = {index: (outcome, error) for index, outcome, error in caught or () if outcome != "succeeded"}
+        self._outcomes |= failures
+        is_decided = caught is not None or log.get(f"ended:{self._name}") is not None
         # Release 0.7 did not store that a gather had returned.
         has_ended = is_decided or ("redriven" not in entry.value and not self._missing())
         is_same = entry.value.get("py", digest) == digest or entry.value["py"] == self._digest(is_legacy=True)
@@ -139,7 +142,7 @@ class Gather:
                 "build them from the job's arguments and the values of its steps, or rename it"
             )
         if not self._jobs:
-            return []
+            return self._over({}, return_outcomes=return_outcomes)
         if not log.get(self._enqueued_name()):
             await self._enqueue(first_notifying, is_first_run=is_first_run)
         elif not has_ended and self._watches() is None:
@@ -161,7 +164,13 @@ class Gather:
         may_run = self._missing() or any(outcome == "timed_out" for outcome, _ in self._outcomes.values())
         if not may_run and not is_decided:
             await log.through_outage(lambda: delete_watches(log.client, self._watches() or ()))
-        return await self._results(failed | self._outcomes, return_outcomes=return_outcomes)
+        return self._over(failed | self._outcomes, return_outcomes=return_outcomes)
+
+    def _over(self, ended: dict[int, tuple[str, Any]], *, return_outcomes: bool) -> Over:
+        """The gather ended with its last child, as far as the notices tell."""
+        notices = (self._log.get(f"lanemq:{ended[index][0]}:{self._id}:{index}", "event") for index in ended)
+        ended_at = max((each.time if each else self._log.now() for each in notices), default=self._started_at)
+        return Over(ended_at, lambda: self._results(ended, return_outcomes=return_outcomes))
 
     async def _repair(self, plan: dict[str, Any], milliseconds: int) -> None:
         """Starts the timeout again. If the gather had failed, the children that ran out of time get another run."""

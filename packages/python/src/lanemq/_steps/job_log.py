@@ -20,6 +20,7 @@ from .._client.message import Message
 from .._transport.resend import in_parts, is_too_large, through_outage
 from .._transport.transport import Request
 from .._values.encoding import from_json, path
+from .log_cache import CachedLog, LogCache
 
 T = TypeVar("T")
 Kind: TypeAlias = Literal["checkpoint", "event", "output"]
@@ -70,6 +71,7 @@ class Appender:
 
     def __init__(self, client: Client) -> None:
         self.client = client
+        self.cache = LogCache()
         self._appends: deque[_Append] = deque()
         self._is_sending = False
         self._is_caller_sending = False
@@ -175,6 +177,15 @@ class JobLog:
     def get(self, name: str, kind: Kind = "checkpoint") -> LogEntry | None:
         return self._entries.get((kind, name))
 
+    def checkpoints(self) -> list[tuple[str, Any]]:
+        """Their names and values, in the order of the log."""
+        return [(name, entry.value) for (kind, name), entry in self._entries.copy().items() if kind == "checkpoint"]
+
+    def forget(self) -> None:
+        """Frees the cached entries of a job that will not run again."""
+        if self._job._wire.get("hasLog"):
+            runtime().mailbox.post(self._appender.cache.take, self._job._wire["id"])
+
     def now(self) -> float:
         """The broker's Unix time, once a read or an append has told it."""
         text, heard_at = self._clock
@@ -188,23 +199,45 @@ class JobLog:
         await self.through_outage(lambda: driver().on_io_thread(self._read(only_once=False)))
 
     async def _read(self, *, only_once: bool) -> None:
-        job = self._job
-        route = log_route(job.queue, job.partition, job._wire["id"])
         async with self._reading:
-            if only_once and self._is_loaded:
+            if not self._is_loaded:
+                await self._read_all()
                 return
-            kinds = "checkpoint,event" if self._is_loaded else "checkpoint,event,output"
-            while True:
-                request = Request("GET", f"{route}?kind={kinds}&from={self._next}", is_background=True)
-                page = await self.client._transport.send(request)
-                if page["logId"] is None and (self._is_loaded or job._wire.get("hasLog")):
-                    raise LaneError("the job's log has been deleted", "not_found")
+            while not only_once:
+                page = await self._read_page("checkpoint,event", self._next)
                 for entry in page["entries"]:
                     self._add(entry)
-                self._next, self.length, self._clock = page["next"], page["length"], (page["now"], monotonic())
+                self._next = page["next"]
                 if page["next"] >= page["length"]:
-                    break
-            self._is_loaded = True
+                    return
+
+    async def _read_all(self) -> None:
+        cache, message_id = self._appender.cache, self._job._wire["id"]
+        cached = cache.take(message_id)
+        while True:
+            page = await self._read_page("checkpoint,event,output", cached.next)
+            if cached.next and (page["logId"] != cached.log_id or page["length"] < cached.next):
+                cached = CachedLog()
+                continue
+            cached.pages.append(text := json.dumps(page["entries"], separators=(",", ":")))
+            cached.log_id, cached.next, cached.size = page["logId"], page["next"], cached.size + len(text)
+            if page["next"] >= page["length"]:
+                break
+        for text in cached.pages:
+            for entry in json.loads(text):
+                self._add(entry)
+        self._next, self._is_loaded = cached.next, True
+        cache.keep(message_id, cached)
+
+    async def _read_page(self, kinds: str, start: int) -> dict[str, Any]:
+        job = self._job
+        route = log_route(job.queue, job.partition, job._wire["id"])
+        request = Request("GET", f"{route}?kind={kinds}&from={start}", is_background=True)
+        page: dict[str, Any] = await self.client._transport.send(request)
+        if page["logId"] is None and (self._is_loaded or job._wire.get("hasLog")):
+            raise LaneError("the job's log has been deleted", "not_found")
+        self.length, self._clock = page["length"], (page["now"], monotonic())
+        return page
 
     def _add(self, entry: dict[str, Any]) -> None:
         value, is_outside = entry["value"], entry.get("outside", False)

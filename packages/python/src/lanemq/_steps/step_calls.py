@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import functools
 import hashlib
 import math
 import threading
@@ -13,13 +12,14 @@ from typing import Any, Literal, ParamSpec, TypeAlias, TypeVar, overload
 
 from .._base.drivers import is_in_event_loop, run_blocking
 from .._base.durations import Duration, seconds, timing
-from .._base.errors import DeadLetter
+from .._base.errors import DeadLetter, Wait
 from .._client.message import Message
 from .._values.conversion import converter_for
 from .gather import ChildJob, ChildOutcome, Gather
 from .job_log import Appender, JobLog
 from .output_writer import OutputWriter, Writer
 from .step_runner import Steps, check_name
+from .waits import Over, check_event, check_sleep
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -116,30 +116,61 @@ class StepCalls(Message):
     def _steps(self) -> Steps:
         if self._started_steps is None:
             with _creating:
-                self._started_steps = self._started_steps or Steps(self, self._appender, self._create_writer)
+                self._started_steps = self._started_steps or Steps(
+                    self, self._appender, self._create_writer, lambda: self._main_task
+                )
         return self._started_steps
 
     def _create_writer(self, log: JobLog) -> Writer:
         return OutputWriter(log)
 
     def _sleep(self, name: str, duration: Duration | None, until: datetime | None) -> Async[None]:
-        if duration is not None and until is None:
-            return self._steps.sleep(name, {"ms": _milliseconds(name, duration)})
-        if duration is not None or not isinstance(until, datetime) or until.utcoffset() is None:
-            raise DeadLetter(f"the sleep {name!r} needs either a duration, or `until` as a datetime with a time zone")
-        return self._steps.sleep(name, {"until": timing(until)["dueAt"]})
+        def length() -> dict[str, int]:
+            if duration is not None and until is None:
+                return {"ms": self._milliseconds(name, duration)}
+            if duration is not None or not isinstance(until, datetime) or until.utcoffset() is None:
+                needs = "either a duration, or `until` as a datetime with a time zone"
+                raise self._steps.misused(f"the sleep {name!r} needs {needs}")
+            return {"until": timing(until)["dueAt"]}
+
+        return self._steps.wait(name, lambda _: check_sleep(self._steps.log, name, length))
 
     def _wait_for(self, name: str, kind: Any, timeout: Duration) -> Async[Any]:
-        return self._steps.wait_for(name, converter_for(kind), _milliseconds(name, timeout))
+        def length() -> dict[str, int]:
+            return {"ms": self._milliseconds(name, timeout)}
+
+        converter = converter_for(kind)
+        return self._steps.wait(name, lambda _: check_event(self._steps.log, name, length, converter))
+
+    def _milliseconds(self, name: str, duration: Duration, stored: int | None = None) -> int:
+        """A duration that is computed from a time in the past counts as zero."""
+        try:
+            return math.ceil(seconds(duration, clamp=True) * 1000)
+        except (TypeError, ValueError) as error:
+            if stored is not None:
+                return stored
+            raise self._steps.misused(f"the wait {name!r} needs a duration: {error}") from None
+
+    def _check_form(self, call: str, *, is_async: bool) -> None:
+        """Otherwise a plain `def` would skip the call without a sign, and a coroutine would block its loop."""
+        if is_async and not is_in_event_loop():
+            raise self._steps.misused(f"job.{call} is for coroutines: in a plain def, call job.sync.{call}")
+        if not is_async and is_in_event_loop():
+            raise self._steps.misused(f"job.sync.{call} would block the event loop: in a coroutine, await job.{call}")
 
     def _gather(
         self, name: str, jobs: Iterable[ChildJob[Any]], timeout: Duration, return_outcomes: bool
     ) -> Async[list[Any]]:
-        jobs, milliseconds = list(jobs), _milliseconds(name, timeout)
+        jobs, log = list(jobs), self._steps.log
         if not all(isinstance(job, ChildJob) for job in jobs):
-            raise DeadLetter(f"gather {name!r} takes the jobs that `task.prepare(...)` returns")
-        gather = functools.partial(Gather, self, self._steps.log, name, jobs)
-        return self._steps.wait(name, lambda: gather().check(milliseconds, return_outcomes=return_outcomes))
+            raise self._steps.misused(f"gather {name!r} takes the jobs that `task.prepare(...)` returns")
+
+        def check(failed: list[Any] | None) -> Awaitable[Wait | Over]:
+            plan = log.get(f"gather:{name}")
+            milliseconds = self._milliseconds(name, timeout, plan.value["ms"] if plan else None)
+            return Gather(self, log, name, jobs).check(milliseconds, failed, return_outcomes=return_outcomes)
+
+        return self._steps.wait(name, check)
 
     def _run_to_end(self, call: Callable[[], Any]) -> Any:
         """Calls the task, and then ends its steps. For a coroutine, it returns one that does."""
@@ -183,12 +214,13 @@ class StepCalls(Message):
             await self._started_steps.flush()
 
     def _check_awaitable(self, call: str) -> None:
-        _check_form(call, is_async=True)
+        self._check_form(call, is_async=True)
         if not self._has_begun or (self._has_ended and asyncio.current_task() is self._main_task):
             raise DeadLetter(f"a hook cannot await job.{call}: call it in the task")
 
     async def _before_own_ack(self) -> None:
         if self._started_steps is not None:
+            self._started_steps.raise_if_misused()
             self._started_steps.raise_if_suspended()
             await self._started_steps.flush()
         await super()._before_own_ack()
@@ -206,11 +238,11 @@ class SyncSteps:
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
 
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        _check_form("step", is_async=False)
+        self._job._check_form("step", is_async=False)
         return run_blocking(self._job._steps.step(name, function, args, kwargs))
 
     def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> None:
-        _check_form("sleep", is_async=False)
+        self._job._check_form("sleep", is_async=False)
         run_blocking(self._job._sleep(name, duration, until))
 
     @overload
@@ -219,7 +251,7 @@ class SyncSteps:
     def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Any: ...
 
     def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Any:
-        _check_form("wait_for", is_async=False)
+        self._job._check_form("wait_for", is_async=False)
         return run_blocking(self._job._wait_for(name, type, timeout))
 
     @overload
@@ -244,21 +276,5 @@ class SyncSteps:
         timeout: Duration = _GATHER_TIMEOUT,
         return_outcomes: bool = False,
     ) -> list[Any]:
-        _check_form("gather", is_async=False)
+        self._job._check_form("gather", is_async=False)
         return run_blocking(self._job._gather(name, jobs, timeout, return_outcomes))
-
-
-def _check_form(call: str, *, is_async: bool) -> None:
-    """Otherwise a plain `def` would skip the call without a sign, and a coroutine would block its loop."""
-    if is_async and not is_in_event_loop():
-        raise DeadLetter(f"job.{call} is for coroutines: in a plain def, call job.sync.{call}")
-    if not is_async and is_in_event_loop():
-        raise DeadLetter(f"job.sync.{call} would block the event loop: in a coroutine, await job.{call}")
-
-
-def _milliseconds(name: str, duration: Duration) -> int:
-    """A duration that is computed from a time in the past counts as zero."""
-    try:
-        return math.ceil(seconds(duration, clamp=True) * 1000)
-    except (TypeError, ValueError) as error:
-        raise DeadLetter(f"the wait {name!r} needs a duration: {error}") from None

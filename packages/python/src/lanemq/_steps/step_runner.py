@@ -18,29 +18,34 @@ from pydantic import ValidationError
 
 from .._base import orm
 from .._base.clock import monotonic
-from .._base.drivers import BlockingDriver, driver, is_in_event_loop
+from .._base.drivers import BlockingDriver, driver
 from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, Suspended, Wait
+from .._base.internals import is_detached, raise_in_waiters
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.parts import loaded
-from .job_log import VALUE_BYTES_MAX, Appender, JobLog
+from .caught_errors import CaughtErrors
+from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
+from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
 from .output_writer import CHUNK_BYTES_MAX, Writer
+from .step_output import StepOutput
+from .stored_error import restored_error
+from .waits import Over
 
 T = TypeVar("T")
 
 _NAME_BYTES_MAX = 200
 _THREADS_MAX = 256
-# Before a job suspends, its other branches get this many turns of the loop, or this time, to reach their next call.
-_SETTLE_TURNS = 20
-_SETTLE_SECONDS = 0.005
 # A branch whose step has failed gets this time to clean up and raise the error.
 _UNWIND_SECONDS = 1.0
 # While steps are running, a wait reads the log at this interval.
 _WATCH_SECONDS = 0.5
+# A wait that nothing awaits checks at this interval whether that has changed.
+_DETACHED_SECONDS = 0.05
 
 
-def check_name(name: str, error: type[Exception] = DeadLetter) -> None:
+def check_name(name: str, error: Callable[[str], Exception] = DeadLetter) -> None:
     try:
         if isinstance(name, str) and 0 < len(name.encode()) <= _NAME_BYTES_MAX and not name.startswith("lanemq:"):
             return
@@ -56,6 +61,8 @@ class _Step:
     outer: _Step | None
     is_running: bool = True
     has_failed: bool = False
+    is_misused: bool = False
+    adopted: list[str] = field(default_factory=list)
     inner_names: list[str] = field(default_factory=list)
 
 
@@ -65,8 +72,14 @@ _current_step: contextvars.ContextVar[_Step | None] = contextvars.ContextVar("la
 class Steps:
     """The job's coroutines and threads share it. It waits only through `driver()`, so each call has both forms."""
 
-    def __init__(self, job: Message, appender: Appender, create_writer: Callable[[JobLog], Writer]) -> None:
-        self._create_writer = create_writer
+    def __init__(
+        self,
+        job: Message,
+        appender: Appender,
+        create_writer: Callable[[JobLog], Writer],
+        main_task: Callable[[], asyncio.Task[Any] | None],
+    ) -> None:
+        self._main_task = main_task
         self.log = JobLog(job, appender)
         self._job = job
         self._lock = threading.Lock()
@@ -76,35 +89,48 @@ class Steps:
         """The calls in progress, apart from waits that are blocked."""
         self._finished = 0
         self._on_idle: list[Callable[[], None]] = []
-        self._waits: dict[str, Wait] = {}
+        self._waits: dict[Call, Wait] = {}
         self._errors: list[Exception] = []
         """Those of the steps that have failed."""
         self._unwinding: set[asyncio.Task[Any]] = set()
         """The asyncio tasks whose last call was such a step."""
         self._is_suspended = False
         self._is_ending = False
-        self._output: Writer | None = None
-        self._steps_with_output: set[str | None] = set()
+        self._output = StepOutput(self.log, create_writer)
+        self._endings = Endings(self.log)
+        self._caught = CaughtErrors(self.log, self._endings)
+        self._branches: set[object] = set()
+        """The asyncio tasks and threads that have made calls outside steps."""
+        self._misuse: DeadLetter | None = None
+        self._refresh_at = monotonic() + _WATCH_SECONDS
 
     # Steps and output
 
     async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any) -> Any:
         converter, call = converter_of(function), functools.partial(function, *args, **kwargs)
         step = _Step(self, name, self._running_step())
-        self._begin(name, step.outer)
+
+        async def run(ending: Call) -> LogEntry:
+            if entry := self.log.get(f"step:{name}"):
+                return entry
+            self._endings.reopen(ending)
+            await self._caught.store()
+            value = self._recovered(name, converter, call) or await self._run(step, call, converter)
+            await self.flush()
+            fields = self._endings.number(ending) | ({"adopted": step.adopted} if step.adopted else {})
+            entry = await self.log.put(f"step:{name}", b"%s,%s" % (value[:-1], to_json(fields)[1:]))
+            ending.is_stored = True
+            return entry
+
+        ending = self._begin(name, step.outer, is_wait=False)
         try:
-            await self.log.load()
-            entry = self.log.get(f"step:{name}")
-            if entry is None:
-                value = self._recovered(name, converter, call) or await self._run(step, call, converter)
-                await self.flush()
-                entry = await self.log.put(f"step:{name}", value)
+            entry = await self._in_turn(ending, run)
         except BaseException as error:
             step.has_failed = True
             self._names.difference_update([name, *step.inner_names])
             if isinstance(error, Exception):
                 self._errors.append(error)
-                if task := _current_task():
+                if not ending.is_replayed and (task := current_task()):
                     self._unwinding.add(task)
             raise
         finally:
@@ -130,16 +156,17 @@ class Steps:
     async def _run(self, step: _Step, call: functools.partial[Any], converter: Converter) -> bytes:
         """Returns the value of the step's checkpoint."""
         self._job._raise_if_stopped()
-        if self.log.earlier_output.pop(step.name, None) or step.name in self._steps_with_output:
-            self._writer().add(step.name, None)
+        self._output.start(step.name)
         token, began_at = _current_step.set(step), monotonic()
         try:
             with self.log.client._step_span(step.name):
                 value = await _call(step.name, call)
         finally:
-            step.is_running = False
+            step.is_running, step.adopted = False, self._output.stop(step.name)
             _current_step.reset(token)
         milliseconds = round((monotonic() - began_at) * 1000)
+        if step.is_misused:
+            self.raise_if_misused()
         # A function that has noticed the interruption may have returned early.
         if self._job._has_seen_stop:
             self._job._raise_if_stopped()
@@ -174,18 +201,15 @@ class Steps:
         except ValueError as error:
             raise DeadLetter(f"a chunk of output must be JSON of under 1 MiB: {error}") from error
         step = self._running_step()
-        name = None if step is None else step.name
-        self._steps_with_output.add(name)
-        self._writer().add(name, text)
+        is_stray = step is None and current_branch() not in self._branches and self._is_detached(default=True)
+        self._output.write(None if step is None else step.name, text, is_stray=is_stray)
 
     async def flush(self) -> None:
-        if self._output is not None:
-            await self._output.flush()
+        await self._output.flush()
 
-    def _writer(self) -> Writer:
-        with self._lock:
-            self._output = self._output or self._create_writer(self.log)
-            return self._output
+    def _is_detached(self, *, default: bool) -> bool:
+        task = current_task()
+        return default if task is None else is_detached(task, self._main_task())
 
     def _running_step(self) -> _Step | None:
         """An asyncio task can outlive the step that created it."""
@@ -196,90 +220,86 @@ class Steps:
 
     # Waits
 
-    async def sleep(self, name: str, length: dict[str, int]) -> None:
-        async def check() -> Wait | None:
-            entry = await self.log.put(f"sleep:{name}", to_json(length))
-            ends_at = entry.value["until"] / 1000 if "until" in entry.value else entry.time + entry.value["ms"] / 1000
-            return self._unless_over("sleep", name, ends_at, None)
+    async def wait(self, name: str, check: Callable[[list[Any] | None], Awaitable[Wait | Over]]) -> Any:
+        """`check` gets the children whose failure an earlier run has caught, if any."""
 
-        await self.wait(name, check)
+        async def run(call: Call) -> Any:
+            while True:
+                if not call.is_stored:
+                    await self._caught.store()
+                state = await check(call.error["children"] if call.error else None)
+                if isinstance(state, Over):
+                    return await (state.value() if call.is_stored else self._end_wait(call, state))
+                self._endings.reopen(call)
+                await self._block(call, state)
 
-    async def wait_for(self, name: str, converter: Converter, milliseconds: int) -> Any:
-        async def check() -> Any:
-            events = self.log.events
-            event = self.log.get(name, "event")
-            if event is None:
-                entry = await self.log.put(f"wait:{name}", b'{"ms":%d}' % milliseconds)
-                if wait := self._unless_over("event", name, entry.time + entry.value["ms"] / 1000, events + 1):
-                    return wait
-                # The first entry of a name wins, so the broker decides between the timeout and a late event.
-                event = await self.log.put(name, b"null", "event")
-            if not event.is_outside:
-                raise EventTimeout(f"the event {name!r} did not arrive in time")
-            try:
-                return converter.decode(event.value)
-            except ValueError as error:
-                raise DeadLetter(
-                    f"the event {name!r} does not fit the type that wait_for names: {without_values(error)}"
-                ) from None
-
-        return await self.wait(name, check)
-
-    def _unless_over(self, kind: str, name: str, ends_at: float, until_events: int | None) -> Wait | None:
-        left = ends_at - self.log.now()
-        if left <= 0 or self.log.get(f"skipped:{name}"):
-            return None
-        return Wait(kind, name, ends_at, monotonic() + left, until_events)
-
-    async def wait(self, name: str, check: Callable[[], Awaitable[T | Wait]]) -> T:
-        """Returns what `check` returns, unless that is a wait which is not over."""
         if step := self._running_step():
-            raise DeadLetter(f"the wait {name!r} is inside the step {step.name!r}: move it out of the step")
-        self._begin(name, None)
-        while True:
-            try:
-                await self.log.load()
-                outcome = await check()
-                if not isinstance(outcome, Wait):
-                    return outcome
-                self._waits[name] = outcome
-            finally:
-                self._leave()
-            try:
-                await self._suspend_or_resume(outcome)
-            finally:
+            raise self.misused(f"the wait {name!r} is inside the step {step.name!r}: move it out of the step")
+        call = self._begin(name, None, is_wait=True)
+        try:
+            return await self._in_turn(call, run)
+        finally:
+            self._leave()
+
+    async def _end_wait(self, call: Call, over: Over) -> Any:
+        async def store() -> None:
+            await self.log.put(f"ended:{call.name}", to_json(self._endings.number(call)))
+            call.is_stored = True
+
+        await self._endings.number_wait(call, over.ended_at)
+        try:
+            value = await over.value()
+        except EventTimeout:
+            # Unlike other errors, it cannot be repaired.
+            await store()
+            raise
+        await store()
+        return value
+
+    async def _block(self, call: Call, wait: Wait) -> None:
+        self._waits[call] = wait
+        self._endings.set_checking(call, is_checking=False)
+        self._leave()
+        try:
+            await self._suspend_or_resume(wait)
+        finally:
+            with self._lock:
+                self._busy += 1
                 if not self._is_suspended:
-                    del self._waits[name]
+                    del self._waits[call]
+        self._check_running(None)
+        self._endings.set_checking(call, is_checking=True)
 
     async def _suspend_or_resume(self, wait: Wait) -> None:
-        """Returns, with the call in progress again, if the wait ends during a step: that step may need it to finish."""
-        watch_at = monotonic() + _WATCH_SECONDS
+        """Returns if the wait may have ended while the job is running, since the job may need it to finish."""
         while True:
             finished = self._finished
             if isinstance(driver(), BlockingDriver):
                 # It polls, so that an interruption ends it even if a running step waits for this thread.
-                await driver().sleep(_SETTLE_SECONDS)
-            elif await self._is_idle_within(_WATCH_SECONDS):
+                await settle()
+            elif self._is_detached(default=False) or self._endings.expects_call():
+                finished = -1
+                await driver().sleep(_DETACHED_SECONDS)
+            elif await self._is_idle_within(min(_WATCH_SECONDS, wait.wake_at - monotonic())):
                 finished = self._finished
                 if unwinding := set(self._unwinding):
                     await asyncio.wait(unwinding, timeout=_UNWIND_SECONDS)
                     self._unwinding -= unwinding
-                for _ in range(_SETTLE_TURNS):
-                    await asyncio.sleep(0)
+                await settle()
             with self._lock:
                 self._check_running(None)
-                if self._busy == 0 and self._finished == finished:
+                is_idle = self._busy == 0 and self._finished == finished
+                if is_idle and not self._is_detached(default=False) and not self._endings.expects_call():
                     self._is_suspended = True
-                    raise Suspended(list(self._waits.values()))
-            if self._busy > 0 and monotonic() >= watch_at:
+                    for call, each in self._waits.copy().items():
+                        if isinstance(call.branch, asyncio.Task) and is_detached(call.branch, self._main_task()):
+                            self._waits[call] = each._replace(is_awaited=False)
+                    self.raise_if_suspended()
+            if wait.kind != "sleep" and monotonic() >= self._refresh_at:
+                self._refresh_at = monotonic() + _WATCH_SECONDS
                 await self.log.refresh()
-                watch_at = monotonic() + _WATCH_SECONDS
-                has_event = wait.until_events is not None and self.log.events >= wait.until_events
-                if has_event or monotonic() >= wait.wake_at:
-                    with self._lock:
-                        self._check_running(None)
-                        self._busy += 1
-                    return
+            if monotonic() >= wait.wake_at or (wait.until_events is not None and self.log.events >= wait.until_events):
+                return
 
     async def _is_idle_within(self, seconds: float) -> bool:
         with contextlib.suppress(TimeoutError):
@@ -290,16 +310,72 @@ class Steps:
 
     # The calls in progress
 
-    def _begin(self, name: str, outer: _Step | None) -> None:
-        check_name(name)
+    def _begin(self, name: str, outer: _Step | None, *, is_wait: bool) -> Call:
+        check_name(name, self.misused)
         with self._lock:
             self._check_running(outer)
             if name in self._names:
-                raise DeadLetter(f"the name {name!r} is used twice in one run: in a loop, add the index to it")
+                raise self.misused(f"the name {name!r} is used twice in one run: in a loop, add the index to it")
             self._names.add(name)
-            if self._unwinding and (task := _current_task()):
+            if self._unwinding and (task := current_task()):
                 self._unwinding.discard(task)
             self._busy += 1
+            call = self._endings.begin(name, is_in_step=outer is not None, is_wait=is_wait)
+            if outer is None:
+                self._branches.add(call.branch)
+            return call
+
+    async def _in_turn(self, call: Call, run: Callable[[Call], Awaitable[T]]) -> T:
+        """Ends the call as an earlier run did, or else as `run` does, and in the same order in every run."""
+        is_loaded = False
+        try:
+            await self._output.load()
+            self._endings.index()
+            is_loaded = True
+            try:
+                if call.error and "cancelledMs" in call.error:
+                    await self._await_cancellation(call, call.error["cancelledMs"] / 1000)
+                if call.error and "children" not in call.error:
+                    raise restored_error(call.error)
+                value = await run(call)
+            except Exception:
+                await self._endings.turn(call)
+                raise
+            await self._endings.turn(call)
+            return value
+        except Suspended as error:
+            if task := current_task():
+                raise_in_waiters(task, self._main_task(), error)
+            raise
+        except (Exception, asyncio.CancelledError) as error:
+            is_over = self._is_suspended or self._is_ending or self._misuse or self._job._stop_reason
+            # A step that runs again starts afresh, so it does not get the errors of its inner steps again.
+            if is_loaded and not is_over and not call.is_in_step:
+                self._caught.add(call, error)
+            raise
+        finally:
+            self._endings.leave(call)
+
+    async def _await_cancellation(self, call: Call, seconds: float) -> None:
+        """An earlier run has cancelled the call, as `asyncio.timeout` does. Returns if this run does not."""
+        await self._endings.turn(call)
+        deadline = monotonic() + seconds + GRACE_SECONDS
+        while monotonic() < deadline:
+            await driver().sleep(_DETACHED_SECONDS)
+            self._check_running(None)
+        self._endings.reopen(call)
+
+    def misused(self, message: str) -> DeadLetter:
+        """Catching the error must not hide that a call was skipped, so it also fails the run."""
+        error, step = DeadLetter(message), self._running_step()
+        self._misuse = self._misuse or error
+        while step is not None:
+            step.is_misused, step = True, step.outer
+        return error
+
+    def raise_if_misused(self) -> None:
+        if self._misuse is not None:
+            raise self._misuse
 
     def raise_if_suspended(self) -> None:
         if self._is_suspended:
@@ -308,6 +384,7 @@ class Steps:
     def _check_running(self, outer: _Step | None) -> None:
         self.raise_if_suspended()
         self._job._raise_if_stopped()
+        self.raise_if_misused()
         # In a hook, a CancelledError would count as a failure that is worth a retry.
         if self._job._has_ended and isinstance(driver(), BlockingDriver):
             raise DeadLetter("a step or wait cannot start after the task has ended")
@@ -332,28 +409,27 @@ class Steps:
 
     async def end(self, error: BaseException | None) -> None:
         """Stores the running steps and the output. Raises Suspended even if the task has swallowed it."""
-        has_succeeded = error is None
-        self._is_ending = True
+        self._is_ending, last_seq = True, self._endings.last_seq
+        self._endings.stop_expecting()
         if self._job._stop_reason is None:
             await self._until_idle()
         self._job._has_ended = True
-        is_failure = not (has_succeeded or self._is_suspended)
-        # If the task has failed, an error of the output must not replace the task's.
-        with contextlib.suppress(Exception) if is_failure else contextlib.nullcontext():
-            if has_succeeded and not self._is_suspended:
-                await self.log.load()
-                # Voids what only earlier runs wrote: outside steps, or in a step that never finished.
-                for name, chunks in self.log.earlier_output.items():
-                    if chunks and (name is None or not self.log.get(f"step:{name}")):
-                        self._writer().add(name, None)
-            await self.flush()
+        causes = [] if error is None else [error, *leaves(error)]
         # A failed step is retried now, and not after a wait that may depend on it.
-        if error is None or not any(each is failed for each in (error, *leaves(error)) for failed in self._errors):
+        suspends = self._is_suspended and not any(each is failed for each in causes for failed in self._errors)
+        # If the task has failed, an error of the log must not replace the task's.
+        with contextlib.suppress(Exception) if causes and not suspends else contextlib.nullcontext():
+            if suspends:
+                await self._caught.store()
+            elif error is None:
+                await self._output.finish()
+                self.log.forget()
+            elif self._job._stop_reason is None and self._misuse is None:
+                await self._caught.allow_retry(error, last_seq)
+            await self.flush()
+        self.raise_if_misused()
+        if suspends:
             self.raise_if_suspended()
-
-
-def _current_task() -> asyncio.Task[Any] | None:
-    return asyncio.current_task() if is_in_event_loop() else None
 
 
 async def _call(name: str, call: functools.partial[Any]) -> Any:

@@ -1,0 +1,239 @@
+"""Which branch a job takes, and when it waits. `test_generated_steps.py` checks that no run changes a branch."""
+
+import asyncio
+import contextlib
+import json
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+from http import HTTPStatus
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from pydantic import TypeAdapter
+
+from lanemq import DeadLetter, Job
+from lanemq._transport.transport import Transport
+
+
+@pytest.fixture
+def enqueue(app):
+    return lambda work: app.queue("jobs").task(retries=2)(work).enqueue()
+
+
+def redrive(lanemq):
+    for letter in lanemq.client.request("GET", "/api/v1/dlq?queue=jobs")["messages"]:
+        route = f"/api/v1/messages/{letter['partitionId']}/{letter['transactionId']}/retry"
+        lanemq.client.request("POST", route, {"toAllGroups": False})
+
+
+async def race(*branches):
+    tasks = list(map(asyncio.create_task, branches))
+    [winner], _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    return tasks.index(winner)
+
+
+def test_the_wait_that_ended_first_wins_and_no_other_suspends_the_job(lanemq, app, enqueue, caplog):
+    winners = []
+
+    async def work(job: Job) -> None:
+        async def wait_for(names):
+            for name in names:
+                await job.wait_for(name, timeout="1d")
+
+        unawaited = asyncio.create_task(job.sleep("nap", "1d"))
+        winners.append(await race(wait_for("c"), wait_for("ab"), wait_for("d")))
+        await asyncio.sleep(0.2)
+        assert not unawaited.done()
+
+    ref = enqueue(work)
+    lanemq.drain(app)
+    for name in "abc":
+        ref.send(name)
+    assert (lanemq.drain(app).completed, winners) == (1, [1])
+    assert "never retrieved" not in caplog.text
+
+
+def test_a_wait_suspends_the_job_once_it_is_awaited_and_its_duration_is_read_once(lanemq, app, enqueue):
+    durations = ["1d", "invalid"]
+
+    async def work(job: Job) -> None:
+        nap = asyncio.create_task(job.sleep("nap", durations.pop(0)))
+        await asyncio.sleep(0.1)
+        assert await asyncio.gather(nap, return_exceptions=True) == [None]
+
+    enqueue(work)
+    assert (lanemq.drain(app, skip_sleeps=True).completed, durations) == (1, [])
+
+
+def test_a_step_that_has_timed_out_does_so_in_every_run(lanemq, app, enqueue):
+    durations = [600, 0]
+
+    async def slow() -> None:
+        await asyncio.sleep(durations.pop(0))
+
+    async def work(job: Job) -> None:
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0.1):
+                await job.step("slow", slow)
+        await job.sleep("nap", "1d")
+
+    enqueue(work)
+    assert (lanemq.drain(app, skip_sleeps=True).completed, durations) == (1, [0])
+
+
+def test_caught_errors_come_back_with_their_classes_and_fields(lanemq, app, enqueue):
+    class Declined(ConnectionError):
+        def __init__(self, *, amount):
+            self.amount, self.response = amount, SimpleNamespace(status=HTTPStatus(402), request="secret")
+
+    def throw(error):
+        raise error
+
+    cases = [
+        (lambda: throw(Declined(amount=Decimal("1.5"))), lambda error: (error.amount, error.response.status.name)),
+        (lambda: throw(FileNotFoundError(2, "missing", "file")), lambda error: (error.errno, str(error))),
+        (lambda: throw(subprocess.CalledProcessError(3, ["ls"], b"\xff")), lambda error: (str(error), error.stdout)),
+        (lambda: throw(ExceptionGroup("all", [KeyError("a")])), repr),
+        (lambda: json.loads("{"), lambda error: (str(error), error.pos)),
+        (lambda: TypeAdapter(list[int]).validate_python(["x"]), lambda error: error.errors()[0]["loc"]),
+    ]
+    caught, seen = [], []
+
+    def work(job: Job) -> None:
+        for index, (fail, describe) in enumerate(cases):
+            try:
+                job.sync.step(str(index), fail if len(seen) < len(cases) else int)
+            except Exception as error:
+                caught.append(error)
+                seen.append((type(error), describe(error)))
+        job.sync.sleep("nap", "1d")
+
+    enqueue(work)
+    assert lanemq.drain(app, skip_sleeps=True).completed == 1
+    assert seen[: len(cases)] == seen[len(cases) :]
+    assert not hasattr(caught[len(cases)].response, "request")
+
+
+@pytest.mark.parametrize(("how", "attempt"), [("same", 2), ("wrapped", 2), ("replaced", 3)])
+def test_a_step_is_retried_if_the_job_fails_over_its_caught_error(lanemq, app, enqueue, how, attempt):
+    def work(job: Job) -> int:
+        try:
+            job.sync.step("a", lambda: 1 / (job.attempt - 1))
+        except ZeroDivisionError as error:
+            job.sync.step("notify", int)
+            if how == "same":
+                raise
+            raise RuntimeError from (error if how == "wrapped" else None)
+        return job.attempt
+
+    ref = enqueue(work)
+    lanemq.drain(app)
+    assert ref.result(0) == attempt
+
+
+@pytest.mark.parametrize("refunds", [True, False])
+def test_errors_of_its_own_do_not_undo_what_a_job_did_before_a_wait(lanemq, app, enqueue, refunds):
+    runs = []
+
+    def work(job: Job) -> str:
+        runs.append(job)
+        with contextlib.suppress(ZeroDivisionError):
+            return job.sync.step("charge", lambda: 1 / (len(runs) - 1) and "paid")
+        if refunds:
+            job.sync.step("refund", int)
+        assert len(runs) not in (2, 3)
+        job.sync.sleep("nap", "1d")
+        return "unpaid"
+
+    ref = enqueue(work)
+    lanemq.drain(app, skip_sleeps=True)
+    assert ref.result(0) == ("unpaid" if refunds else "paid")
+
+
+@pytest.mark.parametrize("cure", ["event", "type"])
+def test_a_malformed_event_can_be_repaired(lanemq, app, enqueue, cure):
+    kind = int
+
+    async def work(job: Job) -> Any:
+        value = await job.wait_for("go", kind, timeout="1d")
+        await job.sleep("nap", "1d")
+        return value
+
+    ref = enqueue(work)
+    assert ref.send("go", "one") and lanemq.drain(app).dead == 1
+    if cure == "event":
+        assert ref.send("go", 1)
+    else:
+        kind = str
+    redrive(lanemq)
+    lanemq.drain(app)
+    assert not ref.send("go", 2)
+    lanemq.drain(app, skip_sleeps=True)
+    assert ref.result(0) == {"event": 1, "type": "one"}[cure]
+
+
+def test_a_wait_inside_a_step_fails_the_job_although_it_is_caught(lanemq, app, enqueue):
+    def agent(job) -> None:
+        with contextlib.suppress(DeadLetter):
+            job.sync.wait_for("approval", timeout="1d")
+
+    def work(job: Job) -> None:
+        with contextlib.suppress(DeadLetter):
+            job.sync.step("agent", agent, job)
+
+    enqueue(work)
+    for _ in range(2):
+        assert "inside the step 'agent'" in lanemq.drain(app).errors[0]
+        redrive(lanemq)
+
+
+def test_what_a_thread_or_another_task_writes_during_a_step_appears_once_after_a_wait(lanemq, app, enqueue):
+    async def work(job: Job) -> None:
+        async def branch() -> None:
+            job.write("branch")
+
+        beside = asyncio.create_task(branch())
+        await job.step("a", asyncio.sleep, 0.01)
+        await beside
+        with ThreadPoolExecutor() as pool:
+            await job.step("b", lambda: pool.submit(job.write, "thread").result())
+        job.write("end")
+        await job.sleep("nap", "1d")
+
+    ref = enqueue(work)
+    lanemq.drain(app, skip_sleeps=True)
+    assert [update.chunks for update in ref.output()] == [["branch", "thread", "end"]]
+
+
+def test_ten_times_the_waits_read_at_most_fifteen_times_the_bytes(lanemq, app, monkeypatch):
+    sizes, send = [], Transport.send
+
+    async def counting(self, request):
+        response = await send(self, request)
+        if "/log?" in request.path:
+            sizes.append(len(json.dumps(response)))
+        return response
+
+    @app.queue("jobs").task
+    async def work(job: Job, waits: int) -> int:
+        turns = await job.step("turns", list)
+        for n in range(waits):
+            await job.step(f"send-{n}", app.job(job.id).asend, f"turn-{n}", "x" * 500)
+            turns.append(await job.wait_for(f"turn-{n}", timeout="1d"))
+        return len(turns)
+
+    def bytes_of(waits):
+        sizes.clear()
+        ref = work.enqueue(waits)
+        lanemq.drain(app, timeout="5m")
+        assert ref.result(0) == waits <= len(sizes)
+        return sum(sizes)
+
+    monkeypatch.setattr(Transport, "send", counting)
+    few = bytes_of(6)
+    assert bytes_of(60) <= 15 * few
+    # A log that exceeds the cache is not kept.
+    monkeypatch.setattr("lanemq._steps.log_cache._BYTES_MAX", 1000)
+    assert bytes_of(6) > 2 * few

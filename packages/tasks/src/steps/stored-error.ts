@@ -1,0 +1,86 @@
+/** Stores an error that a task has caught, so that the `catch` of a later run decides as the first did. */
+import { ChildrenFailed } from '../tasks/errors.ts';
+
+export interface StoredError {
+  /** The name of its class, and those of the base classes. Absent if `fields` is the thrown value itself. */
+  readonly types?: readonly string[];
+  /** The registered symbols by which libraries recognize their errors. */
+  readonly marks?: readonly string[];
+  readonly fields?: unknown;
+  /** Of a gather: the children that did not succeed. */
+  readonly children?: readonly (readonly [index: number, outcome: string, error: string])[];
+}
+
+const depthMax = 4;
+const textMax = 2000;
+const fieldsLengthMax = 16_000;
+const childErrorsLengthMax = 100_000;
+/** The errors of HTTP clients hold their requests, with the credentials. */
+const skippedField = /^(_(?!tag$)|(req|request\w*|config|options|socket|stack|authorization|(set-)?cookie)$)/i;
+const typesKey = Symbol.for('lanemq.errorTypes');
+
+/** A copy of limited size. The short fields at the top, such as `code`, come first. */
+function fieldsOf(thrown: unknown): unknown {
+  const root: { value?: unknown } = {};
+  const todo: [target: object, key: string, value: unknown, depth: number][] = [[root, 'value', thrown, 0]];
+  let length = 0;
+  for (const [target, key, value, depth] of todo) {
+    const isObject = typeof value === 'object' && value !== null && !(value instanceof Date);
+    if (isObject ? depth === depthMax || ArrayBuffer.isView(value) : /^(bigint|function|symbol)$/.test(typeof value))
+      continue;
+    const empty = Array.isArray(value) ? [] : {};
+    const copy = isObject ? empty : typeof value === 'string' ? value.slice(0, textMax) : value;
+    length += key.length + String(copy).length + 6;
+    if (length > fieldsLengthMax) break;
+    Reflect.set(target, key, copy);
+    if (!isObject) continue;
+    // These are often getters, or not enumerable.
+    const keys = new Set(['name', 'message', 'code', 'status', 'cause', 'errors', 'issues', ...Object.keys(value)]);
+    for (const each of [...keys].slice(0, 100)) {
+      try {
+        if (each in value && !skippedField.test(each)) todo.push([empty, each, Reflect.get(value, each), depth + 1]);
+      } catch {
+        // A getter has thrown.
+      }
+    }
+  }
+  return root.value;
+}
+
+export function storedError(error: unknown): StoredError {
+  if (error instanceof ChildrenFailed) {
+    const failed = [...error.outcomes.entries()].filter(([, { succeeded }]) => !succeeded);
+    const length = childErrorsLengthMax / failed.length;
+    return { children: failed.map(([index, child]) => [index, child.outcome, String(child.error).slice(0, length)]) };
+  }
+  const types: string[] = [];
+  const marks: string[] = [];
+  for (let each = Object(error); each !== null; each = Object.getPrototypeOf(each)) {
+    if (Object.hasOwn(each, 'constructor')) types.push(String(each.constructor?.name));
+    const symbols = Object.getOwnPropertySymbols(each);
+    const flags = symbols.filter((symbol) => Object.getOwnPropertyDescriptor(each, symbol)?.value === true);
+    marks.push(...flags.flatMap((symbol) => Symbol.keyFor(symbol) ?? []));
+  }
+  return { ...(types.includes('Error') && { types, marks }), fields: fieldsOf(error) };
+}
+
+/**
+ * JavaScript cannot find a class by its name, but `instanceof` names it, and every error class inherits this method.
+ * It changes the result only for restored errors, which get their class at that moment.
+ */
+function hasInstance(this: ErrorConstructor, value: unknown): boolean {
+  if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+  const types = Object.getOwnPropertyDescriptor(Object(value), typesKey)?.value;
+  return types?.includes(this.name) === true && Reflect.setPrototypeOf(value as object, this.prototype);
+}
+
+export function restoredError({ types, marks = [], fields }: StoredError): unknown {
+  if (types === undefined) return fields;
+  const error = Object.assign(new Error(Object(fields).message), fields);
+  for (const mark of marks) Reflect.set(error, Symbol.for(mark), true);
+  const builtIn = Reflect.get(globalThis, types[0])?.prototype;
+  if (builtIn === Error.prototype || builtIn instanceof Error) return Object.setPrototypeOf(error, builtIn);
+  if (!Object.hasOwn(Error, Symbol.hasInstance))
+    Reflect.defineProperty(Error, Symbol.hasInstance, { value: hasInstance, configurable: true, writable: true });
+  return Object.defineProperty(error, typesKey, { value: types });
+}

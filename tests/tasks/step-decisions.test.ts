@@ -1,0 +1,199 @@
+/** Which branch a job takes, and when it waits. Python's `test_generated_steps.py` checks that no run changes a branch. */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { App, type Job, type JobRef } from 'lanemq/tasks';
+import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
+import * as v from 'valibot';
+
+const app = new App({ logger: null });
+const day = { timeout: '1d' };
+let broker: TestBroker;
+
+before(async () => {
+  broker = await startTestBroker(app);
+});
+after(() => broker.stop());
+
+async function enqueue(...handlers: ((job: Job) => unknown)[]): Promise<JobRef[]> {
+  app.queues.clear();
+  await broker.reset();
+  const task = app.queue('docs').task({ name: 'job', retries: 2 }, ({ n }, job) => handlers[n as number](job));
+  return await app.enqueueMany(handlers.map((_, n) => task.prepare({ n })));
+}
+
+async function results(refs: JobRef[], options = {}): Promise<unknown[]> {
+  assert.deepEqual((await broker.drain({ concurrency: 10, ...options })).errors, []);
+  return await Promise.all(refs.map((ref) => ref.result({ timeout: 0 })));
+}
+
+async function redrive(): Promise<void> {
+  for (const { partitionId, transactionId } of (await app.client.admin.listDeadLetters({ queue: 'docs' })).messages)
+    await app.client.admin.retryMessage(partitionId, transactionId);
+}
+
+test('the wait that ended first wins, however late the worker is', async () => {
+  const refs = await enqueue((job) =>
+    Promise.race([job.waitFor('c', day), job.waitFor('a', day).then(() => job.waitFor('b', day))]),
+  );
+  await broker.drain();
+  for (const name of 'abc') await sleep(2).then(() => refs[0].send(name, name));
+  assert.deepEqual(await results(refs), ['b']);
+});
+
+test('a winner that works outside steps first stays the winner, and a stored duration is not read again', async () => {
+  let runs = 0;
+  const refs = await enqueue(async (job) => {
+    const first = sleep(50).then(() => job.step('a', () => 'a'));
+    const winner = await Promise.race([first, job.step('b', () => first.then(() => 'b'))]);
+    await job.sleep('nap', runs++ === 0 ? '1d' : Number.NaN);
+    return winner;
+  });
+  assert.deepEqual(await results(refs, { skipSleeps: true }), ['a']);
+});
+
+test('a wait that nothing awaits, that has lost or that is withdrawn does not suspend the job', async () => {
+  const starts = [
+    (job: Job) => void job.waitFor('go', day).catch(() => {}),
+    (job: Job) => Promise.race([job.sleep('nap', '1d').then(() => 1), job.step('a', () => 2)]),
+    async (job: Job) => {
+      const loser = new AbortController();
+      await Promise.race([(async () => await job.sleep('nap', '1d', { signal: loser.signal }))(), job.sleep('a', 0)]);
+      loser.abort();
+    },
+  ];
+  const slowly = (start) => (job: Job) => Promise.resolve(start(job)).then(() => sleep(200, 1));
+  assert.deepEqual(await results(await enqueue(...starts.map(slowly))), [1, 1, 1]);
+});
+
+test('a wait suspends the job however it is awaited', async () => {
+  const refs = await enqueue(
+    (job) => new Promise((resolve) => void job.waitFor('go', day).then((value) => resolve(value))),
+    (job) => job.waitFor('go', day).finally(() => {}),
+    async (job) => {
+      const go = job.waitFor('go', day);
+      await Promise.race([go, job.step('a', () => {})]);
+      await sleep(50);
+      return await go;
+    },
+  );
+  assert.equal((await broker.drain({ concurrency: 3 })).completed, 0);
+  for (const ref of refs) await ref.send('go', 1);
+  assert.deepEqual(await results(refs), [1, 1, 1]);
+});
+
+test('a caught error comes back with its class and fields, and without its request', async () => {
+  class Declined extends RangeError {
+    response = { status: 402, config: { token: 'secret' } };
+    isFinal() {
+      return this.response.status < 500;
+    }
+  }
+  let charges = 0;
+  const refs = await enqueue(async (job) => {
+    const error = await job.step('charge', () => charges++ || Promise.reject(new Declined('no'))).catch((each) => each);
+    await job.sleep('nap', '1d');
+    return [error instanceof TypeError, error instanceof Declined && error.isFinal(), error.message, error.response];
+  });
+  assert.deepEqual(await results(refs, { skipSleeps: true }), [[false, true, 'no', { status: 402 }]]);
+});
+
+test('a step is retried if the job fails over its caught error', async () => {
+  const wrappers = [(error) => error, (cause) => new Error('wrapped', { cause }), () => new Error('replaced')];
+  const handlerOf = (wrap) => (job: Job) =>
+    job
+      .step('a', () => (job.attempt > 1 ? job.attempt : Promise.reject(new Error('down'))))
+      .catch((error) => job.step('notify', () => {}).then(() => Promise.reject(wrap(error))));
+  assert.deepEqual(await results(await enqueue(...wrappers.map(handlerOf))), [2, 2, 3]);
+});
+
+test('errors of its own do not undo what a job did before a wait, but repeat a step after which it only slept', async () => {
+  const handlerOf = (refunds: boolean) => {
+    let runs = 0;
+    return async (job: Job) => {
+      runs += 1;
+      if (await job.step('charge', () => runs > 1 || Promise.reject(new Error('no'))).catch(() => false)) return 'paid';
+      if (refunds) await job.step('refund', () => {});
+      if (runs === 2 || runs === 3) throw new Error('down');
+      return await job.sleep('nap', '1d').then(() => 'unpaid');
+    };
+  };
+  assert.deepEqual(await results(await enqueue(handlerOf(true), handlerOf(false)), { skipSleeps: true }), [
+    'unpaid',
+    'paid',
+  ]);
+});
+
+test('a malformed event is repaired by another event, or by another schema', async () => {
+  let schema: v.GenericSchema = v.number();
+  const handler = async (job: Job) => [await job.waitFor('go', { ...day, schema }), await job.sleep('nap', '1d')][0];
+  const refs = await enqueue(handler, handler);
+  for (const value of ['one', 'two']) {
+    for (const ref of refs) assert.equal(await ref.send('go', value), true);
+    await redrive();
+    assert.equal((await broker.drain()).dead, 2);
+  }
+  assert.deepEqual([await refs[0].send('go', 3), await refs[0].send('go', 4)], [true, false]);
+  schema = v.unknown();
+  await redrive();
+  await broker.drain();
+  assert.equal(await refs[1].send('go', 5), false);
+  assert.deepEqual(await results(refs, { skipSleeps: true }), [3, 'two']);
+});
+
+test('a wait inside a step fails the job although it is caught, and the step is not stored', async () => {
+  let isFixed = false;
+  const agent = (job: Job) => isFixed || job.waitFor('approval', day).catch(() => false);
+  const refs = await enqueue((job) => job.step('agent', () => agent(job)).catch(() => false));
+  assert.match((await broker.drain()).errors.join(), /approval cannot wait inside the step agent/);
+  isFixed = true;
+  await redrive();
+  assert.deepEqual(await results(refs), [true]);
+});
+
+test('what a listener or another branch writes during a step appears once after a wait', async (t) => {
+  const shared = new EventEmitter();
+  const ticking = (emitter: EventEmitter) => {
+    const timer = setInterval(() => emitter.emit('token', 'token'), 5);
+    t.after(() => clearInterval(timer));
+    return emitter;
+  };
+  ticking(shared);
+  const listen = (job: Job, emitter) => job.step('a', () => once(emitter.once('token', job.write), 'token'));
+  const starts = [
+    (job: Job) => listen(job, shared),
+    (job: Job) => listen(job, ticking(new EventEmitter())),
+    (job: Job) => {
+      const branch = sleep(1).then(() => job.write('token'));
+      return Promise.all([branch, job.step('a', () => branch)]);
+    },
+  ];
+  const handlerOf = (start) => async (job: Job) => {
+    await start(job);
+    job.write('end');
+    await job.sleep('nap', '1d');
+  };
+  const refs = await enqueue(...starts.map(handlerOf));
+  await results(refs, { skipSleeps: true });
+  for (const ref of refs) assert.deepEqual(Object((await ref.output().next()).value).chunks, ['token', 'end']);
+});
+
+test('ten times the waits read at most fifteen times the bytes', async (t) => {
+  const bytesOf = async (waits: number): Promise<number> => {
+    const refs = await enqueue(async (job) => {
+      const turns = await job.step('turns', () => []);
+      for (let n = 0; n < waits; n += 1) {
+        await job.step(`send-${n}`, () => app.job(job.id).send(`turn-${n}`, 'x'.repeat(500)));
+        turns.push(await job.waitFor(`turn-${n}`, day));
+      }
+      return turns.length;
+    });
+    const reads = t.mock.method(app.client.jobs, 'readLog');
+    assert.deepEqual(await results(refs, { timeout: '5m' }), [waits]);
+    assert.ok(reads.mock.callCount() >= waits);
+    return JSON.stringify(await Promise.all(reads.mock.calls.map(({ result }) => result))).length;
+  };
+  const [few, many] = [await bytesOf(6), await bytesOf(60)];
+  assert.ok(many <= 15 * few, `${few} and ${many} bytes`);
+});
