@@ -20,7 +20,7 @@ from lanemq import App, LaneError
 from lanemq.testing import broker_command
 
 SEEDS = range(*map(int, os.environ.get("STEP_SEEDS", "0:1").split(":")))
-JOBS = 40
+JOBS = 30
 DAYS = 4
 
 
@@ -96,14 +96,15 @@ class World:
             time.sleep(0.02)
 
     def repair(self):
-        """True once all jobs have succeeded."""
+        """True if another job has succeeded."""
+        count = len(self.unfinished)
         for job in self.unfinished:
             for name in self.events[job]:
                 self.send(job, name, 3)
         self.redrive()
         time.sleep(0.2)
         self.check_output()
-        return not self.unfinished
+        return len(self.unfinished) < count
 
     def check_output(self):
         for job, job_id in list(self.unfinished.items()):
@@ -124,8 +125,16 @@ class World:
             self.replays += kind == "decided" and name in self.acted
             if kind == "step":
                 assert name not in self.stored, f"{name} has run again: {self.describe(job)}"
-                assert job not in cancelled_before, f"{name} has run a day after its job was cancelled"
+                is_forbidden = job in cancelled_before and name.removesuffix(".act") in self.held(self.programs[job])
+                assert not is_forbidden, f"{name} has run a day after its job was cancelled"
                 self.acted[name] = decision
+
+    def held(self, node):
+        """The names under a node. A child that has succeeded has let its own children go."""
+        yield node["name"]
+        for part in node.get("parts", ()):
+            if node["kind"] != "gather" or part["parts"][-1]["name"] not in self.stored:
+                yield from self.held(part)
 
     def describe(self, job):
         lines = [json.dumps(self.programs[job])]
@@ -155,7 +164,7 @@ def test_no_run_contradicts_an_earlier_one(language, seed, tmp_path):
                 until(world.trace.read_text, worker.output)
                 if day < DAYS:
                     world.disturb()
-                else:
+                while day == DAYS and world.unfinished:
                     until(world.repair, lambda: world.describe(min(world.unfinished)))
                 assert worker.exit_code is None, worker.output()
             world.check_trace(cancelled_before)

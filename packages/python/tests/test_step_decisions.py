@@ -67,6 +67,18 @@ def test_a_wait_suspends_the_job_once_it_is_awaited_and_its_duration_is_read_onc
     assert (lanemq.drain(app, skip_sleeps=True).completed, durations) == (1, [])
 
 
+def test_a_stored_step_does_not_overtake_a_branch_without_calls(lanemq, app, enqueue):
+    winners = []
+
+    async def work(job: Job) -> None:
+        winners.append(await race(job.step("a", asyncio.sleep, 0, 1), asyncio.sleep(0)))
+        winners.append(await race(job.step("b", asyncio.sleep, 0, 1), asyncio.sleep(0)))
+        await job.sleep("nap", "1d")
+
+    enqueue(work)
+    assert (lanemq.drain(app, skip_sleeps=True).completed, winners) == (1, [1] * 4)
+
+
 def test_a_step_that_has_timed_out_does_so_in_every_run(lanemq, app, enqueue):
     durations = [600, 0]
 

@@ -36,6 +36,19 @@ export const graceMs = 2000;
 const pollMs = 5;
 /** A copy, because fake timers replace the global, and may patch the module too. */
 export const { setImmediate } = timers;
+const { clearImmediate } = timers;
+const { nextTick } = process;
+
+/** Resolves once the promises that are settled have run their callbacks. The timer is for tests that fake `nextTick`. */
+export async function afterMicrotasks(): Promise<void> {
+  await null;
+  let timer: ReturnType<typeof setImmediate> | undefined;
+  await new Promise((resolve) => {
+    nextTick(resolve);
+    timer = setImmediate(resolve);
+  });
+  clearImmediate(timer);
+}
 
 /** Calls by ascending rank. */
 class Line {
@@ -188,13 +201,12 @@ export class Endings {
   }
 
   async #until(call: Call, isNext: () => boolean): Promise<void> {
-    // In sequential code, the handler has already reacted to the last ending.
-    let settledSeq = this.#pending.size === 1 && !call.isInStep && !call.hasRaced ? this.lastSeq : -1;
+    let settledSeq = -1;
     for (;;) {
       if (!isNext()) await new Promise<void>((resolve) => (call.wake = resolve));
       else if (settledSeq !== this.lastSeq) {
         settledSeq = this.lastSeq;
-        await new Promise((resolve) => setImmediate(resolve));
+        await (this.#pending.size === 1 ? afterMicrotasks() : new Promise((resolve) => setImmediate(resolve)));
       } else if (this.expectsCall(call.ending?.seq)) await sleep(pollMs);
       else return;
     }

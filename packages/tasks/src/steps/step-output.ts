@@ -3,13 +3,12 @@
  * it, and no later run repeats what it writes. So a running step adopts the chunks that no turn of the handler explains.
  */
 import { createHash } from 'node:crypto';
+import { afterMicrotasks } from './endings.ts';
 import type { JobLog } from './job-log.ts';
 import type { OutputSink } from './output-writer.ts';
 
 const hashesMax = 100;
 const hashOf = (text: string): string => createHash('sha256').update(text).digest('base64').slice(0, 8);
-/** A copy, because fake timers replace it. */
-const { nextTick } = process;
 
 export class StepOutput {
   readonly #writer: () => OutputSink;
@@ -19,7 +18,7 @@ export class StepOutput {
   #adopted: string[] | undefined;
   /** What is written while the log is being read. */
   #held: (() => void)[] | undefined;
-  #isInTurn = false;
+  #turns = 0;
 
   constructor(writer: () => OutputSink) {
     this.#writer = writer;
@@ -27,9 +26,8 @@ export class StepOutput {
 
   /** The handler's own code is running, until the microtasks are done. */
   noteTurn(): void {
-    if (this.#isInTurn) return;
-    this.#isInTurn = true;
-    void Promise.resolve().then(() => nextTick(() => (this.#isInTurn = false)));
+    this.#turns += 1;
+    void afterMicrotasks().then(() => (this.#turns -= 1));
   }
 
   async load(log: JobLog): Promise<void> {
@@ -55,7 +53,7 @@ export class StepOutput {
 
   /** @param origin the step of the context; null in the handler's, and undefined in any other */
   write(origin: string | null | undefined, text: string): void {
-    const isExplained = origin === null ? this.#isInTurn : this.#running.has(origin ?? '');
+    const isExplained = origin === null ? this.#turns > 0 : this.#running.has(origin ?? '');
     const write = (): void => (isExplained ? this.#writer().write(origin ?? null, text) : this.#adopt(origin, text));
     if (this.#held === undefined || (isExplained && this.#held.length === 0)) write();
     else this.#held.push(write);

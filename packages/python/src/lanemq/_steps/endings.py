@@ -60,10 +60,11 @@ async def settle(seconds: float = POLL_SECONDS) -> None:
 class Endings:
     """Any thread or event loop may use it."""
 
-    def __init__(self, log: JobLog) -> None:
+    def __init__(self, log: JobLog, main_task: Callable[[], object]) -> None:
         self.last_seq = 0
         """That of the ending which the task got last."""
         self._log = log
+        self._main_task = main_task
         self._lock = threading.RLock()
         self._stored: dict[str, dict[str, Any]] = {}
         self._failures: dict[str, list[dict[str, Any]]] = {}
@@ -179,7 +180,7 @@ class Endings:
         self.number(call)
         self.set_checking(call, is_checking=False)
         # A branch that makes a call has reacted to its last one.
-        is_settled = self._last is None or self._last.branch == call.branch
+        is_settled = call.branch == (self._last.branch if self._last else self._main_task() or threading.get_ident())
         await self._until(call, lambda: self._numbered[0] is call, is_settled=is_settled)
         self.last_seq, self._expected_until = call.seq, None
 

@@ -97,7 +97,7 @@ class Steps:
         self._is_suspended = False
         self._is_ending = False
         self._output = StepOutput(self.log, create_writer)
-        self._endings = Endings(self.log)
+        self._endings = Endings(self.log, main_task)
         self._caught = CaughtErrors(self.log, self._endings)
         self._branches: set[object] = set()
         """The asyncio tasks and threads that have made calls outside steps."""
