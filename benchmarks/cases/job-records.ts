@@ -72,12 +72,13 @@ async function timed(latency: Latency, request: () => Promise<unknown>): Promise
 
 async function lists(options: BenchOptions, { phases, facts }: Figures): Promise<void> {
   const broker = await BenchBroker.start(options);
-  const [reader, producer] = await openConnections(broker.port, 2);
+  const [reader] = await openConnections(broker.port, 1);
   await fill(reader, options.messages ?? 1_000_000);
   await finish(reader, 200, { status: 'dlq', error: 'no' });
   await finish(reader, 20_000, { status: 'completed', result: 1 });
   await delay(4000);
   const jobsPath = `resources/queues/${queue}/jobs`;
+  const [producer] = await openConnections(broker.port, 1);
   let isReading = true;
   const pushes = broker.phase('pushes meanwhile', async () => {
     const latency = new Latency();
