@@ -107,7 +107,8 @@ test('a result that cannot be kept is logged, and its job does not run again', a
   assert.equal((await statusOf(queue, 'a/0')).state, 'completed');
   const reasons = [/more than 65536 bytes/, /BigInt/, /function is not JSON/, /Map/, /nested too deeply/];
   assert.equal(logged.length, reasons.length);
-  for (const [id, reason] of reasons.entries()) assert.match(logged[id], reason);
+  // Only the broker knows the queue's limit, so that reason comes with its response.
+  for (const reason of reasons) assert.equal(logged.filter((line) => reason.test(line)).length, 1);
   await queue
     .group('batch')
     .batch(9)

@@ -353,6 +353,36 @@ def test_a_typed_dict_in_a_result_keeps_its_zones():
     assert str(task._signature.decode_result(json.loads(text))["at"].tzinfo) == "Europe/Zurich"
 
 
+@pytest.mark.filterwarnings("error::lanemq.ConversionWarning")
+@pytest.mark.parametrize("kind", [datetime, list[datetime], dict[str, datetime]])
+def test_a_value_without_a_record_keeps_its_zones_as_an_event_and_as_a_result(lanemq, app, kind):
+    def value_in(zone):
+        at = datetime(2030, 1, 2, tzinfo=ZoneInfo(zone))
+        return {datetime: at, list[datetime]: [at], dict[str, datetime]: {"at": at}}[kind]
+
+    zones = ["Europe/Zurich", "Europe/Paris", "Europe/London"]
+
+    @app.queue("x").task
+    def child(zone: str) -> kind:
+        return value_in(zone)
+
+    @app.queue("x").task
+    async def parent(job: Job) -> list[kind]:
+        job.write("only this")
+        results = await job.gather("all", [child.prepare(zone) for zone in zones[:2]])
+        return [*results, await job.wait_for("time", kind, timeout="1h")]
+
+    alone, ref = child.enqueue(zones[0]), parent.enqueue()
+    assert [ref.send("time", value_in(zone)) for zone in (zones[2], zones[0])] == [True, False]
+    assert lanemq.drain(app).errors == []
+    assert repr([alone.result(0), *ref.result(0)]) == repr([value_in(zone) for zone in [zones[0], *zones]])
+    assert [update.chunks for update in ref.output()] == [["only this"]]
+    raw = app.client.request(
+        "GET", "/api/v1/resources/queues/{}/partitions/{}/messages/{}/status".format(*alone._address)
+    )
+    assert raw["result"] == json.loads(json.dumps(value_in(zones[0]), default=datetime.isoformat))
+
+
 def test_the_type_of_the_receiver_takes_precedence_over_a_hint():
     text = stored(echo_task(App(), dict), "result", {"a": b"\xff"})
     assert echo_task(App(), dict[str, float | Literal["_w=="]])._signature.decode_result(json.loads(text)) == {

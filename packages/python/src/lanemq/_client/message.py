@@ -22,6 +22,7 @@ from .._base.leftovers import current_tasks, end_leftovers, track_tasks
 from .._base.runtime import log
 from .._base.thread_calls import ThreadCalls, current_calls, track_thread_calls
 from .._values.encoding import to_json, with_field
+from .._values.zones import WithZones
 
 RunIn: TypeAlias = Literal["loop", "thread", "process"]
 StopReason: TypeAlias = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
@@ -122,6 +123,9 @@ class Message:
 
     async def _after_hooks(self) -> None:
         self._is_in_hooks = False
+
+    async def _store_zones(self, result: WithZones) -> None:
+        """Only the result of a task can have any."""
 
     def _after_own_ack(self, is_applied: bool) -> None:
         self._is_acked_by_handler |= is_applied
@@ -293,6 +297,8 @@ class Handler:
             ack = self._completed(message, value)
         if self.hooks:
             ack = run_blocking(self._end_hooks(message, ack))
+        if isinstance(ack.result, WithZones):
+            run_blocking(message._store_zones(ack.result))
         while message._has_busy_threads(ack):
             if runner is None:
                 time.sleep(THREAD_POLL_SECONDS)
@@ -316,7 +322,11 @@ class Handler:
             ack = self._failed(error)
         else:
             ack = self._completed(message, value)
-        return await self._end_hooks(message, ack) if self.hooks else ack
+        if self.hooks:
+            ack = await self._end_hooks(message, ack)
+        if isinstance(ack.result, WithZones):
+            await message._store_zones(ack.result)
+        return ack
 
     async def _end_hooks(self, message: Message, ack: Ack) -> Ack:
         """Stores the output that hooks have written."""

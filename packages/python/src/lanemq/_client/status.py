@@ -51,6 +51,8 @@ class Status:
     worker: str | None = field(default=None, compare=False)
     errors: tuple[FailedAttempt, ...] = field(default=(), compare=False)
     """The recent ones, oldest first."""
+    log: dict[str, int] | None = field(default=None, compare=False, repr=False)
+    """If it has a log: its `length`, and its number of `events` from outside."""
 
     def __setstate__(self, state: list[Any]) -> None:
         """A pickle of an earlier release lacks the last fields."""
@@ -84,6 +86,7 @@ def status_of(row: dict[str, Any]) -> Status:
         started_at=_time(row.get("startedAt")),
         finished_at=_time(row.get("finishedAt")),
         worker=row.get("worker"),
+        log=row.get("log"),
         errors=tuple(
             FailedAttempt(each["attempt"], each["error"] or "", datetime.fromisoformat(each["at"]))
             for each in row.get("errors", ())

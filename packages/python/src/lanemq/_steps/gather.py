@@ -25,6 +25,7 @@ from .._values.encoding import to_json
 from .._values.job_format import JobAddress
 from .._values.unset import parts_of
 from .job_log import ENTRIES_MAX, JobLog, log_route
+from .logged_zones import with_event_zones
 from .parents import (
     ANCESTORS_HEADER,
     ANCESTORS_MAX,
@@ -395,7 +396,8 @@ class Gather:
         if isinstance(value, dict) and value.keys() == {RESULT_ERROR}:
             return ChildOutcome(job_id, False, outcome, error=f"its result was not stored: {value[RESULT_ERROR]}")
         try:
-            return ChildOutcome(job_id, True, outcome, self._jobs[index]._decode_result(value))
+            result = with_event_zones(self._log, f"{self._id}:{index}", value, self._jobs[index]._decode_result(value))
+            return ChildOutcome(job_id, True, outcome, result)
         except ValueError as error:
             if value is None:
                 return ChildOutcome(job_id, False, outcome, error="its result was not stored or has expired")

@@ -88,7 +88,7 @@ def blocked_lanes(job: Message) -> list[str]:
     return [*job.headers.get(ANCESTORS_HEADER, "").split(), lane_digest(job.queue, job.partition)]
 
 
-def _parent_of(headers: Mapping[str, str]) -> JobName | None:
+def parent_of(headers: Mapping[str, str]) -> JobName | None:
     with contextlib.suppress(ValueError, TypeError, RecursionError):
         match json.loads(headers.get(PARENT_HEADER, "")):
             case [str(queue), str(partition), str(message)] if queue and partition and message:
@@ -171,7 +171,7 @@ class Parents:
         return "wanted" if "wanted" in fates else "unknown" if "unknown" in fates else "abandoned"
 
     async def _fate_under(self, job: JobName, headers: Mapping[str, str], without: tuple[str, ...]) -> _Fate:
-        parent = _parent_of(headers)
+        parent = parent_of(headers)
         if parent is None or len(without) > ANCESTORS_MAX:
             return "wanted"
         if parent.id in without:
@@ -257,7 +257,7 @@ class Parents:
                 for (job, returned), status in zip(events, statuses, strict=True):
                     # The job may have been cancelled, or acked in another way.
                     result = returned if status["state"] == "leased" else None
-                    parent, place = _parent_of(job.headers), job.headers[EVENT_HEADER]
+                    parent, place = parent_of(job.headers), job.headers[EVENT_HEADER]
                     if parent is not None and re.fullmatch("[0-9a-f]{16}:[0-9]{1,9}", place):
                         name = f"lanemq:{'failed' if result is None else 'succeeded'}:{place}"
                         entries.setdefault(parent, []).append(encode_entry("event", name, result or b"null"))

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from contextvars import ContextVar
 
+from .._steps.job_log import JobLog
+from .._steps.logged_zones import store_result_zones
 from .._steps.step_calls import StepCalls
 from .._values.job_format import JobAddress, account_of, address_of
+from .._values.zones import WithZones
 
 current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 
@@ -31,6 +34,10 @@ class Job(StepCalls):
     @property
     def account(self) -> str | None:
         return account_of(self.partition)
+
+    async def _store_zones(self, result: WithZones) -> None:
+        if not self._is_acked_by_handler:
+            await store_result_zones(self, JobLog(self, self._appender), result)
 
     def __repr__(self) -> str:
         return f"task {self.task!r} (job {self.id} in partition {self.partition!r} of queue {self.queue!r})"

@@ -6,7 +6,7 @@ import math
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, cast
 
 from .._base.clock import monotonic
 from .._base.drivers import blocking, driver, run_blocking
@@ -15,7 +15,8 @@ from .._base.errors import DeadLetter, LaneError
 from .._base.runtime import log
 from .._client.client import Client
 from .._client.status import Status
-from .._steps.job_log import encode_entry, log_route
+from .._steps.job_log import log_route
+from .._steps.logged_zones import event_entries, with_result_zones
 from .._steps.parents import blocked_lanes, lane_digest
 from .._steps.step_runner import check_name
 from .._transport.resend import through_outage
@@ -105,10 +106,11 @@ class JobRef(Generic[R_co]):
         if status.result_error:
             raise self._failure(f"the job completed, but its result was not stored: {status.result_error}", status)
         try:
-            return self._decode(status.result)
+            value = self._decode(status.result)
         except ValueError as error:
             reason = "was not stored or has expired" if status.result is None else f"has another type: {error}"
             raise self._failure(f"the job completed, but its result {reason}", status) from error
+        return cast(R_co, await with_result_zones(self._client, self._address, status, value))
 
     def _failure(self, message: str, status: Status) -> JobFailed:
         return JobFailed(f"{message}\nJob ID: {self.id}", status)
@@ -147,7 +149,7 @@ class JobRef(Generic[R_co]):
         False if the name already has an event, the wait has timed out, or the job has ended.
         """
         check_name(name, ValueError)
-        body = b'{"entries":[%s]}' % encode_entry("event", name, encode_event(name, value))
+        body = b'{"entries":[%s]}' % event_entries(name, encode_event(name, value))
         deadline = monotonic() + _RELAY_SECONDS
         while True:
             try:

@@ -28,6 +28,7 @@ from .encoding import JSON_CONFIG, UnfitValue, to_json
 from .libraries import is_row
 from .parts import has_fields, loaded, parts
 from .schemas import adapter_for, as_parameters, decode_json, has_serializer, is_adjusted, nodes
+from .zones import WithZones
 
 # JSON keeps every string, boolean and finite number, but Python's parsers refuse a number with more digits.
 DIGITS_MAX = 4000
@@ -210,7 +211,7 @@ class Converter:
             return start + text
         valid = self.validate(value)
         encoded = self.encode(valid, use, "result", call)
-        found, end = encoded.found, b""
+        found, end, zones = encoded.found, b"", None
         if encoded.hint and use == "step":
             end = b',"types":' + to_json(encoded.hint)
         elif encoded.hint:
@@ -218,14 +219,16 @@ class Converter:
             has_only_typed_dicts = self._node_types.isdisjoint({"dict", "any", "model", "dataclass"})
             takes_any = hints.has_class(encoded.hint) or (has_only_typed_dicts and "typed-dict" in self._node_types)
             hosts = _unset.objects_in(encoded.data) if takes_any else _unset.records_in(valid, encoded.data)
-            if (host := next(hosts, None)) is None:
+            if (host := next(hosts, None)) is not None:
+                _unset.mark(host, [encoded.hint])
+            elif hints.has_class(encoded.hint):
                 found = encoded.found_without
             else:
-                _unset.mark(host, [encoded.hint])
+                zones = encoded.hint
         if len(text := encoded.marked() + end) > bytes_max and not hints.has_class(encoded.hint):
             text, found = _unset.escaped(encoded.text), encoded.found_without
         report(owner, [*found, *(dropped_keys(value, valid) if "typed-dict" in self._node_types else ())], use)
-        return start + text
+        return WithZones.of(text, zones) if zones else start + text
 
 
 def _has_changes(found: list[Difference]) -> bool:
@@ -354,7 +357,7 @@ def encode_event(name: str, value: Any) -> bytes:
     if hint and (host := next(_unset.objects_in(data), None)) is not None:
         _unset.mark(host, [hint])
     elif hint:
-        report(f"event {name!r}", [Difference("converted", "value", LOSES_ZONE)], "input")
+        return WithZones.of(text, hint)
     return _unset.escaped(pydantic_core.to_json(data) if models or hint else text)
 
 

@@ -15,7 +15,7 @@ from .libraries import as_builtin, columns_of, is_row, origin_of
 from .parts import SCALARS, has_fields, is_json, parts
 from .unset import MarkedObject
 
-LOSES_ZONE = "would keep its UTC offset, but lose its time zone. Use a ZoneInfo, in a field of a model or dataclass."
+LOSES_ZONE = "would keep its UTC offset, but lose its time zone. Use a ZoneInfo, outside sets and keys."
 _SERIALIZED = "is changed by its serializer."
 _COLLECTIONS = (list, tuple, deque, set, frozenset)
 _BYTES_ADVICE = (

@@ -1,0 +1,60 @@
+"""Writes and reads the log entries that hold the zones of a result or event."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from .._base.errors import DeadLetter, LaneError
+from .._base.runtime import log as logger
+from .._client.client import Client
+from .._client.message import Message
+from .._client.status import Status
+from .._values.encoding import to_json
+from .._values.job_format import JobAddress
+from .._values.zones import WithZones, entry_name, may_lack_zone, with_zones
+from .job_log import JobLog, encode_entry, log_route
+from .parents import EVENT_HEADER, parent_of
+
+
+async def store_result_zones(job: Message, log: JobLog, result: WithZones) -> None:
+    """As output without chunks, which every reader of the result may read, and which earlier releases skip."""
+    value: dict[str, Any] = {"step": None, "chunks": [], "of": result.entry_name(""), "types": result.hint}
+    parent, place = parent_of(job.headers), job.headers.get(EVENT_HEADER)
+    try:
+        await log.append([encode_entry("output", f"lanemq:zones:{job._wire['leaseId']}", to_json(value))])
+        if parent and place:
+            entries = [{"name": result.entry_name(place), "value": result.hint}]
+            await log.client.arequest("POST", log_route(*parent), {"entries": entries})
+        elif parent:
+            logger.warning("the parent of %s gets its result without time zones: it has too many children", job)
+    except (LaneError, DeadLetter, asyncio.CancelledError) as error:
+        # The work is done, so the job must not run again.
+        logger.warning("the time zones in the result of %s were not stored: %r", job, error)
+
+
+async def with_result_zones(client: Client, address: JobAddress, status: Status, value: Any) -> Any:
+    if status.log is None or not may_lack_zone(value):
+        return value
+    # Only events from outside can follow the entry.
+    start, name, hint = max(0, status.log["length"] - status.log["events"] - 1), entry_name("", status.result), None
+    while True:
+        page = await client.arequest("GET", f"{log_route(*address[:3])}?kind=output&from={start}")
+        for entry in page["entries"]:
+            if entry["value"].get("of") == name:
+                hint = entry["value"]["types"]
+        if (start := page["next"]) >= page["length"]:
+            return with_zones(value, status.result, hint)
+
+
+def event_entries(name: str, text: bytes) -> bytes:
+    entries = [encode_entry("event", name, text)]
+    if isinstance(text, WithZones):
+        entries.append(encode_entry("event", text.entry_name(name), to_json(text.hint)))
+    return b",".join(entries)
+
+
+def with_event_zones(log: JobLog, owner: str, data: Any, value: Any) -> Any:
+    """`owner` is the name of an event, or the place of a child in its gather."""
+    entry = log.get(entry_name(owner, data), "event") if may_lack_zone(value) else None
+    return value if entry is None else with_zones(value, data, entry.value)

@@ -1,0 +1,43 @@
+"""The zones of a result or event whose JSON has no object to hold them. They go into an entry of the job's log."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from datetime import datetime
+from typing import Any
+
+from . import hints
+from .parts import parts
+from .unset import without_result_keys
+
+
+class WithZones(bytes):
+    """JSON text, with the hint that it lacks."""
+
+    hint: hints.Hint
+
+    @staticmethod
+    def of(text: bytes, hint: hints.Hint) -> WithZones:
+        made = WithZones(text)
+        made.hint = hint
+        return made
+
+    def entry_name(self, owner: str) -> str:
+        return entry_name(owner, json.loads(self))
+
+
+def entry_name(owner: str, data: Any) -> str:
+    """It depends on the value, since another attempt or a refused event may have left an entry too."""
+    text = json.dumps([owner, without_result_keys(data)], sort_keys=True)
+    return f"lanemq:zones:{hashlib.sha256(text.encode()).hexdigest()[:32]}"
+
+
+def may_lack_zone(value: Any) -> bool:
+    if isinstance(value, datetime):
+        return value.tzinfo is not None and not hasattr(value.tzinfo, "key")
+    return any(map(may_lack_zone, parts(value).values()))
+
+
+def with_zones(value: Any, data: Any, hint: Any) -> Any:
+    return hints.restore(value, without_result_keys(data), hint, None)
