@@ -6,9 +6,11 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
+import { App } from '@lanemq/tasks';
+import { Worker } from '@lanemq/tasks/worker';
 import { pythonClient } from '../conformance/python-client.ts';
 import { repositoryRoot } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { passed, until } from '../e2e/clock.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
@@ -41,7 +43,13 @@ describe('clients with several addresses go on when the broker that decides is k
     await cluster.mend();
   }
 
-  it('LaneClient', async () => {
+  it('LaneClient, beside a worker of tasks that stays listed', async (t) => {
+    const app = new App({ urls: cluster.brokers.map(({ url }) => url), logger: null });
+    app.queue('tasks', { lease: '33s' }).task({ name: 'idle' }, () => {});
+    const worker = new Worker(app);
+    t.after(() => worker.stop().then(() => app.close()));
+    await worker.start();
+    await app.client.queue('tasks').configure({ leaseTime: 99 });
     const client = new LaneClient({ urls: cluster.brokers.map(({ url }) => url) });
     const queue = client.queue<number>('ours').group('g').subscriptionMode('all');
     const seen: Record<string, number[]> = { a: [], b: [], c: [] };
@@ -68,6 +76,13 @@ describe('clients with several addresses go on when the broker that decides is k
       );
     await Promise.all([consuming, ...lanes.map(write)]);
     await killing;
+    for (const { url } of cluster.brokers) {
+      const reader = new App(url);
+      await until(async () => (await reader.workers()).length === 1, 'the worker is listed');
+      await reader.close();
+    }
+    // The worker has not taken the failover for a deletion of its queue.
+    assert.equal((await app.client.queue('tasks').configure()).options.leaseTime, 99);
     await client.close();
     assertInOrder(seen);
   });

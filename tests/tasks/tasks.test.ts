@@ -166,7 +166,7 @@ test('retryOn, DeadLetter and malformed jobs dead-letter at once', async () => {
 
 test('an unusable result completes the job, and makes result() throw', async () => {
   const { queue } = await fresh();
-  const large = await queue.task({ name: 'large' }, () => 'x'.repeat(70_000)).enqueue();
+  const large = await queue.task({ name: 'large' }, () => 'x'.repeat(1_100_000)).enqueue();
   const wrong = await queue.task({ name: 'wrong', output: v.number() }, () => 'one').enqueue();
   const none = await queue.task({ name: 'none', output: v.void() }, () => {}).enqueue();
   const deep = await queue.task({ name: 'deep' }, () => JSON.parse('['.repeat(995) + ']'.repeat(995))).enqueue();

@@ -283,3 +283,20 @@ test("a worker keeps an operator's changes, and restores a deleted queue that ca
   assert.doesNotMatch(warnings.join(), /edited/);
   assert.equal((await edited.configure()).options.leaseTime, 99);
 });
+
+test('a spread queue stores large results, and one that has expired is an error', async (t) => {
+  const { app, start } = setUp(t);
+  const queue = app.queue('results', { options: { spread: true } });
+  const large = queue.task({ name: 'large' }, () => 'x'.repeat(300_000));
+  const brief = queue.task({ name: 'brief' }, (_, job) =>
+    app.client.transaction().ack(job.message, 'completed', { result: 1, resultTtl: '1s' }).commit(),
+  );
+  await start();
+  for (const ref of await app.enqueueMany(range(40).map((n) => large.prepare(undefined, { key: `${n}`, lane: n % 4 }))))
+    assert.equal((await ref.result()).length, 300_000);
+  const ref = await brief.enqueue();
+  await until(async () => (await ref.status()).resultError !== null, 'the result has expired');
+  await assert.rejects(ref.result(), ({ message }) => message.includes('expired') && message.includes(ref.id));
+  for (const filter of [undefined, { account: undefined }, 'acme', new URLSearchParams('account=acme')])
+    await assert.rejects(queue.cancel(filter), TypeError);
+});

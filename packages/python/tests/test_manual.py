@@ -23,6 +23,12 @@ def test_the_first_task_and_its_test(lanemq, own, tmp_path):
         assert expected in program.output()
 
 
+def test_the_guide_on_managing_jobs(lanemq):
+    [program] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/manage-jobs.md").read_text(), re.DOTALL)
+    exec(program, names := {})
+    assert len(list(names["imports"].jobs(phase="cancelled"))) == 3
+
+
 def test_the_sentry_recipe_reports_each_failure_once_with_its_own_user(lanemq, own, tmp_path):
     events, users = [], []
 

@@ -23,6 +23,7 @@ from releases import (
 from servers import ROOT, WorkerProgram, beside, until
 
 from lanemq import App, Client, Push, Worker
+from lanemq._values.job_format import JobAddress
 
 
 def frozen_lines(file):
@@ -50,7 +51,10 @@ def test_jobs_are_stored_as_the_latest_release_stores_them(lanemq):
             # Its key is random.
             message = json.loads(json.dumps(message).replace(message["transactionId"], job["message"]["transactionId"]))
         else:
-            assert job_id == job["id"]
+            # The ID of a job with a key has its message ID, which a header announces. The release ignores that header.
+            assert JobAddress.decode(job_id)._replace(key=message["transactionId"]).encode() == job["id"]
+            assert message.pop("headers") == {"lanemq-job-id": "message"}
+            assert not job["message"].pop("headers", None)
         assert message == job["message"]
 
 
@@ -78,7 +82,11 @@ def finish_tasks(root, folder):
             @queue.declare
             def start() -> dict[str, str]: ...
 
-            assert start.enqueue().result(60) == ids
+            again = start.enqueue().result(60)
+            # Release 0.7 names a duplicate by its key.
+            assert again == ids or root != ROOT
+            for mode, ref in refs.items():
+                assert app.job(again[mode]).status().enqueued_at == ref.status().enqueued_at is not None
 
 
 @pytest.mark.parametrize("release", RELEASES[1:])

@@ -5,7 +5,6 @@ import dataclasses
 import json
 import os
 import re
-import time
 from datetime import datetime
 from typing import Any
 

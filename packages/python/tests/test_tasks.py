@@ -151,7 +151,7 @@ def test_a_format_string_uses_the_value_of_an_enum_and_refuses_none():
 
 
 def test_an_unusable_result_does_not_look_like_none(lanemq, app):
-    values = ["x" * 70_000, object(), deque([math.nan]), iter([math.nan]), None]
+    values = ["x" * 1_100_000, object(), deque([math.nan]), iter([math.nan]), None]
     task = app.queue("docs").task(name="give")(lambda index: values[index])
     *unusable, none = [task.enqueue(index) for index in range(len(values))]
     assert lanemq.drain(app).completed == len(values)

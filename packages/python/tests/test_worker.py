@@ -71,7 +71,9 @@ def test_backoff_doubles_with_jitter_up_to_its_limit(lanemq, app, failures, nomi
         ]
         if all((each["state"], each["attempts"]) == ("retrying", failures + 1) for each in statuses):
             read = datetime.fromisoformat
-            return [(read(each["nextDeliveryAt"]) - read(each["errors"][-1]["at"])).total_seconds() for each in statuses]
+            return [
+                (read(each["nextDeliveryAt"]) - read(each["errors"][-1]["at"])).total_seconds() for each in statuses
+            ]
 
     request = lanemq.client.request
     app.enqueue_many(fail.using(key="key").prepare(n) for n in range(8))

@@ -47,7 +47,7 @@ export interface AckContext {
   readonly untilEvents?: number | undefined;
   /** With `suspend`: JSON of at most 4 KiB, which `status()` shows during the wait. */
   readonly waitsFor?: unknown;
-  /** With `completed`: JSON of at most 64 KiB, which `status()` shows. If it cannot be stored, that is logged. */
+  /** With `completed`: JSON of at most 64 KiB, or 1 MiB with `forgetAfterSeconds`, which `status()` shows. If it cannot be stored, that is logged. */
   readonly result?: unknown;
   /** How long the result is kept, such as `'10m'`. Default `'1h'`. */
   readonly resultTtl?: string;

@@ -511,7 +511,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
 
   /**
    * Stores what the handler of `consume` returns with its ack, for `status()`. The handler of a batch returns an array with a
-   * result for each message. A result that is not JSON, or has more than 64 KiB, is logged and dropped; the message is
+   * result for each message. A result that is not JSON, or is too large, is logged and dropped; the message is
    * still acked.
    *
    * @example

@@ -38,7 +38,7 @@ from ._base.durations import Duration
 from ._base.errors import LaneError, RetryLater, Suspended
 from ._base.runtime import log, warn_unused
 from ._client.client import ClientOptions
-from ._client.message import Ack, Handler, within
+from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
 from ._tasks.app import App
 from ._tasks.errors import Failure
 from ._tasks.job import Job
@@ -318,7 +318,15 @@ class Backend(BaseTaskBackend):
         enqueued_at = _time(record["createdAt"]) if record else self._outbox_time(address)
         result = self._result(task, address, state, given["args"], given["kwargs"], enqueued_at)
         result.worker_ids.extend(["unknown"] * max(status.attempts, status.succeeded))
-        if status.state not in ("pending", "delayed") and (run := self._last_run(address)):
+        if status.started_at:
+            result = replace(
+                result,
+                started_at=_local(status.started_at),
+                last_attempted_at=_local(status.started_at),
+                finished_at=status.finished_at and _local(status.finished_at),
+                worker_ids=[*result.worker_ids[1:], status.worker or "unknown"],
+            )
+        elif status.state not in ("pending", "delayed") and (run := self._last_run(address)):
             started_at, finished_at = _time(run["started_at"]), _time(run["finished_at"])
             result = replace(
                 result,
@@ -327,14 +335,22 @@ class Backend(BaseTaskBackend):
                 finished_at=finished_at if result.is_finished else None,
                 worker_ids=["unknown"] * (run["attempt"] - 1) + [run["worker"], *result.worker_ids[run["attempt"] :]],
             )
+        result.errors.extend(_task_error(each.error) for each in status.errors)
         if status.state == "cancelled":
             result.errors.append(tasks.TaskError(exception_class_path="asyncio.CancelledError", traceback=""))
         elif status.result_error:
             result.errors.append(_result_error(status.result_error))
-        elif is_lost and status.error is None:
+        elif (
+            is_lost
+            and status.error is None
+            and not (status.errors and status.outcome in ("purged", "dropped", "replayed"))
+        ):
             result.errors.append(_task_error(f"lanemq.JobFailed: the job's outcome is {status.outcome}"))
         elif status.error is not None and state != TaskResultStatus.SUCCESSFUL:
-            result.errors.append(_task_error(status.error))
+            # Either text may be cut.
+            is_listed = result.errors and result.errors[-1].traceback[:100] == status.error[:100]
+            texts = [status.error, result.errors.pop().traceback] if is_listed else [status.error]
+            result.errors.append(_task_error(max(texts, key=len)))
         object.__setattr__(result, "_return_value", status.result)
         return result
 
@@ -437,13 +453,20 @@ class _Run:
             self._finish(TaskResultStatus.FAILED, None)
 
     def _finish(self, status: TaskResultStatus, value: Any) -> None:
-        job, now = self._job, timezone.now()
+        now = timezone.now()
         result = replace(self._result, status=status, finished_at=now)
         object.__setattr__(result, "_return_value", value)
+        # A queue that stores larger results also records the times.
+        if self._job._result_bytes_max == RESULT_BYTES_MAX:
+            self._store_times(now)
+        task_finished.send_robust(type(self._backend), task_result=result)
+
+    def _store_times(self, now: datetime) -> None:
+        job = self._job
         run = {
             "started_at": self._started_at.astimezone().isoformat(),
             "finished_at": now.astimezone().isoformat(),
-            "worker": result.worker_ids[-1],
+            "worker": self._result.worker_ids[-1],
             "attempt": job.attempt,
         }
         body = to_json(_run_operation("put", job._address, value=run, ttlSeconds=job._wire["resultTtlSeconds"]))
@@ -453,7 +476,6 @@ class _Run:
             run_blocking(self._backend.app.client._transport.send(request))
         except LaneError as error:
             log.warning("the times of %s were not stored: %s", job, error)
-        task_finished.send_robust(type(self._backend), task_result=result)
 
 
 def _run_operation(op: str, address: JobAddress, **fields: object) -> dict[str, Any]:
@@ -573,7 +595,10 @@ def _own_partition(key: str) -> str:
 
 
 def _time(text: str) -> datetime:
-    time = datetime.fromisoformat(text)
+    return _local(datetime.fromisoformat(text))
+
+
+def _local(time: datetime) -> datetime:
     return time if timezone.is_aware(timezone.now()) else timezone.make_naive(time)
 
 

@@ -44,6 +44,6 @@ jobs.task({ name: 'unusable' }, ({ n, kind }) => {
   emit('start', n);
   const cycle = [];
   cycle.push(cycle);
-  return { cycle, large: 'x'.repeat(100_000), number: Number.NaN }[kind];
+  return { cycle, large: 'x'.repeat(1_100_000), number: Number.NaN }[kind];
 });
 jobs.task({ name: 'trace_id' }, () => opentelemetry.trace.getActiveSpan().links[0].context.traceId);

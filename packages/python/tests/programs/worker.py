@@ -59,7 +59,7 @@ async def unusable(n: int, kind: str):
     emit("start", n)
     cycle: list[object] = []
     cycle.append(cycle)
-    return {"cycle": cycle, "large": "x" * 100_000, "number": float("nan")}[kind]
+    return {"cycle": cycle, "large": "x" * 1_100_000, "number": float("nan")}[kind]
 
 
 @jobs.task

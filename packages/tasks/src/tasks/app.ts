@@ -13,6 +13,8 @@ import type { Job, PreparedJob } from './task.ts';
 /** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
 
+const concurrentLookups = 8;
+
 /** A live worker, as of its latest heartbeat. */
 export interface WorkerInfo {
   /** `HOST:PID`, as in the status of its jobs. */
@@ -108,7 +110,11 @@ export class App {
     const pushes = [...byQueue].map(([queue, entries]) =>
       pushInBatches(entries, async (batch) => {
         const results = await this.client.queue(queue).pushMany(batch);
-        for (const [index, entry] of batch.entries()) unnamed.get(entry)?.setMessageId(results[index].message_id);
+        const pending = batch.entries();
+        const nameJobs = async (): Promise<void> => {
+          for (const [index, entry] of pending) await unnamed.get(entry)?.onPushed(results[index]);
+        };
+        if (unnamed.size > 0) await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));
       }),
     );
     for (const push of await Promise.allSettled(pushes)) if (push.status === 'rejected') throw push.reason;

@@ -1,5 +1,5 @@
 /** How a job is named as a message, and its ID. The Python SDK writes the same bytes. */
-import type { DeliveryStatus, MessageHeaders, MessageName } from '@lanemq/client';
+import type { DeliveryStatus, JobPhase, MessageHeaders, MessageName } from '@lanemq/client';
 
 export const defaultGroup = '__QUEUE_MODE__';
 export const separator = ':';
@@ -25,13 +25,14 @@ export interface JobAddress {
   readonly outboxUntil: number;
 }
 
-export type JobPhase =
-  | 'queued'
-  | 'delayed'
-  | 'running'
-  | 'retrying'
-  | 'waiting'
-  | NonNullable<DeliveryStatus['outcome']>;
+export type { JobPhase };
+
+export interface JobWait {
+  readonly kind: 'sleep' | 'event' | 'children';
+  readonly name: string;
+  /** The ISO time of its end or timeout. */
+  readonly until?: string;
+}
 
 export interface FailedAttempt {
   readonly attempt: number;
@@ -43,7 +44,7 @@ export interface JobStatus {
   /** Where the job is, and after its end the `outcome`. */
   readonly phase: JobPhase;
   /** What a `waiting` job waits for; otherwise null. */
-  readonly waitsFor: unknown;
+  readonly waitsFor: readonly JobWait[] | null;
   /** The times and the worker are null until they are known, and always if the broker is older than 0.8. */
   readonly enqueuedAt: Date | null;
   /** Of the latest attempt. */

@@ -1,6 +1,6 @@
 /** Counts, lists and changes the jobs of a queue that match a filter. */
-import type { DeliveryStatus, LaneClient, MessageHeaders } from '@lanemq/client';
-import { taskOf } from '@lanemq/protocol';
+import type { LaneClient, MessageHeaders } from '@lanemq/client';
+import { type JobChange, type ListedJob as Row, type JobPage as Rows, taskOf } from '@lanemq/protocol';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { accountOf, addressOf, encodeId, escapeAccount, type JobPhase, type JobStatus } from './job-format.ts';
 import { statusOf } from './job-status.ts';
@@ -40,7 +40,6 @@ interface Source {
   readonly app: { readonly client: LaneClient };
 }
 
-type Row = DeliveryStatus & Parameters<typeof addressOf>[0] & { readonly data: unknown };
 type Fields = Record<string, string | number | boolean>;
 
 const pageJobs = 100;
@@ -86,12 +85,7 @@ export async function changeJobs(
 ): Promise<number> {
   const fields = filterOf(`${action}()`, given, ['account', 'task', 'phase', 'dryRun']);
   for (let total = 0; ; ) {
-    const { changed, next } = await askQueue<{ changed: number; next: string | null }>(
-      queue,
-      'POST',
-      ['jobs', action],
-      fields,
-    );
+    const { changed, next } = await askQueue<JobChange>(queue, 'POST', ['jobs', action], fields);
     total += changed;
     if (next === null) return total;
     fields['after'] = next;
@@ -149,7 +143,7 @@ export class JobList implements AsyncIterable<ListedJob> {
 
   async #read(limit: number, after: string | null): Promise<JobPage> {
     const fields = { ...this.#filter, limit, ...(after !== null && { after }) };
-    const { jobs, next } = await askQueue<{ jobs: Row[]; next: string | null }>(this.#queue, 'GET', ['jobs'], fields);
+    const { jobs, next } = await askQueue<Rows>(this.#queue, 'GET', ['jobs'], fields);
     return { jobs: jobs.map(listedJob), next };
   }
 }

@@ -1,5 +1,5 @@
 /** A job as the code that enqueued it sees it. */
-import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
+import { type LaneClient, LaneError, type PushResult, type StandardSchema, type StatusOptions } from '@lanemq/client';
 import type { LogPage } from '@lanemq/protocol';
 import { isLaneError, shareClass } from '../values/classes.ts';
 import { encodeMarked } from '../values/encoder.ts';
@@ -14,6 +14,7 @@ import { askQueue } from './job-lists.ts';
 import { statusOf } from './job-status.ts';
 import { throughOutage } from './outage.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
+import { pushedAddress } from './pushed-address.ts';
 
 const resultPollMs = 20_000;
 /** The broker ends a wait for progress or a final state, but not for another change of state. */
@@ -83,8 +84,9 @@ export class JobRef<Result = unknown> {
   }
 
   /** @internal */
-  setMessageId(messageId: string | null): void {
-    if (this.#takesMessageId && messageId) Object.assign(this, { address: { ...this.address, messageId } });
+  async onPushed(pushed: PushResult): Promise<void> {
+    const address = await pushedAddress(this.#app.client, this.address, pushed);
+    if (this.#takesMessageId) Object.assign(this, { address });
   }
 
   /** Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer. */

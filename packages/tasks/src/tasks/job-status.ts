@@ -17,23 +17,12 @@ const phasesOfStates: Record<DeliveryStatus['state'], JobPhase> = {
 
 const dateOf = (time: string | null | undefined): Date | null => (time ? new Date(time) : null);
 
-interface JobRecord {
-  readonly phase?: JobPhase;
-  readonly waitsFor?: unknown;
-  readonly enqueuedAt?: string | null;
-  readonly startedAt?: string | null;
-  readonly finishedAt?: string | null;
-  readonly worker?: string | null;
-  readonly errors?: readonly { readonly attempt: number; readonly error: string | null; readonly at: string }[];
-  readonly resultError?: string | null;
-}
-
-export function statusOf(row: Omit<DeliveryStatus, keyof JobRecord> & JobRecord): JobStatus {
+export function statusOf(row: DeliveryStatus): JobStatus {
   const { state, final, outcome = null } = row;
   const resultError = Object(row.result)[resultErrorKey] ?? row.resultError ?? null;
   return {
     phase: row.phase ?? outcome ?? (row.suspension ? 'waiting' : phasesOfStates[state]),
-    waitsFor: row.waitsFor ?? null,
+    waitsFor: Array.isArray(row.waitsFor) ? row.waitsFor : null,
     state,
     final,
     succeeded: outcome === null ? state === 'completed' : outcome === 'succeeded',

@@ -12,7 +12,7 @@ export {
   Suspended,
   TimeoutError,
 } from './errors.ts';
-export type { FailedAttempt, JobPhase, JobStatus } from './job-format.ts';
+export type { FailedAttempt, JobPhase, JobStatus, JobWait } from './job-format.ts';
 export type { BulkOptions, JobFilter, JobList, JobPage, ListedJob } from './job-lists.ts';
 export { JobRef } from './job-ref.ts';
 export type { OutboxConnection } from './outbox.ts';

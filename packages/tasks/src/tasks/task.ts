@@ -221,7 +221,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       json,
       hasGeneratedKey,
     );
-    ref.setMessageId(pushed.message_id);
+    if (!hasGeneratedKey) await ref.onPushed(pushed);
     return ref;
   }
 

@@ -2,8 +2,8 @@
  * Ends the programs that running jobs have started, if the worker dies: they would go on beside the jobs' next runs. A second
  * process does that. It spares detached programs. Jobs in child processes have a process group instead.
  *
- * Node reports only programs that are started asynchronously. A worker that owns its process finds the others, and those whose
- * parent has ended, by a mark in the environment that they inherit. Inside an application, only the programs of jobs get a mark.
+ * Node reports only programs that are started asynchronously. The others, and those whose parent has ended, are found by a mark
+ * in the environment that they inherit. An application that embeds the worker starts its asynchronous programs without the mark.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -12,8 +12,6 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { current } from '../steps/step-runner.ts';
 
-const variable = '_LANEMQ_WORKER';
-
 /** Acts on the last line of its input. Without /proc, it finds only the listed programs, and not their descendants. */
 const program = `
 const { readdirSync, readFileSync } = require('node:fs');
@@ -21,7 +19,7 @@ const attempt = (work) => { try { return work(); } catch {} };
 const read = (pid, file) => attempt(() => readFileSync('/proc/' + pid + '/' + file, 'latin1')) ?? '';
 const stat = (pid, field) => Number(read(pid, 'stat').split(') ').pop().split(' ')[field]);
 const all = () => (attempt(() => readdirSync('/proc')) ?? []).map(Number).filter(Boolean);
-let last = { pids: [], marks: [] };
+let last = { pids: [] };
 function kill(pid) {
   const isDetached = last.session === null ? attempt(() => process.kill(-pid, 0)) : stat(pid, 3) !== last.session;
   if (isDetached) return;
@@ -34,8 +32,8 @@ require('node:readline').createInterface({ input: process.stdin })
   .on('line', (line) => { last = JSON.parse(line); })
   .on('close', () => {
     last.pids.forEach(kill);
-    for (const pid of last.marks.length > 0 ? all() : [])
-      if (stat(pid, 3) === last.session && last.marks.some((mark) => read(pid, 'environ').includes(mark))) kill(pid);
+    for (const pid of last.mark ? all() : [])
+      if (stat(pid, 3) === last.session && read(pid, 'environ').includes(last.mark)) kill(pid);
   });`;
 /** An idle shell needs far less memory than Node. */
 const shell = ['/bin/sh', '-c', `trap '' TERM; while read -r line; do last=$line; done; echo "$last" | "$@"`, 'lanemq'];
@@ -49,57 +47,39 @@ function ownSession(): number | null {
   }
 }
 
+/** Node reports a program after it has copied the environment, and just before it calls this method. */
+function startWithout(child: ChildProcess, variable: string): void {
+  const start = Reflect.get(child, 'spawn');
+  Reflect.set(child, 'spawn', (options: { envPairs?: string[] | undefined }) => {
+    options.envPairs = options.envPairs?.filter((pair) => !pair.startsWith(`${variable}=`));
+    return start.call(child, options);
+  });
+}
+
 export class Reaper {
   readonly #isRunning: (job: object) => boolean;
   /** Each program with its job. */
   readonly #programs = new Map<ChildProcess, object>();
   readonly #session = ownSession();
-  readonly #jobVariable = `_LANEMQ_JOB_${randomUUID().slice(0, 8)}`;
-  readonly #jobMarks = new Map<object, string>();
-  #mark: string | null = null;
+  readonly #ownsProcess: boolean;
+  /** The name of a variable, since a process can have several workers. */
+  readonly #mark = `_LANEMQ_WORKER_${randomUUID().replaceAll('-', '')}`;
   #process: ChildProcess | null = null;
 
   constructor(isRunning: (job: object) => boolean, ownsProcess: boolean) {
     this.#isRunning = isRunning;
     subscribe('child_process', this.#onProgram);
+    this.#ownsProcess = ownsProcess;
     if (this.#session === null) return;
-    if (ownsProcess) this.#markProcess();
-    else this.#markJobs();
-  }
-
-  #markProcess(): void {
-    this.#mark = randomUUID();
-    process.env[variable] = this.#mark;
+    process.env[this.#mark] = '1';
     this.#send();
-  }
-
-  /** Node gives a program the inherited properties of `process.env` too, and only those can be getters. */
-  #markJobs(): void {
-    const get = (): string => {
-      const job = current.getStore()?.job;
-      if (job === undefined || !this.#isRunning(job)) return '';
-      if (!this.#jobMarks.has(job)) {
-        this.#jobMarks.set(job, randomUUID());
-        this.#send();
-      }
-      return this.#jobMarks.get(job) as string;
-    };
-    // An application may have replaced `process.env` with a plain object.
-    if (Object.getPrototypeOf(Object.getPrototypeOf(process.env) ?? process.env) === null)
-      Object.setPrototypeOf(process.env, {});
-    Object.defineProperty(Object.getPrototypeOf(process.env), this.#jobVariable, {
-      get,
-      enumerable: true,
-      configurable: true,
-    });
   }
 
   /** Forgets the programs of jobs that have ended. */
   update(): void {
-    const size = this.#programs.size + this.#jobMarks.size;
+    const { size } = this.#programs;
     for (const [child, job] of this.#programs) if (!this.#isRunning(job)) this.#programs.delete(child);
-    for (const job of this.#jobMarks.keys()) if (!this.#isRunning(job)) this.#jobMarks.delete(job);
-    if (this.#programs.size + this.#jobMarks.size < size) this.#send();
+    if (this.#programs.size < size) this.#send();
   }
 
   /** The programs of a job that could not be stopped stay watched until this process exits. */
@@ -107,15 +87,17 @@ export class Reaper {
     unsubscribe('child_process', this.#onProgram);
     this.update();
     if (hasRunningJobs) return;
-    delete Object.getPrototypeOf(process.env)?.[this.#jobVariable];
-    if (process.env[variable] === this.#mark) delete process.env[variable];
+    delete process.env[this.#mark];
     this.#process?.kill('SIGKILL');
   }
 
   readonly #onProgram = (message: unknown): void => {
     const { process: child } = message as { readonly process: ChildProcess };
     const job = current.getStore()?.job;
-    if (job === undefined || !this.#isRunning(job)) return;
+    if (job === undefined || !this.#isRunning(job)) {
+      if (!this.#ownsProcess) startWithout(child, this.#mark);
+      return;
+    }
     child.once('spawn', () => {
       this.#programs.set(child, job);
       this.#send();
@@ -128,8 +110,7 @@ export class Reaper {
   #send(): void {
     this.#process ??= this.#start();
     const pids = [...this.#programs.keys()].map(({ pid }) => pid);
-    const marks = this.#mark === null ? [...this.#jobMarks.values()] : [this.#mark];
-    this.#process?.stdin?.write(`${JSON.stringify({ pids, session: this.#session, marks })}\n`);
+    this.#process?.stdin?.write(`${JSON.stringify({ pids, session: this.#session, mark: this.#mark })}\n`);
   }
 
   #start(): ChildProcess | null {

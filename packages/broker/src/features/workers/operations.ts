@@ -1,6 +1,6 @@
 /** Operations on workers. The tenant's home shard has all of them, so nothing is merged. */
 import { type HeartbeatBody, type HeartbeatResult, limits, type WorkerList } from '@lanemq/protocol';
-import { findQueue, type Refusal } from '../../core/mod.ts';
+import { findQueue, type Refusal, recordsAttempts } from '../../core/mod.ts';
 import { queueId } from '../../runtime/reads/sight.ts';
 import { type Operation, perSession } from '../operation.ts';
 import { Registry } from './registry.ts';
@@ -18,7 +18,7 @@ export const heartbeat: Operation<Required<HeartbeatBody>, HeartbeatResult> = {
       return {
         queues: queues.map((queue) => ({
           queueId: queue === undefined ? null : queueId(context.state, queue),
-          resultBytesMax: limits.resultBytesMax,
+          resultBytesMax: queue && recordsAttempts(context, queue) ? limits.logValueBytesMax : limits.resultBytesMax,
         })),
       };
     }, reply),

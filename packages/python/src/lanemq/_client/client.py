@@ -71,6 +71,7 @@ class Client:
         self._send_span: SendSpan = lambda _: nullcontext({})
         self._step_span: Callable[[str], AbstractContextManager[object]] = nullcontext
         self._hooks: list[Hook] = []
+        self._unreadable_queues: set[str] = set()
         if options.get("tracing"):
             from . import tracing
 
@@ -86,16 +87,6 @@ class Client:
             raise ValueError(f"{method!r} is not an HTTP method")
         encoded = None if body is None else to_json(body)
         return await self._transport.send(Request(method, path, encoded, is_repeatable=method == "GET"))
-
-    async def _request_feature(self, feature: str, method: str, path: str, body: Any = None) -> Any:
-        try:
-            return await self.arequest(method, path, body)
-        except LaneError as error:
-            if error.code != "no_such_route":
-                raise
-            raise LaneError(
-                f"the broker does not support {feature}: upgrade it", error.code, status=error.status
-            ) from error
 
     # Messages
 

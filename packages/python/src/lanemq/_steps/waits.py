@@ -11,6 +11,7 @@ from .._base.errors import DeadLetter, EventTimeout, Wait
 from .._values.conversion import Converter, without_values
 from .._values.encoding import to_json
 from .job_log import JobLog
+from .logged_zones import with_event_zones
 
 Length: TypeAlias = Callable[[], dict[str, int]]
 
@@ -51,7 +52,7 @@ async def _event_value(log: JobLog, name: str, sent: Any, converter: Converter, 
     corrected = log.get(reopened, "event")
     if corrected is None or not corrected.is_outside:
         try:
-            value = converter.decode(sent)
+            value = with_event_zones(log, name, sent, converter.decode(sent))
         except ValueError as error:
             if not log.get(f"ended:{name}"):
                 await log.put(reopened, b"null")

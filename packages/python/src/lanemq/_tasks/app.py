@@ -102,7 +102,7 @@ class App:
 
     async def aworkers(self) -> list[WorkerInfo]:
         """The live workers of both SDKs, in all queues that the token may read."""
-        response = await self.client._request_feature("listing workers", "GET", "/api/v1/workers")
+        response = await self.client.arequest("GET", "/api/v1/workers")
         return [
             WorkerInfo(
                 name=row["name"],

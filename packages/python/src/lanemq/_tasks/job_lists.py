@@ -15,7 +15,6 @@ from .._values.encoding import check_options, path
 from .._values.job_format import JobAddress, escape_account
 from .job import Job
 
-FEATURE = "counting, listing and managing jobs"
 _PAGE_JOBS = 100
 
 
@@ -77,7 +76,7 @@ def _checked(filters: Mapping[str, object], known: Collection[str]) -> dict[str,
 
 
 async def _get(client: Client, route: str, query: Mapping[str, Any]) -> Any:
-    return await client._request_feature(FEATURE, "GET", f"{route}?{urlencode(query, doseq=True, quote_via=quote)}")
+    return await client.arequest("GET", f"{route}?{urlencode(query, doseq=True, quote_via=quote)}")
 
 
 async def count_jobs(client: Client, queue: str, filters: AccountFilter) -> dict[Phase, int]:
@@ -91,7 +90,7 @@ async def change_jobs(client: Client, queue: str, action: str, filters: JobFilte
     body = _checked(filters, JobFilter.__annotations__) | {"dryRun": dry_run}
     total = 0
     while True:
-        page = await client._request_feature(FEATURE, "POST", path("resources/queues/{}/jobs/{}", queue, action), body)
+        page = await client.arequest("POST", path("resources/queues/{}/jobs/{}", queue, action), body)
         total += int(page["changed"])
         if page["next"] is None:
             return total

@@ -26,7 +26,6 @@ from .._values.encoding import path
 from .._values.job_format import JobAddress, account_of
 from .errors import JobFailed
 from .job import current_job
-from .job_lists import FEATURE
 from .output import Output
 
 R_co = TypeVar("R_co", covariant=True)
@@ -184,7 +183,7 @@ class JobRef(Generic[R_co]):
         """Runs a failed job again, with its ID and its stored steps. False if it has not failed."""
         route = path("resources/queues/{}/partitions/{}/messages/{}/retry", *self._address[:3])
         try:
-            return bool((await self._client._request_feature(FEATURE, "POST", route))["changed"])
+            return bool((await self._client.arequest("POST", route))["changed"])
         except LaneError as error:
             self._note_outbox(error)
             raise

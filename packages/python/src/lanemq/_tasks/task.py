@@ -30,15 +30,16 @@ from pydantic import PydanticUserError
 
 from .._base.drivers import run_blocking
 from .._base.durations import Duration, seconds
-from .._base.errors import DeadLetter, RetryLater
+from .._base.errors import DeadLetter, LaneError, RetryLater
 from .._base.runtime import log
 from .._client.client import Client
 from .._client.message import Ack, Handler, Message, RunIn, leaves
 from .._client.push import EncodedJson, new_key
 from .._steps.gather import ChildJob
+from .._transport.transport import Request
 from .._values.conversion import without_values
-from .._values.encoding import check_options
-from .._values.job_format import ID_HEADER, OUTBOX_HEADER, SEPARATOR, JobAddress, escape_account
+from .._values.encoding import check_options, path
+from .._values.job_format import ID_HEADER, OUTBOX_HEADER, SEPARATOR, JobAddress, address_of, escape_account
 from . import outbox
 from .errors import Failure
 from .job import Job, current_job
@@ -225,11 +226,29 @@ async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
     for job in unnamed:
         job.headers[ID_HEADER] = "message"
     try:
-        await client.apush_many(jobs)
+        results = await client.apush_many(jobs)
     finally:
         for job in unnamed:
             if job._id and job.ref._takes_message_id:
                 job.ref._address = job.ref._address._replace(key=job._id)
+    for job, pushed in zip(jobs, results, strict=True):
+        if pushed.is_duplicate and job.ref._takes_message_id and job.queue not in client._unreadable_queues:
+            try:
+                await _name_as_original(client, job, pushed.offset)
+            except LaneError as error:
+                # The job is stored, and its message ID names it too.
+                if error.status == 403:
+                    client._unreadable_queues.add(job.queue)
+                elif error.retriable:
+                    return
+
+
+async def _name_as_original(client: Client, job: PreparedJob[Any], offset: int) -> None:
+    """The original of a duplicate may have an ID of another form, which its headers tell."""
+    route = path("resources/queues/{}/partitions/{}/peek?limit=1&offset={}", job.queue, job.partition, str(offset))
+    for record in (await client._transport.send(Request("GET", route, is_background=True)))["records"]:
+        if record["transactionId"] == job.key:
+            job.ref._address = address_of(job.queue, job.partition, job.key, record.get("headers") or {}, job._id)
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,12 +24,12 @@ from .models import Book
 pytestmark = pytest.mark.django_db
 
 
-def finished(lanemq, result):
+def finished(lanemq, result, attempts=1):
     lanemq.drain(worker_app(result.backend))
     result.refresh()
     assert result.is_finished
     assert result.enqueued_at <= result.started_at == result.last_attempted_at <= result.finished_at
-    assert (result.attempts, "unknown" in result.worker_ids) == (1, False)
+    assert (result.attempts, "unknown" in result.worker_ids[-1:]) == (attempts, False)
     return result
 
 
@@ -202,3 +202,9 @@ def test_an_option_without_an_effect_is_logged(caplog, settings):
     settings.TASKS = settings.TASKS | {"other": other}
     assert list(worker_app("other").queues) == queues
     assert "queue_options['typo'] has no effect" in caplog.text
+
+
+def test_a_result_has_its_attempts_and_their_errors(lanemq):
+    result = finished(lanemq, tasks.succeed_at_last.enqueue(), attempts=3)
+    assert len(result.return_value) == 100_000
+    assert [each.exception_class for each in result.errors] == [KeyError, OSError]

@@ -153,3 +153,10 @@ def remind(reader="{all}"): ...
 @task(takes_context=True, priority=3)
 def own_priority(context):
     return context.task_result.task.priority
+
+
+@task(takes_context=True, retries=2)
+def succeed_at_last(context):
+    if context.attempt < 3:
+        raise (KeyError, OSError)[context.attempt - 1]("not yet")
+    return "x" * 100_000
