@@ -83,6 +83,16 @@ test('a wait suspends the job however it is awaited', async () => {
   assert.deepEqual(await results(refs), [1, 1, 1]);
 });
 
+test('the status names the waits that the job awaits', async () => {
+  const until = '2100-01-01T00:00:00.000Z';
+  const [ref] = await enqueue((job) => {
+    void job.waitFor('ignored', day);
+    return job.sleep('nap', new Date(until));
+  });
+  await broker.drain();
+  assert.equal(JSON.stringify((await ref.status()).waitsFor), JSON.stringify([{ kind: 'sleep', name: 'nap', until }]));
+});
+
 test('a caught error comes back with its class and fields, and without its request', async () => {
   class Declined extends RangeError {
     response = { status: 402, config: { token: 'secret' } };

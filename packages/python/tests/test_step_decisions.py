@@ -49,6 +49,9 @@ def test_the_wait_that_ended_first_wins_and_no_other_suspends_the_job(lanemq, ap
 
     ref = enqueue(work)
     lanemq.drain(app)
+    assert sorted((each["kind"], each["name"]) for each in ref.status().waits_for) == [
+        ("event", name) for name in "acd"
+    ]
     for name in "abc":
         ref.send(name)
     assert (lanemq.drain(app).completed, winners) == (1, [1])
