@@ -11,6 +11,8 @@ from typing import Any
 import pytest
 from servers import PROGRAMS, Broker, Process, until
 
+from lanemq._base.drivers import run_blocking
+from lanemq._steps.watches import WATCH_PREFIX, call_keys
 from lanemq import App, Client, JobFailed, LaneError
 from lanemq.testing import broker_command
 
@@ -85,6 +87,20 @@ def test_minimal_grants_on_encrypted_spread_queues(site, language):
         assert [chunk for update in browser.output() for chunk in update.chunks] == ["draft", "gathered"]
     assert at.result(admin.job(failing.id)) == ["failed"] * 20
     assert not any(b"secret-x" in path.read_bytes() for path in (at.folder / "data").rglob("*") if path.is_file())
+
+
+@pytest.mark.parametrize(("language", "grant"), [("python", "manage"), ("typescript", "manage"), ("typescript", "read")])
+def test_running_and_queued_children_stop_with_the_grants_of_their_own_worker(site, language, grant):
+    at = site("--shards", 3)
+    for queue in ("parents", "children"):
+        at.admin.configure(queue, spread=3, encryptionEnabled=True)
+    at.work(language, "parents", PARENT_GRANTS)
+    at.work(OTHER[language], "children", [*CHILD_GRANTS, f"{grant}:children"])
+    ref = at.task().enqueue(60, args={"hangs": True})
+    until(lambda: at.admin.request("GET", "/api/v1/messages?queue=children&status=processing")["messages"])
+    at.admin.request("DELETE", f"/api/v1/resources/queues/parents/partitions/{ref._address.partition}")
+    until(lambda: not run_blocking(call_keys(at.admin, "parents", "getPrefix", prefix=WATCH_PREFIX))["rows"])
+    assert at.admin.request("GET", "/api/v1/dlq?queue=children")["total"] == (0 if grant == "manage" else 60)
 
 
 @both

@@ -9,8 +9,8 @@ app = App()
 
 
 @app.queue("children").task(retries=0)
-async def child(n: int, text: str = "", size: int = 0, ms: int = 0, fails: bool = False, cut: bool = False) -> Any:
-    await asyncio.sleep(ms / 1000)
+async def child(n: int, text: str = "", size: int = 0, ms: int = 0, fails: bool = False, cut: bool = False, hangs: bool = False) -> Any:
+    await asyncio.sleep(3600 if hangs else ms / 1000)
     if fails:
         raise RuntimeError("torn " * 80)
     return "secret-" + "x" * size if size else n
