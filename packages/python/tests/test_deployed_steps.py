@@ -11,8 +11,6 @@ from typing import Any
 import pytest
 from servers import PROGRAMS, Broker, Process, until
 
-from lanemq._base.drivers import run_blocking
-from lanemq._steps.watches import WATCH_PREFIX, call_keys
 from lanemq import App, Client, JobFailed, LaneError
 from lanemq.testing import broker_command
 
@@ -97,9 +95,10 @@ def test_running_and_queued_children_stop_with_the_grants_of_their_own_worker(si
     at.work(language, "parents", PARENT_GRANTS)
     at.work(OTHER[language], "children", [*CHILD_GRANTS, f"{grant}:children"])
     ref = at.task().enqueue(60, args={"hangs": True})
+    until(lambda: ref.status().state == "delayed")
     until(lambda: at.admin.request("GET", "/api/v1/messages?queue=children&status=processing")["messages"])
     at.admin.request("DELETE", f"/api/v1/resources/queues/parents/partitions/{ref._address.partition}")
-    until(lambda: not run_blocking(call_keys(at.admin, "parents", "getPrefix", prefix=WATCH_PREFIX))["rows"])
+    until(lambda: at.admin.request("GET", "/api/v1/resources/queues/children/depth")["pending"] == 0)
     assert at.admin.request("GET", "/api/v1/dlq?queue=children")["total"] == (0 if grant == "manage" else 60)
 
 

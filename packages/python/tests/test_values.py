@@ -249,17 +249,14 @@ def test_a_gather_of_message_parts_resumes_in_another_release(lanemq, released_a
         @app.queue("docs").task(name="parent")
         async def parent(job: sys.modules[package].Job) -> list[int]:
             messages = [{"role": role, "content": [{"type": "text", "text": "a"}]}]
-            counts = await job.gather("all", [child.prepare(messages), child.prepare([])])
-            await job.wait_for("go", timeout="1h")
-            return counts
+            return await job.gather("all", [child.prepare(messages), child.using(delay="1h").prepare([])])
 
-        return parent, lambda: testing.drain(app)
+        return parent, lambda **options: testing.drain(app, **options)
 
     parent, drain = declare(first, "user")
     ref = parent.enqueue()
     assert drain().errors == []
-    ref.send("go")
-    errors = declare(later, role)[1]().errors
+    errors = declare(later, role)[1](delayed=True).errors
     assert ref.result(60) == [1, 0] if role == "user" else "other children" in errors[0]
 
 
