@@ -41,6 +41,7 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
       retryLater: () => Promise.reject(new RetryLater(3_600_000)),
       inRuns: (numbers, ...inner) =>
         numbers.includes(runs.filter((each) => each === label).length) ? execute(job, label, inner) : null,
+      unless: (note, ...inner) => (runs.includes(note) ? null : execute(job, label, inner)),
       label: () => label,
       id: () => job.id,
       text: (length) => 'x'.repeat(length),

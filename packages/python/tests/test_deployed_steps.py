@@ -87,7 +87,9 @@ def test_minimal_grants_on_encrypted_spread_queues(site, language):
     assert not any(b"secret-x" in path.read_bytes() for path in (at.folder / "data").rglob("*") if path.is_file())
 
 
-@pytest.mark.parametrize(("language", "grant"), [("python", "manage"), ("typescript", "manage"), ("typescript", "read")])
+@pytest.mark.parametrize(
+    ("language", "grant"), [("python", "manage"), ("typescript", "manage"), ("typescript", "read")]
+)
 def test_running_and_queued_children_stop_with_the_grants_of_their_own_worker(site, language, grant):
     at = site("--shards", 3)
     for queue in ("parents", "children"):
@@ -98,8 +100,8 @@ def test_running_and_queued_children_stop_with_the_grants_of_their_own_worker(si
     until(lambda: ref.status().state == "delayed")
     until(lambda: at.admin.request("GET", "/api/v1/messages?queue=children&status=processing")["messages"])
     at.admin.request("DELETE", f"/api/v1/resources/queues/parents/partitions/{ref._address.partition}")
-    until(lambda: at.admin.request("GET", "/api/v1/resources/queues/children/depth")["pending"] == 0)
-    assert at.admin.request("GET", "/api/v1/dlq?queue=children")["total"] == (0 if grant == "manage" else 60)
+    route, phase = "/api/v1/resources/queues/children/jobs/counts", "cancelled" if grant == "manage" else "failed"
+    until(lambda: at.admin.request("GET", route)["counts"][phase] == 60, lambda: at.admin.request("GET", route))
 
 
 @both

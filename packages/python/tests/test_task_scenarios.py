@@ -76,6 +76,8 @@ class Scenario:
                 return await self.execute(job, label, inner) if self.runs.count(label) in numbers else None
             case ["id"]:
                 return job.id
+            case ["unless", note, *inner]:
+                return None if note in self.runs else await self.execute(job, label, inner)
             case ["label"]:
                 return label
             case ["text", length]:

@@ -4,13 +4,15 @@ import { App } from 'lanemq/tasks';
 
 export const app = new App();
 
-const child = app.queue('children').task({ name: 'child', retries: 0 }, async ({ n, size, ms = 0, fails, cut, hangs }, job) => {
-  await sleep(hangs ? 3_600_000 : ms, null, hangs && { signal: job.signal });
-  if (cut && fails) throw new Error('😀'.repeat(1000));
-  if (cut) return { preview: 'preview 😀'.slice(0, 9) };
-  if (fails) throw new Error('torn '.repeat(80));
-  return size ? `secret-${'x'.repeat(size)}` : n;
-});
+const child = app
+  .queue('children')
+  .task({ name: 'child', retries: 0 }, async ({ n, size, ms = 0, fails, cut, hangs }, job) => {
+    await sleep(hangs ? 3_600_000 : ms, null, hangs && { signal: job.signal });
+    if (cut && fails) throw new Error('😀'.repeat(1000));
+    if (cut) return { preview: 'preview 😀'.slice(0, 9) };
+    if (fails) throw new Error('torn '.repeat(80));
+    return size ? `secret-${'x'.repeat(size)}` : n;
+  });
 
 const options = { name: 'parent', retries: 2, backoff: 50 };
 app.queue('parents').task(options, async ({ count, pad = 0, waits, outcomes = false, args }, job) => {

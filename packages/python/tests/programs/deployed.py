@@ -9,7 +9,9 @@ app = App()
 
 
 @app.queue("children").task(retries=0)
-async def child(n: int, text: str = "", size: int = 0, ms: int = 0, fails: bool = False, cut: bool = False, hangs: bool = False) -> Any:
+async def child(
+    n: int, text: str = "", size: int = 0, ms: int = 0, fails: bool = False, cut: bool = False, hangs: bool = False
+) -> Any:
     await asyncio.sleep(3600 if hangs else ms / 1000)
     if fails:
         raise RuntimeError("torn " * 80)

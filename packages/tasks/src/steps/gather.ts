@@ -80,6 +80,18 @@ function endingOf(index: number, status: DeliveryStatus & { readonly resultError
   return [index, known, (known === 'succeeded' ? result : lastError) ?? null];
 }
 
+/** For a job that has succeeded: lets the children go on that it has not waited for, also once it is forgotten. */
+export async function releaseChildren(log: JobLog): Promise<void> {
+  const watches = log
+    .checkpoints()
+    .flatMap(([name, { value }]): WatchName[] =>
+      /^(enqueued|renewed):/.test(name) && !log.get(name.replace(/^\w+/, 'ended')) ? (Object(value).watches ?? []) : [],
+    );
+  if (watches.length === 0) return;
+  const { outcome } = await log.throughOutage(() => log.client.jobs.readLog(log.name, logEnd));
+  if (!hasGivenUp(outcome)) await log.throughOutage(() => deleteWatches(log.client, watches));
+}
+
 export class Gather {
   readonly #log: JobLog;
   readonly #name: string;
@@ -138,8 +150,10 @@ export class Gather {
     const gather = new Gather(log, name, jobs, plan, Date.parse(at));
     for (const ending of caught ?? []) if (ending[1] !== 'succeeded') gather.#endings.set(ending[0], ending);
     const isDecided = caught !== undefined || log.get(`ended:${name}`) !== undefined;
-    // Release 0.7 did not store that a gather had returned.
-    const hasEnded = isDecided || (plan.redriven === undefined && gather.#unfinished().length === 0);
+    // Release 0.7 did not store that a gather had returned, but a later checkpoint shows it.
+    const hasGoneOn = (): boolean =>
+      log.checkpoints().findLast(([key]) => !key.includes(plan.id))?.[0] !== `enqueued:${name}`;
+    const hasEnded = isDecided || (plan.redriven === undefined && gather.#unfinished().length === 0 && hasGoneOn());
     if (plan.count !== jobs.length || (!hasEnded && (plan.js ?? js) !== js)) {
       throw new DeadLetter(`gather ${name} has other jobs than in its first run: compute their arguments in a step`);
     }

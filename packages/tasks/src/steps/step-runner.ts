@@ -13,7 +13,7 @@ import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, startTimer } from '../values/time.ts';
 import { CaughtErrors } from './caught-errors.ts';
 import { type Call, Endings, graceMs, setImmediate } from './endings.ts';
-import { Gather } from './gather.ts';
+import { Gather, releaseChildren } from './gather.ts';
 import { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
@@ -194,6 +194,8 @@ export class StepRunner {
     await (this.suspension === null ? allowRetry?.() : this.#caught.store());
     if (hasSucceeded && this.#job.message.hasLog) await this.#writer().finish();
     await this.#output?.flush();
+    if (hasSucceeded && this.suspension === null && this.#misuse === null && !this.#job.mayHaveStopped)
+      await releaseChildren(this.#log);
     if (hasSucceeded) this.#log.forget();
   }
 

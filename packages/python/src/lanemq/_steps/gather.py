@@ -93,6 +93,19 @@ class ChildJob(Push, Generic[R_co]):
         return JobAddress(self.queue, self.partition if account == self.partition else account + key, key)
 
 
+async def release_children(parent: Message, log: JobLog) -> None:
+    """For a job that has succeeded: lets the children go on that it has not waited for, also once it is forgotten."""
+    watches = []
+    for key, value in log.checkpoints():
+        kind, _, name = key.partition(":")
+        if kind in ("enqueued", "renewed") and not log.get(f"ended:{name}"):
+            watches += value.get("watches", ())
+    if watches and not parent._has_seen_stop:
+        page = await log.through_outage(lambda: read_log_end(log.client, name_of(parent)))
+        if not has_given_up(page.get("outcome")):
+            await log.through_outage(lambda: delete_watches(log.client, watches))
+
+
 class Gather:
     """One call in one run. An outcome is the broker's name for it, with the stored result or the error's text."""
 
@@ -134,8 +147,7 @@ class Gather:
         failures = {index: (outcome, error) for index, outcome, error in caught or () if outcome != "succeeded"}
         self._outcomes |= failures
         is_decided = caught is not None or log.get(f"ended:{self._name}") is not None
-        # Release 0.7 did not store that a gather had returned.
-        has_ended = is_decided or ("redriven" not in entry.value and not self._missing())
+        has_ended = is_decided or ("redriven" not in entry.value and not self._missing() and self._has_gone_on())
         is_same = entry.value.get("py", digest) == digest or entry.value["py"] == self._digest(is_legacy=True)
         if entry.value["count"] != count or not (has_ended or (is_same and entry.value.get("py2", digest) == digest)):
             raise DeadLetter(
@@ -221,6 +233,10 @@ class Gather:
         for index in indexes:
             groups.setdefault(self._jobs[index].queue, {})[index] = self._child(index)
         return groups
+
+    def _has_gone_on(self) -> bool:
+        """Release 0.7 did not store that a gather had returned, but a later checkpoint shows it."""
+        return [key for key, _ in self._log.checkpoints() if self._id not in key][-1] != f"enqueued:{self._name}"
 
     def _enqueued_name(self) -> str:
         return f"renewed:{self._id}:{self._round}" if self._round else f"enqueued:{self._name}"

@@ -27,6 +27,7 @@ from .._values.encoding import UnfitValue, to_json
 from .._values.parts import loaded
 from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
+from .gather import release_children
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
 from .output_writer import CHUNK_BYTES_MAX, Writer
 from .step_output import StepOutput
@@ -423,6 +424,8 @@ class Steps:
                 await self._caught.store()
             elif error is None:
                 await self._output.finish()
+                if self._misuse is None:
+                    await release_children(self._job, self.log)
                 self.log.forget()
             elif self._job._stop_reason is None and self._misuse is None:
                 await self._caught.allow_retry(error, last_seq)
