@@ -160,7 +160,8 @@ export class Gather {
     if (log.get(gather.#enqueuedName) === undefined) await gather.#enqueue(parent, plan.id === id);
     else if (!hasEnded && gather.#watches === undefined) await gather.#watch(parent);
     if (redriven && !isDecided) await gather.#repair(parent, timeoutMs);
-    if (plan.id !== id) await gather.#look();
+    // A child with its own key may have ended before the gather began.
+    if (plan.id !== id || jobs.some((_, index) => gather.#child(index).isKeyed)) await gather.#look();
     return gather;
   }
 

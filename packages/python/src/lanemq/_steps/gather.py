@@ -162,7 +162,9 @@ class Gather:
             await self._watch()
         if is_redriven and not is_decided:
             await self._repair(entry.value, milliseconds)
-        failed = {} if is_first_run else await self._poll()
+        # A child with its own key may have ended before the gather began.
+        is_new = is_first_run and all(job.key == job._random_key for job in self._jobs)
+        failed = {} if is_new else await self._poll()
         unfinished = [index for index in self._missing() if index not in failed]
         now, ends_at = log.now(), self._started_at + (self._round_ms or entry.value["ms"]) / 1000
         if unfinished and (now < ends_at or is_first_run):
