@@ -29,6 +29,7 @@ from servers import PROGRAMS, ROOT
 from typing_extensions import TypedDict
 
 from lanemq import App, ConversionWarning, DeadLetter, Job, JobFailed, Push
+from lanemq._values.zones import with_zones
 
 
 class Colour(enum.Enum):
@@ -160,7 +161,8 @@ def test_a_value_arrives_as_it_was_sent_or_the_call_raises(data):
         return signature.decode_arguments(job)["value"]
 
     def as_result(value):
-        return signature.decode_result(json.loads(signature.encode_result(value)))
+        stored = json.loads(text := signature.encode_result(value))
+        return with_zones(signature.decode_result(stored), stored, getattr(text, "hint", None))
 
     def as_step(value):
         stored = json.loads(b"{%s}" % signature._result.encode_returned(value, "step", "step", 2**20))
