@@ -69,6 +69,8 @@ export interface QueueRecord {
   readonly pausedAtUs?: number;
   /** Missing = nothing more is known of the pause. */
   readonly pauseTerms?: PauseTerms;
+  /** IDs from before this stamp had left their window when the queue was last configured. Missing = none had. */
+  readonly idsSinceUs?: number;
   /** For the hidden queue that holds the matches of a filtered group. It has the name and options of that queue. */
   readonly filterOf?: { readonly queue: number; readonly group: string };
 }

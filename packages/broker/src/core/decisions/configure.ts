@@ -101,6 +101,7 @@ export function decideConfigure(context: DecisionContext, sent: ConfigureCommand
   if (tooEarly !== null) return tooEarly;
   const groups = isMadeAnew ? named.subscriptions.map((each) => each.record()) : [];
   if (isMadeAnew) journal.queueDeleted({ number: named.number });
+  const idsSinceUs = existing?.indexedSinceUs(context.nowUs) ?? 0;
   journal.queue({
     number: existing?.number ?? state.nextQueueNumber,
     tenant,
@@ -108,6 +109,7 @@ export function decideConfigure(context: DecisionContext, sent: ConfigureCommand
     namespace: command.namespace || (existing?.namespace ?? ''),
     task: command.task || (existing?.task ?? ''),
     options: options as unknown as QueueOptions,
+    ...(existing !== undefined && idsSinceUs > existing.createdAtUs && { idsSinceUs }),
     setOptions,
     createdAtUs: existing?.createdAtUs ?? nowUs,
   });

@@ -6,7 +6,7 @@
 import { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { asStored } from '../state/cursor-table.ts';
-import type { PendingChange, Queue, Subscription } from '../state/queue.ts';
+import { defaultGroup, type PendingChange, type Queue, type Subscription } from '../state/queue.ts';
 import { PlannedKeys } from './kv.ts';
 import { leaveRevisit } from './revisit.ts';
 
@@ -52,6 +52,16 @@ export class Overlay {
   /** The planned state of a cursor row; undefined when no planned operation changes it. */
   cursor(row: number): PlannedCursor | undefined {
     return this.#cursors.get(row);
+  }
+
+  /** True when a planned ack of the default group ends the unfinished job at this offset. */
+  endsJob(state: BrokerState, slot: number, offset: number): boolean {
+    const { cursors, partitions } = state;
+    const group = state.queueOfSlot(slot).subscription(defaultGroup);
+    const row = cursors.find(partitions.firstCursor[slot], group?.number ?? 0);
+    const planned = this.#cursors.get(row);
+    if (planned === undefined) return false;
+    return offset === planned.settledAgain || (offset > cursors.committed[row] && offset <= planned.record.committed);
   }
 
   /** Unfinished messages of a queue after the planned operations; see `Queue.depth`. */

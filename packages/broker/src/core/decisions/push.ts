@@ -121,7 +121,7 @@ export class PushDecider {
     }
     const grouped = this.#group(context, items);
     if (typeof grouped !== 'number') return grouped;
-    const complete = this.#findDuplicates(context, items, grouped, outcome);
+    const complete = this.#findDuplicates(context, items, grouped, overlay);
     if (!complete) return needsLoad;
     const full =
       (items.ignoresMaxSize ? null : this.#refuseFull(context, grouped, overlay)) ??
@@ -339,7 +339,8 @@ export class PushDecider {
   }
 
   /** Pass 2: finds duplicates among stored records and within the push. False when ids must be loaded. */
-  #findDuplicates(context: DecisionContext, items: PushItems, groups: number, outcome: PushOutcome): boolean {
+  #findDuplicates(context: DecisionContext, items: PushItems, groups: number, overlay: Overlay | null): boolean {
+    const outcome = this.#outcome;
     const { hashes, slices } = items;
     const { partitions } = context.state;
     let complete = true;
@@ -371,7 +372,7 @@ export class PushDecider {
           let known: number = idLookup.absent;
           if (mayKnow) known = this.#findStored(context, items, item, slot, pid, context.nowUs - windowUs, outcome);
           if (holdsKeys && known === idLookup.absent)
-            known = this.#findUnfinished(context, items, item, slot, windowUs);
+            known = this.#findUnfinished(context, items, item, slot, windowUs, overlay);
           if (known === idLookup.missing) complete = false;
           if (known !== idLookup.absent) continue;
         } else this.isDeduplicated = false;
@@ -465,13 +466,21 @@ export class PushDecider {
   }
 
   /** Like `#findStored`, for a job that holds its id beyond the window because it has not ended. */
-  #findUnfinished(context: DecisionContext, items: PushItems, item: number, slot: number, windowUs: number): number {
+  #findUnfinished(
+    context: DecisionContext,
+    items: PushItems,
+    item: number,
+    slot: number,
+    windowUs: number,
+    overlay: Overlay | null,
+  ): number {
     const { state, blocks, jobKeys } = context;
     if (jobKeys === undefined) return idLookup.absent;
     const { hashes, slices, bytes } = items;
     const [h, s] = [item * pushHash.stride, item * pushSlice.stride];
     const offset = jobKeys.findUnfinished(slot, hashes[h + pushHash.idHigh], hashes[h + pushHash.idLow], windowUs);
     if (offset < 0) return offset;
+    if (overlay?.endsJob(state, slot, offset)) return idLookup.absent;
     const block = blocks.open(slot, state.partitions.pid[slot], offset, offset);
     if (block === undefined) return idLookup.missing;
     const index = offset - block.firstOffset;

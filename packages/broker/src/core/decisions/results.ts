@@ -4,7 +4,7 @@
  *
  * A value begins with `[pid,offset,`: the place at which the group read the message.
  */
-import type { GroupMessage } from '../jobs/job-records.ts';
+import type { Attempt, GroupMessage } from '../jobs/job-records.ts';
 import type { Place } from '../links/link-release.ts';
 import { type KvEntry, kvPlace, namesOfPlace } from '../state/kv-table.ts';
 import { forEachKeyIn } from '../state/partition-keys.ts';
@@ -130,7 +130,11 @@ export function dropResults(
 }
 
 /** Makes a job's progress outlast the wait that an ack has just begun, and takes that extension back once the job ends. */
-export function keepProgress(context: DecisionContext, queue: Queue, message: GroupMessage): void {
+export function keepProgress(
+  context: DecisionContext,
+  queue: Queue,
+  message: GroupMessage & Pick<Attempt, 'end'>,
+): void {
   if (!hasKeys(context, queue, progressKind)) return;
   const { state, schedule, journal, nowUs } = context;
   const { cursors } = state;
@@ -140,7 +144,7 @@ export function keepProgress(context: DecisionContext, queue: Queue, message: Gr
   const entry = state.kv.find(kvPlace(queue.tenant, key.namespace, key.key), nowUs);
   if (entry === null) return;
   const claim = cursors.claim[schedule.rowOf(subscription, slot)];
-  const waits = claim >= 0 && cursors.attemptOffset[claim] === message.offset;
+  const waits = message.end !== 'cancelled' && claim >= 0 && cursors.attemptOffset[claim] === message.offset;
   const expiresUs = waits
     ? Math.max(entry.expiresUs, cursors.heldUntilUs[claim] + queue.forgetUs)
     : Math.min(entry.expiresUs, nowUs + 2 * queue.completedUs);

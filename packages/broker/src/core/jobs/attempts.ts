@@ -1,6 +1,7 @@
 /** Decides which attempts are recorded, and reads their facts from the cursor before it changes. */
 
 import type { DecisionContext } from '../decisions/decision.ts';
+import { keepProgress } from '../decisions/results.ts';
 import { defaultGroup, type Queue } from '../state/queue.ts';
 import type { Attempt, GroupMessage } from './job-records.ts';
 
@@ -45,5 +46,7 @@ export function recordCancellation(context: DecisionContext, slot: number, offse
   const group = queue.subscription(defaultGroup);
   if (group === undefined || !recordsAttempts(context, queue) || !state.jobs.isUnfinished(slot, offset)) return;
   const message = { pid: state.partitions.pid[slot], subscription: group.number, offset };
-  journal.attempt(message, draftAttempt(context, message, schedule.rowOf(group, slot), 'cancelled'));
+  const attempt = draftAttempt(context, message, schedule.rowOf(group, slot), 'cancelled');
+  keepProgress(context, queue, attempt);
+  journal.attempt(message, attempt);
 }

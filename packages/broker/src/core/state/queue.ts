@@ -88,6 +88,8 @@ export class Queue {
   dedupUs = 0;
   /** `dedupWindowSeconds`. It exceeds `dedupUs` if `forgetAfterSeconds` shortens the window. */
   dedupMaxUs = 0;
+  /** See `QueueRecord.idsSinceUs`. */
+  idsSinceUs = 0;
   /** Records older than this are not delivered: the shorter of ttl and `ageUs`; 0 = no limit. */
   lifetimeUs = 0;
   /**
@@ -181,6 +183,7 @@ export class Queue {
     const options = record.options;
     this.options = options;
     this.setOptions = record.setOptions;
+    this.idsSinceUs = record.idsSinceUs ?? 0;
     this.windowUs = options.windowBuffer * usPerSecond;
     this.delayUs = options.delayedProcessing * usPerSecond;
     this.forgetUs = (options.forgetAfterSeconds ?? 0) * usPerSecond;
@@ -229,6 +232,11 @@ export class Queue {
   dedupWindowUs(partitions: PartitionTable, slot: number, nowUs: number): number {
     if (this.dedupUs === this.dedupMaxUs || slot < 0 || partitions.isEmpty(slot)) return this.dedupUs;
     return Math.min(this.dedupMaxUs, Math.max(this.dedupUs, nowUs - partitions.oldestStampUs(slot)));
+  }
+
+  /** The deduplication index has every ID from this stamp on. A longer window does not bring back what it has dropped. */
+  indexedSinceUs(nowUs: number): number {
+    return Math.max(this.idsSinceUs, nowUs - Math.max(this.completedUs, this.dedupMaxUs));
   }
 
   /** True when it has `forgetAfterSeconds` and no links. Its jobs keep their records and IDs until they are forgotten. */
@@ -287,6 +295,7 @@ export class Queue {
       createdAtUs: this.createdAtUs,
       ...(this.pausedAtUs > 0 ? { pausedAtUs: this.pausedAtUs } : {}),
       ...(this.pauseTerms !== null ? { pauseTerms: this.pauseTerms } : {}),
+      ...(this.idsSinceUs > 0 ? { idsSinceUs: this.idsSinceUs } : {}),
       ...(this.group !== null ? { filterOf: { queue: this.base.number, group: this.group } } : {}),
     };
   }

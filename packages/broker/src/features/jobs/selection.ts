@@ -1,6 +1,6 @@
 /** Finds the jobs that a request means, one bounded page at a time. Call these within `readInSteps`. */
 
-import { jobPhases, limits } from '@lanemq/protocol';
+import { accountOf, jobPhases, limits } from '@lanemq/protocol';
 import type { BlockReader } from '../../codec/mod.ts';
 import { defaultGroup, findQueue, type JobPlace, type Queue, type Refusal } from '../../core/mod.ts';
 import { type Caller, jobListsNotUpgraded } from '../../engine/mod.ts';
@@ -64,6 +64,11 @@ function open(session: Session, request: CountRequest): Opened | Refusal | null 
   }
   const account = accountFor(session, queue, request.account);
   if (account !== null && typeof account !== 'string') return account;
+  const separator = separatorOf(queue);
+  if (account !== null && accountOf(account + separator, separator) !== account) {
+    const message = `${JSON.stringify(account)} is not an account: an account's name ends at the first ${JSON.stringify(separator)}`;
+    return { ok: false, code: 'bad_request', message };
+  }
   schedule.deferredOutcomes.flush(context);
   const index = session.jobIndexes.open(queue);
   return 'ok' in index ? index : { index, account: account === null ? null : index.accountKey(account) };

@@ -1,24 +1,19 @@
 /** Records the attempts that an ack ends, with their results. */
 import { cancelledText, limits } from '@lanemq/protocol';
-import {
-  type AttemptDraft,
-  attemptRowBytes,
-  keepProgress,
-  type Queue,
-  type SentResult,
-  storageRefusal,
-} from '../../core/mod.ts';
+import { type AttemptDraft, attemptRowBytes, keepProgress, type Queue, type SentResult } from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8 } from '../loop/text.ts';
 import { keyMissing } from './storage-refusals.ts';
 
 /** Gives the attempt its value. Returns why that cannot be stored; '' = it can. */
-function setValue({ state, host }: Session, queue: Queue, attempt: AttemptDraft, text: string | null): string {
+function setValue({ host }: Session, queue: Queue, attempt: AttemptDraft, text: string | null): string {
   if (text === null) return `it has more than ${limits.logValueBytesMax} bytes`;
   if (attempt.end === 'cancelled') return cancelledText;
   if (host.isDiskFull()) return 'storage is full';
-  const refusal = storageRefusal(state.tenants, queue.tenant);
-  if (refusal !== null) return refusal.message;
+  // A backlog may fill the quota, and its jobs must still keep their results.
+  const { maxBytes } = queue.owner.quota;
+  if (maxBytes > 0 && queue.owner.bytes >= 2 * maxBytes)
+    return `the tenant stores twice its quota of ${maxBytes} bytes`;
   if (!queue.options.encryptionEnabled) attempt.value = text;
   else if (host.cipher === null) return keyMissing.message;
   else {

@@ -9,6 +9,7 @@ import {
   draftAttempt,
   idLookup,
   type Place,
+  type Refusal,
   type ResultKey,
   recordsAttempts,
   resultKey,
@@ -112,6 +113,9 @@ function storeKey(
   if (isLarge) return `it has more than ${limits.resultBytesMax} bytes`;
   if (session.state.due.isCancelledAt(pid, offset)) return cancelledText;
   const keptSeconds = Math.min(ttlSeconds, subscription.queue.forgetUs / 1e6 || ttlSeconds);
-  const written = writeResult(session, subscription, key, { pid, offset, text, ttlSeconds: keptSeconds });
+  const write = (): number | Refusal =>
+    writeResult(session, subscription, key, { pid, offset, text, ttlSeconds: keptSeconds });
+  // The ack is written already, so it must not wait for other shards and be decided again.
+  const written = session.sharedLimits?.withoutWaiting(write) ?? write();
   return typeof written === 'number' ? null : written.message;
 }

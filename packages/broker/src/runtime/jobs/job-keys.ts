@@ -9,6 +9,7 @@ import type { Session } from '../loop/session.ts';
 import { utf8 } from '../loop/text.ts';
 import { ReadPace } from '../reads/read-pace.ts';
 import { uuidText } from '../reads/record-view.ts';
+import { unlessDamaged } from '../store/store-access.ts';
 
 /** Unused IDs stay for this time, plus some for each of them: a long partition costs more to read again. */
 const idleUs = 60_000_000;
@@ -24,6 +25,8 @@ interface PartitionKeys {
   readUs: number;
   usedUs: number;
   failedUs: number;
+  /** The newest offset that was passed over because of damage. */
+  damagedAt?: number;
   reading: Promise<void> | null;
 }
 
@@ -39,23 +42,27 @@ export class JobKeys {
 
   /** For an ID that the index lacks. The caller compares the message's ID. */
   async find(pid: number, high: number, low: number): Promise<number | undefined> {
-    const { state, context } = this.#session;
+    const { state, context, access } = this.#session;
     const slot = state.slotOf(pid);
     if (slot < 0) return undefined;
-    const { completedUs, dedupMaxUs } = state.queueOfSlot(slot);
-    const indexedSinceUs = context.nowUs - Math.max(completedUs, dedupMaxUs);
+    const indexedSinceUs = state.queueOfSlot(slot).indexedSinceUs(context.nowUs);
     if (state.partitions.createdAtUs[slot] >= indexedSinceUs) return undefined;
     const keys = this.#keysOf(pid);
     if (keys.readUs < indexedSinceUs) await this.#read(slot, keys);
-    return keys.offsets.get(fingerprint(high, low));
+    const offset = keys.offsets.get(fingerprint(high, low));
+    // The ID may be that of the damaged message, so this read reports the damage.
+    if (offset === undefined && keys.damagedAt !== undefined)
+      await access.readBlockIfKept(state, slot, pid, keys.damagedAt);
+    return offset;
   }
 
   /** See `DecisionContext.jobKeys`. */
   findUnfinished(slot: number, high: number, low: number, windowUs: number): number {
     const { state, context, access } = this.#session;
     const { nowUs } = context;
+    const sinceUs = Math.max(nowUs - windowUs, state.queueOfSlot(slot).idsSinceUs);
     // Reading begins halfway through the window, so that a steady producer never waits for it.
-    const halfwayUs = nowUs - windowUs / 2;
+    const halfwayUs = Math.max(sinceUs, nowUs - windowUs / 2);
     const oldestUs = this.#oldestUnfinishedUs(slot, halfwayUs);
     if (oldestUs === undefined) return idLookup.missing;
     if (oldestUs >= halfwayUs) return idLookup.absent;
@@ -63,7 +70,7 @@ export class JobKeys {
     if (keys.readUs < halfwayUs && nowUs - keys.failedUs > retryUs) {
       // Old messages that cannot be read must not stop pushes.
       const reading = this.#read(slot, keys).catch(() => {});
-      if (Math.max(keys.readUs, oldestUs) < nowUs - windowUs) {
+      if (Math.max(keys.readUs, oldestUs) < sinceUs) {
         access.facts.awaited = reading;
         return idLookup.missing;
       }
@@ -79,7 +86,7 @@ export class JobKeys {
     if (partitions.createdAtUs[slot] >= wantedUs) return wantedUs;
     const queue = state.queueOfSlot(slot);
     const group = queue.subscription(defaultGroup);
-    if (group === undefined && queue.subscriptions.length > 0) return wantedUs;
+    if (group === undefined && queue.subscriptions.length + queue.readers.length > 0) return wantedUs;
     const row = group === undefined ? -1 : schedule.rowOf(group, slot);
     if (row >= 0 && state.nextRevisit(row) >= 0) return 0;
     const first = Math.max(row < 0 ? 0 : cursors.committed[row] + 1, partitions.logStart[slot]);
@@ -124,7 +131,9 @@ export class JobKeys {
     for (;;) {
       const [offset] = liveOffsets(state, pid, keys.next, state.partitions.nextOffset[slot]);
       if (offset === undefined) break;
-      const block = await access.readBlockIfKept(state, slot, pid, offset);
+      const read = await unlessDamaged(access.readBlockIfKept(state, slot, pid, offset));
+      if (read === undefined) keys.damagedAt = offset;
+      const block = read ?? null;
       const refusal = state.tenants.memory.admit((block?.count ?? 0) * idHeapBytes, 0, true);
       if (refusal !== null) throw new Error(refusal.message);
       for (let index = 0; block !== null && index < block.count; index++) {

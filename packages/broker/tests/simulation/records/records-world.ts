@@ -21,6 +21,15 @@ const nacks = [
   { status: 'retry', suspend: true, delayMs: 6000, untilEvents: 1 },
   { status: 'retry', unhandled: true },
 ];
+const optionChanges = [
+  { accountSeparator: ':' },
+  { forgetAfterSeconds: 5 },
+  { forgetAfterSeconds: 40 },
+  { retryLimit: 0 },
+  { maxDeliveries: 2 },
+  { deadLetterQueue: false, dlqAfterMaxRetries: false },
+  { retryPolicy: 'immediate' },
+];
 
 export class RecordsWorld {
   readonly history: string[] = [];
@@ -62,14 +71,14 @@ export class RecordsWorld {
 
   async #step(lane: string, { id, partition }: Job): Promise<unknown> {
     const machine = this.#machine;
-    const draw = this.#random.integer(100);
+    const draw = this.#random.integer(118);
     this.history.push(
       `${Math.round(machine.scheduler.nowMs)} ms: draw ${draw}, lane ${lane}, job ${id} in ${partition}`,
     );
     const cursor = `${groupPath}/partitions/${lane}`;
     if (draw < 15) return this.#push(lane);
     if (draw < 40)
-      return this.#leased.push(...(await machine.pop(`q/partition/${lane}`, { batch: this.#pick(['1', '2']) })));
+      return this.#leased.push(...(await machine.pop(`q/partition/${lane}`, { batch: this.#pick(['1', '2', '4']) })));
     if (draw < 67) {
       const job = this.#leased.shift();
       return job && machine.settle(job, draw < 54 ? { result: job.transactionId } : this.#pick(nacks));
@@ -90,18 +99,54 @@ export class RecordsWorld {
         'q',
         this.#pick([{ ttl: 8 }, { ttl: 0 }, { delayedProcessing: 1 }, { maxWaitTimeSeconds: 30 }]),
       );
-    return machine.restart();
+    if (draw < 100) return machine.restart();
+    if (draw < 106) return this.#ackLease(draw < 103);
+    if (draw < 108) {
+      const { offset } = await machine.record(id, partition);
+      return machine.send('POST', `${groupPath}/partitions/${partition}/give-up`, { offset });
+    }
+    if (draw < 109) return machine.send('DELETE', 'resources/queues/q/accounts/a');
+    if (draw < 110) return machine.send('POST', `${groupPath}/seek`, { toBeginning: true });
+    if (draw < 114) return machine.send('POST', 'configure', { queue: 'q', options: this.#pick(optionChanges) });
+    if (draw < 115) return machine.send('DELETE', 'consumer-groups/g/queues/q');
+    for (const job of await machine.pop('q', { consumerGroup: 'g' }))
+      await machine.settle(job, this.#pick([{ result: 'of another group' }, { status: 'dlq' }]));
+    return undefined;
+  }
+
+  /** Acks all jobs of the newest lease in one request. */
+  async #ackLease(inTransaction: boolean): Promise<unknown> {
+    const first = this.#leased.findIndex(({ leaseId }) => leaseId === this.#leased.at(-1)?.leaseId);
+    const acks = this.#leased.splice(first).map(({ transactionId, partitionId, leaseId }) => ({
+      transactionId,
+      partitionId,
+      leaseId,
+      ...this.#pick([{ status: 'completed', result: transactionId }, this.#pick(nacks)]),
+    }));
+    return inTransaction
+      ? await this.#machine.send('POST', 'transaction', { operations: acks.map((ack) => ({ type: 'ack', ...ack })) })
+      : await this.#machine.send('POST', 'ack/batch', { acknowledgments: acks });
   }
 
   /** The jobs that are not forgotten, newest first. */
   async #statuses() {
     const entries = this.#jobs.map(({ id, partition }) => ({ queue: 'q', partition, id }));
     const { statuses } = await this.#machine.call<Json.Statuses>('POST', 'messages/status', { entries });
-    return statuses
-      .flatMap(({ offset, phase, result }, at) =>
-        offset === null ? [] : { ...this.#jobs[at], phase: String(phase), result },
-      )
-      .reverse();
+    const jobs = [];
+    for (const [at, { offset, phase, result, finishedAt }] of statuses.entries()) {
+      if (offset === null || phase === 'unknown') continue;
+      const lacksRecord = (phase === 'succeeded' || phase === 'cancelled') && finishedAt === undefined;
+      if (lacksRecord && (await this.#isForgotten(this.#jobs[at], offset))) continue;
+      jobs.push({ ...this.#jobs[at], phase: String(phase), result });
+    }
+    return jobs.reverse();
+  }
+
+  /** While another group keeps the message of a forgotten job, its status may still have the outcome. */
+  async #isForgotten({ id, partition }: Job, offset: number): Promise<boolean> {
+    const body = { entries: [{ queue: 'q', partition, offset }] };
+    const { entries } = await this.#machine.call<{ entries: { logStartOffset: number }[] }>('POST', 'fetch', body);
+    return offset < entries[0].logStartOffset && (await this.#machine.jobs()).every((job) => job.transactionId !== id);
   }
 
   async #audit(): Promise<void> {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { defaultTenantName } from '../../../src/core/mod.ts';
 import { messagePath } from '../partitions/job-machine.ts';
 import { groupPath, jobsPath, RecordsMachine } from './records-machine.ts';
 
@@ -67,6 +68,42 @@ describe('the record of a job', () => {
     assert.deepEqual([await machine.counts(), (await machine.record('a')).result], [{}, 1]);
   });
 
+  it('keeps its result while a backlog fills the storage quota', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.enqueue(...named(100));
+    const maxBytes = machine.store.state.tenants.of(0).bytes;
+    await machine.call('POST', 'system/quota', { tenant: defaultTenantName, maxBytes });
+    for (const result of [1, 'x'.repeat(maxBytes), 3]) await machine.run({ result });
+    assert.equal((await machine.record('n0')).result, 1);
+    assert.match(String((await machine.record('n2')).resultError), /quota/);
+  });
+
+  for (const forgetAfterSeconds of [0, 20]) {
+    it(`is committed under a quota that shards share, with forgetAfterSeconds ${forgetAfterSeconds}`, async (t) => {
+      const machine = await RecordsMachine.with(t, 3, { forgetAfterSeconds });
+      machine.sharesLimits = true;
+      await machine.restart();
+      await machine.push('a');
+      const { transactionId, partitionId, leaseId } = await machine.take();
+      await machine.call('POST', 'system/quota', { tenant: defaultTenantName, maxBytes: 1e7, maxKeyBytes: 1e6 });
+      await machine.transact({ type: 'ack', transactionId, partitionId, leaseId, status: 'completed', result: 1 });
+      assert.equal((await machine.record('a')).result, 1);
+    });
+  }
+
+  it('leaves no progress behind when a wait is cancelled in a long lane', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.enqueue(...named(300));
+    const job = await machine.take();
+    const { partitionId, offset } = job;
+    await machine.call('POST', `lease/${job.leaseId}/progress`, { partitionId, offset, progress: 7, ttlSeconds: 20 });
+    await machine.settle(job, { status: 'retry', suspend: true, untilEvents: 1 });
+    await machine.change('cancel');
+    await machine.pop('q');
+    await machine.pass(200);
+    assert.equal(machine.store.state.kv.count, 0);
+  });
+
   it('goes with a seek back', async (t) => {
     const machine = await RecordsMachine.with(t, 1);
     await machine.push('a');
@@ -101,6 +138,65 @@ describe('the record of a job', () => {
     assert.equal((await machine.enqueue({ transactionId: 'a' }))[0].status, 'queued');
     assert.equal((await machine.record(first.message_id)).phase, 'cancelled');
     assert.equal((await machine.jobs({ phase: 'cancelled' }))[0].superseded, true);
+  });
+});
+
+describe('the key of a job', () => {
+  const pushAgain = async (machine: RecordsMachine) => (await machine.enqueue({ transactionId: 'a' }))[0].status;
+
+  /** Lets the deduplication index forget what has been pushed. */
+  async function age(machine: RecordsMachine): Promise<void> {
+    for (const partition of 'stuvwxyz') await machine.enqueue(...named(500, () => ({ partition })));
+    await machine.pass(1000);
+  }
+
+  it('is found and held after the windows of its queue are raised', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 20 });
+    await machine.push('a');
+    await age(machine);
+    await machine.configure('q', { forgetAfterSeconds: 86_400, dedupWindowSeconds: 86_400 });
+    assert.deepEqual([(await machine.record('a')).phase, await pushAgain(machine)], ['queued', 'duplicate']);
+    const { idsSinceUs } = machine.store.state.queueOfSlot(0);
+    await machine.damage([]);
+    assert.equal(machine.store.state.queueOfSlot(0).idsSinceUs, idsSinceUs, 'a snapshot has the limit of the index');
+  });
+
+  it('is found and held behind a damaged job', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 20 });
+    await machine.enqueue({ transactionId: 'damaged', payload: 'precious' });
+    await machine.enqueue(...named(1000));
+    await machine.push('a');
+    await machine.damage(['precious']);
+    await age(machine);
+    assert.deepEqual([(await machine.record('a')).phase, await pushAgain(machine)], ['queued', 'duplicate']);
+    assert.equal((await machine.send('GET', `${messagePath('damaged')}/status`)).body.code, 'data_corrupt');
+  });
+
+  it('is free after its window once a filtered group has finished it', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 2 });
+    const query = { consumerGroup: 'g', where: 'data.n = 1' };
+    await machine.pop('q', query);
+    await machine.push('a');
+    await machine.pass(1);
+    await machine.run({}, query);
+    await machine.pass(3);
+    assert.equal(await pushAgain(machine), 'queued');
+  });
+
+  it('is free after its window for the transaction that ends the job', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 2 });
+    await machine.push('a');
+    await machine.pass(3);
+    const { transactionId, partitionId, leaseId } = await machine.take();
+    for (const status of ['retry', 'completed']) {
+      const operations = [
+        { type: 'ack', transactionId, partitionId, leaseId, status },
+        { type: 'push', items: [{ queue: 'q', partition: 'p', transactionId, payload: 2 }] },
+      ];
+      const { body } = await machine.send<{ success: boolean }>('POST', 'transaction', { operations });
+      assert.equal(body.success, status === 'completed', JSON.stringify(body));
+    }
+    assert.deepEqual(await machine.counts(), { succeeded: 1, queued: 1 });
   });
 });
 
@@ -140,6 +236,7 @@ describe('many jobs', () => {
     await machine.push('a');
     for (const body of [
       { account: null },
+      { account: 'a:b' },
       { task: '' },
       { acount: 'a' },
       { phase: 'succeeded' },
