@@ -69,6 +69,8 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
   'POST /api/v1/resources/queues/*/partitions/*/rate': () => ({ maxPerSecond: 9 }),
   'POST /api/v1/resources/queues/*/accounts/*/configure': () => ({ weight: 2 }),
   'POST /api/v1/resources/queues/*/accounts/*/pause': () => ({}),
+  'POST /api/v1/resources/queues/*/jobs/retry': () => ({}),
+  'POST /api/v1/resources/queues/*/jobs/cancel': () => ({}),
   'POST /api/v1/consumer-groups/*/queues/*/pause': () => ({}),
   'POST /api/v1/consumer-groups/*/queues/*/partitions/*/give-up': () => ({ offset: 1, reason: 'no' }),
   'POST /api/v1/timers': () => ({ operations: [{ ...timer, timerKey: 'new', payload: 'MQ==' }] }),
