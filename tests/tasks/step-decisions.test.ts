@@ -207,3 +207,31 @@ test('ten times the waits read at most fifteen times the bytes', async (t) => {
   const [few, many] = [await bytesOf(6), await bytesOf(60)];
   assert.ok(many <= 15 * few, `${few} and ${many} bytes`);
 });
+
+test('a step is retried after an error that quotes it, and after a retry loop that has given up', async () => {
+  const call = (job: Job, name: string) =>
+    job.step(name, () => (job.attempt > 1 ? job.attempt : Promise.reject(new Error('it is down'))));
+  const backOff = (job: Job, n: number) => job.step(`log-${n}`, () => {}).then(() => job.sleep(`nap-${n}`, 0));
+  const refs = await enqueue(
+    (job) => call(job, 'a').catch((error) => backOff(job, 0).then(() => Promise.reject(new Error(`a: ${error}`)))),
+    async (job) => {
+      for (const n of [0, 1]) if (await call(job, `a-${n}`).catch(() => backOff(job, n))) return job.attempt;
+      throw new Error('gave up');
+    },
+  );
+  assert.deepEqual(await results(refs), [2, 3]);
+});
+
+test('the copy of an error keeps dates, headers and the class of its cause, but no credentials', async () => {
+  const kept = { requested: 5n, requestId: 'r', at: new Date(0) };
+  const fields = { kept, headers: new Headers({ 'Retry-After': '7', 'X-Api-Key': 's' }), client: { password: 's' } };
+  const thrown = Object.assign(new Error('no', { cause: new RangeError('far') }), fields);
+  let copy = thrown;
+  const refs = await enqueue(async (job) => {
+    copy = await job.step('a', () => Promise.reject(thrown)).catch((error) => error);
+    await job.sleep('nap', '1d');
+  });
+  await results(refs, { skipSleeps: true });
+  assert.deepEqual([copy.kept, copy.client, copy.cause instanceof RangeError], [kept, {}, true]);
+  assert.deepEqual([...copy.headers], [['retry-after', '7']]);
+});

@@ -169,3 +169,21 @@ def test_a_step_does_not_run_again_while_its_tenant_is_full(site, language):
     with contextlib.suppress(TimeoutError, JobFailed):
         ref.result(2)
     assert worker.output().count("drafting\n") == 1, ref.status().error
+
+
+@both
+def test_at_the_key_quota_children_run_and_watches_are_deleted(site, language):
+    def keys(op, **fields):
+        namespace = {"name": "lanemq-children", "queue": "parents", "partition": "lanemq:children"}
+        return at.admin.request("POST", "/api/v1/kv", {"operations": [{"op": op, "ns": namespace, **fields}]})
+
+    at = site("--tenant-key-bytes", "4KiB")
+    ref = at.task().enqueue(1, args={"size": 3})
+    parent = {"queue": "parents", "partition": "gone", "id": "gone"}
+    keys("put", key="parent:gone:", value={"parent": parent, "queue": "children", "children": []}, forever=True)
+    with pytest.raises(LaneError, match=r"quota|limit"):
+        for index in range(4096):
+            keys("put", key=str(index), value=0, forever=True)
+    at.work(language, "parents,children", None)
+    assert at.result(ref) == [10]
+    until(lambda: not keys("getPrefix", prefix="parent:")["results"][0]["rows"])

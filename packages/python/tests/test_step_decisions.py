@@ -131,7 +131,7 @@ def test_caught_errors_come_back_with_their_classes_and_fields(lanemq, app, enqu
     assert not hasattr(caught[len(cases)].response, "request")
 
 
-@pytest.mark.parametrize(("how", "attempt"), [("same", 2), ("wrapped", 2), ("replaced", 3)])
+@pytest.mark.parametrize(("how", "attempt"), [("same", 2), ("wrapped", 2), ("replaced", 2)])
 def test_a_step_is_retried_if_the_job_fails_over_its_caught_error(lanemq, app, enqueue, how, attempt):
     def work(job: Job) -> int:
         try:
@@ -252,3 +252,55 @@ def test_ten_times_the_waits_read_at_most_fifteen_times_the_bytes(lanemq, app, m
     # A log that exceeds the cache is not kept.
     monkeypatch.setattr("lanemq._steps.log_cache._BYTES_MAX", 1000)
     assert bytes_of(6) > 2 * few
+
+
+def test_a_step_is_retried_after_a_retry_loop_that_has_given_up(lanemq, app, enqueue):
+    def work(job: Job) -> int:
+        for n in range(2):
+            with contextlib.suppress(ZeroDivisionError):
+                return job.sync.step(f"a-{n}", lambda: 1 / (job.attempt - 1) and job.attempt)
+            job.sync.step(f"log-{n}", int)
+            job.sync.sleep(f"nap-{n}", 0)
+        raise RuntimeError
+
+    ref = enqueue(work)
+    lanemq.drain(app)
+    assert ref.result(0) == 3
+
+
+def test_the_copy_of_an_error_keeps_its_headers_but_no_credentials(lanemq, app, enqueue):
+    class Headers(dict):
+        def __contains__(self, name):
+            return super().__contains__(name.lower())
+
+    def fail():
+        raise RuntimeError(Headers({"retry-after": "7", "x-api-key": "s"}), {"password": "s"})
+
+    def work(job: Job) -> Any:
+        with pytest.raises(RuntimeError) as caught:
+            job.sync.step("a", fail)
+        job.sync.sleep("nap", "1d")
+        headers, client = caught.value.args
+        return [headers.get("Retry-After"), len(headers), client]
+
+    ref = enqueue(work)
+    lanemq.drain(app, skip_sleeps=True)
+    assert ref.result(0) == ["7", 1, {}]
+
+
+def test_a_wait_suspends_a_job_that_awaits_it_through_a_queue_or_a_future(lanemq, app):
+    @app.queue("jobs").task
+    async def work(job: Job, how: str) -> None:
+        queue, future = asyncio.Queue(), asyncio.Future()
+
+        async def produce() -> None:
+            queue.put_nowait(await job.sleep("nap", "1d"))
+            future.set_result(None)
+
+        producer = asyncio.create_task(produce())
+        await (future if how == "future" else asyncio.wait_for(queue.get(), 600))
+        await producer
+
+    for how in ("queue", "future"):
+        work.enqueue(how)
+    assert lanemq.drain(app, skip_sleeps=True).completed == 2

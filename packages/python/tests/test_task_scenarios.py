@@ -106,6 +106,10 @@ class Scenario:
                 await job.sleep(name, seconds)
             case ["waitFor", name, seconds]:
                 return await job.wait_for(name, timeout=seconds)
+            case ["leave", *call]:
+                left = asyncio.create_task(self.operate(job, label, ["gather", *call]))
+                await asyncio.sleep(0)
+                assert not left.done()
             case ["gather", name, children, options]:
                 results = await job.gather(name, [self.prepare(*child) for child in children], **keywords(options))
                 return [dataclasses.asdict(each) if isinstance(each, ChildOutcome) else each for each in results]

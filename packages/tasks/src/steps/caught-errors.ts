@@ -4,6 +4,8 @@ import type { JobLog } from './job-log.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
+/** A shorter message could be in another by chance. */
+const quoteLengthMin = 8;
 
 export class CaughtErrors {
   readonly #log: JobLog;
@@ -39,8 +41,8 @@ export class CaughtErrors {
   async allowRetry(error: unknown, lastSeq: number): Promise<void> {
     // The task may have used a part of an error that its copy lacks.
     const isCopyUnfit = error instanceof TypeError && this.#calls.get(lastSeq)?.failure !== undefined;
-    const blamed = Math.min(this.#blamed(error, causesMax), isCopyUnfit ? lastSeq : Infinity);
-    const from = blamed === Infinity ? this.#firstRecent() : blamed;
+    const blamed = Math.min(this.#blamed(error, causesMax), this.#quoted(error), isCopyUnfit ? lastSeq : Infinity);
+    const from = blamed === Infinity ? Math.min(this.#firstRecent(), this.#lastOfRetryLoop()) : blamed;
     const seqs = [...this.#calls.keys()].filter((seq) => seq >= from && this.#log.get(`failed:${seq}`));
     if (seqs.length === 0) return;
     // An error of the task's own may be unrelated. Twice in one place, it follows from the caught ones.
@@ -58,6 +60,27 @@ export class CaughtErrors {
       if (key.startsWith('failed:')) first = Math.min(first, (value as Failure).seq);
     }
     return first;
+  }
+
+  /** The last failure, if the same calls have followed it as the one before, apart from the indexes in their names. */
+  #lastOfRetryLoop(): number {
+    const rounds: { seq: number; names: string }[] = [];
+    for (const [key, { value }] of this.#log.checkpoints()) {
+      const round = rounds.at(-1);
+      if (key.startsWith('failed:')) rounds.push({ seq: (value as Failure).seq, names: (value as Failure).name });
+      else if (round && /^(step|ended):/.test(key)) round.names += key;
+    }
+    const [before, last] = rounds.slice(-2);
+    return last && last.names.replace(/\d/g, '') === before.names.replace(/\d/g, '') ? last.seq : Infinity;
+  }
+
+  /** The last failure whose message an error of the task's own wraps in a longer one. */
+  #quoted(error: unknown): number {
+    if (this.#blamed(error, causesMax) < Infinity) return Infinity;
+    const text = String(Object(error).message ?? '');
+    const isQuoted = ({ message }: Error): boolean =>
+      message?.length >= quoteLengthMin && message !== text && text.includes(message);
+    return [...this.#seqs].findLast(([caught]) => isQuoted(Object(caught)))?.[1] ?? Infinity;
   }
 
   #blamed(error: unknown, depth: number): number {

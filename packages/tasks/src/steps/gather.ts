@@ -1,6 +1,6 @@
 /** A parent's side of `gather`: enqueues the children once, and collects their outcomes in the parent's log. */
 import { createHash, randomBytes } from 'node:crypto';
-import type { DeliveryStatus, MessageHeaders, PushEntry, PushResult } from '@lanemq/client';
+import type { DeliveryStatus, MessageHeaders, MessageName, PushEntry, PushResult } from '@lanemq/client';
 import { limits, sendInParts } from '@lanemq/protocol';
 import { ownLaneError } from '../tasks/current-job.ts';
 import { ChildrenFailed, DeadLetter } from '../tasks/errors.ts';
@@ -22,6 +22,7 @@ import {
   noticeName,
   Parents,
   parentHeader,
+  soleParentOf,
   watchedHeader,
 } from './parents.ts';
 import { decoded } from './stored-values.ts';
@@ -81,15 +82,18 @@ function endingOf(index: number, status: DeliveryStatus & { readonly resultError
 }
 
 /** For a job that has succeeded: lets the children go on that it has not waited for, also once it is forgotten. */
-export async function releaseChildren(log: JobLog): Promise<void> {
+export async function releaseChildren(log: JobLog, job: Job['message'], gathers: Iterable<Gather>): Promise<void> {
   const watches = log
     .checkpoints()
     .flatMap(([name, { value }]): WatchName[] =>
       /^(enqueued|renewed):/.test(name) && !log.get(name.replace(/^\w+/, 'ended')) ? (Object(value).watches ?? []) : [],
     );
-  if (watches.length === 0) return;
+  const left = [...gathers].filter((gather) => gather.isUnfinished);
+  if (watches.length === 0 && left.length === 0) return;
   const { outcome } = await log.throughOutage(() => log.client.jobs.readLog(log.name, logEnd));
-  if (!hasGivenUp(outcome)) await log.throughOutage(() => deleteWatches(log.client, watches));
+  if (hasGivenUp(outcome)) return;
+  for (const gather of left) await gather.release(soleParentOf(job.headers));
+  await log.throughOutage(() => deleteWatches(log.client, watches));
 }
 
 export class Gather {
@@ -206,6 +210,22 @@ export class Gather {
     const first = `child ${outcomes.indexOf(failed[0])} (${failed[0].outcome}): ${failed[0].error}`;
     const message = `${failed.length} of ${outcomes.length} children of ${this.#name} did not succeed, first ${first}`;
     throw new ChildrenFailed(message, outcomes);
+  }
+
+  get isUnfinished(): boolean {
+    return this.#unfinished().length > 0;
+  }
+
+  /** Lets the unfinished children outlive their parent. Cancelling `ancestor` still stops them. */
+  async release(ancestor: MessageName | null): Promise<void> {
+    for (const [queue, indexes] of this.#byQueue(this.#unfinished())) {
+      // These cannot tell a success from their missing watch. A claim without a parent is always wanted.
+      if (!this.#watches?.some(([holder]) => holder === queue)) await this.#claim(indexes, {}, 'none');
+      if (ancestor === null) continue;
+      const watch = { parent: ancestor, hasAncestors: true, isInherited: true, gather: this.#plan.id, queue } as const;
+      const children = indexes.map((index) => [index, this.#child(index)] as const);
+      await this.#log.throughOutage(() => putWatches(this.#log.client, watch, this.#round, children));
+    }
   }
 
   /** Children that have ended, but may be redriven. They are not stored, so that the parent can be redriven too. */
@@ -362,11 +382,11 @@ export class Gather {
   }
 
   /** Tells jobs that existed already of their further parent. */
-  async #claim(indexes: readonly number[], link: MessageHeaders): Promise<void> {
+  async #claim(indexes: readonly number[], link: MessageHeaders, id = this.#plan.id): Promise<void> {
     const { jobs } = this.#log.client;
     const claim = (index: number) =>
       this.#log.throughOutage(() =>
-        jobs.sendEvent(messageNameOf(this.#addresses[index]), claimPrefix + this.#plan.id, link).catch(unlessRefused),
+        jobs.sendEvent(messageNameOf(this.#addresses[index]), claimPrefix + id, link).catch(unlessRefused),
       );
     await sendInParts(indexes, (part) => Promise.all(part.map(claim)), { itemsMax: 100 });
   }

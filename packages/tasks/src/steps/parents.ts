@@ -57,6 +57,10 @@ function parentOf(headers: MessageHeaders | null): MessageName | null {
   }
 }
 
+/** Null for a job that others may share. */
+export const soleParentOf = (headers: MessageHeaders | null): MessageName | null =>
+  headers?.[logHeader] === undefined ? null : parentOf(headers);
+
 export class Parents {
   /** Those of the parents that this worker has seen. */
   readonly queues = new Set<string>();
@@ -80,6 +84,10 @@ export class Parents {
   async isAbandoned(job: MessageName, status: DeliveryStatus, without: readonly string[] = []): Promise<boolean> {
     const fate = this.#headersOf(job, status).then((headers) => this.#fate(job, headers, without));
     return (await fate.catch(unlessRefused)) === 'abandoned';
+  }
+
+  async soleParentOf(job: MessageName, status: DeliveryStatus): Promise<MessageName | null> {
+    return soleParentOf((await this.#headersOf(job, status).catch(unlessRefused)) ?? null);
   }
 
   /** Cancels the unfinished children, except those that others wait for. */
@@ -119,7 +127,7 @@ export class Parents {
   /** A job is wanted if any of its parents wants it. */
   async #fate(job: MessageName, headers: MessageHeaders, without: readonly string[]): Promise<Fate> {
     const fates = [await this.#fateUnder(job, headers, without)];
-    if (fates[0] === 'wanted' || headers[logHeader] !== undefined) return fates[0];
+    if (fates[0] === 'wanted' || (fates[0] === 'abandoned' && headers[logHeader] !== undefined)) return fates[0];
     for (let from = 0, end = (await this.#status(job)).log?.events ?? 0; from < end; ) {
       const page = await this.#client.jobs.readLog(job, { kind: 'event', from });
       for (const { name, value } of page.entries)

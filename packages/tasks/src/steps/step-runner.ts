@@ -72,6 +72,7 @@ export class StepRunner {
   readonly #waits = new Map<Wait, () => void>();
   /** Of the waits that have not ended, by name. */
   readonly #promises = new Map<string, WatchedPromise<unknown>>();
+  readonly #gathers = new Map<string, Gather>();
   readonly #endings: Endings;
   readonly #caught: CaughtErrors;
   readonly #stepOutput = new StepOutput(() => this.#writer());
@@ -156,6 +157,7 @@ export class StepRunner {
       return await this.#wait(call, options, async () => {
         const failed = call.failure?.error.children;
         const gather = await Gather.start(this.#log, this.#job.message, name, jobs, timeoutMs, failed);
+        this.#gathers.set(name, gather);
         const wait = await gather.wait();
         if (wait !== null) return { kind: 'children', name, ...wait };
         return { endedMs: gather.endedMs, value: () => gather.results(options.returnOutcomes === true) };
@@ -195,7 +197,7 @@ export class StepRunner {
     if (hasSucceeded && this.#job.message.hasLog) await this.#writer().finish();
     await this.#output?.flush();
     if (hasSucceeded && this.suspension === null && this.#misuse === null && !this.#job.mayHaveStopped)
-      await releaseChildren(this.#log);
+      await releaseChildren(this.#log, this.#job.message, this.#gathers.values());
     if (hasSucceeded) this.#log.forget();
   }
 

@@ -16,19 +16,54 @@ const textMax = 2000;
 const fieldsLengthMax = 16_000;
 const childErrorsLengthMax = 100_000;
 /** The errors of HTTP clients hold their requests, with the credentials. */
-const skippedField = /^(_(?!tag$)|(req|request\w*|config|options|socket|stack|authorization|(set-)?cookie)$)/i;
+const skippedField =
+  /^(_(?!tag$)|(req|request(?!ed|_?id)\w*|config|options|socket|stack|auth(orization)?|(set-)?cookies?)$)/i;
+const secretField = /(authorization|password|secret|(api|secret|access|private)[-_]?key)$/i;
+const tokenField = /(^|access|auth|api|refresh|session|security)[-_]?token$/i;
+/** In a copied object, names the classes that it stands for. */
+const typesField = '_types';
 const typesKey = Symbol.for('lanemq.errorTypes');
+
+function typesOf(value: unknown): string[] {
+  const types: string[] = [];
+  for (let each = Object(value); each !== null; each = Object.getPrototypeOf(each))
+    if (Object.hasOwn(each, 'constructor')) types.push(String(each.constructor?.name));
+  return types;
+}
+
+/** The values that JSON would lose, by class: how to turn each into fields, and back. */
+const conversions = new Map<string, readonly [(value: never) => object, (fields: Record<string, string>) => unknown]>([
+  ['Date', [(date: Date) => ({ ms: String(date.getTime()) }), ({ ms }) => new Date(Number(ms))]],
+  ['BigInt', [(number: bigint) => ({ text: String(number) }), ({ text }) => text && BigInt(text)]],
+  ['Set', [(set: Set<unknown>) => ({ ...[...set] }), (fields) => new Set(Object.values(fields))]],
+  ['Headers', [Object.fromEntries, (fields) => new Headers(fields)]],
+]);
+
+const conversionOf = (value: unknown) =>
+  [...conversions].find(([name]) => Object(value) instanceof Reflect.get(globalThis, name));
+
+function restoredValue(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(restoredValue);
+  const { [typesField]: types, ...fields } = Object(value);
+  if (types?.includes('Error')) return restoredError({ types, fields });
+  for (const key of Object.keys(fields)) fields[key] = restoredValue(fields[key]);
+  return conversions.get(types?.[0])?.[1](fields) ?? fields;
+}
 
 /** A copy of limited size. The short fields at the top, such as `code`, come first. */
 function fieldsOf(thrown: unknown): unknown {
   const root: { value?: unknown } = {};
   const todo: [target: object, key: string, value: unknown, depth: number][] = [[root, 'value', thrown, 0]];
   let length = 0;
-  for (const [target, key, value, depth] of todo) {
-    const isObject = typeof value === 'object' && value !== null && !(value instanceof Date);
-    if (isObject ? depth === depthMax || ArrayBuffer.isView(value) : /^(bigint|function|symbol)$/.test(typeof value))
-      continue;
-    const empty = Array.isArray(value) ? [] : {};
+  for (const [target, key, original, depth] of todo) {
+    const [type, [toFields]] = conversionOf(original) ?? [null, []];
+    const value = toFields ? toFields(original as never) : original;
+    const isObject = typeof value === 'object' && value !== null;
+    if (isObject ? depth === depthMax || ArrayBuffer.isView(value) : /^(function|symbol)$/.test(typeof value)) continue;
+    if (typeof value === 'string' && (secretField.test(key) || tokenField.test(key))) continue;
+    const types = type ? [type] : depth > 0 && value instanceof Error && typesOf(value);
+    const empty = Array.isArray(value) ? [] : { ...(types && { [typesField]: types }) };
     const copy = isObject ? empty : typeof value === 'string' ? value.slice(0, textMax) : value;
     length += key.length + String(copy).length + 6;
     if (length > fieldsLengthMax) break;
@@ -53,10 +88,9 @@ export function storedError(error: unknown): StoredError {
     const length = childErrorsLengthMax / failed.length;
     return { children: failed.map(([index, child]) => [index, child.outcome, String(child.error).slice(0, length)]) };
   }
-  const types: string[] = [];
+  const types = typesOf(error);
   const marks: string[] = [];
   for (let each = Object(error); each !== null; each = Object.getPrototypeOf(each)) {
-    if (Object.hasOwn(each, 'constructor')) types.push(String(each.constructor?.name));
     const symbols = Object.getOwnPropertySymbols(each);
     const flags = symbols.filter((symbol) => Object.getOwnPropertyDescriptor(each, symbol)?.value === true);
     marks.push(...flags.flatMap((symbol) => Symbol.keyFor(symbol) ?? []));
@@ -75,8 +109,8 @@ function hasInstance(this: ErrorConstructor, value: unknown): boolean {
 }
 
 export function restoredError({ types, marks = [], fields }: StoredError): unknown {
-  if (types === undefined) return fields;
-  const error = Object.assign(new Error(Object(fields).message), fields);
+  if (types === undefined) return restoredValue(fields);
+  const error = Object.assign(new Error(Object(fields).message), restoredValue(fields));
   for (const mark of marks) Reflect.set(error, Symbol.for(mark), true);
   const builtIn = Reflect.get(globalThis, types[0])?.prototype;
   if (builtIn === Error.prototype || builtIn instanceof Error) return Object.setPrototypeOf(error, builtIn);

@@ -21,6 +21,8 @@ type Row = [partition: string, key: string, isKeyed: boolean] | [account: string
 export interface Watch {
   readonly parent: MessageName;
   readonly hasAncestors: boolean;
+  /** The children's own parent has succeeded without them, and `parent` is an ancestor. */
+  readonly isInherited?: true;
   readonly gather: string;
   readonly queue: string;
   readonly children: readonly Row[];
@@ -60,7 +62,7 @@ export async function putWatches(
   for (const queue of new Set([watch.queue, watch.parent.queue])) {
     const names: WatchName[] = [];
     const put = async (part: readonly Row[], start: number): Promise<void> => {
-      const key = `${watchPrefix}${watch.parent.id}:${watch.gather}:${round}:${children[0][0]}:${start}`;
+      const key = `${watchPrefix}${watch.isInherited ? 'inherited' : watch.parent.id}:${watch.gather}:${round}:${children[0][0]}:${start}`;
       await keysOf(client, queue).put(namespace, key, { ...watch, children: part }, { forever: true });
       names.push([queue, key]);
     };

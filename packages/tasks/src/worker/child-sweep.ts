@@ -46,7 +46,11 @@ export class ChildSweep {
         const read = () => this.#client.jobs.statuses(own.map(({ value }) => value.parent));
         for (const [at, status] of ((await this.#unlessDenied(`read ${parentQueue}`, read)) ?? []).entries()) {
           const { key, value, version } = own[at];
-          if (await this.#settle(value, status)) await write(() => keys.delete(namespace, key, { expect: version }));
+          const passesOn = value.isInherited && status.outcome === 'succeeded';
+          const parent = passesOn && (await this.#parents.soleParentOf(value.parent, status));
+          if (parent) await write(() => keys.put(namespace, key, { ...value, parent }, { forever: true }));
+          else if (await this.#settle(value, status))
+            await write(() => keys.delete(namespace, key, { expect: version }));
         }
       }
       after = page.nextAfter;
@@ -59,6 +63,8 @@ export class ChildSweep {
   /** True if the watch is not needed any more. */
   async #settle(watch: Watch, status: DeliveryStatus): Promise<boolean> {
     const { outcome } = status;
+    // An ancestor does not delete this watch when it succeeds, so the watch proves nothing.
+    if (watch.isInherited && outcome === 'unknown') return true;
     const isAbandoned =
       outcome === 'failed' && watch.hasAncestors && (await this.#parents.isAbandoned(watch.parent, status));
     if (!hasGivenUp(outcome) && !isAbandoned) return outcome === 'succeeded';
@@ -70,7 +76,8 @@ export class ChildSweep {
   async #unlessDenied<T>(action: string, request: () => Promise<T>): Promise<T | undefined> {
     if (performance.now() < (this.#deniedUntilMs.get(action) ?? 0)) return undefined;
     return await request().catch((error) => {
-      if (error.status === 403) this.#deniedUntilMs.set(action, performance.now() + deniedMs);
+      if (error.status === 403 && error.code !== 'kv_quota_exceeded')
+        this.#deniedUntilMs.set(action, performance.now() + deniedMs);
       return unlessRefused(error);
     });
   }

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import dis
 import json
 import math
+import re
 import threading
 from typing import Any
 
@@ -16,6 +18,16 @@ from .job_log import JobLog, encode_entry
 from .stored_error import stored_error
 
 _CAUSES_MAX = 10
+
+
+def _replaced_by(error: BaseException) -> BaseException | None:
+    """The caught error, if its `except` block has raised this one itself, and not through a function that failed."""
+    caught, origin = error.__context__, error.__traceback__
+    while origin and origin.tb_next:
+        origin = origin.tb_next
+    if caught is None or not (origin and caught.__traceback__) or caught.__traceback__.tb_frame is not origin.tb_frame:
+        return None
+    return caught if dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] == "RAISE_VARARGS" else None
 
 
 class CaughtErrors:
@@ -60,7 +72,7 @@ class CaughtErrors:
         last = self._calls.get(last_seq)
         if last and last.is_replayed and isinstance(error, AttributeError | LookupError | TypeError):
             blamed.append(last_seq)
-        first = min(blamed) if blamed else self._first_recent()
+        first = min(blamed) if blamed else min(self._first_recent(), self._last_of_retry_loop())
         seqs = [seq for seq in sorted(self._calls) if seq >= first and self._log.get(f"failed:{seq}")]
         if not seqs:
             return
@@ -81,10 +93,20 @@ class CaughtErrors:
                 first = min(first, value["seq"])
         return first
 
+    def _last_of_retry_loop(self) -> float:
+        """The last failure, if the same calls have followed it as the one before, apart from their indexes."""
+        seq, before, last = math.inf, None, None
+        for key, value in self._log.checkpoints():
+            if key.startswith("failed:"):
+                seq, before, last = value["seq"], last, re.sub("[0-9]", "", value["name"])
+            elif last is not None and key.startswith(("step:", "ended:")):
+                last += re.sub("[0-9]", "", key)
+        return seq if last == before else math.inf
+
     def _blamed(self, error: BaseException | None, depth: int) -> list[int]:
         if error is None or depth == 0:
             return []
         if id(error) in self._seqs:
             return [self._seqs[id(error)][0]]
-        causes = error.exceptions if isinstance(error, BaseExceptionGroup) else [error.__cause__]
+        causes = error.exceptions if isinstance(error, BaseExceptionGroup) else [error.__cause__ or _replaced_by(error)]
         return [seq for cause in causes for seq in self._blamed(cause, depth - 1)]

@@ -41,6 +41,7 @@ from .parents import (
     name_of,
     read_log_end,
     read_statuses,
+    sole_parent_of,
 )
 from .waits import Over
 from .watches import Child, JobName, batches, delete_watches, put_watches, unless_refused
@@ -93,16 +94,19 @@ class ChildJob(Push, Generic[R_co]):
         return JobAddress(self.queue, self.partition if account == self.partition else account + key, key)
 
 
-async def release_children(parent: Message, log: JobLog) -> None:
+async def release_children(parent: Message, log: JobLog, gathers: Iterable[Gather]) -> None:
     """For a job that has succeeded: lets the children go on that it has not waited for, also once it is forgotten."""
     watches = []
     for key, value in log.checkpoints():
         kind, _, name = key.partition(":")
         if kind in ("enqueued", "renewed") and not log.get(f"ended:{name}"):
             watches += value.get("watches", ())
-    if watches and not parent._has_seen_stop:
+    left = [gather for gather in gathers if gather._id and gather._missing()]
+    if (watches or left) and not parent._has_seen_stop:
         page = await log.through_outage(lambda: read_log_end(log.client, name_of(parent)))
         if not has_given_up(page.get("outcome")):
+            for gather in left:
+                await gather.release(sole_parent_of(parent.headers))
             await log.through_outage(lambda: delete_watches(log.client, watches))
 
 
@@ -180,6 +184,18 @@ class Gather:
         if not may_run and not is_decided:
             await log.through_outage(lambda: delete_watches(log.client, self._watches() or ()))
         return self._over(failed | self._outcomes, return_outcomes=return_outcomes)
+
+    async def release(self, ancestor: JobName | None) -> None:
+        """Lets the unfinished children outlive their parent. Cancelling `ancestor` still stops them."""
+        for queue, children in self._by_queue(self._missing()).items():
+            # These cannot tell a success from their missing watch. A claim without a parent is always wanted.
+            if all(holder != queue for holder, _ in self._watches() or ()):
+                for child in children.values():
+                    await self._claim(child.name, {})
+            if ancestor is not None:
+                watch = {"parent": ancestor._asdict(), "hasAncestors": True, "isInherited": True, "gather": self._id}
+                put = functools.partial(put_watches, self._log.client, watch | {"queue": queue}, self._round, children)
+                await self._log.through_outage(put)
 
     def _over(self, ended: dict[int, tuple[str, Any]], *, return_outcomes: bool) -> Over:
         """The gather ended with its last child, as far as the notices tell."""
@@ -335,7 +351,7 @@ class Gather:
 
     async def _claim(self, child: JobName, link: dict[str, str]) -> None:
         """Tells a job that existed already of its further parent."""
-        body = to_json({"entries": [{"name": CLAIM_PREFIX + self._id, "value": link}]})
+        body = to_json({"entries": [{"name": CLAIM_PREFIX + (self._id if link else "none"), "value": link}]})
         request = Request("POST", log_route(*child), body, is_background=True)
         with unless_refused():
             await self._log.through_outage(lambda: self._log.client._transport.send(request))

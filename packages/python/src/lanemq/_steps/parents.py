@@ -96,6 +96,11 @@ def parent_of(headers: Mapping[str, str]) -> JobName | None:
     return None
 
 
+def sole_parent_of(headers: Mapping[str, str]) -> JobName | None:
+    """None for a job that others may share."""
+    return parent_of(headers) if LOG_HEADER in headers else None
+
+
 class Parents:
     """Runs on the I/O thread."""
 
@@ -140,6 +145,11 @@ class Parents:
             return await self._fate(job, await self._headers_of(job, status), without) == "abandoned"
         return False
 
+    async def sole_parent_of(self, job: JobName, status: dict[str, Any]) -> JobName | None:
+        with unless_refused():
+            return sole_parent_of(await self._headers_of(job, status))
+        return None
+
     async def cancel(self, children: Iterable[Child], without: tuple[str, ...] = ()) -> Counter[str]:
         """Counts the unfinished children that it has `cancelled`, and the `shared` ones, which others wait for."""
         counts: Counter[str] = Counter()
@@ -160,7 +170,7 @@ class Parents:
     async def _fate(self, job: JobName, headers: Mapping[str, str], without: tuple[str, ...]) -> _Fate:
         """A job is wanted if any of its parents wants it."""
         fates = [await self._fate_under(job, headers, without)]
-        if fates[0] == "wanted" or LOG_HEADER in headers:
+        if fates[0] == "wanted" or (fates[0] == "abandoned" and LOG_HEADER in headers):
             return fates[0]
         start, end = 0, (await self._status(job)).get("log", {}).get("events", 0)
         while start < end:

@@ -168,7 +168,8 @@ class StepCalls(Message):
         def check(failed: list[Any] | None) -> Awaitable[Wait | Over]:
             plan = log.get(f"gather:{name}")
             milliseconds = self._milliseconds(name, timeout, plan.value["ms"] if plan else None)
-            return Gather(self, log, name, jobs).check(milliseconds, failed, return_outcomes=return_outcomes)
+            gather = self._steps.gathers[name] = Gather(self, log, name, jobs)
+            return gather.check(milliseconds, failed, return_outcomes=return_outcomes)
 
         return self._steps.wait(name, check)
 

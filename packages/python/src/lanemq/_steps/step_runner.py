@@ -27,9 +27,10 @@ from .._values.encoding import UnfitValue, to_json
 from .._values.parts import loaded
 from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
-from .gather import release_children
+from .gather import Gather, release_children
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
 from .output_writer import CHUNK_BYTES_MAX, Writer
+from .signalling import may_signal, raise_in_task
 from .step_output import StepOutput
 from .stored_error import restored_error
 from .waits import Over
@@ -82,6 +83,7 @@ class Steps:
     ) -> None:
         self._main_task = main_task
         self.log = JobLog(job, appender)
+        self.gathers: dict[str, Gather] = {}
         self._job = job
         self._lock = threading.Lock()
         self._names: set[str] = set()
@@ -273,12 +275,17 @@ class Steps:
 
     async def _suspend_or_resume(self, wait: Wait) -> None:
         """Returns if the wait may have ended while the job is running, since the job may need it to finish."""
+        last_finished, look_at = -1, 0.0
         while True:
-            finished = self._finished
+            finished, is_needed = self._finished, False
+            if finished != last_finished:
+                last_finished, look_at = finished, monotonic() + GRACE_SECONDS
+            elif monotonic() >= look_at and self._busy == 0 and (task := current_task()):
+                is_needed, look_at = may_signal(task, self._main_task()), monotonic() + GRACE_SECONDS
             if isinstance(driver(), BlockingDriver):
                 # It polls, so that an interruption ends it even if a running step waits for this thread.
                 await settle()
-            elif self._is_detached(default=False) or self._endings.expects_call():
+            elif (not is_needed and self._is_detached(default=False)) or self._endings.expects_call():
                 finished = -1
                 await driver().sleep(_DETACHED_SECONDS)
             elif await self._is_idle_within(min(_WATCH_SECONDS, wait.wake_at - monotonic())):
@@ -290,11 +297,13 @@ class Steps:
             with self._lock:
                 self._check_running(None)
                 is_idle = self._busy == 0 and self._finished == finished
-                if is_idle and not self._is_detached(default=False) and not self._endings.expects_call():
+                if is_idle and (is_needed or not self._is_detached(default=False)) and not self._endings.expects_call():
                     self._is_suspended = True
                     for call, each in self._waits.copy().items():
                         if isinstance(call.branch, asyncio.Task) and is_detached(call.branch, self._main_task()):
-                            self._waits[call] = each._replace(is_awaited=False)
+                            self._waits[call] = each._replace(is_awaited=is_needed)
+                    if is_needed:
+                        raise_in_task(self._main_task(), Suspended(list(self._waits.values())))
                     self.raise_if_suspended()
             if wait.kind != "sleep" and monotonic() >= self._refresh_at:
                 self._refresh_at = monotonic() + _WATCH_SECONDS
@@ -425,7 +434,7 @@ class Steps:
             elif error is None:
                 await self._output.finish()
                 if self._misuse is None:
-                    await release_children(self._job, self.log)
+                    await release_children(self._job, self.log, self.gathers.values())
                 self.log.forget()
             elif self._job._stop_reason is None and self._misuse is None:
                 await self._caught.allow_retry(error, last_seq)

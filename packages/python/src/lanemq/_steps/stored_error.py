@@ -10,7 +10,7 @@ import itertools
 import math
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
@@ -28,7 +28,12 @@ _TEXT_MAX = 2000
 _LENGTH_MAX = 16_000
 _CHILD_ERRORS_LENGTH_MAX = 100_000
 # The errors of HTTP clients hold their requests, with the credentials.
-_SKIPPED = re.compile(r"__.*|_?(request|request_info|config|connection|raw|authorization|(set-)?cookies?)", re.I)
+_SKIPPED = re.compile(r"__.*|_?(request|request_info|config|connection|raw|auth(orization)?|(set-)?cookies?)", re.I)
+_SECRET = re.compile(
+    r"(authorization|password|secret|(api|secret|access|private)[-_]?key"
+    r"|(^|access|auth|api|refresh|session|security)[-_]?token)$",
+    re.I,
+)
 # These are often slots or properties.
 _COMMON_FIELDS = ("errno", "strerror", "filename", "status", "status_code")
 _FROM_TEXT: dict[type, Any] = {Decimal: Decimal, UUID: UUID, datetime: datetime.fromisoformat, date: date.fromisoformat}
@@ -72,7 +77,8 @@ class _Encoder:
         return self._items(fields, depth)
 
     def _items(self, items: Mapping[Any, Any], depth: int) -> dict[str, Any]:
-        some = itertools.islice(items.items(), _ITEMS_MAX)
+        first = itertools.islice(items.items(), _ITEMS_MAX)
+        some = ((key, each) for key, each in first if not (isinstance(each, str | bytes) and _SECRET.search(str(key))))
         return {str(key)[:100]: self._value(each, depth) for key, each in some if not _SKIPPED.fullmatch(str(key))}
 
     def _value(self, value: Any, depth: int) -> Any:
@@ -98,9 +104,28 @@ class _Encoder:
             return {"tuple": items} if isinstance(value, tuple) else items
         with contextlib.suppress(Exception):
             if isinstance(value, Mapping):
-                return {"dict": self._items(value, depth + 1)}
+                key = next((each for each in value if isinstance(each, str)), "").swapcase()
+                ignores_case = key in value and key not in list(value)
+                return {"headers" if ignores_case else "dict": self._items(value, depth + 1)}
             return {"object": self._fields(value, depth + 1)}
         return None
+
+
+class _Headers(Mapping[str, Any]):
+    """Stands for a mapping that ignores the case of its keys."""
+
+    def __init__(self, items: dict[str, Any]) -> None:
+        self._names = list(items)
+        self._values = {name.lower(): value for name, value in items.items()}
+
+    def __getitem__(self, name: str) -> Any:
+        return self._values[name.lower()]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._names)
+
+    def __len__(self) -> int:
+        return len(self._names)
 
 
 def _find_class(name: str, base: type) -> Any:
@@ -125,6 +150,8 @@ def _restored(value: Any) -> Any:
             return tuple(_restored(items))
         case {"dict": fields}:
             return {key: _restored(each) for key, each in fields.items()}
+        case {"headers": fields}:
+            return _Headers(_restored({"dict": fields}))
         case {"object": fields}:
             return SimpleNamespace(**_restored({"dict": fields}))
         case {"bytes": text}:

@@ -78,7 +78,8 @@ async def put_watches(
             rows[-1][2] = index
         else:
             rows.append([account, index, index])
-    prefix = f"{WATCH_PREFIX}{watch['parent']['id']}:{watch['gather']}:{round_number}:{min(children)}"
+    owner = "inherited" if watch.get("isInherited") else watch["parent"]["id"]
+    prefix = f"{WATCH_PREFIX}{owner}:{watch['gather']}:{round_number}:{min(children)}"
 
     async def put_in(queue: str) -> list[tuple[str, str]]:
         async def put(part: list[int]) -> None:

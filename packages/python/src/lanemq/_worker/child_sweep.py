@@ -61,7 +61,11 @@ class ChildSweep:
                 for row, status in zip(
                     rows, await self._unless_denied(f"read {parent_queue}", ask) or (), strict=False
                 ):
-                    if await self._settle(row["value"], status):
+                    watch = row["value"]
+                    passes_on = watch.get("isInherited") and status.get("outcome") == "succeeded"
+                    if passes_on and (parent := await self._parents.sole_parent_of(JobName(**watch["parent"]), status)):
+                        await write("put", key=row["key"], value=watch | {"parent": parent._asdict()}, forever=True)
+                    elif await self._settle(watch, status):
                         await write("delete", key=row["key"], expect=row["version"])
             if page.get("nextAfter") is None:
                 return
@@ -72,6 +76,9 @@ class ChildSweep:
     async def _settle(self, watch: dict[str, Any], status: dict[str, Any]) -> bool:
         """True if the watch is not needed any more."""
         outcome, parents = status.get("outcome"), self._parents
+        # An ancestor does not delete this watch when it succeeds, so the watch proves nothing.
+        if watch.get("isInherited") and outcome == "unknown":
+            return True
         is_abandoned = (
             outcome == "failed"
             and watch["hasAncestors"]
@@ -89,6 +96,6 @@ class ChildSweep:
         except LaneError as error:
             if error.retriable:
                 raise
-            if error.status == 403:
+            if error.status == 403 and error.code != "kv_quota_exceeded":
                 self._denied_until[action] = monotonic() + _DENIED_SECONDS
             return None
