@@ -23,6 +23,8 @@ const progressKind = '#progress';
 const referenceKind = '#reference';
 /** Bounds the work of one removal. The progress of further messages expires by its TTL. */
 const forgottenAtOnceMax = 256;
+/** After its wait, a job keeps its progress this long without a worker. */
+const workerWaitUsMax = 30 * 86_400 * 1_000_000;
 
 function keyOf({ queue, number }: Subscription, kind: string, partition: string, message: string): ResultKey {
   return {
@@ -146,7 +148,7 @@ export function keepProgress(
   const claim = cursors.claim[schedule.rowOf(subscription, slot)];
   const waits = message.end !== 'cancelled' && claim >= 0 && cursors.attemptOffset[claim] === message.offset;
   const expiresUs = waits
-    ? Math.max(entry.expiresUs, cursors.heldUntilUs[claim] + queue.forgetUs)
+    ? Math.max(nowUs, cursors.heldUntilUs[claim]) + queue.forgetUs + workerWaitUsMax
     : Math.min(entry.expiresUs, nowUs + 2 * queue.completedUs);
   if (expiresUs !== entry.expiresUs) journal.kvExtended({ ...key, tenant: queue.tenant, stampUs: nowUs, expiresUs });
 }

@@ -39,7 +39,8 @@ export function storeAttempt(
   if (result !== null) {
     attempt.resultError = setValue(session, queue, attempt, result.text);
     const ttlUs = result.ttlSeconds * 1e6;
-    if (ttlUs < queue.forgetUs) attempt.expiresUs = context.nowUs + ttlUs;
+    // Task workers send the queue's period, and mean for as long as the job is kept.
+    if (ttlUs !== queue.forgetUs) attempt.expiresUs = context.nowUs + ttlUs;
   } else if (waitsFor !== null) setValue(session, queue, attempt, waitsFor);
   // A result is recorded even when memory is short, or it would read as null.
   else if (state.tenants.memory.admit(0, attemptRowBytes, true) !== null) return null;

@@ -250,3 +250,25 @@ describe('many jobs', () => {
     assert.deepEqual(await machine.counts(), { queued: 1 });
   });
 });
+
+describe('over time', () => {
+  it('a result expires although its job is kept for longer', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.push('a');
+    await machine.run({ result: 1, resultTtlSeconds: 30 });
+    await machine.configure('q', { forgetAfterSeconds: 0 });
+    await machine.pass(200);
+    assert.equal((await machine.record('a')).result, undefined);
+  });
+
+  it('a job keeps its progress while it needs a worker after a wait', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.push('a');
+    const job = await machine.take();
+    const { partitionId, offset } = job;
+    await machine.call('POST', `lease/${job.leaseId}/progress`, { partitionId, offset, progress: 7, ttlSeconds: 20 });
+    await machine.settle(job, { status: 'retry', suspend: true, delayMs: 5000 });
+    await machine.pass(200);
+    assert.equal((await machine.record('a')).progress, 7);
+  });
+});
