@@ -15,7 +15,8 @@ export const keyOf = ({ method, path }): string => `${method} ${path}`;
 export const declaredOf = (key: string) => declared.find((each) => keyOf(each) === key.replace('**', '*'));
 
 /** Routes that only add something or keep it alive. Every other route that changes state can destroy, skip or release. */
-const additive = /^POST .*\/(push|extend|progress|log|traces|claim|messages|edges|sync|queues|databases|tables)$/;
+const additive =
+  /^POST .*\/(push|extend|heartbeat|progress|log|traces|claim|messages|edges|sync|queues|databases|tables)$/;
 /** These name one message by its ID, and clients pass whole messages to them. Only a dry run would do less. */
 export const isExact = (route): boolean => /\/(ack|transaction|cycle)\b|^POST \S+\/due\//.test(keyOf(route));
 

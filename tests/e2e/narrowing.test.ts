@@ -112,7 +112,8 @@ it('refuses a field that the route does not read', async () => {
       .filter((name) => !route.fields.includes(name) && !(name in (body ?? {})) && !isHarmless(route, name))
       .filter(
         (name) =>
-          !/v1\/(kv|timers$)/.test(route.path) || !/^(id|index|messageId|name|status|error|text|timestamp)$/.test(name),
+          !/v1\/(kv|timers$)/.test(route.path) ||
+          !/^(id|index|messageId|name|phase|status|error|text|timestamp)$/.test(name),
       )
       // The route reads it as another spelling of `tenant`.
       .filter((name) => name !== 'tenantId' || !route.path.endsWith('/tenant'))

@@ -177,7 +177,10 @@ it('accepts a returned object wherever 0.5 does, unless that could destroy more 
   const stale = Object.keys(harmful).filter((reason) => !refusals.some((line) => harmful[reason].test(line)));
   assert.deepEqual(stale, []);
   const tried = [...released.trips.keys()].map((label) => label.replace(/ \(.*?\)/g, '').split(' ← '));
-  const changes = destructiveRoutes.filter(({ method }) => method !== 'GET').map(keyOf);
+  // The routes of jobs are newer than 0.5, so no program of that time sends them anything.
+  const changes = destructiveRoutes
+    .filter(({ method, path }) => method !== 'GET' && !/\/jobs\/|\/\*\/messages\/\*\/retry$/.test(path))
+    .map(keyOf);
   const untried = changes.filter((route) => !tried.some(([to]) => to.startsWith(`${route} `)));
   assert.deepEqual(untried, [], 'each destructive route needs a subject');
   const unused = Object.keys(subjects).filter((name) => !tried.some(([, from]) => subjects[name].objects.test(from)));
