@@ -402,3 +402,19 @@ def test_a_job_that_no_handler_completed_has_no_result(lanemq, app):
     assert (status.state, status.outcome, status.succeeded) == ("completed", "purged", False)
     with pytest.raises(JobFailed, match="its outcome is purged"):
         job.result()
+
+
+def test_an_id_that_is_read_after_a_refused_enqueue_is_the_one_that_the_handler_sees(lanemq, app):
+    @app.queue("full").task
+    def own_id(job: Job) -> str:
+        return job.id
+
+    job = own_id.using(key="a").prepare()
+    job.headers["large"] = "x" * 100_000
+    with pytest.raises(LaneError):
+        app.enqueue_many([job])
+    del job.headers["large"]
+    stored = job.ref.id
+    app.enqueue_many([job])
+    lanemq.drain(app)
+    assert job.ref.result() == stored

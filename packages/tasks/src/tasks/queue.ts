@@ -1,6 +1,6 @@
 /** A queue of tasks, with the options that a worker applies. */
 import type { QueueOptionChanges, StandardSchema } from '@lanemq/client';
-import { shareClass } from '../values/classes.ts';
+import { isLaneError, shareClass } from '../values/classes.ts';
 import type { Json } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
@@ -159,16 +159,24 @@ export class Queue {
 
   /** No job starts until `resume`, on any worker. Running jobs finish, and `enqueue` still works. */
   async pause(...none: []): Promise<void> {
-    await this.#whole('pause()', none).pause();
+    await this.#setPause('pause', none);
   }
 
   async resume(...none: []): Promise<void> {
-    await this.#whole('resume()', none).resume();
+    await this.#setPause('resume', none);
   }
 
-  #whole(call: string, given: readonly unknown[]) {
-    if (given.length > 0) throw new TypeError(`${call} applies to the whole queue, and takes no filter`);
-    return this.app.client.queue(this.name);
+  async #setPause(action: 'pause' | 'resume', given: readonly unknown[]): Promise<void> {
+    if (given.length > 0) throw new TypeError(`${action}() applies to the whole queue, and takes no filter`);
+    const queue = this.app.client.queue(this.name);
+    try {
+      await queue[action]();
+    } catch (error) {
+      if (!isLaneError(error) || error.code !== 'not_found') throw error;
+      // A queue can be spread only when it is created.
+      await queue.configure(this.options.spread ? { spread: this.options.spread } : {});
+      await queue[action]();
+    }
   }
 
   /** Overrides `perAccount` for one customer, and sets its share of the workers. */

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from .._base.drivers import blocking
+from .._base.errors import LaneError
 from .._client.status import Phase
 from .._values.encoding import path
 from .._values.job_format import SEPARATOR, JobAddress, escape_account
@@ -140,10 +141,22 @@ class Queue:
 
     async def apause(self) -> None:
         """No job starts until `resume`, on any worker. Running jobs finish, and `enqueue` still works."""
-        await self.app.client.arequest("POST", path("resources/queues/{}/pause", self.name), {})
+        await self._set_pause("pause", {})
 
     async def aresume(self) -> None:
-        await self.app.client.arequest("POST", path("resources/queues/{}/resume", self.name))
+        await self._set_pause("resume", None)
+
+    async def _set_pause(self, action: str, body: object) -> None:
+        client, route = self.app.client, path("resources/queues/{}/{}", self.name, action)
+        try:
+            await client.arequest("POST", route, body)
+        except LaneError as error:
+            if error.status != 404:
+                raise
+            # A queue can be spread only when it is created.
+            spread = self._options.get("spread")
+            await client.aconfigure(self.name, **({"spread": spread} if spread else {}))
+            await client.arequest("POST", route, body)
 
     async def aconfigure_account(
         self, account: str, limits: Limits | None = None, *, weight: int | None = None, priority: int | None = None

@@ -231,6 +231,8 @@ async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
         for job in unnamed:
             if job._id and job.ref._takes_message_id:
                 job.ref._address = job.ref._address._replace(key=job._id)
+            else:
+                job.headers.pop(ID_HEADER, None)
     for job, pushed in zip(jobs, results, strict=True):
         if pushed.is_duplicate and job.ref._takes_message_id and job.queue not in client._unreadable_queues:
             try:
