@@ -311,3 +311,16 @@ test('a spread queue stores large results, and one that has expired is an error'
   for (const filter of [undefined, { account: undefined }, 'acme', new URLSearchParams('account=acme')])
     await assert.rejects(queue.cancel(filter), TypeError);
 });
+
+test('the ID of a job with a key gives its result after retention has removed the message', async (t) => {
+  const { app, start } = setUp(t);
+  const queue = app.queue('retained', { options: { retentionEnabled: true, completedRetentionSeconds: 1 } });
+  const task = queue.task({ name: 'id' }, (_, job) => job.id);
+  await start();
+  const refs = await app.enqueueMany([task.prepare(undefined, { key: 'a' })]);
+  for (const { id, address } of [...refs, await task.enqueue(undefined, { key: 'b' })]) {
+    const lane = app.client.queue('retained').partition(address.partition);
+    await until(async () => (await lane.status(address.key, { wait: false })).offset === null, 'it is removed');
+    assert.equal(await app.job(id).result(), id);
+  }
+});

@@ -418,3 +418,13 @@ def test_an_id_that_is_read_after_a_refused_enqueue_is_the_one_that_the_handler_
     app.enqueue_many([job])
     lanemq.drain(app)
     assert job.ref.result() == stored
+
+
+def test_an_id_has_the_key_if_retention_removes_messages_before_their_results(app):
+    queue = app.queue("brief", options={"retentionEnabled": True, "completedRetentionSeconds": 1})
+
+    @queue.task
+    def work() -> None: ...
+
+    job = work.using(key="a").prepare()
+    assert app.enqueue_many([job])[0].id == queue.job(job.partition, job.key).id

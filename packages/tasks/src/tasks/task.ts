@@ -215,13 +215,14 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const { app } = this.queue;
     const { queue, partition, key: transactionId } = address;
     const item = { queue, partition, transactionId, payload: { task: this.name }, ...timing };
-    const ref = new JobRef<Result>(app, address, this.declaration.output, !hasGeneratedKey);
+    const takesMessageId = !hasGeneratedKey && !this.queue.resultsOutliveMessages;
+    const ref = new JobRef<Result>(app, address, this.declaration.output, takesMessageId);
     const pushed = await app.client.jobs.push(
-      hasGeneratedKey ? item : { ...item, headers: idHeaders },
+      takesMessageId ? { ...item, headers: idHeaders } : item,
       json,
       hasGeneratedKey,
     );
-    if (!hasGeneratedKey) await ref.onPushed(pushed);
+    if (takesMessageId) await ref.onPushed(pushed);
     return ref;
   }
 
@@ -286,7 +287,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const value = JSON.parse(json);
     const message = { partition, transactionId: key, ...timing };
     return {
-      ref: new JobRef(queue.app, address, declaration.output, !hasGeneratedKey),
+      ref: new JobRef(queue.app, address, declaration.output, !hasGeneratedKey && !queue.resultsOutliveMessages),
       forgetSeconds: queue.forgetSeconds,
       addressWith: (other) =>
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,

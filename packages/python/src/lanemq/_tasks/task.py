@@ -312,7 +312,7 @@ class Enqueuer(Generic[P, R]):
         job.headers.update(self._headers)
         job._task_name = task.name
         job.ref = task._ref(address)
-        job.ref._takes_message_id = self._key is not None
+        job.ref._takes_message_id = self._key is not None and not task.queue._results_outlive_messages
         job._decode_result = job.ref._decode
         job._arguments, job._converter = named, task._signature._arguments
         job._random_key = key if self._key is None else None
