@@ -236,7 +236,7 @@ test('a queue that a pause or resume creates is spread as declared', async (t) =
   const { app } = setUp(t);
   for (const action of ['pause', 'resume'] as const) {
     await app.queue(action, { options: { spread: true } })[action]();
-    assert.equal((await app.client.queue(action).configure()).options.spread, true);
+    assert.equal((await app.client.queue(action).configure()).options.spread, 2);
   }
 });
 
@@ -323,4 +323,12 @@ test('the ID of a job with a key gives its result after retention has removed th
     await until(async () => (await lane.status(address.key, { wait: false })).offset === null, 'it is removed');
     assert.equal(await app.job(id).result(), id);
   }
+});
+
+test('a worker warns that onFailure can miss jobs only if a ttl is set', async (t) => {
+  const { app, warnings, start } = setUp(t);
+  for (const queue of [app.queue('lasting'), app.queue('expiring', { options: { ttl: 3600 } })])
+    queue.task({ name: 'one' }, () => 1).onFailure(() => {});
+  await start();
+  assert.deepEqual(warnings.join().match(/\w+ has a ttl/g), ['expiring has a ttl']);
 });

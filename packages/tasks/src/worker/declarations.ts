@@ -80,7 +80,9 @@ async function applyOptions(
   if (forget > window && window >= dedupSecondsDefault && !('dedupWindowSeconds' in declared)) {
     defaults['dedupWindowSeconds'] = forget;
   }
-  return Object.keys(defaults).length === 0 ? options : (await queue.configure(defaults)).options;
+  const applied = Object.keys(defaults).length === 0 ? options : (await queue.configure(defaults)).options;
+  // The broker reports a default ttl, which has no effect.
+  return isSet('ttl') ? applied : { ...applied, ttl: 0 };
 }
 
 /** Any job can name an account, whether or not its task does. Resolves with the separator that the queue has. */
