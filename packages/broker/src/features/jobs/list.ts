@@ -13,7 +13,7 @@ import type { StatusView } from '../partitions/views.ts';
 import { positionOf, type SelectedJob, selectJobs } from './selection.ts';
 import type { Cursor, JobView, PageRequest, PageView, Position } from './views.ts';
 
-const statusesAtOnce = 100;
+const statusesAtOnce = 50;
 
 export async function listJobs(session: Session, caller: Caller, request: PageRequest): Promise<PageView> {
   const { jobs, next, reachedUs } = await selectJobs(session, caller, request, { direction: -1, withRecords: true });

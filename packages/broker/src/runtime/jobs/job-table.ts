@@ -11,6 +11,8 @@ const never = Number.POSITIVE_INFINITY;
 
 interface Chunk {
   readonly first: number;
+  /** Its rows by phase. */
+  readonly counts: Uint16Array;
   oldestUs: number;
   newestUs: number;
   /** No phase in it ends by itself before this. */
@@ -56,7 +58,13 @@ export class JobTable extends MessageRows {
   insert({ pid, offset, stampUs }: JobPlace, account: number): number {
     const row = this.add({ pid, subscription: 1 }, offset);
     const number = Math.floor(row / chunkRows);
-    this.#chunks[number] ??= { first: number * chunkRows, oldestUs: never, newestUs: 0, untilUs: never };
+    this.#chunks[number] ??= {
+      first: number * chunkRows,
+      counts: new Uint16Array(jobPhases.length),
+      oldestUs: never,
+      newestUs: 0,
+      untilUs: never,
+    };
     const chunk = this.#chunks[number];
     chunk.oldestUs = Math.min(chunk.oldestUs, stampUs);
     chunk.newestUs = Math.max(chunk.newestUs, stampUs);
@@ -81,6 +89,7 @@ export class JobTable extends MessageRows {
 
   #count(row: number, change: 1 | -1): void {
     this.#counts[this.#phase[row]] += change;
+    this.#chunks[Math.floor(row / chunkRows)].counts[this.#phase[row]] += change;
     const counts = this.#accountCounts.size === 0 ? undefined : this.#accountCounts.get(this.#account[row]);
     if (counts !== undefined) counts[this.#phase[row]] += change;
   }
@@ -92,9 +101,9 @@ export class JobTable extends MessageRows {
     if (counts === undefined) {
       if (this.#accountCounts.size === countedAccountsMax) this.#accountCounts.clear();
       counts = jobPhases.map(() => 0);
-      const [accounts, end] = [this.#account, this.rowLimit];
-      for (let row = 1; row < end; row++) {
-        if (accounts[row] === account && this.subscription[row] !== 0) counts[this.#phase[row]]++;
+      const accounts = this.#account.subarray(0, this.rowLimit);
+      for (let row = accounts.indexOf(account, 1); row >= 0; row = accounts.indexOf(account, row + 1)) {
+        if (this.subscription[row] !== 0) counts[this.#phase[row]]++;
       }
       this.#accountCounts.set(account, counts);
     }
@@ -122,12 +131,15 @@ export class JobTable extends MessageRows {
 
   /** Yields its cost after each chunk. Rows may change meanwhile, since a job keeps its row. */
   *select(selection: Selection): Generator<number, JobPlace[]> {
-    const { direction, after, limit } = selection;
+    const { phases, direction, after, limit } = selection;
     const compare = (a: JobPlace, b: JobPlace): number =>
       direction * (a.stampUs - b.stampUs || a.pid - b.pid || a.offset - b.offset);
     const startOf = (chunk: Chunk): number => (direction === 1 ? chunk.oldestUs : -chunk.newestUs);
     let found: JobPlace[] = [];
-    for (const chunk of this.#chunks.toSorted((a, b) => startOf(a) - startOf(b))) {
+    const chunks = this.#chunks.filter(({ counts }) =>
+      counts.some((count, phase) => count > 0 && (phases >> phase) & 1),
+    );
+    for (const chunk of chunks.sort((a, b) => startOf(a) - startOf(b))) {
       const last = found.length === limit ? direction * found[limit - 1].stampUs : never;
       if (startOf(chunk) > last) break;
       const more = this.#matchesIn(chunk, selection, last).filter((job) => after === null || compare(after, job) < 0);
