@@ -161,14 +161,14 @@ test('a killed worker ends programs however they were started, unless they are d
 test('a killed application ends the synchronous programs of its jobs, and not its own', async (t) => {
   const main = fileURLToPath(new URL('./embedded-worker.js', import.meta.url));
   const application = new Program([process.execPath, main], { LANEMQ_URL: broker.url, QUEUE: 'embedded' });
-  const own = Number((await application.printed(/own (\d+)\n/))[1]);
+  const own = (await application.printed(/own ([\d ]+)\n/))[1].split(' ').map(Number);
   await new App(broker.url).queue('embedded').declare({ name: 'start-programs' }).enqueue();
   const pids = (await application.printed(/started ([\d ]+)\n/))[1].split(' ').map(Number);
-  t.after(() => [own, ...pids].filter(isRunning).map((pid) => process.kill(pid, 'SIGKILL')));
+  t.after(() => [...own, ...pids].filter(isRunning).map((pid) => process.kill(pid, 'SIGKILL')));
   const [detached, ...others] = pids;
   application.child.kill('SIGKILL');
   await until(async () => !others.some(isRunning), 'the programs have ended');
-  assert.ok(isRunning(detached) && isRunning(own));
+  assert.ok(isRunning(detached) && own.every(isRunning));
 });
 
 test('a program that a finished job has left running outlives the worker', async (t) => {

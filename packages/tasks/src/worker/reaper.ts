@@ -3,7 +3,7 @@
  * process does that. It spares detached programs. Jobs in child processes have a process group instead.
  *
  * Node reports only programs that are started asynchronously. The others, and those whose parent has ended, are found by a mark
- * in the environment that they inherit. An application that embeds the worker starts its asynchronous programs without the mark.
+ * in the environment that they inherit. In an application that embeds the worker, only the programs of jobs get the mark.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -47,13 +47,31 @@ function ownSession(): number | null {
   }
 }
 
-/** Node reports a program after it has copied the environment, and just before it calls this method. */
-function startWithout(child: ChildProcess, variable: string): void {
-  const start = Reflect.get(child, 'spawn');
-  Reflect.set(child, 'spawn', (options: { envPairs?: string[] | undefined }) => {
-    options.envPairs = options.envPairs?.filter((pair) => !pair.startsWith(`${variable}=`));
-    return start.call(child, options);
-  });
+/** Makes one of Node's internal `spawn` methods add to the environment. Returns a function that undoes that. */
+function addVariables(target: object, pairs: () => string[]): () => void {
+  const start = Reflect.get(target, 'spawn');
+  const wrapper = (options: { envPairs?: string[] }): unknown => {
+    options.envPairs?.push(...pairs());
+    return start.call(target, options);
+  };
+  Reflect.set(target, 'spawn', wrapper);
+  return () => {
+    if (Reflect.get(target, 'spawn') === wrapper) Reflect.set(target, 'spawn', start);
+  };
+}
+
+/** Every synchronous start passes through this object, however its function was imported. Null if Node withholds it. */
+function syncBinding(): object | null {
+  const { noDeprecation } = process;
+  try {
+    // Under --pending-deprecation, the application would get a warning that it cannot act on.
+    Reflect.set(process, 'noDeprecation', true);
+    return Reflect.get(process, 'binding')('spawn_sync');
+  } catch {
+    return null;
+  } finally {
+    Reflect.set(process, 'noDeprecation', noDeprecation);
+  }
 }
 
 export class Reaper {
@@ -64,6 +82,7 @@ export class Reaper {
   readonly #ownsProcess: boolean;
   /** The name of a variable, since a process can have several workers. */
   readonly #mark = `_LANEMQ_WORKER_${randomUUID().replaceAll('-', '')}`;
+  readonly #stopMarking: (() => void) | undefined;
   #process: ChildProcess | null = null;
 
   constructor(isRunning: (job: object) => boolean, ownsProcess: boolean) {
@@ -71,7 +90,8 @@ export class Reaper {
     subscribe('child_process', this.#onProgram);
     this.#ownsProcess = ownsProcess;
     if (this.#session === null) return;
-    process.env[this.#mark] = '1';
+    if (ownsProcess) process.env[this.#mark] = '1';
+    else this.#stopMarking = addVariables(syncBinding() ?? {}, this.#marks);
     this.#send();
   }
 
@@ -88,16 +108,23 @@ export class Reaper {
     this.update();
     if (hasRunningJobs) return;
     delete process.env[this.#mark];
+    this.#stopMarking?.();
     this.#process?.kill('SIGKILL');
   }
 
+  #currentJob(): object | null {
+    const job = current.getStore()?.job;
+    return job !== undefined && this.#isRunning(job) ? job : null;
+  }
+
+  readonly #marks = (): string[] => (this.#currentJob() === null ? [] : [`${this.#mark}=1`]);
+
   readonly #onProgram = (message: unknown): void => {
     const { process: child } = message as { readonly process: ChildProcess };
-    const job = current.getStore()?.job;
-    if (job === undefined || !this.#isRunning(job)) {
-      if (!this.#ownsProcess) startWithout(child, this.#mark);
-      return;
-    }
+    const job = this.#currentJob();
+    if (job === null) return;
+    // Node reports a program just before it calls its `spawn`.
+    if (!this.#ownsProcess) addVariables(child, this.#marks);
     child.once('spawn', () => {
       this.#programs.set(child, job);
       this.#send();
