@@ -332,3 +332,17 @@ test('a worker warns that onFailure can miss jobs only if a ttl is set', async (
   await start();
   assert.deepEqual(warnings.join().match(/\w+ has a ttl/g), ['expiring has a ttl']);
 });
+
+test('a job enqueues its own key again after the deduplication window', async (t) => {
+  const { app, start } = setUp(t);
+  const task = app.queue('chain', { options: { dedupWindowSeconds: 1 } }).declare({ name: 'poll' });
+  const options = { key: 'a', delay: '1100ms' } as const;
+  task.handler(async ({ n }) => {
+    if (n === 0) return (await task.enqueue({ n: 1 }, options)).id;
+    return n === 1 ? (await app.enqueueMany([task.prepare({ n: 2 }, { key: 'a' })]))[0].id : 'end';
+  });
+  await start();
+  let { id } = await task.enqueue({ n: 0 }, options);
+  for (const _ of range(3)) id = String(await app.job(id).result());
+  assert.equal(id, 'end');
+});

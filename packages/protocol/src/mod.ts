@@ -149,7 +149,7 @@ export {
   sessionKey,
 } from './idempotency.ts';
 export type { JobChange, JobChangeBody, JobCounts, JobPage, JobRetry, ListedJob } from './job-lists.ts';
-export { taskOf } from './job-task.ts';
+export { followsHeader, jobIdHeader, taskOf } from './job-task.ts';
 export type {
   KvChanges,
   KvDeletion,

@@ -420,11 +420,16 @@ def test_an_id_that_is_read_after_a_refused_enqueue_is_the_one_that_the_handler_
     assert job.ref.result() == stored
 
 
-def test_an_id_has_the_key_if_retention_removes_messages_before_their_results(app):
-    queue = app.queue("brief", options={"retentionEnabled": True, "completedRetentionSeconds": 1})
+def test_a_job_enqueues_its_own_key_again_after_the_deduplication_window(lanemq, app):
+    runs = []
 
-    @queue.task
-    def work() -> None: ...
+    @app.queue("chain", options={"dedupWindowSeconds": 1}).task
+    async def poll(n: int) -> None:
+        runs.append(n)
+        if n == 0:
+            await asyncio.sleep(1.1)
+            await poll.using(key="a").aenqueue(1)
 
-    job = work.using(key="a").prepare()
-    assert app.enqueue_many([job])[0].id == queue.job(job.partition, job.key).id
+    poll.using(key="a").enqueue(0)
+    lanemq.drain(app)
+    assert runs == [0, 1]

@@ -169,6 +169,7 @@ export {
   trimRequests,
 } from './decisions/requests.ts';
 export {
+  aliasKey,
   keepProgress,
   progressKey,
   type Reference,

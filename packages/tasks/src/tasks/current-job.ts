@@ -1,8 +1,11 @@
 /** The job and step in which code is running. A worker provides the storage, since it is a part of Node. */
+import type { Message, MessageHeaders } from '@lanemq/client';
+import { followsHeader } from '@lanemq/protocol';
 import { DeadLetter } from './errors.ts';
 import type { JobAddress } from './job-format.ts';
 
 export interface RunningIn {
+  readonly message: Pick<Message, 'id' | 'queue' | 'partition' | 'transactionId'>;
   /** True if the job cannot end before this lane has moved on. */
   holdsLane(address: JobAddress): boolean;
 }
@@ -10,13 +13,24 @@ export interface RunningIn {
 /** Shared by all copies of the package. */
 export const storageKey = Symbol.for('lanemq.currentJob.1');
 
-/** True if waiting for an unfinished job of this lane would never end. */
-export function holdsLane(address: JobAddress): boolean {
+function currentJob(): RunningIn | undefined {
   const storage: { getStore(): { readonly job: RunningIn } | undefined } | undefined = Reflect.get(
     globalThis,
     storageKey,
   );
-  return storage?.getStore()?.job.holdsLane(address) === true;
+  return storage?.getStore()?.job;
+}
+
+/** True if waiting for an unfinished job of this lane would never end. */
+export function holdsLane(address: JobAddress): boolean {
+  return currentJob()?.holdsLane(address) === true;
+}
+
+/** The headers with which the running job passes its own key on to a new one. Undefined for any other address. */
+export function successorHeaders({ queue, partition, key }: JobAddress): MessageHeaders | undefined {
+  const message = currentJob()?.message;
+  const isOwn = message?.transactionId === key && message.partition === partition && message.queue === queue;
+  return isOwn ? { [followsHeader]: message.id } : undefined;
 }
 
 export const ownLaneError = ({ queue, partition }: JobAddress): DeadLetter =>

@@ -1,12 +1,11 @@
 /** How a job is named as a message, and its ID. The Python SDK writes the same bytes. */
 import type { DeliveryStatus, JobPhase, MessageHeaders, MessageName } from '@lanemq/client';
+import { jobIdHeader } from '@lanemq/protocol';
 
 export const defaultGroup = '__QUEUE_MODE__';
 export const separator = ':';
 export const outboxHeader = 'lanemq-outbox-until';
-/** The job's ID has the message ID in place of the key, which a later job may have too. */
-export const idHeader = 'lanemq-job-id';
-export const idHeaders: MessageHeaders = { [idHeader]: 'message' };
+export const idHeaders: MessageHeaders = { [jobIdHeader]: 'message' };
 /** The only key of the result that stands for an unusable one. */
 export const resultErrorKey = 'lanemq-result-error';
 export const forgetSecondsDefault = 3600;
@@ -109,7 +108,7 @@ export function addressOf(message: {
   readonly headers?: MessageHeaders | null;
 }): JobAddress {
   const { queue, partition, transactionId: key, headers, messageId = message.id } = message;
-  if (messageId && (message.superseded || headers?.[idHeader] !== undefined))
+  if (messageId && (message.superseded || headers?.[jobIdHeader] !== undefined))
     return { queue, partition, key, messageId, outboxUntil: 0 };
   const until = headers?.[outboxHeader] ?? '';
   return { queue, partition, key, outboxUntil: /^\d{1,15}$/.test(until) ? Number(until) : 0 };

@@ -136,12 +136,6 @@ export class Queue {
     return new JobRef(this.app, { queue: this.name, partition, key, outboxUntil: 0 });
   }
 
-  /** @internal Once retention has removed a message, the broker finds its result only by its key. */
-  get resultsOutliveMessages(): boolean {
-    const { retentionSeconds, completedRetentionSeconds } = this.options;
-    return [retentionSeconds, completedRetentionSeconds].some((kept) => kept && Number(kept) <= this.forgetSeconds);
-  }
-
   /** The number of jobs in each phase. */
   async counts(...filter: [] | [Pick<JobFilter, 'account'>]): Promise<Record<JobPhase, number>> {
     const fields = filterOf('counts()', filter, ['account']);

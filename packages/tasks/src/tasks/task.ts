@@ -14,6 +14,7 @@ import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
+import { successorHeaders } from './current-job.ts';
 import { escapeAccount, idHeaders, type JobAddress, laneOfKey, outboxHeader, separator } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
@@ -215,14 +216,13 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const { app } = this.queue;
     const { queue, partition, key: transactionId } = address;
     const item = { queue, partition, transactionId, payload: { task: this.name }, ...timing };
-    const takesMessageId = !hasGeneratedKey && !this.queue.resultsOutliveMessages;
-    const ref = new JobRef<Result>(app, address, this.declaration.output, takesMessageId);
+    const ref = new JobRef<Result>(app, address, this.declaration.output, !hasGeneratedKey);
     const pushed = await app.client.jobs.push(
-      takesMessageId ? { ...item, headers: idHeaders } : item,
+      hasGeneratedKey ? item : { ...item, headers: { ...idHeaders, ...successorHeaders(address) } },
       json,
       hasGeneratedKey,
     );
-    if (takesMessageId) await ref.onPushed(pushed);
+    if (!hasGeneratedKey) await ref.onPushed(pushed);
     return ref;
   }
 
@@ -233,7 +233,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       enqueue: async (input, options = {}) => {
         const until = Math.floor(Date.now() / 1000) + this.queue.forgetSeconds;
         const { ref, entry } = await this.#prepare(input, options, until);
-        const headers = { ...this.queue.app.traceHeaders(), [outboxHeader]: String(until) };
+        const headers = { ...entry.headers, ...this.queue.app.traceHeaders(), [outboxHeader]: String(until) };
         await writeToOutbox(database, this.queue.name, { ...entry, headers });
         return ref;
       },
@@ -285,9 +285,10 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const { queue, declaration } = this;
     const { partition, key } = address;
     const value = JSON.parse(json);
-    const message = { partition, transactionId: key, ...timing };
+    const headers = successorHeaders(address);
+    const message = { partition, transactionId: key, ...timing, ...(headers && { headers }) };
     return {
-      ref: new JobRef(queue.app, address, declaration.output, !hasGeneratedKey && !queue.resultsOutliveMessages),
+      ref: new JobRef(queue.app, address, declaration.output, !hasGeneratedKey),
       forgetSeconds: queue.forgetSeconds,
       addressWith: (other) =>
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,

@@ -5,9 +5,9 @@
  * that every queue has room, and gives each new item its place. `emit` writes one append per group. Scratch memory is
  * reused between calls.
  */
-import { accountEnd, counted, limits } from '@lanemq/protocol';
+import { accountEnd, counted, followsHeader, limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
-import { type IdParts, idIndexMax, parseId, resemblesId } from '../ids.ts';
+import { type IdParts, idIndexMax, idText, parseId, resemblesId } from '../ids.ts';
 import type { PlannedLinks, Run } from '../links/fan-out.ts';
 import { holdOrigins } from '../links/holds.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
@@ -485,6 +485,11 @@ export class PushDecider {
     if (block === undefined) return idLookup.missing;
     const index = offset - block.firstOffset;
     if (!hasId(block, index, bytes, slices[s + pushSlice.idStart], slices[s + pushSlice.idEnd])) return idLookup.absent;
+    const headers = textDecoder.decode(
+      bytes.subarray(slices[s + pushSlice.headersStart], slices[s + pushSlice.headersEnd]),
+    );
+    const follows = headers && JSON.parse(headers)[followsHeader];
+    if (follows === idText(state.identity, block.stampUs, block.pid, index)) return idLookup.absent;
     fillDuplicate(this.#outcome, item, offset, block.pid, block.stampUs, index);
     if (block.messageIdStart >= 0) this.#noteMessageId(this.#outcome, item, block.bytes, block.messageIdStart);
     return offset;

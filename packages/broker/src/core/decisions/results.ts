@@ -43,6 +43,11 @@ export function supersededKey(subscription: Subscription, partition: string, { p
   return keyOf(subscription, resultKind, partition, `@${pid}.${offset}`);
 }
 
+/** Holds the name of a result's key, so that the message ID finds that after retention. */
+export function aliasKey(subscription: Subscription, partition: string, messageId: string): ResultKey {
+  return keyOf(subscription, resultKind, partition, `=${messageId}`);
+}
+
 export function progressKey(subscription: Subscription, partition: string, { pid, offset }: Place): ResultKey {
   return keyOf(subscription, progressKind, partition, `${pid}.${offset}`);
 }

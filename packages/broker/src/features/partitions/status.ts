@@ -1,6 +1,7 @@
 /** The state of one message in one group, and the wait for a final state. */
 import type { MessageOutcome, MessageState } from '@lanemq/protocol';
 import {
+  aliasKey,
   currentRecord,
   type DeadLetterRecord,
   findQueue,
@@ -269,11 +270,15 @@ export class StatusRead<Output extends object> implements WaitingStatus {
       hasher.hash(name, 0, name.length);
       return resultKey(subscription, partition, hasher.high, hasher.low);
     });
-    if (copy) keys.push(supersededKey(subscription, partition, copy));
+    const alias = copy ? null : readResult(session, aliasKey(subscription, partition, id));
+    if (alias?.text === null) return undecryptable;
+    if (alias !== null) keys.push(JSON.parse(alias.text));
+    const place = copy ?? alias;
+    if (place) keys.push(supersededKey(subscription, partition, place));
     for (const key of keys) {
       const result = readResult(session, key);
       // An earlier message may have had the same transactionId.
-      const isOwn = !copy || (result?.pid === copy.pid && result.offset === copy.offset);
+      const isOwn = !place || (result?.pid === place.pid && result.offset === place.offset);
       if (result === null || !isOwn) continue;
       return result.text === null
         ? undecryptable

@@ -5,9 +5,12 @@ import {
   type AckOutcome,
   type AttemptDraft,
   ackError,
+  aliasKey,
   type DecisionContext,
   draftAttempt,
   idLookup,
+  idText,
+  isLive,
   type Place,
   type Refusal,
   type ResultKey,
@@ -33,6 +36,17 @@ function isSuperseded({ state, ids }: DecisionContext, items: AckItems, item: nu
   return newest === idLookup.missing ? undefined : newest > offset;
 }
 
+/** The message ID, if a job's ID has it and retention may remove the job. Undefined = that must be loaded. */
+function aliasOf({ state, ids }: DecisionContext, { pid, offset }: Place): string | null | undefined {
+  const slot = state.slotOf(pid);
+  const { ageUs, completedUs } = state.queueOfSlot(slot);
+  if (ageUs + completedUs === 0 || !isLive(state, pid, offset, 1)) return null;
+  const facts = ids.record(slot, pid, offset);
+  return (
+    facts && (facts.jobIdIndex === undefined ? null : idText(state.identity, facts.stampUs, pid, facts.jobIdIndex))
+  );
+}
+
 /** Call it before the planned ack is emitted. False: something that `storeResults` needs must be loaded first. */
 export function loadForResults(session: Session, items: AckItems, outcome: AckOutcome): boolean {
   const { context } = session;
@@ -42,6 +56,7 @@ export function loadForResults(session: Session, items: AckItems, outcome: AckOu
     if (!result || offset < 0 || outcome.errors[item] !== ackError.none) continue;
     if (outcome.attempts?.[item] && !mayOutliveJob(session, items.pids[item], result)) continue;
     if (isSuperseded(context, items, item, offset) === undefined) isLoaded = false;
+    if (aliasOf(context, { pid: items.pids[item], offset }) === undefined) isLoaded = false;
     if (foreignOrigin(context, { pid: items.pids[item], offset }) === undefined) isLoaded = false;
   }
   return isLoaded;
@@ -113,8 +128,15 @@ function storeKey(
   if (isLarge) return `it has more than ${limits.resultBytesMax} bytes`;
   if (session.state.due.isCancelledAt(pid, offset)) return cancelledText;
   const keptSeconds = Math.min(ttlSeconds, subscription.queue.forgetUs / 1e6 || ttlSeconds);
-  const write = (): number | Refusal =>
-    writeResult(session, subscription, key, { pid, offset, text, ttlSeconds: keptSeconds });
+  const write = (): number | Refusal => {
+    const { state, context } = session;
+    const value = { pid, offset, text, ttlSeconds: keptSeconds };
+    const version = writeResult(session, subscription, key, value);
+    const id = aliasOf(context, value);
+    if (typeof version !== 'number' || !id) return version;
+    const alias = aliasKey(subscription, state.partitions.nameText(state.slotOf(pid)), id);
+    return writeResult(session, subscription, alias, { ...value, text: JSON.stringify(key) });
+  };
   // The ack is written already, so it must not wait for other shards and be decided again.
   const written = session.sharedLimits?.withoutWaiting(write) ?? write();
   return typeof written === 'number' ? null : written.message;

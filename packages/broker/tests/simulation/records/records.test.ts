@@ -68,6 +68,25 @@ describe('the record of a job', () => {
     assert.deepEqual([await machine.counts(), (await machine.record('a')).result], [{}, 1]);
   });
 
+  for (const forgetAfterSeconds of [0, 60]) {
+    it(`gives a result by message ID after retention, with forgetAfterSeconds ${forgetAfterSeconds}`, async (t) => {
+      const retention = { retentionEnabled: true, completedRetentionSeconds: 1, dedupWindowSeconds: 1 };
+      const machine = await RecordsMachine.with(t, 1, { forgetAfterSeconds, ...retention });
+      const job = { transactionId: 'a', headers: { 'lanemq-job-id': 'message' } };
+      const [, first] = await machine.enqueue({ transactionId: 'plain' }, job);
+      await machine.run({ result: 0 });
+      const running = await machine.take();
+      await machine.restart();
+      await machine.settle(running, { result: 1 });
+      await machine.pass(15);
+      const { offset, phase, result } = await machine.record(first.message_id);
+      assert.deepEqual([offset, phase, result, machine.store.state.kv.count], [null, 'succeeded', 1, 3]);
+      await machine.enqueue(job);
+      await machine.run({ result: 2 });
+      assert.equal((await machine.record(first.message_id)).result, undefined);
+    });
+  }
+
   it('keeps its result while a backlog fills the storage quota', async (t) => {
     const machine = await RecordsMachine.with(t, 1);
     await machine.enqueue(...named(100));
@@ -181,6 +200,18 @@ describe('the key of a job', () => {
     await machine.run({}, query);
     await machine.pass(3);
     assert.equal(await pushAgain(machine), 'queued');
+  });
+
+  it('passes after its window to one job that follows it', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 2 });
+    const [{ message_id }] = await machine.enqueue({ transactionId: 'a' });
+    const statuses: string[] = [];
+    for (const wait of [0, 3, 0, 3]) {
+      await machine.pass(wait);
+      const [next] = await machine.enqueue({ transactionId: 'a', headers: { 'lanemq-follows': message_id } });
+      statuses.push(next.status);
+    }
+    assert.deepEqual(statuses, ['duplicate', 'queued', 'duplicate', 'duplicate']);
   });
 
   it('is free after its window for the transaction that ends the job', async (t) => {

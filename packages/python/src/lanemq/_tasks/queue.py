@@ -175,11 +175,5 @@ class Queue:
     configure_account = blocking(aconfigure_account)
 
     @property
-    def _results_outlive_messages(self) -> bool:
-        """Once retention has removed a message, the broker finds its result only by its key."""
-        names = ("retentionSeconds", "completedRetentionSeconds")
-        return any(0 < float(self._options.get(name) or 0) <= self._forget_seconds for name in names)
-
-    @property
     def _forget_seconds(self) -> int:
         return int(self._options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)

@@ -39,7 +39,7 @@ from .._steps.gather import ChildJob
 from .._transport.transport import Request
 from .._values.conversion import without_values
 from .._values.encoding import check_options, path
-from .._values.job_format import ID_HEADER, OUTBOX_HEADER, SEPARATOR, JobAddress, address_of, escape_account
+from .._values.job_format import FOLLOWS_HEADER, ID_HEADER, OUTBOX_HEADER, SEPARATOR, JobAddress, address_of, escape_account
 from . import outbox
 from .errors import Failure
 from .job import Job, current_job
@@ -310,9 +310,12 @@ class Enqueuer(Generic[P, R]):
             headers={OUTBOX_HEADER: str(until)} if until else None,
         )
         job.headers.update(self._headers)
+        running = current_job.get()
+        if running and running._id and (running.queue, running.partition, running.key) == address[:3]:
+            job.headers[FOLLOWS_HEADER] = running._id
         job._task_name = task.name
         job.ref = task._ref(address)
-        job.ref._takes_message_id = self._key is not None and not task.queue._results_outlive_messages
+        job.ref._takes_message_id = self._key is not None
         job._decode_result = job.ref._decode
         job._arguments, job._converter = named, task._signature._arguments
         job._random_key = key if self._key is None else None
