@@ -201,3 +201,16 @@ def test_every_kind_of_task_outlasts_the_loss_of_its_database_connection(shop, l
 
     queue.task(retries=0)(connect)
     beside([Worker(app, concurrency=1)], test)
+
+
+@needs_tasks
+def test_a_task_takes_the_id_of_a_listed_job(shop, lanemq):
+    from shop import tasks
+
+    from lanemq.django import worker_app
+
+    tasks.add.enqueue(2, b=3)
+    app = worker_app()
+    lanemq.drain(app)
+    [listed] = app.queues[tasks.add.queue_name].jobs(task=tasks.add.module_path)
+    assert tasks.add.job(listed.id).result() == 5

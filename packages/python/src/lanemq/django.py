@@ -121,8 +121,11 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
         return self._backend()._enqueuer(self, None, *given).prepare(*given)
 
     def job(self, result_id: str) -> JobRef[Any]:
-        """The job behind the ID of a result, for `send` and `output`."""
+        """The job behind the ID of a result, for `send` and `output`. It also takes the ID of a listed job."""
         backend = self._backend()
+        with contextlib.suppress(ValueError):
+            if JobAddress.decode(str(result_id)).queue in backend.app.queues:
+                return backend.app.job(result_id)
         return backend.app.job(backend._parse_id(result_id)[1].encode())
 
     def _backend(self) -> Backend:

@@ -65,12 +65,9 @@ async function isSuperseded({ state, access, jobKeys }: Session, record: RecordV
 }
 
 /** Null if every shard has reached its end. */
-export function joinCursors(
-  shards: readonly number[],
-  positions: readonly (Position | null | undefined)[],
-): Cursor | null {
+export function joinCursors(shards: readonly number[], positions: readonly (Position | null)[]): Cursor | null {
   if (positions.every((position) => position === null)) return null;
-  return Object.fromEntries(shards.flatMap((shard, i) => (positions[i] === undefined ? [] : [[shard, positions[i]]])));
+  return Object.fromEntries(shards.map((shard, i) => [shard, positions[i]]));
 }
 
 export function mergePages(shards: readonly number[], pages: readonly PageView[], request: PageRequest): PageView {
@@ -84,7 +81,9 @@ export function mergePages(shards: readonly number[], pages: readonly PageView[]
   const positions = pages.map((page, i) => {
     const own = page.jobs.filter((job) => shown.has(job));
     if (own.length === page.jobs.length) return page.next?.[shards[i]] ?? null;
-    return own.at(-1)?.position ?? request.after[shards[i]];
+    // Just before its first job that is not shown, so that newer jobs cannot enter a later page.
+    const [stampUs, pid, offset] = page.jobs[own.length].position;
+    return [stampUs, pid, offset + 1] as const;
   });
   return { jobs, next: joinCursors(shards, positions), reachedUs };
 }

@@ -122,11 +122,14 @@ export class JobIndex {
       let left = sliceJobs + Math.min(this.#extraJobs, this.#changes.size + 4 * sliceJobs);
       this.#extraJobs = 0;
       this.#nowUs = Math.max(host.clock.nowUs(), state.lastStampUs);
-      while (left > 0) {
+      for (let hasWaited = true; left > 0; ) {
         if (turns.ended !== null) throw new Error(turns.ended.message);
+        // Phases from other rules would stay if the rules changed back.
+        if (hasWaited && !this.isValid) this.close();
         const step = work.next();
         if (step.done) return step.value;
-        if (typeof step.value !== 'number') await step.value;
+        hasWaited = typeof step.value !== 'number';
+        if (hasWaited) await step.value;
         left -= typeof step.value === 'number' ? step.value : 5;
       }
     }

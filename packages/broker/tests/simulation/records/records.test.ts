@@ -262,6 +262,24 @@ describe('many jobs', () => {
     });
   }
 
+  it('are counted rightly after an option has changed and changed back', async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.counts();
+    await machine.configure('q', { delayedProcessing: 999 });
+    await machine.enqueue(...named(2000, (n) => ({ partition: `p${n}` })));
+    await machine.configure('q', { delayedProcessing: 0 });
+    assert.deepEqual(await machine.counts(), { queued: 2000 });
+  });
+
+  it('stay in order when newer ones arrive between the pages of a spread queue', async (t) => {
+    const machine = await RecordsMachine.with(t, 3);
+    const jobs = Array.from({ length: 20 }, (_, n) => ({ partition: `p${n}` }));
+    await machine.enqueue(...jobs);
+    const { next } = await machine.call<{ next: string }>('GET', `${jobsPath}?limit=1`);
+    await machine.enqueue(...jobs);
+    assert.equal((await machine.jobs({ after: next })).length, 19);
+  });
+
   it('are never all meant by a bad filter', async (t) => {
     const machine = await RecordsMachine.with(t, 1);
     await machine.push('a');

@@ -39,7 +39,15 @@ from .._steps.gather import ChildJob
 from .._transport.transport import Request
 from .._values.conversion import without_values
 from .._values.encoding import check_options, path
-from .._values.job_format import FOLLOWS_HEADER, ID_HEADER, OUTBOX_HEADER, SEPARATOR, JobAddress, address_of, escape_account
+from .._values.job_format import (
+    FOLLOWS_HEADER,
+    ID_HEADER,
+    OUTBOX_HEADER,
+    SEPARATOR,
+    JobAddress,
+    address_of,
+    escape_account,
+)
 from . import outbox
 from .errors import Failure
 from .job import Job, current_job
