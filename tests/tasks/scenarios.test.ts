@@ -34,13 +34,17 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
   let isReleased = false;
   const prepare = (label, task, options) => tasks[task].prepare({ label }, options);
 
-  async function execute(job: Job, label: string, program) {
+  async function execute(job: Job, label: string, program, cause?: unknown) {
     const operations = {
       fail: () => Promise.reject(new Error('it has failed')),
       deadLetter: () => Promise.reject(new DeadLetter('it is hopeless')),
-      retryLater: () => Promise.reject(new RetryLater(3_600_000)),
+      retryLater: (seconds = 3600) => Promise.reject(new RetryLater(seconds * 1000)),
+      try: (tried, ...handler) => execute(job, label, [tried]).catch((error) => execute(job, label, handler, error)),
+      rethrow: () => Promise.reject(cause),
+      wrap: () => Promise.reject(new Error('it is wrapped', { cause })),
+      wrapInRetryLater: () => Promise.reject(new RetryLater(0, 'it is busy', { cause })),
       inRuns: (numbers, ...inner) =>
-        numbers.includes(runs.filter((each) => each === label).length) ? execute(job, label, inner) : null,
+        numbers.includes(runs.filter((each) => each === label).length) ? execute(job, label, inner, cause) : null,
       unless: (note, ...inner) => (runs.includes(note) ? null : execute(job, label, inner)),
       label: () => label,
       id: () => job.id,

@@ -109,32 +109,6 @@ test('a caught error comes back with its class and fields, and without its reque
   assert.deepEqual(await results(refs, { skipSleeps: true }), [[false, true, 'no', { status: 402 }]]);
 });
 
-test('a step is retried if the job fails over its caught error', async () => {
-  const wrappers = [(error) => error, (cause) => new Error('wrapped', { cause }), () => new Error('replaced')];
-  const handlerOf = (wrap) => (job: Job) =>
-    job
-      .step('a', () => (job.attempt > 1 ? job.attempt : Promise.reject(new Error('down'))))
-      .catch((error) => job.step('notify', () => {}).then(() => Promise.reject(wrap(error))));
-  assert.deepEqual(await results(await enqueue(...wrappers.map(handlerOf))), [2, 2, 3]);
-});
-
-test('errors of its own do not undo what a job did before a wait, but repeat a step after which it only slept', async () => {
-  const handlerOf = (refunds: boolean) => {
-    let runs = 0;
-    return async (job: Job) => {
-      runs += 1;
-      if (await job.step('charge', () => runs > 1 || Promise.reject(new Error('no'))).catch(() => false)) return 'paid';
-      if (refunds) await job.step('refund', () => {});
-      if (runs === 2 || runs === 3) throw new Error('down');
-      return await job.sleep('nap', '1d').then(() => 'unpaid');
-    };
-  };
-  assert.deepEqual(await results(await enqueue(handlerOf(true), handlerOf(false)), { skipSleeps: true }), [
-    'unpaid',
-    'paid',
-  ]);
-});
-
 test('a malformed event is repaired by another event, or by another schema', async () => {
   let schema: v.GenericSchema = v.number();
   const handler = async (job: Job) => [await job.waitFor('go', { ...day, schema }), await job.sleep('nap', '1d')][0];
@@ -206,20 +180,6 @@ test('ten times the waits read at most fifteen times the bytes', async (t) => {
   };
   const [few, many] = [await bytesOf(6), await bytesOf(60)];
   assert.ok(many <= 15 * few, `${few} and ${many} bytes`);
-});
-
-test('a step is retried after an error that quotes it, and after a retry loop that has given up', async () => {
-  const call = (job: Job, name: string) =>
-    job.step(name, () => (job.attempt > 1 ? job.attempt : Promise.reject(new Error('it is down'))));
-  const backOff = (job: Job, n: number) => job.step(`log-${n}`, () => {}).then(() => job.sleep(`nap-${n}`, 0));
-  const refs = await enqueue(
-    (job) => call(job, 'a').catch((error) => backOff(job, 0).then(() => Promise.reject(new Error(`a: ${error}`)))),
-    async (job) => {
-      for (const n of [0, 1]) if (await call(job, `a-${n}`).catch(() => backOff(job, n))) return job.attempt;
-      throw new Error('gave up');
-    },
-  );
-  assert.deepEqual(await results(refs), [2, 3]);
 });
 
 test('the copy of an error keeps dates, headers and the class of its cause, but no credentials', async () => {

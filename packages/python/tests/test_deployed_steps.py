@@ -31,6 +31,12 @@ def token(grants=None, seconds=600):
     return (text + b"." + encode(hmac.digest(SECRET.encode(), text, "sha256"))).decode()
 
 
+def worker_command(language):
+    if language == "typescript":
+        return [*broker_command(), "worker", "deployed.mjs"]
+    return [sys.executable, "-m", "lanemq", "worker", "deployed:app"]
+
+
 class Site:
     def __init__(self, own, folder, *flags):
         self.own, self.folder, self.workers = own, folder, []
@@ -40,9 +46,7 @@ class Site:
         self.admin = Client(self.url, token=token())
 
     def work(self, language, queue, grants):
-        command = [sys.executable, "-m", "lanemq", "worker", "deployed:app"]
-        if language == "typescript":
-            command = [*broker_command(), "worker", "deployed.mjs"]
+        command = worker_command(language)
         env = {"LANEMQ_URL": self.url, "LANEMQ_TOKEN": token(grants)}
         self.workers.append(self.own(Process([*command, "--queues", queue, "--concurrency", 50], env, cwd=PROGRAMS)))
         return self.workers[-1]
@@ -187,3 +191,34 @@ def test_at_the_key_quota_children_run_and_watches_are_deleted(site, language):
     at.work(language, "parents,children", None)
     assert at.result(ref) == [10]
     until(lambda: not keys("getPrefix", prefix="parent:")["results"][0]["rows"])
+
+
+@both
+def test_a_gather_while_the_key_value_store_is_off(own, tmp_path, language):
+    url = own(Broker(tmp_path / "data")).url
+    Client(url).request("POST", "/api/v1/system/kv-timers", {"kv": False})
+    own(Process(worker_command(language), {"LANEMQ_URL": url}, cwd=PROGRAMS))
+
+    @App(url).queue("parents").declare
+    def parent(count: int) -> Any: ...
+
+    assert parent.enqueue(2).result(60) == [0, 1]
+
+
+@both
+def test_a_grandchild_stops_although_its_worker_may_not_read_the_root(site, language):
+    at = site()
+
+    def push(queue, payload, **more):
+        item = {"queue": queue, "partition": "a", "transactionId": "a", "payload": payload, **more}
+        at.admin.request("POST", "/api/v1/push", {"items": [item]})
+
+    push("roots", {})
+    link = {"lanemq-parent": '["roots","a","a"]', "lanemq-ancestors": "0123456789ab"}
+    push("parents", {"task": "parent", "args": {"count": 1}}, headers=link)
+    at.work(OTHER[language], "parents", [*PARENT_GRANTS, "read:roots"])
+    until(lambda: at.admin.status("parents", "a", "a").state == "delayed")
+    at.admin.cancel("roots", "a", "a")
+    until(lambda: at.admin.status("parents", "a", "a").state == "dead")
+    at.work(language, "children", CHILD_GRANTS)
+    until(lambda: at.admin.request("GET", "/api/v1/dlq?queue=children")["total"] == 1)

@@ -22,7 +22,7 @@ from releases import (
 )
 from servers import ROOT, WorkerProgram, beside, until
 
-from lanemq import App, Client, Push, Worker
+from lanemq import App, Client, Job, Push, Worker
 from lanemq._values.job_format import JobAddress
 
 
@@ -179,3 +179,16 @@ def test_a_worker_of_the_latest_release_shares_a_queue_and_hands_over(
     (tmp_path / "second").touch()
     assert [status(n).result for n in (21, 22)] == [42, 44]
     assert interrupted in new.jobs("end")
+
+
+def test_new_workers_suspend_jobs_on_a_broker_of_the_latest_release_without_a_warning(tmp_path, caplog):
+    with broker_at("12:00", built(RELEASES[-1]), tmp_path / "data") as url:
+        app = App(url)
+
+        @app.queue("jobs").task
+        async def nap(job: Job) -> None:
+            await job.sleep("nap", "1d")
+
+        ref = nap.enqueue()
+        beside([Worker(app)], lambda: until(lambda: ref.status().state == "delayed"))
+    assert "broker warning" not in caplog.text

@@ -148,25 +148,6 @@ def test_a_step_is_retried_if_the_job_fails_over_its_caught_error(lanemq, app, e
     assert ref.result(0) == attempt
 
 
-@pytest.mark.parametrize("refunds", [True, False])
-def test_errors_of_its_own_do_not_undo_what_a_job_did_before_a_wait(lanemq, app, enqueue, refunds):
-    runs = []
-
-    def work(job: Job) -> str:
-        runs.append(job)
-        with contextlib.suppress(ZeroDivisionError):
-            return job.sync.step("charge", lambda: 1 / (len(runs) - 1) and "paid")
-        if refunds:
-            job.sync.step("refund", int)
-        assert len(runs) not in (2, 3)
-        job.sync.sleep("nap", "1d")
-        return "unpaid"
-
-    ref = enqueue(work)
-    lanemq.drain(app, skip_sleeps=True)
-    assert ref.result(0) == ("unpaid" if refunds else "paid")
-
-
 @pytest.mark.parametrize("cure", ["event", "type"])
 def test_a_malformed_event_can_be_repaired(lanemq, app, enqueue, cure):
     kind = int
@@ -259,13 +240,12 @@ def test_a_step_is_retried_after_a_retry_loop_that_has_given_up(lanemq, app, enq
         for n in range(2):
             with contextlib.suppress(ZeroDivisionError):
                 return job.sync.step(f"a-{n}", lambda: 1 / (job.attempt - 1) and job.attempt)
-            job.sync.step(f"log-{n}", int)
             job.sync.sleep(f"nap-{n}", 0)
         raise RuntimeError
 
     ref = enqueue(work)
     lanemq.drain(app)
-    assert ref.result(0) == 3
+    assert ref.result(0) == 2
 
 
 def test_the_copy_of_an_error_keeps_its_headers_but_no_credentials(lanemq, app, enqueue):

@@ -58,13 +58,13 @@ class Scenario:
     def prepare(self, label, task, options=()):
         return self.tasks[task].using(**keywords(options)).prepare(label)
 
-    async def execute(self, job, label, program):
+    async def execute(self, job, label, program, cause=None):
         value = None
         for operation in program:
-            value = await self.operate(job, label, operation)
+            value = await self.operate(job, label, operation, cause)
         return value
 
-    async def operate(self, job, label, operation):
+    async def operate(self, job, label, operation, cause=None):
         match operation:
             case ["fail"]:
                 raise RuntimeError("it has failed")
@@ -72,8 +72,21 @@ class Scenario:
                 raise DeadLetter("it is hopeless")
             case ["retryLater"]:
                 raise RetryLater("1h")
+            case ["retryLater", seconds]:
+                raise RetryLater(seconds)
+            case ["try", tried, *handler]:
+                try:
+                    return await self.operate(job, label, tried)
+                except Exception as error:
+                    return await self.execute(job, label, handler, error)
+            case ["rethrow"]:
+                raise cause
+            case ["wrap"]:
+                raise RuntimeError("it is wrapped") from cause
+            case ["wrapInRetryLater"]:
+                raise RetryLater(0) from cause
             case ["inRuns", numbers, *inner]:
-                return await self.execute(job, label, inner) if self.runs.count(label) in numbers else None
+                return await self.execute(job, label, inner, cause) if self.runs.count(label) in numbers else None
             case ["id"]:
                 return job.id
             case ["unless", note, *inner]:

@@ -27,10 +27,11 @@ export class RetryLater extends Error {
   /**
    * @param delayMs rounded up, and clamped to its range, since it often comes from another service
    * @param reason shown as the last error by `status()` and `why`
+   * @param options in a task, the caught error of a step as `cause` makes the next run repeat that step
    * @throws LaneError `bad_argument` when `delayMs` is not a number.
    */
-  constructor(delayMs: number, reason = 'the handler asked for a delay') {
-    super(reason);
+  constructor(delayMs: number, reason = 'the handler asked for a delay', options?: { readonly cause?: unknown }) {
+    super(reason, options);
     if (typeof delayMs !== 'number' || Number.isNaN(delayMs)) {
       throw badArgument(`RetryLater needs a number of milliseconds, got ${shown(delayMs)}`);
     }

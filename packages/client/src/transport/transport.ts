@@ -590,6 +590,8 @@ export class Transport {
   /** Logs the broker's warning about parts of a request that had no effect; each text once. */
   #passOnWarning(call: Call, warning: string | null): void {
     if (warning === null || this.#warnings.has(warning) || this.#warnings.size >= warningsMax) return;
+    // Workers send this field with every suspension, and a broker of 0.7 only fails to show it.
+    if (warning === 'the field waitsFor is ignored') return;
     this.#warnings.add(warning);
     const text = `broker warning for ${nameOf(call)}: ${warning}`;
     this.log.warn('call.warning', text, { path: call.path, warning });

@@ -1,20 +1,26 @@
-/** Decides which errors of calls later runs get again, and which calls they repeat instead. */
+/** A failed run repeats its failed calls. If a step or gather has followed one, the run must fail with that call's error. */
 import type { Call, Endings, Failure } from './endings.ts';
 import type { JobLog } from './job-log.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
-/** A shorter message could be in another by chance. */
-const quoteLengthMin = 8;
+/** `RetryLater` uses no retry, so nothing else would end a job that waits for a kept error to go away. */
+export const delaysMax = 100;
+
+function withCauses(error: unknown, depth: number): unknown[] {
+  const { cause, errors } = Object(error);
+  const causes = depth === 0 ? [] : [cause, ...(Array.isArray(errors) ? errors : [])].filter(Boolean);
+  return [error, ...causes.flatMap((each) => withCauses(each, depth - 1))];
+}
 
 export class CaughtErrors {
   readonly #log: JobLog;
   readonly #endings: Endings;
-  /** Of each error that the handler has got. */
-  readonly #seqs = new Map<unknown, number>();
-  readonly #calls = new Map<number, Call>();
+  /** Those that the handler has got, by ascending `seq`. */
+  readonly #errors: { readonly seq: number; readonly call: Call; readonly error: unknown }[] = [];
   readonly #unstored: Failure[] = [];
   #storing: Promise<unknown> | undefined;
+  #actedSeq = 0;
 
   constructor(log: JobLog, endings: Endings) {
     this.#log = log;
@@ -24,70 +30,42 @@ export class CaughtErrors {
   add(call: Call, error: unknown): void {
     const ending = this.#endings.number(call);
     if (call.isStored && call.failure === undefined) return;
-    this.#seqs.set(error, ending.seq);
-    this.#calls.set(ending.seq, call);
+    this.#errors.push({ seq: ending.seq, call, error });
     if (!call.isStored) this.#unstored.push({ name: call.name, ...ending, error: storedError(error) });
   }
 
-  /** To be awaited before the job acts on the errors: by a new call, or by its suspension. */
-  store(): Promise<unknown> | undefined {
+  /** To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far. */
+  store(acts = false): Promise<unknown> | undefined {
     for (const failure of this.#unstored.splice(0)) {
       this.#storing = Promise.all([this.#storing, this.#log.store(`failed:${failure.seq}`, failure)]);
+    }
+    const seq = this.#errors.at(-1)?.seq ?? 0;
+    if (acts && seq > this.#actedSeq) {
+      this.#actedSeq = seq;
+      this.#storing = Promise.resolve(this.#storing).then(() => this.#log.store(`acted:${seq}`, seq));
     }
     return this.#storing;
   }
 
-  /** For a run that `error` has failed after the ending `lastSeq`: lets the next run repeat the calls that are to blame. */
-  async allowRetry(error: unknown, lastSeq: number): Promise<void> {
-    // The task may have used a part of an error that its copy lacks.
-    const isCopyUnfit = error instanceof TypeError && this.#calls.get(lastSeq)?.failure !== undefined;
-    const blamed = Math.min(this.#blamed(error, causesMax), this.#quoted(error), isCopyUnfit ? lastSeq : Infinity);
-    const from = blamed === Infinity ? Math.min(this.#firstRecent(), this.#lastOfRetryLoop()) : blamed;
-    const seqs = [...this.#calls.keys()].filter((seq) => seq >= from && this.#log.get(`failed:${seq}`));
-    if (seqs.length === 0) return;
-    // An error of the task's own may be unrelated. Twice in one place, it follows from the caught ones.
-    if (blamed === Infinity && (await this.#log.append({ name: `stuck:${lastSeq}` }))) return;
-    await this.#log.store(`retried:${seqs[0]}`, seqs);
+  /** For a run that has failed with `thrown`. If the next run repeats none of the failed calls, returns why. */
+  async allowRetry(thrown: unknown): Promise<string | undefined> {
+    if (this.#errors.length === 0) return;
+    const causes = new Set(withCauses(thrown, causesMax));
+    const acts = this.#log.checkpoints().filter(([key]) => key.startsWith('acted:'));
+    const actedSeq = acts.reduce((last, [, { value }]) => Math.max(last, Number(value)), 0);
+    const repeated = this.#errors.filter(({ seq, error }) => seq > actedSeq || causes.has(error));
+    const seqs = repeated.map(({ seq }) => seq).filter((seq) => this.#log.get(`failed:${seq}`));
+    if (seqs.length > 0) await this.#log.store(`retried:${seqs[0]}`, seqs);
+    const kept = this.#errors.findLast(({ call }) => !call.signal?.aborted && !this.#log.get(`step:${call.name}`));
+    if (repeated.length > 0 || kept === undefined) return;
+    return `The job keeps the caught error of ${kept.call.name}, as a copy, because a step or gather has followed it. To repeat that call, throw its error, or one with it as the cause.`;
   }
 
-  /** The first failure that has not been followed by both a step and a wait. */
-  #firstRecent(): number {
-    let [first, hasActed, hasWaited] = [Infinity, false, false];
-    for (const [key, { value }] of this.#log.checkpoints().reverse()) {
-      hasActed ||= /^(step|gather):/.test(key);
-      hasWaited ||= /^(sleep|wait|gather|ended):/.test(key);
-      if (hasActed && hasWaited) break;
-      if (key.startsWith('failed:')) first = Math.min(first, (value as Failure).seq);
-    }
-    return first;
-  }
-
-  /** The last failure, if the same calls have followed it as the one before, apart from the indexes in their names. */
-  #lastOfRetryLoop(): number {
-    const rounds: { seq: number; names: string }[] = [];
-    for (const [key, { value }] of this.#log.checkpoints()) {
-      const round = rounds.at(-1);
-      if (key.startsWith('failed:')) rounds.push({ seq: (value as Failure).seq, names: (value as Failure).name });
-      else if (round && /^(step|ended):/.test(key)) round.names += key;
-    }
-    const [before, last] = rounds.slice(-2);
-    return last && last.names.replace(/\d/g, '') === before.names.replace(/\d/g, '') ? last.seq : Infinity;
-  }
-
-  /** The last failure whose message an error of the task's own wraps in a longer one. */
-  #quoted(error: unknown): number {
-    if (this.#blamed(error, causesMax) < Infinity) return Infinity;
-    const text = String(Object(error).message ?? '');
-    const isQuoted = ({ message }: Error): boolean =>
-      message?.length >= quoteLengthMin && message !== text && text.includes(message);
-    return [...this.#seqs].findLast(([caught]) => isQuoted(Object(caught)))?.[1] ?? Infinity;
-  }
-
-  #blamed(error: unknown, depth: number): number {
-    const seq = this.#seqs.get(error);
-    if (seq !== undefined || depth === 0) return seq ?? Infinity;
-    const { cause, errors } = Object(error);
-    const causes = [cause, ...(Array.isArray(errors) ? errors : [])].filter(Boolean);
-    return causes.reduce((first, each) => Math.min(first, this.#blamed(each, depth - 1)), Infinity);
+  /** Counts a `RetryLater` after the ending `lastSeq`. A redriven job gets as many again. */
+  async isStuck(lastSeq: number): Promise<boolean> {
+    let count = 1;
+    while (this.#log.get(`stuck:${lastSeq}:${count}`)) count += 1;
+    await this.#log.store(`stuck:${lastSeq}:${count}`, null);
+    return count % delaysMax === 0;
   }
 }

@@ -28,6 +28,8 @@ export interface Call {
   isStored?: boolean;
   /** How it has failed in an earlier run. */
   failure?: Failure;
+  /** Withdraws a wait. */
+  signal?: AbortSignal | undefined;
   wake?: () => void;
 }
 

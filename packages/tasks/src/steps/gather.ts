@@ -200,7 +200,7 @@ export class Gather {
       ([, outcome]) => outcome === 'timed_out' || (outcome === 'failed' && !returnsOutcomes),
     );
     if (!mayRun && this.#log.get(`ended:${this.#name}`) === undefined)
-      await this.#log.throughOutage(() => deleteWatches(this.#log.client, this.#watches ?? []));
+      await this.#log.throughOutage(() => deleteWatches(this.#log.client, this.#watches ?? []).catch(unlessRefused));
     const outcomes: ChildOutcome[] = [];
     for (const index of this.#jobs.keys()) outcomes.push(await this.#outcomeOf(index));
     if (returnsOutcomes) return outcomes;

@@ -1,12 +1,12 @@
 /** A child's side of `gather`: the headers that name its parent, the check before its run, and the notice after it. */
 import { createHash } from 'node:crypto';
 import timers from 'node:timers';
-import type { DeliveryStatus, LaneClient, MessageHeaders, MessageName } from '@lanemq/client';
+import type { DeliveryStatus, KvPage, LaneClient, MessageHeaders, MessageName } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import type { Job } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
-import { type ChildName, keysOf, namespace, unlessRefused, watchPrefix } from './watches.ts';
+import { type ChildName, callKeys, unlessRefused, watchPrefix } from './watches.ts';
 
 export const parentHeader = 'lanemq-parent';
 export const eventHeader = 'lanemq-parent-event';
@@ -30,6 +30,11 @@ export const logEnd = { kind: 'output', from: 2 * limits.logEntriesMax } as cons
 
 /** `unknown`: a parent has been forgotten, and nothing tells how it ended. */
 export type Fate = 'wanted' | 'abandoned' | 'unknown';
+
+export const orphanErrors = {
+  abandoned: 'its parent has ended without success',
+  unknown: 'its parent has been forgotten, and may have been cancelled: retry the job to run it anyway',
+};
 
 /** A dead letter may be redriven. */
 export const hasGivenUp = (outcome: string | undefined): boolean =>
@@ -76,8 +81,13 @@ export class Parents {
   }
 
   /** Rejects during an outage. */
-  async fateOf({ queue, partition, id, headers }: Job['message']): Promise<Fate> {
-    return (await this.#fate({ queue, partition, id }, headers ?? {}, []).catch(this.#unlessRefused)) ?? 'wanted';
+  async fateOf({ queue, partition, id, headers, redriven }: Job['message']): Promise<Fate> {
+    const job = { queue, partition, id };
+    const fate = (await this.#fate(job, headers ?? {}, []).catch(this.#unlessRefused)) ?? 'wanted';
+    if (fate !== 'unknown' || !redriven) return fate;
+    // Its own children cannot see the redrive, but they see this claim.
+    await this.#client.jobs.sendEvent(job, `${claimPrefix}none`, {}).catch(unlessRefused);
+    return 'wanted';
   }
 
   /** @param without the message IDs of parents that count as ended */
@@ -148,6 +158,8 @@ export class Parents {
     const isReplaced = logId !== (headers[logHeader] ?? logId) && (logId !== null || outcome === undefined);
     if (hasGivenUp(outcome) || isReplaced) return 'abandoned';
     if (outcome === 'succeeded' || !String(headers[ancestorsHeader]).includes(' ')) return 'wanted';
+    // A worker without `manage` dead-letters a job instead of cancelling it.
+    if (outcome === 'failed' && (await this.#status(parent)).lastError === orphanErrors.abandoned) return 'abandoned';
     const readHeaders = async () => this.#headersOf(parent, await this.#status(parent));
     return await this.#fate(parent, await this.#shared(`headers ${parent.id}`, headersMs, readHeaders), [
       ...without,
@@ -157,7 +169,10 @@ export class Parents {
 
   async #fateByWatch(job: MessageName, parent: MessageName, isWatched: boolean): Promise<Fate> {
     for (const queue of isWatched ? [job.queue] : [job.queue, parent.queue]) {
-      const read = keysOf(this.#client, queue).getPrefix(namespace, `${watchPrefix}${parent.id}:`, { limit: 1 });
+      const read = callKeys<KvPage>(this.#client, queue, 'getPrefix', {
+        prefix: `${watchPrefix}${parent.id}:`,
+        limit: 1,
+      });
       const page = await read.catch(unlessRefused);
       if (page === undefined) return 'unknown';
       if (page.rows.length > 0) return 'abandoned';

@@ -11,7 +11,7 @@ import { copyOf, type Stored } from '../values/hints.ts';
 import { isValidator, read } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, startTimer } from '../values/time.ts';
-import { CaughtErrors } from './caught-errors.ts';
+import { CaughtErrors, delaysMax } from './caught-errors.ts';
 import { type Call, Endings, graceMs, setImmediate } from './endings.ts';
 import { Gather, releaseChildren } from './gather.ts';
 import { JobLog } from './job-log.ts';
@@ -62,6 +62,8 @@ async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unk
 export class StepRunner {
   /** Set once the run is suspended. */
   suspension: Suspension | null = null;
+  /** Added to the error of a failed run. */
+  errorNote: string | undefined;
   readonly #rejected = new Set<string>();
   readonly #app: App;
   readonly #job: JobRun;
@@ -110,7 +112,7 @@ export class StepRunner {
       const { tracing } = this.#app.options;
       if (this.#log.get(`step:${name}`) === undefined) {
         this.#endings.reopen(call);
-        await this.#caught.store();
+        await this.#caught.store(!call.isInStep);
         if (this.#log.get(`rejected:${name}`) !== undefined) await this.#recover(call, schema);
       }
       if (this.#log.get(`step:${name}`) === undefined) {
@@ -155,6 +157,7 @@ export class StepRunner {
       const jobs = await prepared;
       if (!jobs.every((job) => job?.addressWith)) throw this.#misused(`gather ${name} needs jobs from task.prepare()`);
       return await this.#wait(call, options, async () => {
+        if (this.#log.get(`gather:${name}`) === undefined) await this.#caught.store(true);
         const failed = call.failure?.error.children;
         const gather = await Gather.start(this.#log, this.#job.message, name, jobs, timeoutMs, failed);
         this.#gathers.set(name, gather);
@@ -177,7 +180,13 @@ export class StepRunner {
   noteFailure(error: unknown): void {
     if (this.suspension !== null || this.#job.interruption !== null || this.#misuse !== null) return;
     const { lastSeq } = this.#endings;
-    this.#allowRetry = () => this.#caught.allowRetry(error, lastSeq);
+    this.#allowRetry = async () => {
+      this.errorNote = await this.#caught.allowRetry(error);
+      if (this.errorNote && Symbol.for('lanemq.RetryLater') in Object(error) && (await this.#caught.isStuck(lastSeq)))
+        this.#misused(
+          `the task has thrown RetryLater ${delaysMax} times in one place: to poll, throw it inside a step`,
+        );
+    };
   }
 
   /** Catching the error must not hide that a call was skipped. */
@@ -300,6 +309,7 @@ export class StepRunner {
 
   async #wait(call: Call, options: WaitOptions, check: () => Promise<Wait | Over>): Promise<unknown> {
     const signal = options?.signal;
+    call.signal = signal;
     if (call.failure && !call.failure.error.children) {
       await this.#endings.turn(call);
       throw signal?.aborted ? signal.reason : restoredError(call.failure.error);

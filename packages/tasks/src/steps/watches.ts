@@ -6,7 +6,6 @@ import type { LaneClient, MessageName } from '@lanemq/client';
 import { sendInParts } from '@lanemq/protocol';
 import { isLaneError } from '../values/classes.ts';
 
-export const namespace = 'lanemq-children';
 export const watchPrefix = 'parent:';
 const rowsMax = 200;
 
@@ -30,11 +29,17 @@ export interface Watch {
 
 export type WatchName = readonly [queue: string, key: string];
 
-export const keysOf = (client: LaneClient, queue: string) => client.kv.of({ queue, partition: 'lanemq:children' });
+/** Tries once, since the client's own retries would wait for a key-value store that is switched off. */
+export async function callKeys<T>(client: LaneClient, queue: string, op: string, fields: object): Promise<T> {
+  const ns = { name: 'lanemq-children', queue, partition: 'lanemq:children' };
+  const body = { operations: [{ op, ns, ...fields }] };
+  const call = { method: 'POST', path: '/api/v1/kv', body, attempts: 1 } as const;
+  return (await client.jobs.request<{ results: T[] }>('keys', call)).results[0];
+}
 
 /** For `catch`: a refusal becomes undefined, and an outage stays an error. */
 export function unlessRefused(error: unknown): undefined {
-  if (!isLaneError(error) || error.retriable) throw error;
+  if (!isLaneError(error) || (error.retriable && error.code !== 'kv_disabled')) throw error;
 }
 
 export function childrenOf({ queue, gather, children }: Watch): ChildName[] {
@@ -63,7 +68,7 @@ export async function putWatches(
     const names: WatchName[] = [];
     const put = async (part: readonly Row[], start: number): Promise<void> => {
       const key = `${watchPrefix}${watch.isInherited ? 'inherited' : watch.parent.id}:${watch.gather}:${round}:${children[0][0]}:${start}`;
-      await keysOf(client, queue).put(namespace, key, { ...watch, children: part }, { forever: true });
+      await callKeys(client, queue, 'put', { key, value: { ...watch, children: part }, forever: true });
       names.push([queue, key]);
     };
     if (await sendInParts(rows, put, { itemsMax: rowsMax }).then(() => true, unlessRefused)) return names;
@@ -71,6 +76,8 @@ export async function putWatches(
   return [];
 }
 
+/** Rejects while the key-value store is off, since a watch that stays would cancel unfinished children. */
 export async function deleteWatches(client: LaneClient, names: readonly WatchName[]): Promise<void> {
-  await Promise.all(names.map(([queue, key]) => keysOf(client, queue).delete(namespace, key).catch(unlessRefused)));
+  const unlessFinal = (error: unknown) => (Object(error).retriable ? Promise.reject(error) : unlessRefused(error));
+  await Promise.all(names.map(([queue, key]) => callKeys(client, queue, 'delete', { key }).catch(unlessFinal)));
 }

@@ -128,7 +128,11 @@ export class TestBroker {
       while (worker.problem !== 'it has stopped') {
         const before = runs;
         const isEmpty = await this.#isEmpty(worker, options);
-        const isIdle = isEmpty && runs === before && worker.runners.every(({ settling }) => settling === 0);
+        // A job that has acked itself may still be running.
+        const isBusy = worker.runners.some(
+          ({ settling, running }) => settling > 0 || [...running].some((job) => job.interruption === null),
+        );
+        const isIdle = isEmpty && runs === before && !isBusy;
         if (isIdle && !(await waitingJobs.wakeNext(this.#app.client, skipped)) && runs === before) return;
         await sleep(10);
       }

@@ -1,7 +1,7 @@
 /** Cancels the children of parents that have ended without success. It reads the watches, so it does not matter who ended them. */
-import type { DeliveryStatus, KvPage, LaneClient } from '@lanemq/client';
+import type { DeliveryStatus, KvPage, KvWritten, LaneClient } from '@lanemq/client';
 import { hasGivenUp, type Parents } from '../steps/parents.ts';
-import { childrenOf, keysOf, namespace, unlessRefused, type Watch, watchPrefix } from '../steps/watches.ts';
+import { callKeys, childrenOf, unlessRefused, type Watch, watchPrefix } from '../steps/watches.ts';
 import { sleep } from '../values/time.ts';
 
 const pageRows = 500;
@@ -30,32 +30,33 @@ export class ChildSweep {
   }
 
   async #sweepQueue(queue: string, takesTurns: boolean): Promise<void> {
-    const keys = keysOf(this.#client, queue);
-    const write = <T>(request: () => Promise<T>) => this.#unlessDenied(`write ${queue}`, request);
+    const read = (fields: object) =>
+      callKeys<KvPage<Watch>>(this.#client, queue, 'getPrefix', { prefix: watchPrefix, ...fields });
+    const write = (op: string, fields: object) =>
+      this.#unlessDenied(`write ${queue}`, () => callKeys<KvWritten>(this.#client, queue, op, fields));
     // A worker that may not cancel must not take the turn of one that may.
-    const turn = `turn:${this.#deniedUntilMs.size}`;
+    const turn = { key: `turn:${this.#deniedUntilMs.size}`, value: 0, ttlSeconds: 1 };
     if (takesTurns) {
-      if ((await keys.getPrefix(namespace, watchPrefix, { limit: 1 })).rows.length === 0) return;
-      if ((await write(() => keys.putIfAbsent(namespace, turn, 0, { ttlSeconds: 1 })))?.applied === false) return;
+      if ((await read({ limit: 1 })).rows.length === 0) return;
+      if ((await write('putIfAbsent', turn))?.applied === false) return;
     }
     for (let after: string | null = null; ; ) {
-      const page: KvPage<Watch> = await keys.getPrefix<Watch>(namespace, watchPrefix, { limit: pageRows, after });
+      const page: KvPage<Watch> = await read({ limit: pageRows, after });
       const { rows } = page;
       for (const parentQueue of new Set(rows.map(({ value }) => value.parent.queue))) {
         const own = rows.filter(({ value }) => value.parent.queue === parentQueue);
-        const read = () => this.#client.jobs.statuses(own.map(({ value }) => value.parent));
-        for (const [at, status] of ((await this.#unlessDenied(`read ${parentQueue}`, read)) ?? []).entries()) {
+        const ask = () => this.#client.jobs.statuses(own.map(({ value }) => value.parent));
+        for (const [at, status] of ((await this.#unlessDenied(`read ${parentQueue}`, ask)) ?? []).entries()) {
           const { key, value, version } = own[at];
           const passesOn = value.isInherited && status.outcome === 'succeeded';
           const parent = passesOn && (await this.#parents.soleParentOf(value.parent, status));
-          if (parent) await write(() => keys.put(namespace, key, { ...value, parent }, { forever: true }));
-          else if (await this.#settle(value, status))
-            await write(() => keys.delete(namespace, key, { expect: version }));
+          if (parent) await write('put', { key, value: { ...value, parent }, forever: true });
+          else if (await this.#settle(value, status)) await write('delete', { key, expect: version });
         }
       }
       after = page.nextAfter;
       if (after === null) return;
-      await write(() => keys.put(namespace, turn, 0, { ttlSeconds: 1 }));
+      await write('put', turn);
       await sleep(pagePauseMs);
     }
   }

@@ -2,7 +2,7 @@
 import type { AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
 import { LaneError } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
-import { type Parents, parentHeader } from '../steps/parents.ts';
+import { orphanErrors, type Parents, parentHeader } from '../steps/parents.ts';
 import type { Suspension } from '../steps/step-runner.ts';
 import type { WaitingJobs } from '../steps/waiting-jobs.ts';
 import { unlessRefused } from '../steps/watches.ts';
@@ -52,10 +52,6 @@ interface Nack extends AckContext {
 type Failed = Exclude<Outcome, { type: 'completed' | 'suspended' }>;
 
 const notStarted = { status: 'retry', error: 'the job has not started', unhandled: true } as const;
-const orphanErrors = {
-  abandoned: 'its parent has ended without success',
-  unknown: 'its parent has been forgotten, and may have been cancelled: retry the job to run it anyway',
-};
 const startFailuresMax = 5;
 /** Fits the smallest body limit that a broker can have. */
 const shortErrorLength = 100;
@@ -149,8 +145,10 @@ export class QueueRunner {
     if (outcome.type === 'completed') {
       const { result, resultError } = outcome;
       if (resultError) log('error', `the result of ${subjectOf(name, message)} was not stored: ${resultError}`);
+      this.settling += 1;
       // Before the ack, after which the job could be forgotten.
       if (isChild) await this.#parents.notify(message, 'succeeded', result);
+      this.settling -= 1;
       metrics.runs.succeeded += 1;
       onRun(this, 'succeeded', null);
       return result;
@@ -181,7 +179,7 @@ export class QueueRunner {
   async #isAwaited(message: Message, lease: HandlerContext): Promise<boolean> {
     try {
       const fate = await this.#parents.fateOf(message);
-      if (fate === 'wanted' || (fate === 'unknown' && message.redriven)) return true;
+      if (fate === 'wanted') return true;
       const isCancelled = fate === 'abandoned' && (await this.#cancel(message));
       await this.#nack(message, { status: isCancelled ? 'retry' : 'dlq', error: orphanErrors[fate] }, lease);
     } catch (error) {

@@ -71,16 +71,18 @@ function isRetried({ retryOn }: Runnable, error: unknown): boolean {
   }
 }
 
-function outcomeOfError(task: Runnable, cause: unknown): Outcome {
+function outcomeOfError(task: Runnable, cause: unknown, note: string | undefined): Outcome {
+  const noted = (text: string): string =>
+    note ? text.replace(/$/m, () => `\n${note}`).slice(0, limits.errorTextBytesMax) : text;
   if (retryLaterBrand in Object(cause)) {
     const { message, delayMs } = cause as RetryLater;
-    return { type: 'retry_later', error: message, delayMs, cause };
+    return { type: 'retry_later', error: noted(message), delayMs, cause };
   }
-  if (cause instanceof DeadLetter)
-    return { type: 'dead', error: describe(cause), errorType: errorTypeOf(cause), cause };
+  const error = noted(describe(cause));
+  if (cause instanceof DeadLetter) return { type: 'dead', error, errorType: errorTypeOf(cause), cause };
   return {
     type: 'failed',
-    error: describe(cause),
+    error,
     errorType: errorTypeOf(cause),
     isRetried: isRetried(task, cause),
     cause,
@@ -201,6 +203,6 @@ export async function run(
   } catch (error) {
     // A hook may have wrapped the error.
     const { suspension } = job;
-    return suspension ? { type: 'suspended', ...suspension } : outcomeOfError(task, error);
+    return suspension ? { type: 'suspended', ...suspension } : outcomeOfError(task, error, job.steps?.errorNote);
   }
 }

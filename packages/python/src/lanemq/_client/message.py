@@ -180,7 +180,7 @@ class Ack:
             causes = leaves(error)
             delays = [each.delay for each in causes if isinstance(each, RetryLater)]
             if len(delays) == len(causes):
-                return Ack("retry", str(causes[0]), max(delays))
+                return Ack("retry", "\n".join([str(causes[0]), *getattr(error, "__notes__", ())]), max(delays))
             is_hopeless = any(isinstance(each, DeadLetter) for each in causes)
             return Ack("dlq" if is_hopeless else "failed", _describe(error), exception=error)
         except Exception:

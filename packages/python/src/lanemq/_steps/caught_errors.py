@@ -1,12 +1,10 @@
-"""Decides which errors of calls later runs get again, and which calls they repeat instead."""
+"""A failed run repeats its failed calls. If a step or gather has followed one, the run must fail with its error."""
 
 from __future__ import annotations
 
 import asyncio
 import dis
 import json
-import math
-import re
 import threading
 from typing import Any
 
@@ -14,10 +12,12 @@ from .._base.clock import monotonic
 from .._base.drivers import driver
 from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings
-from .job_log import JobLog, encode_entry
+from .job_log import JobLog
 from .stored_error import stored_error
 
 _CAUSES_MAX = 10
+# `RetryLater` uses no retry, so nothing else would end a job that waits for a kept error to go away.
+DELAYS_MAX = 100
 
 
 def _replaced_by(error: BaseException) -> BaseException | None:
@@ -30,14 +30,20 @@ def _replaced_by(error: BaseException) -> BaseException | None:
     return caught if dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] == "RAISE_VARARGS" else None
 
 
+def _with_causes(error: BaseException | None, depth: int) -> list[BaseException]:
+    if error is None or depth == 0:
+        return []
+    causes = error.exceptions if isinstance(error, BaseExceptionGroup) else [error.__cause__ or _replaced_by(error)]
+    return [error, *(each for cause in causes for each in _with_causes(cause, depth - 1))]
+
+
 class CaughtErrors:
     def __init__(self, log: JobLog, endings: Endings) -> None:
         self._log = log
         self._endings = endings
         self._began_at = monotonic()
-        self._seqs: dict[int, tuple[int, BaseException]] = {}
-        """Of each error that the task has got, by its ID."""
-        self._calls: dict[int, Call] = {}
+        self._errors: dict[int, tuple[Call, BaseException]] = {}
+        """Those that the task has got, by `seq`."""
         self._unstored: list[dict[str, Any]] = []
         self._storing = threading.Lock()
 
@@ -49,11 +55,11 @@ class CaughtErrors:
             self._unstored.append(failure | {"error": stored_error(error)})
         elif call.error is None:
             return
-        self._seqs[id(error)] = (call.seq, error)
-        self._calls[call.seq] = call
+        self._errors[call.seq] = (call, error)
 
-    async def store(self) -> None:
-        """To be awaited before the job acts on the errors: by a new call, or by its suspension."""
+    async def store(self, *, acts: bool = False) -> None:
+        """To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far."""
+        seq = max(self._errors.copy(), default=0)
         while self._unstored:
             if not self._storing.acquire(blocking=False):
                 await driver().sleep(POLL_SECONDS)
@@ -64,49 +70,35 @@ class CaughtErrors:
                     del self._unstored[0]
             finally:
                 self._storing.release()
+        if acts and seq:
+            await self._log.put(f"acted:{seq}", b"%d" % seq)
 
-    async def allow_retry(self, error: BaseException, last_seq: int) -> None:
-        """For a run that has failed after the ending `last_seq`: lets the next repeat the calls that are to blame."""
-        blamed = self._blamed(error, _CAUSES_MAX)
-        # The task may have used a part of an error that its copy lacks.
-        last = self._calls.get(last_seq)
-        if last and last.is_replayed and isinstance(error, AttributeError | LookupError | TypeError):
-            blamed.append(last_seq)
-        first = min(blamed) if blamed else min(self._first_recent(), self._last_of_retry_loop())
-        seqs = [seq for seq in sorted(self._calls) if seq >= first and self._log.get(f"failed:{seq}")]
-        if not seqs:
-            return
-        # An error of the task's own may be unrelated. Twice in one place, it follows from the caught ones.
-        stuck = encode_entry("checkpoint", f"stuck:{last_seq}", b"null")
-        if blamed or not (await self._log.append([stuck]))["stored"][0]:
+    async def allow_retry(self, thrown: BaseException) -> str | None:
+        """For a run that has failed with `thrown`. If the next run repeats none of the failed calls, returns why."""
+        causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
+        acted_seq = max((value for key, value in self._log.checkpoints() if key.startswith("acted:")), default=0)
+        repeated: list[int] = []
+        kept = None
+        for seq, (call, error) in sorted(self._errors.items()):
+            # It has lost a race, or a TaskGroup has cancelled it because of the failure before it.
+            is_withdrawn = isinstance(error, asyncio.CancelledError) and call.has_raced
+            if seq > acted_seq or id(error) in causes or (is_withdrawn and repeated[-1:] == [seq - 1]):
+                repeated.append(seq)
+            elif not is_withdrawn and not self._log.get(f"step:{call.name}"):
+                kept = call.name
+        if seqs := [seq for seq in repeated if self._log.get(f"failed:{seq}")]:
             await self._log.put(f"retried:{seqs[0]}", json.dumps(seqs).encode())
+        if repeated or kept is None:
+            return None
+        return (
+            f"The job keeps the caught error of {kept}, as a copy, because a step or gather has followed it. "
+            "To repeat that call, raise its error, or another one from it."
+        )
 
-    def _first_recent(self) -> float:
-        """The first failure that has not been followed by both a step and a wait."""
-        first, has_acted, has_waited = math.inf, False, False
-        for key, value in reversed(self._log.checkpoints()):
-            has_acted |= key.startswith(("step:", "gather:"))
-            has_waited |= key.startswith(("sleep:", "wait:", "gather:", "ended:"))
-            if has_acted and has_waited:
-                break
-            if key.startswith("failed:"):
-                first = min(first, value["seq"])
-        return first
-
-    def _last_of_retry_loop(self) -> float:
-        """The last failure, if the same calls have followed it as the one before, apart from their indexes."""
-        seq, before, last = math.inf, None, None
-        for key, value in self._log.checkpoints():
-            if key.startswith("failed:"):
-                seq, before, last = value["seq"], last, re.sub("[0-9]", "", value["name"])
-            elif last is not None and key.startswith(("step:", "ended:")):
-                last += re.sub("[0-9]", "", key)
-        return seq if last == before else math.inf
-
-    def _blamed(self, error: BaseException | None, depth: int) -> list[int]:
-        if error is None or depth == 0:
-            return []
-        if id(error) in self._seqs:
-            return [self._seqs[id(error)][0]]
-        causes = error.exceptions if isinstance(error, BaseExceptionGroup) else [error.__cause__ or _replaced_by(error)]
-        return [seq for cause in causes for seq in self._blamed(cause, depth - 1)]
+    async def is_stuck(self, last_seq: int) -> bool:
+        """Counts a `RetryLater` after the ending `last_seq`. A redriven job gets as many again."""
+        count = 1
+        while self._log.get(f"stuck:{last_seq}:{count}"):
+            count += 1
+        await self._log.put(f"stuck:{last_seq}:{count}", b"null")
+        return count % DELAYS_MAX == 0

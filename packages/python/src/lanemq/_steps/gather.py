@@ -107,7 +107,8 @@ async def release_children(parent: Message, log: JobLog, gathers: Iterable[Gathe
         if not has_given_up(page.get("outcome")):
             for gather in left:
                 await gather.release(sole_parent_of(parent.headers))
-            await log.through_outage(lambda: delete_watches(log.client, watches))
+            # A watch that stays would cancel the children.
+            await log.through_outage(lambda: delete_watches(log.client, watches, needs_keys=True))
 
 
 class Gather:

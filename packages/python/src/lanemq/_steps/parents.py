@@ -119,7 +119,11 @@ class Parents:
         """The ack of a child that must not run."""
         try:
             fate = await self._fate(name_of(job), job.headers, ())
-            if fate == "wanted" or (fate == "unknown" and job._wire.get("redriven")):
+            if fate == "unknown" and job._wire.get("redriven"):
+                # Its own children cannot see the redrive, but they see this claim.
+                await self._send(name_of(job), [encode_entry("event", f"{CLAIM_PREFIX}none", b"{}")])
+                return None
+            if fate == "wanted":
                 return None
             if fate == "abandoned":
                 with unless_refused():
@@ -197,6 +201,9 @@ class Parents:
             return "abandoned"
         if outcome == "succeeded" or " " not in str(headers.get(ANCESTORS_HEADER)):
             return "wanted"
+        # A worker without `manage` dead-letters a job instead of cancelling it.
+        if outcome == "failed" and (await self._status(parent)).get("lastError") == _ORPHAN_ERRORS["abandoned"]:
+            return "abandoned"
         above = await self._shared(f"headers {parent.id}", _HEADERS_CACHE_SECONDS, lambda: self._headers_of(parent))
         return await self._fate(parent, above, (*without, parent.id))
 

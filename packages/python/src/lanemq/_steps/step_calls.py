@@ -171,7 +171,7 @@ class StepCalls(Message):
             gather = self._steps.gathers[name] = Gather(self, log, name, jobs)
             return gather.check(milliseconds, failed, return_outcomes=return_outcomes)
 
-        return self._steps.wait(name, check)
+        return self._steps.wait(name, check, is_gather=True)
 
     def _run_to_end(self, call: Callable[[], Any]) -> Any:
         """Calls the task, and then ends its steps. For a coroutine, it returns one that does."""

@@ -19,18 +19,17 @@ from pydantic import ValidationError
 from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
-from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, Suspended, Wait
-from .._base.internals import is_detached, raise_in_waiters
+from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, RetryLater, Suspended, Wait
+from .._base.internals import is_detached, may_signal, raise_in_task, raise_in_waiters
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.parts import loaded
-from .caught_errors import CaughtErrors
+from .caught_errors import DELAYS_MAX, CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
 from .gather import Gather, release_children
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
 from .output_writer import CHUNK_BYTES_MAX, Writer
-from .signalling import may_signal, raise_in_task
 from .step_output import StepOutput
 from .stored_error import restored_error
 from .waits import Over
@@ -117,7 +116,7 @@ class Steps:
             if entry := self.log.get(f"step:{name}"):
                 return entry
             self._endings.reopen(ending)
-            await self._caught.store()
+            await self._caught.store(acts=not ending.is_in_step)
             value = self._recovered(name, converter, call) or await self._run(step, call, converter)
             await self.flush()
             fields = self._endings.number(ending) | ({"adopted": step.adopted} if step.adopted else {})
@@ -223,13 +222,15 @@ class Steps:
 
     # Waits
 
-    async def wait(self, name: str, check: Callable[[list[Any] | None], Awaitable[Wait | Over]]) -> Any:
+    async def wait(
+        self, name: str, check: Callable[[list[Any] | None], Awaitable[Wait | Over]], *, is_gather: bool = False
+    ) -> Any:
         """`check` gets the children whose failure an earlier run has caught, if any."""
 
         async def run(call: Call) -> Any:
             while True:
                 if not call.is_stored:
-                    await self._caught.store()
+                    await self._caught.store(acts=is_gather and not self.log.get(f"gather:{name}"))
                 state = await check(call.error["children"] if call.error else None)
                 if isinstance(state, Over):
                     return await (state.value() if call.is_stored else self._end_wait(call, state))
@@ -437,11 +438,18 @@ class Steps:
                     await release_children(self._job, self.log, self.gathers.values())
                 self.log.forget()
             elif self._job._stop_reason is None and self._misuse is None:
-                await self._caught.allow_retry(error, last_seq)
+                await self._allow_retry(error, last_seq)
             await self.flush()
         self.raise_if_misused()
         if suspends:
             self.raise_if_suspended()
+
+    async def _allow_retry(self, error: BaseException, last_seq: int) -> None:
+        if note := await self._caught.allow_retry(error):
+            if all(isinstance(each, RetryLater) for each in leaves(error)) and await self._caught.is_stuck(last_seq):
+                cure = "to poll, raise it inside a step"
+                error = self.misused(f"the task has raised RetryLater {DELAYS_MAX} times in one place: {cure}")
+            error.add_note(note)
 
 
 async def _call(name: str, call: functools.partial[Any]) -> Any:

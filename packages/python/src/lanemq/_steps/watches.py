@@ -38,12 +38,12 @@ def batches(items: list[T], size: int) -> Iterable[list[T]]:
 
 
 @contextlib.contextmanager
-def unless_refused() -> Iterator[None]:
-    """Suppresses a refusal, but not an outage."""
+def unless_refused(*, needs_keys: bool = False) -> Iterator[None]:
+    """Suppresses a refusal, but not an outage. With `needs_keys`, a key-value store that is off is an outage."""
     try:
         yield
     except LaneError as error:
-        if error.retriable:
+        if error.retriable and (needs_keys or error.code != "kv_disabled"):
             raise
 
 
@@ -98,7 +98,7 @@ async def put_watches(
     return []
 
 
-async def delete_watches(client: Client, names: Iterable[tuple[str, str]]) -> None:
+async def delete_watches(client: Client, names: Iterable[tuple[str, str]], *, needs_keys: bool = False) -> None:
     for queue, key in names:
-        with unless_refused():
+        with unless_refused(needs_keys=needs_keys):
             await call_keys(client, queue, "delete", key=key)

@@ -382,6 +382,9 @@ class _Sender:
             raise error from cause
         address.heard_at, address.is_frozen = monotonic(), False
         warning = response.headers.get("lanemq-warning")
+        # Workers send this field with every suspension, and a broker of 0.7 only fails to show it.
+        if warning == "the field waitsFor is ignored":
+            warning = None
         if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
             self._warnings.add(warning)
             log.warning("broker warning for %s: %s", request, warning)

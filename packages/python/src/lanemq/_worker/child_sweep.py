@@ -11,7 +11,7 @@ from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._client.client import Client
 from .._steps.parents import Parents, has_given_up, read_statuses
-from .._steps.watches import WATCH_PREFIX, JobName, call_keys, children_of
+from .._steps.watches import WATCH_PREFIX, JobName, call_keys, children_of, unless_refused
 
 T = TypeVar("T")
 
@@ -91,11 +91,11 @@ class ChildSweep:
         return counts is not None and not counts["shared"]
 
     async def _unless_denied(self, action: str, request: Callable[[], Awaitable[T]]) -> T | None:
-        try:
-            return await request() if monotonic() >= self._denied_until.get(action, 0) else None
-        except LaneError as error:
-            if error.retriable:
+        with unless_refused():
+            try:
+                return await request() if monotonic() >= self._denied_until.get(action, 0) else None
+            except LaneError as error:
+                if error.status == 403 and error.code != "kv_quota_exceeded":
+                    self._denied_until[action] = monotonic() + _DENIED_SECONDS
                 raise
-            if error.status == 403 and error.code != "kv_quota_exceeded":
-                self._denied_until[action] = monotonic() + _DENIED_SECONDS
-            return None
+        return None
