@@ -15,7 +15,7 @@ const endless = /^(consume|messages|follow|watch|run|close|constructor|(en|dis)a
 const creating = /^(create|ensure|readFrom|schedule|put|putIfAbsent|once|incr|acquire|renew|get\w*|list|count\w+)$/;
 
 /** Fields of an entry or of a write's options, which cannot narrow the deletion of one key. */
-const describesKey = /^(error|id|index|key|max|messageId|name|status|text|timestamp|until)$/;
+const describesKey = /^(error|id|index|key|max|messageId|name|phase|status|text|timestamp|until)$/;
 
 const handles = {
   client: (client) => client,

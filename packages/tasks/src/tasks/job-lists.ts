@@ -51,7 +51,8 @@ export function filterOf(call: string, given: readonly unknown[], known: readonl
     throw new TypeError(`${call} takes one plain object with any of ${known.join(', ')}, or no argument`);
   }
   checkOptions(call, filter as object, known);
-  const entries = Object.entries(filter as object).map(([name, value]) => {
+  const entries = Object.getOwnPropertyNames(filter).map((name) => {
+    const value = Reflect.get(filter as object, name);
     const isName = (typeof value === 'string' && value !== '') || (name === 'account' && Number.isFinite(value));
     if (name === 'dryRun' ? typeof value === 'boolean' : isName)
       return [name, name === 'account' ? escapeAccount(String(value)) : value];
