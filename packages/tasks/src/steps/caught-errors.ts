@@ -1,11 +1,12 @@
-/** A failed run repeats its failed calls. If a step or gather has followed one, the run must fail with that call's error. */
+/** A failed run repeats its failed calls. If a step or gather has followed one, the run must fail with that call's error, or be stuck. */
+import { EventTimeout } from '../tasks/errors.ts';
 import type { Call, Endings, Failure } from './endings.ts';
 import type { JobLog } from './job-log.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
-/** `RetryLater` uses no retry, so nothing else would end a job that waits for a kept error to go away. */
-export const delaysMax = 100;
+/** A job that fails this often in one place is stuck, even if the text of its error varies. */
+const failuresMax = 3;
 
 function withCauses(error: unknown, depth: number): unknown[] {
   const { cause, errors } = Object(error);
@@ -48,24 +49,27 @@ export class CaughtErrors {
   }
 
   /** For a run that has failed with `thrown`. If the next run repeats none of the failed calls, returns why. */
-  async allowRetry(thrown: unknown): Promise<string | undefined> {
+  async allowRetry(thrown: unknown, lastSeq: number): Promise<string | undefined> {
     if (this.#errors.length === 0) return;
     const causes = new Set(withCauses(thrown, causesMax));
     const acts = this.#log.checkpoints().filter(([key]) => key.startsWith('acted:'));
     const actedSeq = acts.reduce((last, [, { value }]) => Math.max(last, Number(value)), 0);
-    const repeated = this.#errors.filter(({ seq, error }) => seq > actedSeq || causes.has(error));
+    let repeated = this.#errors.filter(({ seq, error }) => seq > actedSeq || causes.has(error));
+    const kept = this.#errors.filter(({ call }) => !call.signal?.aborted && !this.#log.get(`step:${call.name}`));
+    const isOwnError = repeated.length === 0 && kept.length > 0 && !(thrown instanceof EventTimeout);
+    if (isOwnError && (await this.#isStuck(thrown, lastSeq))) repeated = kept;
     const seqs = repeated.map(({ seq }) => seq).filter((seq) => this.#log.get(`failed:${seq}`));
     if (seqs.length > 0) await this.#log.store(`retried:${seqs[0]}`, seqs);
-    const kept = this.#errors.findLast(({ call }) => !call.signal?.aborted && !this.#log.get(`step:${call.name}`));
-    if (repeated.length > 0 || kept === undefined) return;
-    return `The job keeps the caught error of ${kept.call.name}, as a copy, because a step or gather has followed it. To repeat that call, throw its error, or one with it as the cause.`;
+    if (!isOwnError || repeated.length > 0) return;
+    return `The job keeps the caught error of ${kept.at(-1)?.call.name}, because a step or gather has followed it. If the job keeps failing here, that call is repeated.`;
   }
 
-  /** Counts a `RetryLater` after the ending `lastSeq`. A redriven job gets as many again. */
-  async isStuck(lastSeq: number): Promise<boolean> {
+  /** Counts a failure after the ending `lastSeq`. A task that collects errors and then throws its own needs its calls repeated. */
+  async #isStuck(thrown: unknown, lastSeq: number): Promise<boolean> {
+    const text = String(Object(thrown).message).slice(0, 100);
     let count = 1;
     while (this.#log.get(`stuck:${lastSeq}:${count}`)) count += 1;
-    await this.#log.store(`stuck:${lastSeq}:${count}`, null);
-    return count % delaysMax === 0;
+    await this.#log.store(`stuck:${lastSeq}:${count}`, text);
+    return count >= failuresMax || this.#log.get(`stuck:${lastSeq}:${count - 1}`)?.value === text;
   }
 }

@@ -11,7 +11,7 @@ import { copyOf, type Stored } from '../values/hints.ts';
 import { isValidator, read } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, startTimer } from '../values/time.ts';
-import { CaughtErrors, delaysMax } from './caught-errors.ts';
+import { CaughtErrors } from './caught-errors.ts';
 import { type Call, Endings, graceMs, setImmediate } from './endings.ts';
 import { Gather, releaseChildren } from './gather.ts';
 import { JobLog } from './job-log.ts';
@@ -181,11 +181,7 @@ export class StepRunner {
     if (this.suspension !== null || this.#job.interruption !== null || this.#misuse !== null) return;
     const { lastSeq } = this.#endings;
     this.#allowRetry = async () => {
-      this.errorNote = await this.#caught.allowRetry(error);
-      if (this.errorNote && Symbol.for('lanemq.RetryLater') in Object(error) && (await this.#caught.isStuck(lastSeq)))
-        this.#misused(
-          `the task has thrown RetryLater ${delaysMax} times in one place: to poll, throw it inside a step`,
-        );
+      this.errorNote = await this.#caught.allowRetry(error, lastSeq);
     };
   }
 

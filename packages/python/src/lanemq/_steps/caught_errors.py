@@ -1,4 +1,4 @@
-"""A failed run repeats its failed calls. If a step or gather has followed one, the run must fail with its error."""
+"""A failed run repeats its failed calls. If a step has followed one, only its error or a stuck job does."""
 
 from __future__ import annotations
 
@@ -10,14 +10,16 @@ from typing import Any
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
+from .._base.errors import EventTimeout
+from .._client.message import leaves
 from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings
 from .job_log import JobLog
 from .stored_error import stored_error
 
 _CAUSES_MAX = 10
-# `RetryLater` uses no retry, so nothing else would end a job that waits for a kept error to go away.
-DELAYS_MAX = 100
+# A job that fails this often in one place is stuck, even if the text of its error varies.
+_FAILURES_MAX = 3
 
 
 def _replaced_by(error: BaseException) -> BaseException | None:
@@ -73,32 +75,35 @@ class CaughtErrors:
         if acts and seq:
             await self._log.put(f"acted:{seq}", b"%d" % seq)
 
-    async def allow_retry(self, thrown: BaseException) -> str | None:
+    async def allow_retry(self, thrown: BaseException, last_seq: int) -> str | None:
         """For a run that has failed with `thrown`. If the next run repeats none of the failed calls, returns why."""
         causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
         acted_seq = max((value for key, value in self._log.checkpoints() if key.startswith("acted:")), default=0)
         repeated: list[int] = []
-        kept = None
+        kept: dict[int, str] = {}
         for seq, (call, error) in sorted(self._errors.items()):
             # It has lost a race, or a TaskGroup has cancelled it because of the failure before it.
             is_withdrawn = isinstance(error, asyncio.CancelledError) and call.has_raced
             if seq > acted_seq or id(error) in causes or (is_withdrawn and repeated[-1:] == [seq - 1]):
                 repeated.append(seq)
             elif not is_withdrawn and not self._log.get(f"step:{call.name}"):
-                kept = call.name
+                kept[seq] = call.name
+        has_timed_out = any(isinstance(each, EventTimeout) for each in _with_causes(thrown, _CAUSES_MAX))
+        is_own_error = bool(kept) and not repeated and not has_timed_out
+        if is_own_error and await self._is_stuck(thrown, last_seq):
+            repeated = list(kept)
         if seqs := [seq for seq in repeated if self._log.get(f"failed:{seq}")]:
             await self._log.put(f"retried:{seqs[0]}", json.dumps(seqs).encode())
-        if repeated or kept is None:
+        if repeated or not is_own_error:
             return None
         return (
-            f"The job keeps the caught error of {kept}, as a copy, because a step or gather has followed it. "
-            "To repeat that call, raise its error, or another one from it."
+            f"The job keeps the caught error of {kept[max(kept)]}, because a step or gather has followed it. "
+            "If the job keeps failing here, that call is repeated."
         )
 
-    async def is_stuck(self, last_seq: int) -> bool:
-        """Counts a `RetryLater` after the ending `last_seq`. A redriven job gets as many again."""
-        count = 1
-        while self._log.get(f"stuck:{last_seq}:{count}"):
-            count += 1
-        await self._log.put(f"stuck:{last_seq}:{count}", b"null")
-        return count % DELAYS_MAX == 0
+    async def _is_stuck(self, thrown: BaseException, last_seq: int) -> bool:
+        """Counts a failure after the ending `last_seq`, such as that of a task that has collected errors."""
+        text = ascii(leaves(thrown)[0].args)[:100]
+        earlier = [value for key, value in self._log.checkpoints() if key.startswith(f"stuck:{last_seq}:")]
+        await self._log.put(f"stuck:{last_seq}:{len(earlier) + 1}", json.dumps(text).encode())
+        return len(earlier) + 1 >= _FAILURES_MAX or text in earlier

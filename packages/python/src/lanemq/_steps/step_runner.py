@@ -19,13 +19,13 @@ from pydantic import ValidationError
 from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
-from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, RetryLater, Suspended, Wait
+from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, Suspended, Wait
 from .._base.internals import is_detached, may_signal, raise_in_task, raise_in_waiters
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.parts import loaded
-from .caught_errors import DELAYS_MAX, CaughtErrors
+from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
 from .gather import Gather, release_children
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
@@ -445,10 +445,7 @@ class Steps:
             self.raise_if_suspended()
 
     async def _allow_retry(self, error: BaseException, last_seq: int) -> None:
-        if note := await self._caught.allow_retry(error):
-            if all(isinstance(each, RetryLater) for each in leaves(error)) and await self._caught.is_stuck(last_seq):
-                cure = "to poll, raise it inside a step"
-                error = self.misused(f"the task has raised RetryLater {DELAYS_MAX} times in one place: {cure}")
+        if note := await self._caught.allow_retry(error, last_seq):
             error.add_note(note)
 
 
