@@ -310,6 +310,7 @@ test('a spread queue stores large results, and one that has expired is an error'
   await assert.rejects(ref.result(), ({ message }) => message.includes('expired') && message.includes(ref.id));
   for (const filter of [undefined, { account: undefined }, 'acme', new URLSearchParams('account=acme')])
     await assert.rejects(queue.cancel(filter), TypeError);
+  assert.equal((await queue.counts(Object.defineProperty({}, 'account', { value: 'nobody' }))).succeeded, 0);
 });
 
 test('the ID of a job with a key gives its result after retention has removed the message', async (t) => {

@@ -11,7 +11,7 @@ import { type IdParts, idIndexMax, idText, parseId, resemblesId } from '../ids.t
 import type { PlannedLinks, Run } from '../links/fan-out.ts';
 import { holdOrigins } from '../links/holds.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
-import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, newMessageKey } from '../message-key.ts';
+import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, messageKeyOf, newMessageKey } from '../message-key.ts';
 import { totalDepth } from '../state/limit-gate.ts';
 import type { Queue } from '../state/queue.ts';
 import { accountFullRefusal } from './accounts.ts';
@@ -34,6 +34,7 @@ import { hasId, offsetOfId, offsetOfMessageId, unlessOrphan } from './record-loo
 import { supersedeResults } from './results.ts';
 import { partitionElsewhere } from './spread.ts';
 
+const textEncoder = new TextEncoder();
 const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Longer than the SDK retries by default. */
@@ -490,6 +491,9 @@ export class PushDecider {
     );
     const follows = headers && JSON.parse(headers)[followsHeader];
     if (follows === idText(state.identity, block.stampUs, block.pid, index)) return idLookup.absent;
+    // The message of a timer stores its ID.
+    const storedId = follows ? messageKeyOf(textEncoder.encode(follows), 0, follows.length) : null;
+    if (storedId !== null && hasId(block, index, storedId, 0, storedId.length)) return idLookup.absent;
     fillDuplicate(this.#outcome, item, offset, block.pid, block.stampUs, index);
     if (block.messageIdStart >= 0) this.#noteMessageId(this.#outcome, item, block.bytes, block.messageIdStart);
     return offset;

@@ -214,6 +214,18 @@ describe('the key of a job', () => {
     assert.deepEqual(statuses, ['duplicate', 'queued', 'duplicate', 'duplicate']);
   });
 
+  it('also passes on from the job of a timer', async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 2 });
+    const timer = { op: 'schedule', queue: 'q', partition: 'p', timerKey: 'k', txn: 'a', delayMs: 10, payload: 'MQ==' };
+    await machine.call('POST', 'timers', { operations: [timer] });
+    await machine.pass(5);
+    const { id } = await machine.take();
+    for (const follows of ['é'.repeat(36), `f${id.slice(1)}`, id]) {
+      const [next] = await machine.enqueue({ transactionId: 'a', headers: { 'lanemq-follows': follows } });
+      assert.equal(next.status, follows === id ? 'queued' : 'duplicate');
+    }
+  });
+
   it('is free after its window for the transaction that ends the job', async (t) => {
     const machine = await RecordsMachine.with(t, 1, { dedupWindowSeconds: 2 });
     await machine.push('a');

@@ -11,8 +11,8 @@ from urllib.parse import unquote
 SEPARATOR = ":"
 OUTBOX_HEADER = "lanemq-outbox-until"
 ID_HEADER = "lanemq-job-id"
-FOLLOWS_HEADER = "lanemq-follows"
 """The job's ID has the message ID in place of the key, which a later job may have too."""
+FOLLOWS_HEADER = "lanemq-follows"
 _NO_ACCOUNT = "_"
 
 
