@@ -104,6 +104,9 @@ def broker_at(time: str, root: Path, data: Path, day: int = 1) -> Iterator[str]:
     clock.write_text(
         f"const {{ now }} = Date, shift = Date.parse('2026-06-{day:02}T{time}Z') - now();"
         "Date.now = () => now() + shift; require('os').uptime = process.uptime;"
+        # With the ID of the boot that wrote the data, a slow start would look like a clock that was set ahead.
+        "const fs = require('fs'), read = fs.readFileSync;"
+        "fs.readFileSync = (path, how) => (/boot_id$/.test(path) ? String(process.pid) : read(path, how));"
     )
     command = ["node", "--require", clock, root / "packages/broker/bin/lanemq.js", "serve", "--data", data]
     with contextlib.closing(
