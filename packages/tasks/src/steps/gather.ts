@@ -55,7 +55,7 @@ interface Round {
 type Ending = readonly [index: number, outcome: string, value: unknown];
 
 /** A redrive of the parent runs these children again. */
-const repairable = ['timed_out', 'expired'];
+const repairable = ['timed_out'];
 const listedChildrenMax = 50;
 const checkpointBytesMax = 500_000;
 const pollMsMin = 2000;

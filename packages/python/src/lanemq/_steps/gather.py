@@ -49,7 +49,7 @@ from .watches import Child, JobName, batches, delete_watches, put_watches, unles
 R_co = TypeVar("R_co", covariant=True)
 
 # A redrive of the parent runs these children again.
-_REPAIRABLE = ("timed_out", "expired")
+_REPAIRABLE = ("timed_out",)
 _LISTED_CHILDREN = 50
 _PUSHES_MAX = 1024
 _OUTCOMES_BYTES = 500_000
