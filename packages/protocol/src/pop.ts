@@ -35,6 +35,8 @@ export interface WireMessage {
   readonly redriven?: true;
   /** True when entries were appended to the message's log; otherwise absent. */
   readonly hasLog?: true;
+  /** ISO time after which the job should not start. Absent if it has no expiry, or may have started before. */
+  readonly expiresAt?: string;
 }
 
 /** Response to a pop. `partition` and `partitionId` are those of the first message, or empty if there is none. */

@@ -1,6 +1,7 @@
 """The options of a job, schedules, and cron jobs that the code no longer has."""
 
 import asyncio
+import contextlib
 import time
 from datetime import UTC, datetime, timedelta
 
@@ -71,19 +72,26 @@ def test_a_key_is_refused_if_a_job_of_another_task_has_the_same_stored_key(app, 
     assert short.using(key="bb:d").enqueue().is_new
 
 
-def test_a_job_expires_while_another_handler_blocks_the_event_loop(app, lanemq):
-    @app.queue("docs").task(name="block", expires="2s")
+@pytest.mark.parametrize("kind", ["one call", "early event", "extended deadline"])
+def test_a_job_expires_while_another_handler_blocks_the_event_loop(app, lanemq, kind):
+    @app.queue("docs").task(name="block")
     async def block() -> None:
         time.sleep(2.1)
 
+    expiries = ["1ms", "2s"] if kind == "extended deadline" else ["2s"]
+    refs = app.enqueue_many([block.using(unique=Unique(k), expires=each).prepare() for k in "ab" for each in expiries])
+    if kind == "early event":
+        # On a stalled machine, the jobs may have expired already.
+        with contextlib.suppress(LaneError):
+            for ref in refs:
+                ref.send("early", 1)
+
     async def work():
         async with Worker(app, concurrency=4):
-            await (await block.using(expires="1h").aenqueue()).aresult()
-            refs = await app.aenqueue_many([block.prepare(), block.prepare()])
             await asyncio.gather(*(ref.aresult() for ref in refs), return_exceptions=True)
-        return refs
 
-    assert "expired" in [ref.status().phase for ref in asyncio.run(work())]
+    asyncio.run(work())
+    assert "expired" in [ref.status().phase for ref in refs]
 
 
 def test_a_job_runs_after_its_first_deadline_if_a_later_call_has_extended_it(echo, app, lanemq):

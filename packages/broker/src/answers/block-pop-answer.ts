@@ -42,7 +42,7 @@ export class BlockPopWriter extends BinaryPopWriter {
 
   #claim(run: DeliveredRun): boolean {
     const { attempt, isRedriven, pieces } = run;
-    if (run.withLogs !== null) return false;
+    if (run.withLogs !== null || run.deadlinesUs !== undefined) return false;
     const writer = this.writer;
     this.partition(run);
     writer.number(attempt, 4);

@@ -51,6 +51,7 @@ const offsetIs = asciiBytes(',"offset":');
 const redrivenOn = asciiBytes(',"redriven":true');
 
 const hasLogOn = asciiBytes(',"hasLog":true');
+const expiresAtIs = asciiBytes(',"expiresAt":"');
 const comma = 44;
 const quote = 34;
 const closeBrace = 125;
@@ -159,7 +160,7 @@ export class PopAnswerWriter {
     for (const piece of run.pieces) this.#piece(piece, run, firstMessageAt);
   }
 
-  #piece(piece: DeliveredPiece, { isRedriven, withLogs }: DeliveredRun, firstMessageAt: number): void {
+  #piece(piece: DeliveredPiece, { isRedriven, withLogs, deadlinesUs }: DeliveredRun, firstMessageAt: number): void {
     const writer = this.#writer;
     const reader = this.#reader.open(piece.bytes, piece.view, piece.at);
     const runTail = this.#runTail;
@@ -205,6 +206,13 @@ export class PopAnswerWriter {
       writer.integer(reader.firstOffset + i);
       if (isRedriven) writer.raw(redrivenOn);
       if (withLogs?.has(reader.firstOffset + i)) writer.raw(hasLogOn);
+      const deadlineUs = deadlinesUs?.get(reader.firstOffset + i);
+      if (deadlineUs !== undefined) {
+        writer.raw(expiresAtIs);
+        // A header can name a year with more than four digits.
+        writer.timestamp(Math.min(this.#times.of(deadlineUs), Number.MAX_SAFE_INTEGER));
+        writer.byte(quote);
+      }
       writer.byte(closeBrace);
     }
   }

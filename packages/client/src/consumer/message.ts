@@ -51,6 +51,8 @@ export class Message<T = unknown> {
   declare readonly hasLog?: true;
   /** Present if the message was a dead letter, and has been redriven. */
   declare readonly redriven?: true;
+  /** ISO time after which the job should not start. Absent if it has no expiry, or may have started before. */
+  declare readonly expiresAt?: string;
   readonly #context: ClientContext;
   readonly #queue: string;
   readonly #payloadText: string | null;
@@ -75,6 +77,7 @@ export class Message<T = unknown> {
     this.offset = wire.offset;
     if (wire.hasLog) this.hasLog = true;
     if (wire.redriven) this.redriven = true;
+    if (wire.expiresAt) this.expiresAt = wire.expiresAt;
   }
 
   /**

@@ -16,7 +16,7 @@ import { throughOutage } from '../tasks/outage.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
-import { deadlineOf, LateJobs } from './late-jobs.ts';
+import { LateJobs } from './late-jobs.ts';
 import { type RunResult, TaskMetrics } from './metrics.ts';
 import type { Child, ProcessPool } from './processes.ts';
 import { RetryPolicy } from './retry-policy.ts';
@@ -149,11 +149,10 @@ export class QueueRunner {
     // The client's consumer handles a cancellation or a lost lease.
     if (isRedelivery && lease.signal.aborted) throw new Settled(notStarted.error);
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
-    const deadlineMs = deadlineOf(message);
-    if (deadlineMs !== undefined) {
+    if (message.expiresAt !== undefined) {
       // In a turn of its own, no other handler can block the event loop between this check and the start.
       await new Promise((resolve) => setImmediate(resolve));
-      if (this.#lateJobs.mustReturn(message.id, deadlineMs)) {
+      if (this.#lateJobs.mustReturn(message.id, message.expiresAt)) {
         if (child !== null) processes?.release(child);
         await this.#nack(message, { status: 'retry', unhandled: true }, lease);
         return undefined;

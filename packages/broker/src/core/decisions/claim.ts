@@ -8,6 +8,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
+import { deadlinesWithin } from '../job-options/job-progress.ts';
 import { expireWithin } from '../job-options/withdrawal.ts';
 import { keepsFailures, logFailure } from '../jobs/failures.ts';
 import { popHolds } from '../readiness/holds.ts';
@@ -322,6 +323,10 @@ export class Claimer {
     const { partitions } = state;
     const { queue } = this.#subscription;
     const { kind, pieces, count, end, stampUs } = this.#batch;
+    // Read before the write, which makes the jobs leased.
+    const deadlinesUs = queue.hasExpiringJobs
+      ? deadlinesWithin(this.#context, this.#cursor.pid, this.#before + 1, end)
+      : undefined;
     this.#write();
     spendRates(this.#context, this.#subscription, this.#slot, count, this.#command.commitOnDelivery);
     queue.counters.delivered += count;
@@ -337,6 +342,7 @@ export class Claimer {
       attempt,
       isRedriven: kind === 'redriven',
       withLogs: queue.logBytes > 0 ? state.jobs.offsetsWithLogs(this.#cursor, first, end) : null,
+      deadlinesUs,
       pieces,
     };
     this.#response.add(run, count);

@@ -76,6 +76,8 @@ export interface DeliveredRun {
   readonly isRedriven: boolean;
   /** Offsets of the messages that have a log; null = none has. */
   readonly withLogs: ReadonlySet<number> | null;
+  /** By offset, when the jobs that have not started expire. */
+  readonly deadlinesUs: ReadonlyMap<number, number> | undefined;
   readonly pieces: readonly DeliveredPiece[];
 }
 

@@ -56,6 +56,22 @@ export function isOverdue(context: Pick<DecisionContext, 'state' | 'nowUs'>, row
   return expiresUs > 0 && expiresUs <= context.nowUs && progressOf(context, row) === 'unstarted';
 }
 
+/** By offset, the deadlines of the unstarted jobs at [from, to); undefined if there are none. */
+export function deadlinesWithin(
+  context: DecisionContext,
+  pid: number,
+  from: number,
+  to: number,
+): Map<number, number> | undefined {
+  const { options } = context.state.jobs;
+  const deadlines = new Map<number, number>();
+  for (const row of options.within(pid, from, to)) {
+    if (options.expiresUs[row] > 0 && progressOf(context, row) === 'unstarted')
+      deadlines.set(options.offset[row], options.expiresUs[row]);
+  }
+  return deadlines.size > 0 ? deadlines : undefined;
+}
+
 /** The partition's last offset, without the calls that were merged into a job before them. */
 export function lastJobOffset({ partitions, due }: BrokerState, slot: number): number {
   const [pid, last] = [partitions.pid[slot], partitions.nextOffset[slot] - 1];

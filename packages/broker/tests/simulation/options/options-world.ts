@@ -149,6 +149,8 @@ export class OptionsWorld {
     assert.equal(Object(message).id, chosen.head.id, 'a job keeps its ID');
     if (!this.#machine.isSpread)
       assert.equal(chosen.priority, Math.max(...ready.map((each) => each.priority)), 'the highest priority is first');
+    const canExpire = !chosen.head.hasStarted && chosen.head.expiresAt < never;
+    assert.equal('expiresAt' in message, canExpire, 'a job is delivered with its deadline until it has started');
     chosen.head.hasStarted = true;
     this.#running.set(chosen.head, message);
   }
