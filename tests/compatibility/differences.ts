@@ -52,6 +52,11 @@ export const differences: Readonly<Record<string, Readonly<Record<string, Differ
   },
   'packages/python/tests/test_steps.py': {
     test_each_step_that_runs_is_a_span: spanNames,
+    // It polls for exactly three checkpoints, which the log now has only for a moment.
+    test_waits_end_by_the_brokers_clock_and_hold_only_their_lane: {
+      privateDetail: 'The number of checkpoints, which now include the end of each wait',
+      dependsOnTiming: true,
+    },
     test_a_timeout_ends_a_wait_in_a_thread_that_a_step_waits_for: {
       documented: 'waits inside a step and catches the error or uses a Python thread',
     },
