@@ -4,11 +4,10 @@ import { after, before, describe, it } from 'node:test';
 import zlib from 'node:zlib';
 import { brokerMain } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
-import { buildRelease, mainOf } from '../install/release-build.ts';
+import { buildRelease, mainOf, release06 } from '../install/release-build.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
-const release06 = 'cc8aaaff';
 const patienceMs = 90_000;
 const payload = 'compressible '.repeat(10_000);
 

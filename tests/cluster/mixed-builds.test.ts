@@ -7,7 +7,7 @@ import { BrokerClient } from '../e2e/broker-client.ts';
 import { BrokerProcess, brokerMain, soakTest } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 import { variablesOf } from '../fuzz/route-fuzzer.ts';
-import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
+import { buildRelease, latestRelease, mainOf, release07 } from '../install/release-build.ts';
 import { compare } from '../parity/compare.ts';
 import { type Correction, spreadCorrections } from '../parity/corrections.ts';
 import { peerCalls } from '../parity/peer-calls.ts';
@@ -35,17 +35,8 @@ const alsoExpected: readonly Correction[] = [
   { reason: 'They change the cluster', request: /^(POST|DELETE) \S*\/raft\// },
 ];
 
-/** Calls that the release lacks, and those of recovery, membership changes and background work, which the scenario does not reliably cause. */
-const unreached = [
-  'appendLogs',
-  'statuses',
-  'handOver',
-  'inventory',
-  'knownTenants',
-  'noteRefused',
-  'remove',
-  'shareLimits',
-];
+/** The calls of recovery, membership changes and background work, which the scenario does not reliably cause. */
+const unreached = ['handOver', 'inventory', 'knownTenants', 'noteRefused', 'remove', 'shareLimits'];
 
 /**
  * An ephemeral queue's owner asks the leader for its definition. Owners are hashed from addresses, which differ in each run, so the leader
@@ -158,8 +149,6 @@ for (const [name, mains, declare] of [
       return client;
     });
     await pushWhilePlacementsChange(admins, () => isCalled('placements'));
-    for (const broker of brokers) await assertJobOptionsRefused(broker);
-    await assertOptionHeadersRefused(brokers[mains.indexOf(brokerMain)]);
     const uncalled = Object.values(peerCalls)
       .flat()
       .filter((call) => !isCalled(call));
@@ -170,4 +159,32 @@ for (const [name, mains, declare] of [
       [],
     );
   });
+}
+
+for (const [name, index, declare] of [
+  ['release 0.7', 1, test],
+  ['this build', 0, soakTest],
+] as const) {
+  declare(
+    `job options and lists of jobs are refused beside 0.7, while ${name} leads shard 0`,
+    {
+      skip: withoutNats,
+    },
+    async (t) => {
+      const mains = [mainOf(await buildRelease(release07))].toSpliced(index, 0, brokerMain);
+      const cluster = await BrokerCluster.start({ main: mains[0], brokers: 1, shards: 3, env });
+      t.after(() => cluster.dispose());
+      await cluster.addBroker(undefined, undefined, mains[1]);
+      await cluster.arrange([0, 1, 1], admin);
+      const { client } = cluster.brokers[index];
+      const json = { queue: 'spread', options: { spread: true } };
+      const isSpread = async () =>
+        (await client.request('POST', '/api/v1/configure', { json, headers: admin })).status === 200;
+      await until(isSpread, 'the queue is spread');
+      for (const broker of cluster.brokers) await assertJobOptionsRefused(broker);
+      await assertOptionHeadersRefused(cluster.brokers[index]);
+      const counts = await client.request('GET', '/api/v1/resources/queues/spread/jobs/counts', { headers: admin });
+      assert.equal(counts.status, 503);
+    },
+  );
 }

@@ -11,7 +11,9 @@ const { chooseSeed } = await import('../crash/seeded-random.ts');
 const { ackOf } = await import('../e2e/broker-client.ts');
 const { brokerMain, soakTest } = await import('../e2e/broker-process.ts');
 const { eventually } = await import('../e2e/clock.ts');
-const { buildRelease, latestRelease, mainOf, release05, release06 } = await import('../install/release-build.ts');
+const { buildRelease, latestRelease, mainOf, release05, release06, release07 } = await import(
+  '../install/release-build.ts'
+);
 const { BrokerCluster } = await import('./broker-cluster.ts');
 const { ClusterLoad } = await import('./cluster-load.ts');
 const { EphemeralLoad } = await import('./ephemeral-load.ts');
@@ -68,11 +70,7 @@ async function usePeerProtocol({ client, main, operator, url }: BrokerProcess): 
   await eventually(streams, patienceMs, 'the message arrives as an event');
   await send(client, 'POST', '/api/v1/ephemeral/push', { json: { queue: tenant, messages: [{ payload: 'brief' }] } });
   assert.match(await send(client, 'GET', `/api/v1/ephemeral/pop?queue=${tenant}&autoAck=true`), /brief/);
-  if (
-    main === brokerMain ||
-    [latestRelease, release06, release05, 'dfd9ba6b'].some((release) => main.includes(release))
-  )
-    await sendTransactionBatch(client);
+  if (!/1a8a4eaa|63253c20/.test(main)) await sendTransactionBatch(client);
   await send(client, 'POST', '/api/v1/push', { json, headers: { 'x-queen-tenant': tenant } });
   await send(operator, 'POST', '/api/v1/resources/quota', { json: { tenant, maxQueues: 77 } });
   assert.match(await send(operator, 'GET', '/api/v1/resources/tenants'), /"maxQueues":77/);
@@ -258,6 +256,7 @@ async function finishJob({ client }: BrokerProcess, partition: string): Promise<
 async function assertUpgradesFrom(release: string, t: TestContext): Promise<void> {
   const { cluster, brokers, load, upgrade, lead } = await begin(t, release);
   const stream = await beginStream(t, brokers);
+  const hasJobRecords = ![release06, release07].includes(release);
   for (const broker of brokers) await eventually(() => honoursKeys(broker), patienceMs, 'keys are honoured');
   const keys = ['before'];
   assert.equal(await increment(brokers[0], 'before'), 1);
@@ -274,7 +273,8 @@ async function assertUpgradesFrom(release: string, t: TestContext): Promise<void
     await stream.goesOn();
     keys.push(`${shard}-${to}`);
     await finishJob(brokers[0], `${shard}-${to}`);
-    assert.equal((await brokers[0].client.request('GET', `${jobsPath}/jobs/counts`)).status, 503);
+    if (hasJobRecords) await send(brokers[0].client, 'GET', `${jobsPath}/jobs/counts`);
+    else assert.equal((await brokers[0].client.request('GET', `${jobsPath}/jobs/counts`)).status, 503);
     await repeatAll();
   }
   for (const broker of brokers.slice(1)) await upgrade(broker);
@@ -295,12 +295,13 @@ async function assertUpgradesFrom(release: string, t: TestContext): Promise<void
     const status = JSON.parse(
       await send(brokers[0].client, 'GET', `${jobsPath}/partitions/${partition}/messages/t/status`),
     );
-    assert.deepEqual([status.result, 'finishedAt' in status], [partition, partition === 'after']);
+    assert.deepEqual([status.result, 'finishedAt' in status], [partition, hasJobRecords || partition === 'after']);
   }
 }
 
 for (const [release, declare] of [
   [latestRelease, test],
+  [release07, soakTest],
   [release06, soakTest],
 ] as const) {
   declare(`a rolling upgrade from ${release} loses, duplicates and reorders nothing`, { skip: withoutNats }, (t) =>

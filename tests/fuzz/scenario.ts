@@ -12,8 +12,8 @@ export interface Step {
   readonly binds?: Variables;
   /** Status of a request that a single broker always refuses. */
   readonly status?: number;
-  /** The latest release lacks the feature, so comparisons with it skip the step. */
-  readonly isUnreleased?: boolean;
+  /** Release 0.5 lacks the feature, so comparisons with it skip the step. */
+  readonly isAfter05?: boolean;
 }
 
 export function fill(text: string, variables: Variables): string {
@@ -26,7 +26,7 @@ export function bodyOf({ body }: Step, variables: Variables): Buffer | undefined
   return typeof body === 'function' ? body(variables) : Buffer.from(fill(JSON.stringify(body), variables));
 }
 
-const unreleased = { isUnreleased: true };
+const after05 = { isAfter05: true };
 
 /** A target without a leading slash is below /api/v1. */
 function step(line: string, body?: Step['body'], rest: Partial<Step> = {}): Step {
@@ -160,20 +160,16 @@ const messages = [
         },
       ],
     },
-    unreleased,
+    after05,
   ),
   step(
     `POST ${queue}/partitions/p/messages/$id/log?group=r`,
     { entries: [{ name: 'approved', value: true }] },
-    unreleased,
+    after05,
   ),
-  step(
-    `GET ${queue}/partitions/p/messages/$id/log?group=r&from=1&kind=checkpoint,event&waitMs=1`,
-    undefined,
-    unreleased,
-  ),
-  step(`GET ${queue}/partitions/p/messages/$id/log/events?group=r&kind=output`, undefined, unreleased),
-  step('POST messages/status', { entries: [{ queue: '$queue', partition: 'p', id: '$id', group: 'r' }] }, unreleased),
+  step(`GET ${queue}/partitions/p/messages/$id/log?group=r&from=1&kind=checkpoint,event&waitMs=1`, undefined, after05),
+  step(`GET ${queue}/partitions/p/messages/$id/log/events?group=r&kind=output`, undefined, after05),
+  step('POST messages/status', { entries: [{ queue: '$queue', partition: 'p', id: '$id', group: 'r' }] }, after05),
   step('POST ack', { ...ack, consumerGroup: 'r', result: { url: 'é' }, resultTtlSeconds: 60 }),
   ...lease,
   step(`GET ${queue}/partitions/p/messages/$id/status?group=$group&progressAfter=0`),

@@ -19,6 +19,7 @@ const withoutFilters = await buildRelease('63253c20');
 const withoutControls = await buildRelease('1a8a4eaa');
 const withoutKeys = await buildRelease(release05);
 const withoutLogs = await buildRelease(release06);
+const withoutOptions = await buildRelease(release07);
 const latest = await buildRelease(latestRelease);
 const scratch = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 after(() => rm(scratch, { recursive: true, force: true }));
@@ -133,6 +134,8 @@ for (const [name, sdkRoot, brokerRoot, declare = test] of [
   [`the SDK of ${release05} works with this broker`, withoutKeys, checkout, soakTest],
   [`this SDK works with the broker of ${release06}`, checkout, withoutLogs, soakTest],
   [`the SDK of ${release06} works with this broker`, withoutLogs, checkout, soakTest],
+  [`this SDK works with the broker of ${release07}`, checkout, withoutOptions],
+  [`the SDK of ${release07} works with this broker`, withoutOptions, checkout],
   [`this SDK works with the broker of ${latestRelease}`, checkout, latest],
   [`the SDK of ${latestRelease} works with this broker`, latest, checkout],
 ] as const) {
@@ -164,7 +167,7 @@ for (const [name, sdkRoot, brokerRoot, declare = test] of [
 }
 
 test('a worker of release 0.7 runs jobs with options, but with the retries and timeout of their task', async (t) => {
-  const bundle = join(await buildRelease(release07), 'packages/broker/dist/bundle/tasks');
+  const bundle = join(withoutOptions, 'packages/broker/dist/bundle/tasks');
   const load = (name: string) => import(pathToFileURL(join(bundle, name)).href);
   const [tasks, { Worker }] = await Promise.all([load('mod.js'), load('worker.js')]);
   assert.equal(tasks.App.prototype.onEnqueue, undefined, 'it is the old SDK');

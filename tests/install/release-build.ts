@@ -5,12 +5,13 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { checkout, run } from './sandbox.ts';
 
-export const latestRelease = '82522daf';
+export const release08 = '1781b5f4';
 export const release07 = '82522daf';
 export const release06 = 'cc8aaaff';
 export const release05 = 'cf95fe0d';
+export const latestRelease = release08;
 /** The latest first. */
-export const builtReleases = [latestRelease, release06, release05, 'dfd9ba6b', '1a8a4eaa', '63253c20'];
+export const builtReleases = [release08, release07, release06, release05, 'dfd9ba6b', '1a8a4eaa', '63253c20'];
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lanemq-releases');
 

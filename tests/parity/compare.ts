@@ -97,7 +97,6 @@ export async function compare({
   }
 
   for (const step of scenario) {
-    if (step.isUnreleased) continue;
     // The first step decides whether the queue is spread.
     if (variants && step !== scenario[0]) {
       const [released, current] = variables.map((values) => [...invalidRequests(step, values)]);

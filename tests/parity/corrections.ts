@@ -25,26 +25,9 @@ export const spreadCorrections: readonly Correction[] = [
 ];
 
 export const corrections: readonly Correction[] = [
-  { reason: 'The release has no list of workers', request: /^\w+ \/api\/v1\/workers/ },
-  { reason: 'The routes of jobs are new', request: /\/resources\/queues\/\S+\/(jobs|retry)\b/ },
-  {
-    reason: 'A status has the phase, times, worker and errors of its message',
-    request: /\/messages\/(\S+\/)?status/,
-    accepts: /\/(phase|enqueuedAt|startedAt|finishedAt|worker|errors): was absent/,
-  },
-  {
-    reason: 'Every read warns of a parameter that it ignores',
-    request: /\[unknown parameter\]$/,
-    accepts: /^\/headers\/lanemq-warning: was absent, now "the parameter limti /,
-  },
   {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,
-  },
-  {
-    reason: 'A peek has the delay of the next retry',
-    request: /^GET \S+\/peek/,
-    accepts: /\/nextRetryDelayMs: was absent/,
   },
 ];

@@ -94,7 +94,7 @@ async function roundTripsOf(t: TestContext, main: string) {
   const returned = new Map<string, { source: string; object: Json; context: Json }>();
   const requests = new Map<string, { route: string; place: string; request: Request; part: Json; rebuild }>();
   for (const step of [...scenario, ...moreSteps]) {
-    if (step.isUnreleased) continue;
+    if (step.isAfter05) continue;
     const [route, request] = [routeOf(step), validRequest(step, variables)];
     const { status, headers, text } = await send(port, request);
     bind(step, text, variables);

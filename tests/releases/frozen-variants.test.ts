@@ -2,8 +2,8 @@
 import { soakTest } from '../e2e/broker-process.ts';
 import { opensWhole } from './opens-whole.ts';
 
-for (const name of ['942754bc-log', 'dfd9ba6b-tiered', '82522daf-tiered', '82522daf-member']) opensWhole(name, 1);
-for (const name of ['63253c20-backup', '82522daf-backup']) opensWhole(name, 3);
+for (const name of ['942754bc-log', 'dfd9ba6b-tiered', '1781b5f4-tiered', '1781b5f4-member']) opensWhole(name, 1);
+for (const name of ['63253c20-backup', '1781b5f4-backup']) opensWhole(name, 3);
 
 // Each format and each kind of directory above, in the other combinations.
 for (const name of [
@@ -14,6 +14,8 @@ for (const name of [
   'cf95fe0d-tiered',
   'cc8aaaff-member',
   'cc8aaaff-tiered',
+  '82522daf-member',
+  '82522daf-tiered',
 ])
   opensWhole(name, 1, soakTest);
 for (const name of [
@@ -28,6 +30,8 @@ for (const name of [
   'cc8aaaff-shards',
   'cc8aaaff-backup',
   '82522daf-shards',
+  '82522daf-backup',
+  '1781b5f4-shards',
 ]) {
   opensWhole(name, 3, soakTest);
 }

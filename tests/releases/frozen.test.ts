@@ -9,5 +9,6 @@ for (const name of [
   'cf95fe0d-compacted',
   'cc8aaaff-compacted',
   '82522daf-compacted',
+  '1781b5f4-compacted',
 ])
   opensWhole(name, 1);

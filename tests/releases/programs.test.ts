@@ -1,12 +1,13 @@
 /** Applications and scripts written for earlier releases keep working. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { startBroker } from 'lanemq';
 import { LaneClient } from 'lanemq/client';
+import { fixtureHome } from './fixture.ts';
 import { publicSurface } from './public-surface.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -15,9 +16,14 @@ const root = fileURLToPath(new URL('../../../', import.meta.url));
 const unlisted = ['flag serve --encryption-key'];
 
 it('keeps every export, method, command, flag, variable and route of every release', async () => {
-  const frozen = ['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b', 'cf95fe0d', 'cc8aaaff', '82522daf'].flatMap(
-    (release) => readFileSync(`${root}tests/releases/${release}.surface`, 'utf8').trim().split('\n'),
-  );
+  const frozen = readdirSync(fixtureHome)
+    .filter((file) => /^\w+\.surface$/.test(file))
+    .flatMap((file) =>
+      readFileSync(fixtureHome + file, 'utf8')
+        .trim()
+        .split('\n'),
+    );
+  assert.ok(frozen.length > 0);
   const current = new Set([...(await publicSurface(root)), ...unlisted]);
   const missing = frozen.filter((name) => !current.has(name));
   assert.deepEqual(missing, [], `public names are never removed or renamed:\n${missing.join('\n')}`);

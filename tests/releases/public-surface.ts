@@ -33,7 +33,8 @@ function declaredNames(file: string, packages: string): string[] {
 }
 
 async function* exportsOf(directory: string): AsyncGenerator<string> {
-  const { name, exports } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
+  const { name, exports, bin = {} } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
+  yield* Object.keys(bin).map((executable) => `executable ${name} ${executable}`);
   for (const subpath of Object.keys(exports)) {
     const target = exports[subpath].import ?? exports[subpath];
     const file = join(directory, target.default ?? target);

@@ -162,6 +162,73 @@ export class Workload {
     this.writes.push(event('waiting', 'first'), ...pops, event('waiting', 'second'), ...pops);
   }
 
+  /** Jobs with attempts, errors and a large result; jobs with each option; and schedules whose runs have options. */
+  async attemptsAndOptions(tag: string, options: object): Promise<void> {
+    const queue = `jobs-${tag}`;
+    const path = `${api}/resources/queues/${queue}`;
+    const job = (lane: string, transactionId: string, headers: object = {}) => ({
+      queue,
+      partition: `acme:${lane}`,
+      transactionId,
+      payload: { task: 'report', args: transactionId },
+      headers,
+    });
+    const unique = (mode: string) => ({ 'lanemq-unique': 'key', 'lanemq-unique-mode': mode });
+    const debounced = { ...unique('debounce'), 'lanemq-max-wait': String(dayMs) };
+    // Attempts are recorded for the default group only.
+    const popOf = (lane: string) => `${api}/pop/queue/${queue}/partition/acme:${lane}?batch=9`;
+    const attempt = async (lane: string, fields: object): Promise<void> => {
+      const [{ transactionId, partitionId, leaseId }] = (await this.#send(`${popOf(lane)}&wait=true`)).messages;
+      await this.#send(`${api}/ack`, { transactionId, partitionId, leaseId, ...fields });
+    };
+    const settings = { forgetAfterSeconds: 86_400, accountSeparator: ':', leaseTime: 3000, retryLimit: 5 };
+    await this.#configure(queue, { ...settings, encryptionEnabled: tag === 'late', ...options });
+    const jobs = [
+      ...['succeeded', 'retrying', 'failed', 'waiting', 'running'].map((lane) => job(lane, 'job')),
+      job('unique', 'job', unique('finished')),
+      job('unique', 'alias', { ...unique('finished'), 'lanemq-unique-alias': '1', 'lanemq-priority': '3' }),
+      job('started', 'job', unique('started')),
+      job('debounced', 'job', debounced),
+      job('debounced', 'newer', debounced),
+      job('urgent', 'job', { 'lanemq-priority': '9' }),
+      job('expiring', 'job', { 'lanemq-expires-in': String(dayMs) }),
+      job('expired', 'job', { 'lanemq-expires-in': '1' }),
+      job('dated', 'job', { 'lanemq-job-id': String(Date.now()), 'lanemq-retries': '2' }),
+    ];
+    for (const item of jobs) await this.#push([item]);
+    await attempt('succeeded', { status: 'failed', error: 'timed out', delayMs: 0 });
+    await attempt('succeeded', { status: 'completed', result: 'ü'.repeat(40_000) });
+    await attempt('retrying', { status: 'failed', error: 'timed out', delayMs: dayMs });
+    await attempt('failed', { status: 'failed', error: 'timed out', delayMs: 0 });
+    await attempt('failed', { status: 'dlq', error: 'card declined' });
+    await attempt('waiting', { status: 'retry', suspend: true, untilEvents: 1, waitsFor: { event: 'review' } });
+    for (const lane of ['running', 'started']) await this.#send(popOf(lane));
+    const status = (partition: string, id: string) => `${path}/partitions/${partition}/messages/${id}/status`;
+    while ((await this.#send(status('acme:expired', 'job'))).phase !== 'expired') await setTimeout(50);
+
+    const { partition } = job('scheduled', '');
+    const run = { op: 'schedule', queue, partition, payload: 'MQ==', headers: unique('started') };
+    const times = { cron: { cron: '0 8 29 2 *', timeZone: 'Europe/Zurich' }, every: { everyMs: 90 * dayMs } };
+    const operations = Object.entries(times).map(([txn, time]) => ({ ...run, ...time, txn, timerKey: txn }));
+    await this.#send(`${api}/timers`, { operations });
+
+    this.#probeQueue(queue, [...new Set(jobs.map((item) => item.partition))]);
+    this.reads.push(
+      ...jobs.map((item): Probe => [status(item.partition, item.transactionId)]),
+      [status('acme:unique', 'lanemq-unique:key')],
+      [`${path}/jobs/counts`],
+      [`${path}/jobs?account=acme`],
+      [`${api}/timers/${queue}`],
+    );
+    this.writes.push(
+      [`${api}/push`, { items: [job('unique', 'later', unique('finished'))] }],
+      ...['retrying', 'waiting', 'debounced', 'expiring', 'expired'].map((lane): Probe => [popOf(lane)]),
+    );
+    // The shards of a spread queue take turns, whatever the priorities.
+    if (!('spread' in options)) this.writes.push([`${api}/pop/queue/${queue}?batch=1`]);
+    this.newWrites.push([`${api}/push`, { items: [job('started', 'later', unique('started'))] }]);
+  }
+
   /**
    * Requests with plain keys and in sessions. If a key were lost, its request would count or store a second time.
    * @param keepsResponses false if the broker erases responses so soon that a repetition gets 409

@@ -36,6 +36,7 @@ const isSharded = ['shards', 'backoff'].includes(kind);
 const hasAccounts = !['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b'].includes(release);
 const hasIdempotencyKeys = hasAccounts && release !== 'cf95fe0d';
 const hasLogs = hasIdempotencyKeys && release !== 'cc8aaaff';
+const hasAttempts = hasLogs && release !== '82522daf';
 const bucket = kind === 'tiered' ? await S3Mock.start() : undefined;
 const args = [
   ...['--data', data, '--port', String(port), '--segment-bytes', '65536'],
@@ -93,6 +94,7 @@ for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
     await workload.idempotencyKeys(tag, options, bucket === undefined);
   }
   if (hasLogs) await workload.logsAndOutcomes(tag, options);
+  if (hasAttempts) await workload.attemptsAndOptions(tag, options);
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);

@@ -26,7 +26,8 @@ from lanemq import App, Client
 
 FIXTURES = ROOT / "tests/releases"
 # The latest last.
-RELEASES = ["cc8aaaff", "82522daf"]
+RELEASES = ["cc8aaaff", "82522daf", "1781b5f4"]
+RELEASE_07 = RELEASES[1]
 HAS_DJANGO_TASKS = django.VERSION >= (6, 1)
 _PUBLIC = re.compile(r"[^_].*|__(init|call|a?enter|a?exit|a?iter|a?next)__")
 
@@ -116,26 +117,37 @@ def broker_at(time: str, root: Path, data: Path, day: int = 1) -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def frozen_workers(root: Path, url: str, label: str) -> Iterator[None]:
-    """Runs `frozen_steps` in both languages, with the SDKs of a built checkout."""
+def frozen_workers(root: Path, url: str, label: str, has_options: bool) -> Iterator[None]:
+    """Runs `frozen_steps` or `frozen_options` in both languages, with the SDKs of a built checkout."""
+    name = "options" if has_options else "steps"
     env = {"LANEMQ_URL": url, "PYTHONPATH": str(root / "packages/python/src"), "LABEL": label}
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
         Path(folder, "node_modules").mkdir()
         Path(folder, "node_modules/lanemq").symlink_to(root / "packages/broker")
-        for program in PROGRAMS.glob("frozen?steps.*"):
+        for program in PROGRAMS.glob("frozen*"):
             shutil.copy(program, folder)
         for command in (
-            [sys.executable, "-m", "lanemq", "worker", "frozen_steps:app"],
-            ["node", root / "packages/broker/bin/lanemq.js", "worker", "frozen-steps.mjs"],
+            [sys.executable, "-m", "lanemq", "worker", f"frozen_{name}:app"],
+            ["node", root / "packages/broker/bin/lanemq.js", "worker", f"frozen-{name}.mjs"],
         ):
             worker = stack.enter_context(contextlib.closing(Process(command, env, cwd=folder)))
             stack.callback(lambda worker=worker: print(worker.output()))
         yield
 
 
-def write_tasks(root: Path, folder: Path) -> None:
-    """Leaves `data`, with ended and suspended jobs of both languages, and their IDs in `jobs.json`."""
-    with broker_at("12:00", root, folder / "data") as url, frozen_workers(root, url, "first"):
+def start_jobs_with_options(app: App, language: str) -> dict[str, str]:
+    @app.queue(language).declare
+    def start_options() -> dict[str, str]: ...
+
+    ids = start_options.enqueue().result(60)
+    for ref in map(app.job, ids.values()):
+        until(lambda ref=ref: ref.status().phase in ("waiting", "retrying", "delayed"), ref.status)
+    return ids
+
+
+def write_tasks(root: Path, folder: Path, has_options: bool = True) -> None:
+    """Leaves `data`, with ended and suspended jobs of both languages, and JSON files with their IDs."""
+    with broker_at("12:00", root, folder / "data") as url, frozen_workers(root, url, "first", has_options):
         app, jobs = App(url), {}
         for language in ("python", "typescript"):
 
@@ -152,6 +164,8 @@ def write_tasks(root: Path, folder: Path) -> None:
             checkpoints = {each["name"]: each["value"] for each in Client(url).request("GET", log)["entries"]}
             for child in checkpoints["enqueued:all"]["children"]:
                 until(lambda child=child: Client(url).status(*child).state in ("delayed", "completed"))
+        if has_options:
+            (folder / "options.json").write_text(json.dumps({each: start_jobs_with_options(app, each) for each in jobs}))
     (folder / "jobs.json").write_text(json.dumps(jobs))
 
 
@@ -162,7 +176,7 @@ if __name__ == "__main__":
         with tempfile.TemporaryDirectory() as scratch:
             write_tasks(built(sys.argv[2]), Path(scratch))
             with tarfile.open(FIXTURES / f"{sys.argv[2]}-tasks.tar.xz", "x:xz") as archive:
-                for name in ("data", "jobs.json"):
+                for name in ("data", "jobs.json", "options.json"):
                     archive.add(
                         Path(scratch, name), name, filter=lambda each: None if each.name == "data/lock" else each
                     )

@@ -11,6 +11,7 @@ import pytest
 from releases import (
     FIXTURES,
     HAS_DJANGO_TASKS,
+    RELEASE_07,
     RELEASES,
     broker_at,
     built,
@@ -22,7 +23,7 @@ from releases import (
 )
 from servers import ROOT, WorkerProgram, beside, until
 
-from lanemq import App, Client, Job, Push, Worker
+from lanemq import App, Client, Job, Push, Unique, Worker
 from lanemq._values.job_format import JobAddress
 
 
@@ -36,32 +37,76 @@ def test_every_export_argument_and_flag_stays(release):
     assert sorted(set(frozen_lines(f"{release}-python.surface")) - set(surface())) == []
 
 
+def is_named_by_message(message):
+    return (message.get("headers") or {}).get("lanemq-job-id") == "message"
+
+
+def with_message_id(job_id, message_id):
+    return JobAddress.decode(job_id)._replace(key=message_id).encode()
+
+
 @pytest.mark.parametrize("release", RELEASES)
 def test_stored_jobs_run_and_their_ids_find_the_results(release, lanemq):
     jobs = [json.loads(line) for line in frozen_lines(f"{release}.jobs")]
-    lanemq.client.request("POST", "/api/v1/push", {"items": [job["message"] for job in jobs]})
-    assert run_frozen_jobs(*(job["id"] for job in jobs)) == [job["result"] for job in jobs]
+    pushed = lanemq.client.request("POST", "/api/v1/push", {"items": [job["message"] for job in jobs]})
+    # Since 0.8, the ID of a job with a key has its message ID, which this push has chosen anew.
+    ids = [
+        with_message_id(job["id"], row["message_id"]) if is_named_by_message(job["message"]) else job["id"]
+        for job, row in zip(jobs, pushed, strict=True)
+    ]
+    results = json.dumps([job["result"] for job in jobs])
+    for job, job_id in zip(jobs, ids, strict=True):
+        results = results.replace(job["id"], job_id)
+    assert run_frozen_jobs(*ids) == json.loads(results)
 
 
-def test_jobs_are_stored_as_the_latest_release_stores_them(lanemq):
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_jobs_are_stored_as_a_release_stores_them(release, lanemq):
     """Otherwise its workers could not run them, and keys and lanes would not match across a deployment."""
-    jobs = [json.loads(line) for line in frozen_lines(f"{RELEASES[-1]}.jobs")]
+    jobs = [json.loads(line) for line in frozen_lines(f"{release}.jobs")]
     for job, job_id, message in zip(jobs, run_frozen_jobs(), stored_messages(lanemq.client), strict=True):
         if job_id.startswith("django:"):
             # Its key is random.
             message = json.loads(json.dumps(message).replace(message["transactionId"], job["message"]["transactionId"]))
         else:
-            # The ID of a job with a key has its message ID, which a header announces. The release ignores that header.
-            assert JobAddress.decode(job_id)._replace(key=message["transactionId"]).encode() == job["id"]
-            assert message.pop("headers") == {"lanemq-job-id": "message"}
-            assert not job["message"].pop("headers", None)
+            assert with_message_id(job_id, "any") == with_message_id(job["id"], "any")
+            assert is_named_by_message(message)
+            if release == RELEASE_07:
+                # It has no such header, and ignores it.
+                assert not job["message"].pop("headers", None)
+                assert list(message.pop("headers")) == ["lanemq-job-id"]
         assert message == job["message"]
+
+
+def check_jobs_with_options(app, language, ids):
+    queue, refs = app.queue(language), {name: app.job(job_id) for name, job_id in ids.items()}
+
+    @queue.declare
+    def caught() -> list[str]: ...
+
+    assert caught.using(unique=Unique("u")).enqueue().id == ids["caught"]
+    assert [refs[name].send("review", "approved") for name in ("caught", "race")] == [True, True]
+    assert refs["caught"].result(60) == ["it is down", "first", "approved"]
+    assert refs["race"].result(60) == ["fast", "approved"]
+    assert refs["retried"].result(60) == ["primary", 1, 2, "r1"]
+    assert ["it is down" in each.error for each in refs["retried"].status().errors] == [True]
+    assert refs["debounced"].result(60) == "newer"
+    assert until(lambda: refs["expired"].status().outcome) == "expired"
+    assert [(each.id, each.args) for each in queue.schedules(task="report")] == [
+        ("daily", {"text": "cron"}),
+        ("often", {"text": "every"}),
+    ]
+    reports = f"/api/v1/messages?queue=reports-{language}"
+    until(lambda: len(app.client.request("GET", reports)["messages"]) == 2)
 
 
 def finish_tasks(root, folder):
     """Has the workers of a checkout finish what `write_tasks` left, half an hour later."""
-    with broker_at("12:30", ROOT, folder / "data") as url, frozen_workers(root, url, "second"):
+    options = folder / "options.json"
+    with broker_at("12:30", ROOT, folder / "data") as url, frozen_workers(root, url, "second", options.exists()):
         app = App(url)
+        for language, ids in json.loads(options.read_text()).items() if options.exists() else ():
+            check_jobs_with_options(app, language, ids)
         for language, ids in json.loads((folder / "jobs.json").read_text()).items():
             queue = app.queue(language)
             refs = {mode: app.job(job_id) for mode, job_id in ids.items()}
@@ -84,7 +129,7 @@ def finish_tasks(root, folder):
 
             again = start.enqueue().result(60)
             # Release 0.7 names a duplicate by its key.
-            assert again == ids or root != ROOT
+            assert again == ids or root.name == RELEASE_07
             for mode, ref in refs.items():
                 assert app.job(again[mode]).status().enqueued_at == ref.status().enqueued_at is not None
 
@@ -96,13 +141,15 @@ def test_new_workers_finish_the_suspended_jobs_and_cron_jobs_of_a_release(releas
     finish_tasks(ROOT, tmp_path)
 
 
-def test_workers_of_the_latest_release_finish_the_jobs_that_new_ones_suspended(tmp_path):
-    write_tasks(ROOT, tmp_path)
-    finish_tasks(built(RELEASES[-1]), tmp_path)
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_workers_of_a_release_finish_the_jobs_that_new_ones_suspended(release, tmp_path):
+    write_tasks(ROOT, tmp_path, has_options=release != RELEASE_07)
+    finish_tasks(built(release), tmp_path)
 
 
-def test_a_broker_of_the_latest_release_finds_a_job_whose_id_was_made_before_the_push(tmp_path, caplog):
-    with broker_at("12:00", built(RELEASES[-1]), tmp_path / "data") as url:
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_a_broker_of_a_release_finds_a_job_whose_id_was_made_before_the_push(release, tmp_path, caplog):
+    with broker_at("12:00", built(release), tmp_path / "data") as url:
         app, results = App(url), []
         job = app.queue("q").task(name="five")(lambda: 5).using(key="a").prepare()
         ref = app.job(job.ref.id)
@@ -120,9 +167,9 @@ def test_returned_objects_are_accepted_back(lanemq):
     assert client.request("POST", "/api/v1/configure", configured)["options"]["leaseTime"] == 8
 
 
-@pytest.fixture
-def start_released_worker(own, monkeypatch):
-    root = built(RELEASES[-1])
+@pytest.fixture(params=RELEASES[1:])
+def start_released_worker(request, own, monkeypatch):
+    root = built(request.param)
     env = {"PYTHONPATH": str(root / "packages/python/src")}
     find = "import importlib.util; print(importlib.util.find_spec('lanemq').origin)"
     assert subprocess.check_output([sys.executable, "-c", find], env=env, text=True).startswith(str(root))
@@ -135,7 +182,7 @@ def start_released_worker(own, monkeypatch):
     return start
 
 
-def test_a_job_that_a_worker_of_the_latest_release_dead_letters_reaches_on_failure(lanemq, start_released_worker):
+def test_a_job_that_a_worker_of_a_release_dead_letters_reaches_on_failure(lanemq, start_released_worker):
     app, failures = App(), []
 
     @app.queue("jobs").declare
@@ -151,7 +198,7 @@ def test_a_job_that_a_worker_of_the_latest_release_dead_letters_reaches_on_failu
 
 
 @pytest.mark.parametrize("language", ["python", "tasks"])
-def test_a_worker_of_the_latest_release_shares_a_queue_and_hands_over(
+def test_a_worker_of_a_release_shares_a_queue_and_hands_over(
     language, lanemq, start_released_worker, own, tmp_path
 ):
     client, pushes = lanemq.client, {}
@@ -192,8 +239,9 @@ def test_a_worker_of_the_latest_release_shares_a_queue_and_hands_over(
     assert interrupted in new.jobs("end")
 
 
-def test_new_workers_suspend_jobs_on_a_broker_of_the_latest_release_without_a_warning(tmp_path, caplog):
-    with broker_at("12:00", built(RELEASES[-1]), tmp_path / "data") as url:
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_new_workers_suspend_jobs_on_a_broker_of_a_release_without_a_warning(release, tmp_path, caplog):
+    with broker_at("12:00", built(release), tmp_path / "data") as url:
         app = App(url)
 
         @app.queue("jobs").task
