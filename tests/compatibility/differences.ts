@@ -1,80 +1,130 @@
-/** The tests of the latest release that fail on this build, by file and name. */
+/** The tests of earlier releases that do not pass on this build, by release, file and name. */
+import { release07, release08 } from '../install/release-build.ts';
 
-/** A quotation from upgrade.md, or what the test depends on that is not public. */
-type Reason = { readonly documented: string } | { readonly privateDetail: string };
-type Difference = Reason & { readonly dependsOnTiming?: true };
+/** The test must fail with this error, because of the change that the quotation from upgrade.md describes. */
+export interface Difference {
+  readonly documented: string;
+  readonly error: RegExp;
+}
 
-const reservedKey = { documented: 'The key now arrives, instead of being dropped' };
-const largeResult = { documented: 'Results of up to 1 MiB are now stored' };
-const rejectedValue = { documented: "The value stays in the job's log" };
-const spanNames = { documented: 'Selects spans by name' };
-const keyedIds = { documented: 'Expects the same `key` to give the same job ID' };
-const retryLimit = { documented: "Workers of 0.7 raised the queue's `retryLimit`" };
+/** The test is not run, because it depends on this, which is not public. */
+export interface LeftOut {
+  readonly privateDetail: string;
+}
 
-export const differences: Readonly<Record<string, Readonly<Record<string, Difference>>>> = {
+export type Entries = Readonly<Record<string, Difference | LeftOut>>;
+
+const reservedKey = 'The key now arrives, instead of being dropped';
+const largeResult = 'Results of up to 1 MiB are now stored';
+const spanNames = 'Selects spans by name';
+const keyedIds = 'Expects the same `key` to give the same job ID';
+const retryLimit = "Workers of 0.7 raised the queue's `retryLimit`";
+const storedByWorker = { documented: largeResult, error: /At index 1 diff: \('completed', 'x+/ };
+const readByOtherSdk = { documented: largeResult, error: /assert \('JobFailed' in 'x+/ };
+
+const of07: Readonly<Record<string, Entries>> = {
   'tests/tasks/step-faults.test.ts': {
-    'an event from Python loses the names of its unset fields': reservedKey,
-    // It looks for a finished child with `prepare`, which works only within the queue's window of one second.
+    'an event from Python loses the names of its unset fields': {
+      documented: reservedKey,
+      error: /the event go has another type at lanemq-unset/,
+    },
     'a parent learns of children that expired, lost their lease too often or were forgotten': {
-      ...keyedIds,
-      dependsOnTiming: true,
+      privateDetail: 'The key of a child, by which it is found only during the one second that its queue keeps it',
     },
   },
   'tests/tasks/step-hooks.test.ts': {
-    'a value that the schema refuses is not stored, so a fix and a redrive can replace it': rejectedValue,
+    'a value that the schema refuses is not stored, so a fix and a redrive can replace it': {
+      documented: "The value stays in the job's log",
+      error: /\[\{"position":0,"kind":"checkpoint","name":"rejected:ask".*"score":"high"/,
+    },
   },
   'tests/tasks/tasks.test.ts': {
-    'an unusable result completes the job, and makes result() throw': largeResult,
-    "Python's lists of unset fields reach no schema": reservedKey,
-    'a worker applies declarations, resets no other option, and cron fires once for two workers': retryLimit,
+    'an unusable result completes the job, and makes result() throw': {
+      documented: largeResult,
+      error: /Missing expected rejection.*expected: \/its result was not stored\//s,
+    },
+    "Python's lists of unset fields reach no schema": { documented: reservedKey, error: /^\+ +'lanemq-unset': \[/m },
+    'a worker applies declarations, resets no other option, and cron fires once for two workers': {
+      documented: retryLimit,
+      error: /^\+ +retryLimit: 3,\n- +retryLimit: 30,/m,
+    },
   },
   'tests/client/narrowing.test.ts': {
-    'sends or refuses every narrowing option': { privateDetail: "The broker's route table, which now has `phase`" },
+    'sends or refuses every narrowing option': { privateDetail: "The broker's route table" },
   },
+  // Both look for the span named `ack`, and find none.
   'tests/client/tracing.test.ts': {
-    'the span of a handler that throws has its error': spanNames,
-    'send, receive and ack of one message have the conventional attributes': spanNames,
+    'the span of a handler that throws has its error': {
+      documented: spanNames,
+      error: /of undefined \(reading 'links'\)\s+at linksOf/,
+    },
+    'send, receive and ack of one message have the conventional attributes': {
+      documented: spanNames,
+      error: /of undefined \(reading 'kind'\)\s+at \S+ \(\S+tracing\.test\.js/,
+    },
   },
   'packages/python/tests/test_django.py': {
     'test_ordinary_tests_of_pytest_django_work_with_the_outbox[postgresql]': {
       documented: 'Settings of the accounts `lanemq-priority…` apply only to older jobs',
+      error: /FAILED \S+::test_a_worker_keeps_the_priority_that_an_operator_has_set.*= 1 failed, /s,
     },
   },
   'packages/python/tests/test_operations.py': {
-    test_a_thread_that_a_task_left_behind_does_not_keep_the_process: {
-      privateDetail: 'Its worker imports lanemq._consumer',
+    test_a_thread_that_a_task_left_behind_does_not_keep_the_process: { privateDetail: 'The module lanemq._consumer' },
+  },
+  'packages/python/tests/test_releases.py': {
+    test_jobs_are_stored_as_the_latest_release_stores_them: {
+      documented: keyedIds,
+      error: /assert job_id == job\["id"\]/,
     },
   },
-  'packages/python/tests/test_releases.py': { test_jobs_are_stored_as_the_latest_release_stores_them: keyedIds },
   'packages/python/tests/test_scenarios.py': {
-    'test_an_unusable_result_neither_repeats_the_job_nor_ends_the_worker[python]': largeResult,
-    'test_an_unusable_result_neither_repeats_the_job_nor_ends_the_worker[tasks]': largeResult,
+    'test_an_unusable_result_neither_repeats_the_job_nor_ends_the_worker[python]': storedByWorker,
+    'test_an_unusable_result_neither_repeats_the_job_nor_ends_the_worker[tasks]': storedByWorker,
   },
   'packages/python/tests/test_steps.py': {
-    test_each_step_that_runs_is_a_span: spanNames,
-    // It polls for exactly three checkpoints, which the log now has only for a moment.
+    test_each_step_that_runs_is_a_span: { documented: spanNames, error: /runs\[0\]\.context\.span_id.*IndexError/s },
     test_waits_end_by_the_brokers_clock_and_hold_only_their_lane: {
-      privateDetail: 'The number of checkpoints, which now include the end of each wait',
-      dependsOnTiming: true,
+      privateDetail: 'The number of checkpoints in a log',
     },
     test_a_timeout_ends_a_wait_in_a_thread_that_a_step_waits_for: {
       documented: 'waits inside a step and catches the error or uses a Python thread',
+      error: /assert 'TimeoutError' in .*DeadLetter: the wait \S+ is inside the step/,
     },
   },
   'packages/python/tests/test_tasks.py': {
-    test_an_unusable_result_does_not_look_like_none: largeResult,
-    test_a_worker_raises_the_limits_that_its_tasks_need_unless_an_operator_has_lowered_them: retryLimit,
+    test_an_unusable_result_does_not_look_like_none: {
+      documented: largeResult,
+      error: /match="result was not stored".*DID NOT RAISE/s,
+    },
+    test_a_worker_raises_the_limits_that_its_tasks_need_unless_an_operator_has_lowered_them: {
+      documented: retryLimit,
+      error: /assert \(3, 7200\) == \(30, 7200\)/,
+    },
   },
   'packages/python/tests/test_transport.py': {
     test_a_health_port_on_all_addresses_accepts_ipv4_and_ipv6: { privateDetail: 'Worker._health_server' },
   },
   'packages/python/tests/test_typescript_tasks.py': {
-    test_both_give_a_job_the_same_id: keyedIds,
-    'test_each_follows_the_jobs_of_the_other[python]': largeResult,
-    'test_each_follows_the_jobs_of_the_other[tasks]': largeResult,
+    // Both IDs start with ["jobs","_:work:acme","work:acme@lanemq:, and end with different times.
+    test_both_give_a_job_the_same_id: {
+      documented: keyedIds,
+      error: /At index 0 diff: (\['WyJqb2JzIiwiXzp3b3JrOmFjbWUiLCJ3b3JrOmFjbWVAbGFuZW1x)\w+', None\] != \1/,
+    },
+    'test_each_follows_the_jobs_of_the_other[python]': readByOtherSdk,
+    'test_each_follows_the_jobs_of_the_other[tasks]': readByOtherSdk,
   },
   'packages/python/tests/test_values.py': {
     test_a_value_arrives_as_it_was_sent_or_the_call_raises: { privateDetail: 'Signature.decode_arguments' },
-    test_bytes_that_would_change_are_refused_with_the_cure: { documented: 'use values that 0.7 refused' },
+    test_bytes_that_would_change_are_refused_with_the_cure: {
+      documented: 'use values that 0.7 refused',
+      error: /match="val_json_bytes".*DID NOT RAISE/s,
+    },
   },
+};
+
+/** The tests of each of these releases are run. */
+export const differences: Readonly<Record<string, Readonly<Record<string, Entries>>>> = {
+  [release08]: {},
+  [release07]: of07,
 };

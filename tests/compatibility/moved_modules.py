@@ -1,4 +1,4 @@
-"""A pytest plugin that gives private modules the names that they had in the latest release.
+"""A pytest plugin that gives private modules the names that they had in release 0.7.
 
 Many of its tests of the public API import one, mostly to shorten an interval.
 """

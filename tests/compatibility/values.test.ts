@@ -1,4 +1,4 @@
-/** A generated value that the latest release accepts arrives unchanged when this build writes it, reads it, or both. */
+/** A generated value that a release accepts arrives unchanged when this build writes it, reads it, or both. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -12,13 +12,18 @@ import { Worker } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
 import { BrokerProcess, sized } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
-import { buildRelease, latestRelease } from '../install/release-build.ts';
+import { buildRelease, release07 } from '../install/release-build.ts';
+import { releases } from './release-tests.ts';
 
 const current = { App, Worker };
 type Sdk = typeof current;
-const bundle = join(await buildRelease(latestRelease), 'packages/broker/dist/bundle/tasks');
-const load = (name: string) => import(pathToFileURL(join(bundle, name)).href);
-const released: Sdk = { ...(await load('mod.js')), ...(await load('worker.js')) };
+
+async function sdkOf(release: string): Promise<Sdk> {
+  const bundle = release === release07 ? 'packages/broker/dist/bundle/tasks' : 'packages/tasks/dist/bundle';
+  const root = await buildRelease(release);
+  const load = (name: string) => import(pathToFileURL(join(root, bundle, name)).href);
+  return { ...(await load('mod.js')), ...(await load('worker.js')) };
+}
 
 const broker = await BrokerProcess.start();
 after(() => broker.dispose());
@@ -135,8 +140,12 @@ async function copiesOf(
   }
 }
 
-for (const [name, schema] of Object.entries({ 'no schema': undefined, 'typed()': typed(), 'a validator': v.any() })) {
-  test(`values with ${name} convert as in the latest release`, async () => {
+const schemas = Object.entries({ 'no schema': undefined, 'typed()': typed(), 'a validator': v.any() });
+
+for (const [release, name, schema] of releases.flatMap((each) => schemas.map((row) => [each, ...row] as const))) {
+  test(`values with ${name} convert as in ${release}`, async () => {
+    const released = await sdkOf(release);
+    const comparable = release === release07 ? withPlainBuffers : (value: unknown) => value;
     const values = fc.sample(anyValue, sized(50, 300));
     const expected = await copiesOf(values, schema, released, released);
     for (const place of places)
@@ -153,7 +162,7 @@ for (const [name, schema] of Object.entries({ 'no schema': undefined, 'typed()':
       const actual = await copiesOf(values, schema, writer, reader);
       for (const [n, value] of values.entries()) {
         for (const place of places.filter((place) => place in expected[n])) {
-          const [old, now] = [expected[n][place], withPlainBuffers(actual[n][place])];
+          const [old, now] = [expected[n][place], comparable(actual[n][place])];
           assert.deepEqual(now, old, inspect({ direction, place, value, old, now }, { depth: null }));
         }
       }
