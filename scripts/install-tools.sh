@@ -8,6 +8,8 @@ set -euo pipefail
 tools="$(realpath -m "${1:-/opt/lanemq-tools}")"
 umask 022
 mkdir -p "$tools"
+# Ordinary runs use the first, and the soak all that the Python SDK supports.
+pythons=(3.13 3.11 3.12 3.14 3.15)
 
 # step NAME COMMAND ARGUMENT...: calls the command with a new directory and the arguments, unless that has already succeeded.
 step() {
@@ -46,8 +48,7 @@ from_debian() {
 
 from_conda() {
   for version in 20 22 24 26; do step "node$version" conda_create "nodejs=$version"; done
-  # The oldest and the newest that the Python SDK supports.
-  for version in 3.11 3.15; do step "python$version" conda_create "python=$version"; done
+  for version in "${pythons[@]}"; do step "python$version" conda_create "python=$version"; done
   step conda conda_create actionlint=1 docker-compose etcd=3 go-yq=4 kubernetes-server=1.34 kustomize=5 seaweedfs=4.18
   step postgres conda_create postgresql=17
   step redis conda_create redis-server
@@ -67,6 +68,6 @@ for pid in "${pids[@]}"; do wait "$pid" || status=1; done
 # PostgreSQL and Redis come last, so that the programs of their dependencies do not hide those of the system.
 cat >"$tools/env" <<END
 export PATH="$tools/conda/bin:$tools/go:$tools/debian/usr/sbin:$tools/debian/usr/bin:\$PATH:$tools/postgres/bin:$tools/redis/bin"
-export LANEMQ_PYTHONS="$tools/python3.11/bin/python $tools/python3.15/bin/python"
+export LANEMQ_PYTHONS="$(for version in "${pythons[@]}"; do echo "$tools/python$version/bin/python"; done | paste -sd ' ')"
 END
 exit "$status"

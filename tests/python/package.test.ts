@@ -1,5 +1,5 @@
 /**
- * Installs the Python SDK for the last interpreter in LANEMQ_PYTHONS (default: python3), or in the soak for each, and runs
+ * Installs the Python SDK for the first interpreter in LANEMQ_PYTHONS (default: python3), or in the soak for each, and runs
  * its checks. Needs PyPI.
  */
 import assert from 'node:assert/strict';
@@ -16,7 +16,7 @@ import { installSdk, interpreters, type Python, sdk } from './virtual-environmen
 
 const skip = withoutNats || withoutPostgres(['postgres']) || without('openssl');
 
-for (const interpreter of slow ? interpreters : interpreters.slice(-1)) {
+for (const interpreter of slow ? interpreters : interpreters.slice(0, 1)) {
   describe(`the Python SDK on ${await run(checkout, [interpreter, '--version'])}`, () => {
     let home: string;
     let python: Python;
@@ -27,8 +27,7 @@ for (const interpreter of slow ? interpreters : interpreters.slice(-1)) {
     });
     after(() => rm(home, { recursive: true, force: true }));
 
-    // The newest has the dependencies with the most types.
-    if (interpreter === interpreters.at(-1)) {
+    if (interpreter === interpreters[0]) {
       it('passes the linter, as does all other Python', async () => {
         await python(checkout, 'ruff', 'check', '--no-cache');
         await python(checkout, 'ruff', 'format', '--no-cache', '--check');
