@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type BufferOptions, LaneClient, type LaneError, type PushedItem } from '@lanemq/client';
 import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
 import { answer, type Script, ScriptedServer } from './scripted-server.ts';
 
 interface Body {
@@ -57,7 +58,7 @@ test('buffered pushes are sent when a request is full or the time has passed, an
     assert.deepEqual(await queue.pushMany(entries([1, 2])), { buffered: true, count: 2 });
     assert.deepEqual(store.payloads, []);
     assert.equal(client.getBufferStats().totalBufferedMessages, 2);
-    while (client.getBufferStats().flushesPerformed === 0) await new Promise((resolve) => setTimeout(resolve, 10));
+    await until(async () => client.getBufferStats().flushesPerformed > 0, 'the buffer is flushed');
     assert.deepEqual(store.payloads, [1, 2]);
     await queue.pushMany(entries(oneTwoThree(25)));
     await queue.flushBuffer();

@@ -3,13 +3,14 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { LaneClient, type LaneError, type Message } from '@lanemq/client';
 import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
 
 let broker: BrokerProcess;
 let client: LaneClient;
 let queueCount = 0;
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient({ url: broker.url });
 });
 
@@ -274,7 +275,7 @@ test('dead letters are counted, replayed, redriven and purged', async () => {
   await assert.rejects(dlq.replay(messages[0].id), { status: 404 });
   assert.equal(await dlq.countRedrive({ error: 'torn' }), 2);
   const { id } = await dlq.redrive({ max: 1 });
-  while ((await client.admin.getRedrive(id)).state === 'running') await new Promise(setImmediate);
+  await until(async () => (await client.admin.getRedrive(id)).state !== 'running', 'the redrive has ended');
   assert.equal((await client.admin.getRedrive(id)).moved, 1);
   assert.equal(await dlq.purge(), 1);
   assert.equal((await dlq.get()).total, 0);

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { BrokerProcess } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { KeyCaller, keyNames, type TimedKeyCall } from './key-caller.ts';
 import { type KeyAnswer, type KeyCall, keyModel } from './key-model.ts';
 import { findViolation } from './linearizability.ts';
@@ -90,7 +90,8 @@ async function killUnder(broker: BrokerProcess, callers: readonly KeyCaller[], r
     }),
   );
   const callsMade = async (count: number): Promise<void> => {
-    while (callers.reduce((sum, { calls }) => sum + calls, 0) < count) await passed(20);
+    const isEnough = async () => callers.reduce((sum, { calls }) => sum + calls, 0) >= count;
+    await eventually(isEnough, 300_000, `${count} calls are made`);
   };
   try {
     for (let kill = 0; kill < kills; kill++) {

@@ -10,7 +10,7 @@ import { it } from 'node:test';
 import type { TimerAgenda, TimerResult } from '@lanemq/protocol';
 import type { BrokerClient } from '../e2e/broker-client.ts';
 import { sized } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from './seeded-random.ts';
 import { serving } from './serving.ts';
 
@@ -106,7 +106,7 @@ it('a timer fires once, and not after its cancellation, whatever is killed', { t
       }
       isEnding = true;
       await Promise.all(working);
-      while ((await pendingTimers(client)) > 0) await passed(50);
+      await eventually(async () => (await pendingTimers(client)) === 0, 300_000, 'all timers have fired');
 
       const counts = new Map<string, number>();
       for (;;) {

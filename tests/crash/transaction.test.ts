@@ -11,7 +11,7 @@ import { it } from 'node:test';
 import type { TransactionDone, TransactionRolledBack } from '@lanemq/protocol';
 import { type Answer, ackOf, type BrokerClient, type Message } from '../e2e/broker-client.ts';
 import { sized } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from './seeded-random.ts';
 import { serving } from './serving.ts';
 
@@ -98,7 +98,7 @@ it('a transaction that a kill interrupts is done as a whole or not at all', { ti
         await broker.kill();
         await broker.launch();
       }
-      while ((await left()) > 0) await passed(100);
+      await eventually(async () => (await left()) === 0, 300_000, 'nothing is left');
       isOver = true;
       await workers;
       assert.deepEqual(refusals, []);

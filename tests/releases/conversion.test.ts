@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
 import { soakTest } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
 import { buildRelease, mainOf } from '../install/release-build.ts';
 import { assertResponses, keyEnvironment, openFixture } from './fixture.ts';
 
@@ -49,7 +50,7 @@ for (const [name, shards] of [
         await broker.kill();
       }
       const broker = await serve(args);
-      while (packsOf(folder).versions.includes(1)) await sleep(20);
+      await until(async () => !packsOf(folder).versions.includes(1), 'all packs are converted');
       assert.ok(packsOf(folder).versions.includes(2));
       await assertResponses(broker.url, [...reads, ...writes]);
       await broker.kill();

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, beforeEach, describe, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import * as Bull from 'bullmq';
 import { App, DeadLetter, type Job, RetryLater } from 'lanemq/tasks';
 import { startTestBroker } from 'lanemq/tasks/testing';
 import { RedisServer } from '../../benchmarks/support/redis-server.ts';
 import { without } from '../deploy/programs.ts';
 import { repositoryRoot } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
 
 const hourMs = 3_600_000;
 const app = new App({ logger: null });
@@ -66,7 +66,7 @@ describe('BullMQ and LaneMQ', { skip: without('redis-server') }, () => {
     };
     const worker = new Bull.Worker(bull.name, run, options());
     await worker.waitUntilReady();
-    while (await bull.getJobCountByTypes('waiting', 'prioritized', 'active')) await sleep(5);
+    await until(async () => !(await bull.getJobCountByTypes('waiting', 'prioritized', 'active')), 'BullMQ is idle');
     await worker.close();
     await broker.drain();
   }

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { App, type EnqueueOptions, type Job, Retry, RetryLater, typed } from 'lanemq/tasks';
 import { startTestBroker } from 'lanemq/tasks/testing';
 import { Worker } from 'lanemq/tasks/worker';
+import { until } from '../e2e/clock.ts';
 
 const app = new App({ logger: null });
 const queue = app.queue('docs');
@@ -139,7 +140,7 @@ test("Retry sets the delay, and retriesLeft follows the queue's limit", async (t
   const worker = new Worker(app);
   t.after(() => worker.stop());
   await worker.start();
-  while ((await ref.status()).phase !== 'retrying') await sleep(10);
+  await until(async () => (await ref.status()).phase === 'retrying', 'the job waits for its retry');
   const { lastError, nextDeliveryAt } = await app.client
     .queue('docs')
     .partition(ref.address.partition)

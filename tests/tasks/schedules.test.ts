@@ -1,12 +1,12 @@
 /** Schedules, and cron jobs that the code no longer has. */
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { App, typed } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
 
-const broker = await BrokerProcess.start({ args: ['--shards', '2'] });
+const broker = await BrokerProcess.pooled({ args: ['--shards', '2'] });
 const app = new App({ url: broker.url, logger: null });
 after(() => app.close().then(() => broker.dispose()));
 
@@ -58,7 +58,7 @@ describe('schedules', { concurrency: true }, () => {
     await app.client.queue('ticks').configure({ accountSeparator: ':' });
     await tick.schedule('one', undefined, { every: '1s', account: 'one' });
     await tick.schedule('each', undefined, { every: '1s', account: 'each', coalesce: false });
-    while ((await queue.counts({ account: 'each' })).queued < 3) await sleep(100);
+    await until(async () => (await queue.counts({ account: 'each' })).queued >= 3, 'three runs wait');
     assert.equal((await queue.counts({ account: 'one' })).queued, 1);
   });
 
@@ -82,7 +82,8 @@ describe('schedules', { concurrency: true }, () => {
     // The first may come before that worker has read the timers.
     for (let round = 0; round < 2; round++) await (await start('send', 'declared-again')).stop();
     const count = (text: string): number => warnings.filter((each) => each.includes(text)).length;
-    while (count('was stopped') === 0 || count('no worker has the cron job of-other-app') < 2) await sleep(100);
+    await until(async () => count('was stopped') > 0, 'a cron job is stopped');
+    await until(async () => count('no worker has the cron job of-other-app') >= 2, 'the other is only reported');
     const left = await Promise.all(
       ['main', 'removed-queue'].map((name) => all(app.client.timers.list(app.client.queue(name)))),
     );
