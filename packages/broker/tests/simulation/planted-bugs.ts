@@ -307,7 +307,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that now and then wakes nobody when a partition is ready': {
-    seeds: [2, 5],
+    seeds: [10, 2, 5],
     concerns: ({ features }) => features.longPolls,
     plants: [
       replaced(Waiters.prototype, 'rowReady', (original) => {
@@ -320,7 +320,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that forgets how many leases of a message were lost': {
-    seeds: [19, 356, 178, 150, 11],
+    seeds: [11, 19, 356, 178, 150],
     plants: [
       withCursors((_state, record) => {
         record.lostCount = 0;
