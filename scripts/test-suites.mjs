@@ -1,95 +1,136 @@
 /** Which test files each suite runs. Files are named by the start of their source path. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 
 /** @typedef {{ file: string, shards?: string, node?: string }} Job */
 
-/** Files that need more than Node (NATS, Chromium, Python, OpenSSL, a registry) or take long. All others are quick. */
+/**
+ * Files that need more than Node (NATS, Chromium, Python, OpenSSL, a registry), take long, or try further cases of a feature
+ * that a quick file tests from end to end. All others are quick.
+ */
 const extended = [
   'tests/cluster/',
-  'tests/connectors/',
-  'tests/deploy/',
-  'tests/install/',
-  'tests/dashboard/',
   'tests/conformance/',
+  'tests/connectors/',
   'tests/crash/',
+  'tests/dashboard/',
+  'tests/deploy/',
   'tests/hostile/',
+  'tests/install/',
   'tests/manual/',
   'tests/network/',
   'tests/python/',
-  'tests/tier/',
   'tests/runtimes/',
-  'tests/tasks/command',
-  'tests/tasks/from-bullmq',
-  'tests/tasks/outbox',
-  'tests/tasks/step-faults',
-  'tests/parity/single-broker',
-  'tests/parity/delivery',
-  'tests/parity/snapshots',
-  'tests/parity/round-trips',
-  'tests/parity/sdk-round-trips',
+  'tests/tier/',
+  'tests/benchmarks/application',
+  'tests/client/argument-types',
+  'tests/client/builder-settings',
+  'tests/client/console',
+  'tests/client/documented-',
+  'tests/client/filter-names',
+  'tests/client/full-account',
+  'tests/client/late-copies',
+  'tests/client/many-lanes',
+  'tests/client/merged-equals-sequential',
+  'tests/client/narrowing',
+  'tests/client/outage',
+  'tests/client/pipeline',
+  'tests/client/processes',
+  'tests/client/queue-v1',
+  'tests/client/results',
+  'tests/client/retried-push',
+  'tests/client/retry-later',
+  'tests/client/scope',
+  'tests/client/shared-pushes',
+  'tests/client/stopping',
+  'tests/client/type',
+  'tests/e2e/behaviours',
   'tests/e2e/browser',
+  'tests/e2e/command-line-',
+  'tests/e2e/contract-limits',
+  'tests/e2e/deletion-preview',
+  'tests/e2e/embedded-host',
   'tests/e2e/foreign-pages',
+  'tests/e2e/grants-routes',
   'tests/e2e/grants-visibility',
   'tests/e2e/idempotency-',
   'tests/e2e/listening-threads',
   'tests/e2e/live-page',
+  'tests/e2e/message-logs',
   'tests/e2e/narrowing',
+  'tests/e2e/public-paths',
   'tests/e2e/queen-mode',
+  'tests/e2e/read-filters',
+  'tests/e2e/recreated-',
+  'tests/e2e/restored-positions',
+  'tests/e2e/retry-limit',
   'tests/e2e/scenarios-',
   'tests/e2e/shards',
   'tests/e2e/spread-',
+  'tests/e2e/stream-concurrency',
   'tests/e2e/tls',
-  'tests/client/late-copies',
-  'tests/client/documented-examples',
-  'tests/client/retried-push',
-  'tests/client/processes',
-  'tests/client/type',
-  'tests/e2e/command-line-flags',
-  'tests/e2e/command-line-values',
-  'tests/e2e/embedded-host',
+  'tests/e2e/tokens',
+  'tests/e2e/webhooks-example',
+  'tests/examples',
   'tests/fuzz/mutated-requests',
+  'tests/parity/delivery',
+  'tests/parity/round-trips',
+  'tests/parity/sdk-round-trips',
+  'tests/parity/single-broker',
+  'tests/parity/snapshots',
   'tests/releases/conversion',
   'tests/releases/encryption-key',
   'tests/releases/frozen-variants',
   'tests/releases/migration',
-  'packages/broker/tests/storage/backup/repair',
-  'packages/broker/tests/storage/backup/verify',
-  'packages/broker/tests/runtime/upkeep/rewriter',
+  'tests/releases/repair',
+  'tests/tasks/command',
+  'tests/tasks/from-bullmq',
+  'tests/tasks/late-start',
+  'tests/tasks/outbox',
+  'tests/tasks/step-decisions',
+  'tests/tasks/step-faults',
+  'tests/tasks/step-hooks',
+  'tests/tasks/task-stats',
+  'tests/tasks/worker',
   'packages/broker/tests/app/routes',
   'packages/broker/tests/http/access/tenancy',
-  'packages/broker/tests/runtime/upkeep/housekeeping',
+  'packages/broker/tests/runtime/long-partition',
   'packages/broker/tests/runtime/loop/walk',
   'packages/broker/tests/runtime/stalls',
   'packages/broker/tests/runtime/tenants/shared-tables',
-  'packages/broker/tests/runtime/long-partition',
   'packages/broker/tests/runtime/tier/object-sweep',
   'packages/broker/tests/runtime/tier/ownership',
-  'packages/broker/tests/simulation/tier/tier-worlds',
-  'packages/broker/tests/simulation/twins',
+  'packages/broker/tests/runtime/upkeep/housekeeping',
+  'packages/broker/tests/runtime/upkeep/rewriter',
+  'packages/broker/tests/simulation/cluster/cluster-bugs',
+  'packages/broker/tests/simulation/holds/holds',
   'packages/broker/tests/simulation/links/links.',
-  'packages/broker/tests/simulation/partitions/partitions.',
+  'packages/broker/tests/simulation/network/',
+  'packages/broker/tests/simulation/options/options-worlds',
   'packages/broker/tests/simulation/partitions/clean-up',
   'packages/broker/tests/simulation/partitions/jobs-worlds',
   'packages/broker/tests/simulation/partitions/logs',
-  'packages/broker/tests/simulation/records/records-worlds',
-  'packages/broker/tests/simulation/options/options-worlds',
+  'packages/broker/tests/simulation/partitions/partitions.',
   'packages/broker/tests/simulation/planted-bugs',
-  'packages/broker/tests/simulation/cluster/cluster-bugs',
-  'packages/broker/tests/simulation/network/',
-  'packages/broker/tests/simulation/holds/holds',
-  'packages/broker/tests/simulation/shards/shards-bugs',
+  'packages/broker/tests/simulation/records/records-worlds',
   'packages/broker/tests/simulation/shards/placements',
+  'packages/broker/tests/simulation/shards/shards-bugs',
+  'packages/broker/tests/simulation/tier/tier-worlds',
+  'packages/broker/tests/simulation/twins',
+  'packages/broker/tests/storage/backup/repair',
+  'packages/broker/tests/storage/backup/verify',
 ];
 
 /** Exceptions to `extended`. */
-const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
+const alwaysQuick = ['tests/crash/auditor'];
 
 /** Files that repeat the assertions of another with other settings, older data or planted bugs. */
 const soakOnly = [
   'tests/cluster/mixed-heartbeats',
   'tests/cluster/faults-on-shards',
   'tests/cluster/transaction-batches',
-  'tests/compatibility/',
+  'tests/compatibility/python',
+  'tests/compatibility/typescript',
+  'tests/compatibility/values',
   'tests/crash/spread-state',
   'tests/e2e/contract-on-shards',
   'tests/e2e/tenants-on-shards',
@@ -170,6 +211,7 @@ const longest = [
   'tests/crash/',
   'tests/e2e/shards',
   'tests/examples',
+  'tests/tasks/',
   'packages/broker/tests/storage/backup/',
   simulation,
 ];
@@ -286,11 +328,7 @@ export function jobsOf(suite, { shards, nodes = [] } = {}) {
       .filter((file) => matches(file, onEveryNode) && !(node === process.execPath && chosen.includes(file)))
       .map((file) => ({ file, node })),
   );
-  // The repeated files mostly wait, so they are spread among the others.
-  return [chosen.map((file) => ({ file })), repeated]
-    .flatMap((jobs) => jobs.map((job, index) => ({ job, position: index / jobs.length })))
-    .sort((a, b) => a.position - b.position)
-    .map(({ job }) => job);
+  return [...chosen.map((file) => ({ file })), ...repeated];
 }
 
 /** @type {(part: string) => Job[]} */
@@ -300,3 +338,49 @@ export function soakJobsOf(part) {
   if (part === 'shards') return jobsOf('all', { shards: '3' }).filter(({ file }) => matches(file, alsoOnShards));
   return jobsOf('all').filter(({ file }) => names.find((name) => matches(file, soakParts[name])) === part);
 }
+
+/** @type {(file: string) => string} */
+export const compiled = (file) => file.replace('tests/', 'dist/tests/').replace(/\.ts$/, '.js');
+
+/** Directories whose files share processes, and how many files a process gets at most. */
+const batchSizes = {
+  [simulation]: 10,
+  'packages/broker/tests/': 50,
+  'tests/e2e/': 15,
+  'tests/client/': 20,
+  'tests/tasks/': 5,
+  'tests/releases/': 10,
+};
+
+/** A top-level statement that changes a global or the environment, or the registration of a global tracer. */
+const changesProcess = /^(globalThis\.|process\.env\[|Object\.assign\(process\.env)|\.register\(\)/m;
+
+/**
+ * Groups the jobs that can share a process. The same jobs always give the same batches, so a failure can be repeated.
+ * @type {(jobs: Job[]) => Job[][]}
+ */
+export function batchesOf(jobs) {
+  /** @type {Map<unknown, { size: number, jobs: Job[] }>} */
+  const kinds = new Map();
+  for (const job of jobs) {
+    const source = readFileSync(new URL(`../${job.file}`, import.meta.url), 'utf8');
+    const directory = Object.keys(batchSizes).find((prefix) => job.file.startsWith(prefix));
+    // Importing documented-responses.ts turns its check on for the whole process.
+    const traits = [directory, job.node, isSimulated(job), source.includes('documented-responses')];
+    const kind = directory === undefined || changesProcess.test(source) ? job : traits.join();
+    if (!kinds.has(kind)) kinds.set(kind, { size: batchSizes[directory] ?? 1, jobs: [] });
+    kinds.get(kind).jobs.push(job);
+  }
+  const batches = [...kinds.values()].flatMap(({ size, jobs }) => {
+    const length = Math.ceil(jobs.length / size);
+    return Array.from({ length }, (_, batch) => jobs.filter((_, index) => index % length === batch));
+  });
+  const isLong = (batch) => Number(matches(batch[0].file, longest));
+  return batches.sort((a, b) => isLong(b) - isLong(a) || b.length - a.length);
+}
+
+/**
+ * How long a file may go without a test that starts or ends, before it is taken to hang.
+ * @type {(job: Job, isSoak: boolean) => number}
+ */
+export const timeoutSecondsOf = ({ file }, isSoak) => 60 * (isSoak ? 70 : matches(file, ['tests/python/']) ? 30 : 5);

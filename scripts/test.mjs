@@ -1,22 +1,23 @@
 /**
- * Runs compiled test files, each in its own process, and ends with one line of totals.
+ * Runs compiled test files, a batch of them in each process, and ends with one line of totals.
  *
  *   node scripts/test.mjs [--suite quick|extended|full] [--soak PART] [--only SUBSTRING]... [--changed COMMIT]
- *                         [--shards N] [--node EXECUTABLE]... [--concurrency N] [--verbose] [--again]
+ *                         [--shards N] [--node EXECUTABLE]... [--concurrency N] [--timeout SECONDS] [--verbose] [--again]
  *
  * The default suite is quick, or every file with --only or --shards. --changed keeps the files that the changes since a
  * commit can affect. --node repeats the files that depend most on Node's version. --verbose prints the output of passing
- * files too. --again reruns failed files alone, to show whether a failure depends on load; the first result still counts.
- * The exit code is 1 when a test failed or none ran.
+ * files too. --again reruns failed files alone, to show whether a failure depends on load or on the files before it; the first
+ * result still counts. The exit code is 1 when a test failed or none ran.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { isCluster, isSimulated, jobsOf, soakJobsOf } from './test-suites.mjs';
+import { parseArgs } from 'node:util';
+import { batchesOf, compiled, isCluster, isSimulated, jobsOf, soakJobsOf, timeoutSecondsOf } from './test-suites.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -27,6 +28,7 @@ const { values } = parseArgs({
     only: { type: 'string', multiple: true },
     shards: { type: 'string' },
     concurrency: { type: 'string' },
+    timeout: { type: 'string' },
     verbose: { type: 'boolean', default: false },
     again: { type: 'boolean', default: false },
   },
@@ -36,8 +38,6 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 if (values.soak !== undefined && values.soak !== 'shards') process.env.LANEMQ_TEST_SLOW = '1';
 const isSlow = process.env.LANEMQ_TEST_SLOW === '1';
 process.env.LANEMQ_TEST_SEED ??= String(isSlow ? randomInt(2 ** 31) : 1);
-/** Ends a file that hangs. */
-const minutesMax = isSlow ? 70 : 45;
 
 const versions = new Map(
   [process.execPath, ...(values.node ?? [])].map((node) => [node, String(execFileSync(node, ['--version'])).trim()]),
@@ -46,26 +46,25 @@ const versions = new Map(
 /**
  * A test process is too short-lived for eager optimization and parallel collection to pay. A compiler thread can also deadlock
  * with the exit of its process: https://github.com/nodejs/node/issues/54918.
- * @type {(job: import('./test-suites.mjs').Job) => string[]}
+ * @type {(batch: import('./test-suites.mjs').Job[]) => string[]}
  */
-const nodeArgsOf = (job) => [
+const nodeArgsOf = (batch) => [
   '--min-semi-space-size=16',
   '--initial-old-space-size=128',
   '--single-threaded',
-  versions.get(job.node ?? process.execPath).startsWith('v20.')
+  versions.get(batch[0].node ?? process.execPath).startsWith('v20.')
     ? '--interrupt-budget=2000000'
     : '--invocation-count-for-turbofan=30000',
-  ...(isSimulated(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
-  ...(readFileSync(root + job.file, 'utf8').includes("'fast-check'")
+  ...(isSimulated(batch[0]) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
+  ...(batch.some(({ file }) => readFileSync(root + file, 'utf8').includes("'fast-check'"))
     ? ['--import', `${root}scripts/seed-properties.mjs`]
     : []),
-  '--test-reporter=spec',
+  `--test-reporter=${root}scripts/test-reporter.mjs`,
 ];
 
-const compiled = (file) => file.replace('tests/', 'dist/tests/').replace(/\.ts$/, '.js');
 const print = (text) => process.stdout.write(`${text}\n`);
 
-/** Each file leads a process group, so that its brokers and servers end with it. */
+/** Each batch leads a process group, so that its brokers and servers end with it. */
 const groups = new Set();
 function endGroup(pid) {
   groups.delete(pid);
@@ -87,44 +86,80 @@ const { NODE_EXTRA_CA_CERTS: NPM_EXTRA_CA_CERTS, ...inherited } = process.env;
  */
 const mappedBuffers = { MALLOC_MMAP_THRESHOLD_: '1000000', MALLOC_TRIM_THRESHOLD_: String(2 ** 28) };
 
-/** @param {import('./test-suites.mjs').Job} job */
-async function run(job) {
-  const startedAtMs = performance.now();
-  const child = spawn(job.node ?? process.execPath, [...nodeArgsOf(job), compiled(job.file)], {
+/** @type {{ job: import('./test-suites.mjs').Job, name: string, passed: number, failed: number, skipped: number }[]} */
+const results = [];
+
+/**
+ * Runs the files in one process, and adds to `results`. If one of them ends the process or hangs, the rest get a new one.
+ * @param {import('./test-suites.mjs').Job[]} batch
+ */
+async function run(batch) {
+  const [{ node, shards }] = batch;
+  const args = [...nodeArgsOf(batch), 'scripts/test-batch.mjs', ...batch.map(({ file }) => file)];
+  const child = spawn(node ?? process.execPath, args, {
     cwd: root,
     env: {
       ...inherited,
       NPM_EXTRA_CA_CERTS,
-      ...(isSimulated(job) && mappedBuffers),
-      ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }),
+      ...(isSimulated(batch[0]) && mappedBuffers),
+      ...(shards && { LANEMQ_TEST_SHARDS: shards }),
     },
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
     detached: true,
   });
   groups.add(child.pid);
-  let output = '';
-  for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => (output += text));
-  const timer = setTimeout(() => {
-    output += `\nkilled after ${minutesMax} minutes`;
-    child.kill('SIGKILL');
-  }, minutesMax * 60_000);
   child.once('exit', () => endGroup(child.pid));
-  const [code] = await once(child, 'close');
-  clearTimeout(timer);
+  const closed = once(child, 'close');
 
-  const plain = stripVTControlCharacters(output);
-  const count = (name) => Number(new RegExp(`^ℹ ${name} (\\d+)$`, 'm').exec(plain)?.[1] ?? 0);
-  // A crash, an early exit or a failed hook fails no single test.
-  const isBroken = code !== 0 || count('tests') + count('suites') === 0 || /^✖ /m.test(plain);
-  const failed = count('fail') + count('cancelled') || Number(isBroken);
-  const skipped = count('skipped') + count('todo');
-  const variant = job.shards ? ` (${job.shards} shards)` : job.node ? ` (Node ${versions.get(job.node)})` : '';
-  const name = job.file + variant;
-  const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
-  // The network soak reports the pause of each fault.
-  if (failed > 0 || values.verbose || values.soak === 'network') print(output);
-  print(`${failed > 0 ? 'FAIL' : 'ok  '} ${seconds.padStart(6)} s  ${name}${skipped ? `, ${skipped} skipped` : ''}`);
-  return { job, name, passed: count('pass'), failed, skipped };
+  const variant = shards ? ` (${shards} shards)` : node ? ` (Node ${versions.get(node)})` : '';
+  const remaining = [...batch];
+  let counts = { passed: 0, failed: 0, skipped: 0 };
+  let output = '';
+  let startedAtMs = performance.now();
+  /** Ends the report of the first remaining file. `fault` is a failure that belongs to no single test. */
+  function finish(fault) {
+    const job = remaining.shift();
+    const name = job.file + variant;
+    const { failed, skipped } = Object.assign(counts, fault && { failed: counts.failed + 1 });
+    const earlier = batch.slice(0, batch.indexOf(job)).map(({ file }) => file);
+    if (fault) output += `✖ ${job.file}: ${fault}\n`;
+    if (failed > 0 && earlier.length > 0) output += `Earlier in the same process: ${earlier.join(' ')}\n`;
+    // The network soak reports the pause of each fault.
+    if (failed > 0 || values.verbose || values.soak === 'network') print(output);
+    const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
+    print(`${failed > 0 ? 'FAIL' : 'ok  '} ${seconds.padStart(6)} s  ${name}${skipped ? `, ${skipped} skipped` : ''}`);
+    results.push({ job, name, ...counts });
+    counts = { passed: 0, failed: 0, skipped: 0 };
+    output = '';
+    startedAtMs = performance.now();
+  }
+  const emptiness = () => (counts.passed + counts.failed + counts.skipped === 0 ? 'it has no tests' : undefined);
+
+  const running = [];
+  const seconds = Number(values.timeout ?? timeoutSecondsOf(batch[0], isSlow));
+  let hang;
+  const timer = setTimeout(() => {
+    hang = `killed after ${seconds} s without progress, in ${running.join(' > ') || 'its exit'}`;
+    child.kill('SIGKILL');
+  }, seconds * 1000);
+  let isComplete = false;
+  for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => (output += text));
+  for await (const line of createInterface({ input: child.stdio[3] })) {
+    const { started, ended, outcome, text, file } = JSON.parse(line);
+    timer.refresh();
+    if (started !== undefined) running.push(started);
+    if (running.includes(ended)) running.splice(running.lastIndexOf(ended), 1);
+    if (outcome !== undefined) counts[outcome]++;
+    if (text !== undefined && (outcome !== 'passed' || values.verbose)) output += `${text}\n`;
+    // The last file is reported after the exit, because an error outside any test shows only in the exit code.
+    if (file === remaining[0].file && remaining.length === 1) isComplete = true;
+    else if (file === remaining[0].file) finish(emptiness());
+  }
+  const [code, signal] = await closed;
+  clearTimeout(timer);
+  const isExplained = code === 0 || results.some(({ job, failed }) => batch.includes(job) && failed) || counts.failed;
+  finish(hang ?? (isComplete && isExplained ? emptiness() : `its process ended with ${signal ?? `code ${code}`}`));
+  if (remaining.length > 0) await run(remaining);
 }
 
 const suite = values.suite ?? (values.only || values.shards ? 'all' : 'quick');
@@ -148,28 +183,30 @@ if (values.soak !== undefined || ['extended', 'full'].includes(suite)) {
   }
 }
 
-const results = [];
+// The soak gives each file a process, which also shows that none depends on another.
+const batches = isSlow ? jobs.map((job) => [job]) : batchesOf(jobs);
 let clusters = 0;
 async function work() {
   for (;;) {
     // Clusters mostly wait, so they start first. Each gets a core, because some of their tests have short leases.
-    const cluster = clusters < availableParallelism() ? jobs.findIndex(isCluster) : -1;
-    const next = cluster >= 0 ? cluster : jobs.findIndex((job) => !isCluster(job));
+    const cluster = clusters < availableParallelism() ? batches.findIndex(([job]) => isCluster(job)) : -1;
+    const next = cluster >= 0 ? cluster : batches.findIndex(([job]) => !isCluster(job));
     if (next < 0) return;
     if (next === cluster) clusters++;
-    results.push(await run(jobs.splice(next, 1)[0]));
+    await run(batches.splice(next, 1)[0]);
     if (next === cluster) clusters--;
   }
 }
-// More files than cores, because they also wait for disks and sockets.
+// More processes than cores, because they also wait for disks and sockets.
 const concurrency = Number(values.concurrency ?? availableParallelism() + (isSlow ? 0 : 2));
 await Promise.all(Array.from({ length: concurrency }, work));
 
-for (const { job, name } of results.filter(({ failed }) => failed > 0)) {
+const counted = results.splice(0);
+for (const { job, name } of counted.filter(({ failed }) => failed > 0)) {
   print(`failed: ${name}`);
-  if (values.again) await run(job);
+  if (values.again) await run([job]);
 }
-const total = (kind) => results.reduce((sum, result) => sum + result[kind], 0);
+const total = (kind) => counted.reduce((sum, result) => sum + result[kind], 0);
 print(
   `\n${total('passed')} passed, ${total('failed')} failed${total('skipped') ? `, ${total('skipped')} skipped` : ''}`,
 );

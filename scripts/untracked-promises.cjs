@@ -1,11 +1,14 @@
 /**
- * Stops node:test from tracking every promise until it is collected, which takes a fifth of a simulation's time. An uncaught
- * error still fails the file, but may not name its test. After an `await`, use `t.test` and `t.after`, not `it` and `after`.
+ * Stops node:test from tracking promises, which takes a quarter of a simulation's time. It needs them only while a file
+ * loads, to find the suite that a test belongs to. An uncaught error still fails the run, but may not name its test. Inside a
+ * test, use `t.test` and `t.after`, not `it` and `after`.
  */
 const hooks = require('node:async_hooks');
 
 const { createHook } = hooks;
 hooks.createHook = ({ init }) => {
   hooks.createHook = createHook;
-  return createHook({ init: (id, type, trigger, resource) => type === 'PROMISE' || init(id, type, trigger, resource) });
+  const hook = createHook({ init });
+  process.on('test file loading', (isLoading) => (isLoading ? hook.enable() : hook.disable()));
+  return hook;
 };

@@ -7,7 +7,7 @@ import { applicationWorkloads } from '../../benchmarks/application/workloads.ts'
 import { BrokerProcess } from '../e2e/broker-process.ts';
 
 test('a round gives each of 100 accounts a job on each of ten queues, and ends with the results stored', async (t) => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const application = await laneApplication(Number(new URL(broker.url).port), 'round');
   t.after(() => application.close().then(() => broker.dispose()));
   const jobs: JobRef[] = [];

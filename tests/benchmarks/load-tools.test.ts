@@ -79,7 +79,7 @@ test('a connection that the other side closes rejects the request on its way', a
 });
 
 test('binary pushes and pops hold the same messages, and an ack settles a partition with one item', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   try {
     const { port } = broker.client;
     const connection = await RawConnection.open(port);
@@ -107,7 +107,7 @@ test('binary pushes and pops hold the same messages, and an ack settles a partit
 });
 
 test('what is scanned out of a real pop answer is what its JSON says, and its ack settles all of it', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   try {
     const { port } = broker.client;
     const connection = await RawConnection.open(port);

@@ -246,7 +246,7 @@ test('a Host header of the caller goes with every request, also to the next addr
 });
 
 test('with one of two brokers killed, work goes on at the other', async () => {
-  const brokers = [await BrokerProcess.start(), await BrokerProcess.start()];
+  const brokers = [await BrokerProcess.pooled(), await BrokerProcess.pooled()];
   const client = new LaneClient({ urls: brokers.map(({ url }) => url), retryDelayMillis: 10 });
   await brokers[0].kill();
   for (let i = 0; i < 10; i++) await client.queue<number>('q').partition(`p${i}`).push(i);

@@ -44,7 +44,7 @@ function lastTo(path: string): Seen {
 }
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient({ url: broker.url, handleSignals: false });
 });
 

@@ -16,7 +16,7 @@ let broker: BrokerProcess;
 let client: LaneClient;
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient(broker.url);
 });
 
@@ -286,7 +286,7 @@ test('what a handler threw is told with its causes, on the console and in the de
 });
 
 test('addresses that are different brokers, and not the addresses of one', async () => {
-  const other = await BrokerProcess.start();
+  const other = await BrokerProcess.pooled();
   const program = `
     ${virtualTime}
     mock.method(AbortSignal, 'timeout', () => new AbortController().signal);

@@ -13,7 +13,7 @@ let queueCount = 0;
 const test = virtualTests(() => broker);
 
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
   client = new LaneClient({ url: broker.url });
 });
 

@@ -32,7 +32,7 @@ test('every example compiles under the rules of the tree, and runs', async () =>
     files: ['examples.ts'],
   };
   await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(config));
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   try {
     const compiled = await run(join(repositoryRoot, 'node_modules/.bin/tsc'), ['-p', folder]).catch(
       (error: { stdout: string }) => error,

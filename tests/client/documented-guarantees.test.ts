@@ -8,7 +8,7 @@ import { transformSync } from 'esbuild';
 import { BrokerProcess, repositoryRoot } from '../e2e/broker-process.ts';
 import { documentedExamples } from './documented-examples.ts';
 
-const broker = await BrokerProcess.start({ args: ['--trust-tenant-header', 'true'] });
+const broker = await BrokerProcess.pooled({ args: ['--trust-tenant-header', 'true'] });
 after(() => broker.dispose());
 
 const all = documentedExamples(join(repositoryRoot, 'packages/client/src'));

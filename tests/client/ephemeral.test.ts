@@ -130,7 +130,7 @@ describe('a program with ephemeral queues', () => {
   let relay: Relay;
   let client: LaneClient;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
     relay = await Relay.start(() => broker.client.port);
     client = new LaneClient({ url: relay.url, logger: null, retryAttempts: 30, retryDelayMillis: 50 });
   });

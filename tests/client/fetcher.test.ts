@@ -15,7 +15,7 @@ let queue: QueueBuilder<number>;
 let time: VirtualTime;
 
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
 });
 after(() => broker.dispose());
 beforeEach(() => {

@@ -19,7 +19,7 @@ import { answer, ScriptedServer } from './scripted-server.ts';
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient({ url: broker.url, logger: null });
 });
 after(async () => {

@@ -6,7 +6,7 @@ import { BrokerProcess } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 
 test('a new group gets what was pushed before its worker reconnected', async (context) => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const firstUrl = broker.url;
   const send = globalThis.fetch;
   let polls = 0;

@@ -12,7 +12,7 @@ const clock = new ManualClock();
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start({ clock, args: ['--shards', '2'] });
+  broker = await BrokerProcess.pooled({ clock, args: ['--shards', '2'] });
   client = new LaneClient({ url: broker.url, logger: null, retry429: { maxAttempts: 1 } });
 });
 after(async () => {

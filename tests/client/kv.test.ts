@@ -168,7 +168,7 @@ it('keys of a real broker', async () => {
 });
 
 it('a call on a key does not overtake an earlier put of it', async (t) => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   t.after(() => broker.dispose());
   const { kv } = new LaneClient(broker.url);
   const expiry = { ttl: '1h' };

@@ -18,7 +18,7 @@ const clock = new ManualClock();
 let broker: BrokerProcess;
 let relay: Relay;
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
   relay = await Relay.start(() => broker.client.port);
 });
 after(async () => {

@@ -125,7 +125,7 @@ describe('a lock', () => {
   let broker: BrokerProcess;
   let client: LaneClient;
   before(async () => {
-    broker = await BrokerProcess.start({ clock });
+    broker = await BrokerProcess.pooled({ clock });
     client = new LaneClient(broker.url);
   });
   after(async () => {

@@ -8,7 +8,7 @@ let broker: BrokerProcess;
 let client: LaneClient;
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient({ url: broker.url });
 });
 

@@ -18,7 +18,7 @@ let client: LaneClient;
 let queue: QueueBuilder;
 
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
 });
 after(() => broker.dispose());
 beforeEach(async () => {

@@ -17,7 +17,7 @@ const virtual = virtualTests(() => broker);
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
   client = new LaneClient({ url: broker.url, logger });
 });
 beforeEach(() => void lines.splice(0));

@@ -10,7 +10,7 @@ import { clock } from '../e2e/manual-clock.ts';
 // The broker's clock is manual, and the SDK's is real.
 test('jobs that finish during or after the outage do not run again', async (t) => {
   const [port] = await freePorts(1);
-  const broker = await BrokerProcess.start({ port, clock });
+  const broker = await BrokerProcess.pooled({ port, clock });
   const logged: string[] = [];
   const log = (line: string): void => void logged.push(line);
   const client = new LaneClient({ url: broker.url, logger: { info() {}, warn: log, error: log } });
@@ -56,7 +56,7 @@ test('jobs that finish during or after the outage do not run again', async (t) =
 });
 
 test('a frozen broker gives leases a grace period when it resumes, and then lets them expire', async (t) => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   t.after(() => broker.dispose());
   const { client } = broker;
   for (const partition of ['acked', 'abandoned']) await client.pushAll('jobs', partition, [1]);

@@ -16,7 +16,7 @@ const onceEach = partitions.map((_, n) => (n === 0 ? 0 : 1));
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start({ args: ['--shards', '2'] });
+  broker = await BrokerProcess.pooled({ args: ['--shards', '2'] });
   client = new LaneClient({ url: broker.url, logger: null, retry429: { maxAttempts: 1 } });
 });
 after(async () => {

@@ -11,7 +11,7 @@ import { answer, ScriptedServer } from './scripted-server.ts';
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start({ args: ['--shards', '3'] });
+  broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
   client = new LaneClient({ url: broker.url, logger: null });
 });
 after(async () => {

@@ -29,7 +29,7 @@ it('pushTexts and keepPayloadText keep the bytes, in the binary and the JSON for
 });
 
 it('payloads of messages and dead letters keep long numbers, equal keys and spaces', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const client = new LaneClient({ url: broker.url, logger: null });
   try {
     const texts = [

@@ -22,7 +22,7 @@ let folder: string;
 const workers = new Set<ChildProcess>();
 
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
   client = new LaneClient(broker.url);
   folder = await mkdtemp(join(tmpdir(), 'lanemq-pipeline-'));
 });

@@ -26,7 +26,7 @@ async function onePerShard(queue): Promise<Map<number, string>> {
 describe('a job that kills its worker', { concurrency: cases.length }, () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--shards', '3'] });
+    broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
   });
   after(() => broker.dispose());
 

@@ -7,7 +7,7 @@ import { BrokerProcess } from '../e2e/broker-process.ts';
 let broker: BrokerProcess;
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
 });
 
 after(() => broker.dispose());

@@ -15,7 +15,7 @@ let time: VirtualTime;
 let namespace: string;
 
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
 });
 after(() => broker.dispose());
 beforeEach(() => {

@@ -24,7 +24,7 @@ const connect = (options = {}) => new LaneClient({ url: broker.url, logger, ...o
 
 before(async () => {
   const args = ['--shards', '3', '--trust-tenant-header', 'true'];
-  broker = await BrokerProcess.start({ args, env });
+  broker = await BrokerProcess.pooled({ args, env });
   client = connect();
 });
 beforeEach(() => {
@@ -503,7 +503,7 @@ test('a reused transactionId never shows the result of the earlier message, also
 });
 
 test('a reader stores results after a restart, when their messages are on disk only, and erasure finds them after another', async (t) => {
-  const restarted = await BrokerProcess.start();
+  const restarted = await BrokerProcess.pooled();
   let own = connect({ url: restarted.url });
   const restart = async () => {
     await own.close();

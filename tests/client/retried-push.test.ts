@@ -12,7 +12,7 @@ for (const spread of [false, true]) {
     let proxy: FaultyProxy;
     let client: LaneClient;
     before(async () => {
-      broker = await BrokerProcess.start({ env: { LANEMQ_SHARDS: spread ? '3' : '1' } });
+      broker = await BrokerProcess.pooled({ env: { LANEMQ_SHARDS: spread ? '3' : '1' } });
       proxy = await FaultyProxy.start(broker.url);
       client = new LaneClient({ url: proxy.url, retryDelayMillis: 1, logger: null, handleSignals: false });
       // The first attempt of every push loses its response.

@@ -19,7 +19,7 @@ const slow = {
 
 let broker: BrokerProcess;
 before(async () => {
-  broker = await BrokerProcess.start({ args: ['--shards', '2', '--max-body-bytes', '32KiB'] });
+  broker = await BrokerProcess.pooled({ args: ['--shards', '2', '--max-body-bytes', '32KiB'] });
 });
 after(() => broker.dispose());
 

@@ -16,7 +16,7 @@ const serverMain = fileURLToPath(new URL('./stopped-server.js', import.meta.url)
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
   client = new LaneClient(broker.url);
 });
 after(async () => {

@@ -146,7 +146,7 @@ describe('a stream', () => {
   let broker: BrokerProcess;
   let client: LaneClient;
   before(async () => {
-    broker = await BrokerProcess.start({ clock });
+    broker = await BrokerProcess.pooled({ clock });
     client = new LaneClient({ urls: [broker.url], logger: null });
   });
   after(async () => {
@@ -483,7 +483,7 @@ describe('a stream', () => {
 
 it('a stream goes on when a broker comes back that was away for longer than its calls are tried', async () => {
   const name = freshName('away');
-  const own = await BrokerProcess.start();
+  const own = await BrokerProcess.pooled();
   const relay = await Relay.start(() => own.client.port);
   const impatient = new LaneClient({ urls: [relay.url], retryAttempts: 1, logger: null });
   try {

@@ -117,7 +117,7 @@ it('a timer is scheduled again when nobody knows what became of it, and cancelle
 });
 
 it('timers of a real broker', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const client = new LaneClient(broker.url);
   const { timers } = client;
   try {

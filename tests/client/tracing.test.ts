@@ -13,7 +13,7 @@ let client: LaneClient;
 
 before(async () => {
   provider.register();
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient({ url: broker.url, tracing: api });
 });
 

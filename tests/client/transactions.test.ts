@@ -19,7 +19,7 @@ const words: string[] = [];
 const note = (text: unknown) => words.push(String(text));
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient({ url: broker.url, logger: { info: () => {}, warn: note, error: note } });
 });
 after(async () => {

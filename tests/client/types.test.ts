@@ -15,7 +15,7 @@ let broker: BrokerProcess;
 let client: LaneClient;
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient(broker.url);
 });
 

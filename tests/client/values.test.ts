@@ -23,7 +23,7 @@ const parsers = {
 const virtual = virtualTests(() => broker);
 let broker: BrokerProcess;
 before(async () => {
-  broker = await BrokerProcess.start({ clock });
+  broker = await BrokerProcess.pooled({ clock });
 });
 after(() => broker.dispose());
 

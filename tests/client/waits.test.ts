@@ -74,7 +74,7 @@ test('long errors on a large batch fit into a body of 1 MB', async () => {
 });
 
 test('durations beyond 32 bits do not end at once', async (context) => {
-  const broker = await BrokerProcess.start({ clock });
+  const broker = await BrokerProcess.pooled({ clock });
   context.after(() => broker.dispose());
   await using client = new LaneClient({ url: broker.url, timeoutMillis: 2 ** 32 });
   const lock = client.lock('quarter', { ttl: '90d' });

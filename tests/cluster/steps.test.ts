@@ -84,7 +84,9 @@ async function runWithFaults(t: TestContext, server: BrokerProcess | BrokerClust
     const env = { LANEMQ_URL: urls.join(), DIRECTORY: directory };
     if (language === 'ts')
       return lanemq(['worker', fileURLToPath(new URL('./steps/tasks.js', import.meta.url)), ...flags], env);
-    const pythonEnv = { ...env, PYTHONPATH: 'packages/python/src:tests/cluster/steps', PYTHONDONTWRITEBYTECODE: '1' };
+    // Bytecode stays out of the checkout. Without any, each worker would compile the SDK again.
+    const bytecode = { PYTHONDONTWRITEBYTECODE: '', PYTHONPYCACHEPREFIX: join(tmpdir(), 'lanemq-bytecode') };
+    const pythonEnv = { ...env, ...bytecode, PYTHONPATH: 'packages/python/src:tests/cluster/steps' };
     return new Program([Object(sdk).python, '-m', 'lanemq', 'worker', 'step_tasks:app', ...flags], pythonEnv);
   }
   const workers = [...languages, ...languages].map((_, index) => startWorker(index));

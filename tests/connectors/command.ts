@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { brokerMain, repositoryRoot } from '../e2e/broker-process.ts';
+import { brokerMain, lazyV8, repositoryRoot } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 
 const running = new Set<Program>();
@@ -21,7 +21,7 @@ export class Program {
   constructor([command, ...args]: string[], env: Record<string, string> = {}) {
     this.child = spawn(command, args, {
       cwd: repositoryRoot,
-      env: { PATH: process.env.PATH, ...env },
+      env: { PATH: process.env.PATH, NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE, ...env },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     running.add(this);
@@ -68,7 +68,8 @@ export class Program {
   }
 }
 
-export const lanemq = (args: string[], env = {}) => new Program([process.execPath, brokerMain, ...args], env);
+export const lanemq = (args: string[], env = {}) =>
+  new Program([process.execPath, ...lazyV8, brokerMain, ...args], env);
 
 export const killPrograms = () => Promise.all([...running].map((program) => program.kill()));
 

@@ -49,6 +49,9 @@ export const lazyV8 = slow
   ? []
   : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation)/.test(flag));
 
+/** A broker fills each new segment with zeros, which takes a tenth of its start at the default size. The soak keeps that size. */
+const smallSegments = slow ? {} : { LANEMQ_SEGMENT_BYTES: '8MiB' };
+
 export interface BrokerSettings {
   /** Default: a fresh temporary folder, removed by `dispose`. */
   readonly dataFolder?: string;
@@ -348,7 +351,7 @@ export class BrokerProcess {
         ...transportArgs,
         ...(settings.args ?? []),
       ],
-      env: { ...process.env, NODE_OPTIONS: '', ...shardVariables, ...settings.env },
+      env: { ...process.env, NODE_OPTIONS: '', ...smallSegments, ...shardVariables, ...settings.env },
     });
     let printed = '';
     const keep = (chunk: Buffer): void => {

@@ -24,7 +24,7 @@ const samples: Record<string, string> = {
 };
 
 it('no flag is dropped silently', async (t) => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const client = new LaneClient({ url: broker.url, logger: null });
   t.after(() => client.close().then(() => broker.dispose()));
   const withoutEffect: string[] = [];

@@ -15,7 +15,7 @@ const { run } = await brokerModule<typeof cli>('cli/run.js');
 describe('the command line with three shards', { skip: isOverTls }, () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--shards', '3'] });
+    broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
   });
   after(() => broker.dispose());
 

@@ -66,7 +66,7 @@ describe('a request with an idempotency key', { concurrency: true }, () => {
   ] as const) {
     it(`is applied once with ${form}${isSpread ? ', on spread queues' : ''}`, async (t) => {
       const clock = new ManualClock();
-      const broker = await BrokerProcess.start({ clock, env: { LANEMQ_SHARDS: `${shards}` } });
+      const broker = await BrokerProcess.pooled({ clock, env: { LANEMQ_SHARDS: `${shards}` } });
       t.after(() => broker.dispose());
       const client = new BrokerClient({});
       client.connectTo(broker.client.port);

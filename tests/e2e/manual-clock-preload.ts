@@ -40,7 +40,7 @@ function moveTo(target: ClockState): void {
     for (const timer of timers) if (first === undefined || timer.dueMs < first.dueMs) first = timer;
     if (first === undefined || first.dueMs > target.elapsedMs) break;
     timers.delete(first);
-    state = { ...state, elapsedMs: Math.max(first.dueMs, target.jumpedToMs ?? 0) };
+    state = { ...state, elapsedMs: Math.max(first.dueMs, target.jumpedToMs) };
     first.task();
   }
   state = target;

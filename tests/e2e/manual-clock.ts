@@ -13,17 +13,19 @@ export interface ClockState {
   readonly originMs: number;
   readonly elapsedMs: number;
   /** Timers that are due before this run at this time. */
-  readonly jumpedToMs?: number;
+  readonly jumpedToMs: number;
   /** Error of the machine's wall clock. */
   readonly aheadMs: number;
   /** Changes when the machine reboots. */
   readonly boot: number;
 }
 
+const initialState = (): ClockState => ({ originMs: Date.now(), elapsedMs: 0, jumpedToMs: 0, aheadMs: 0, boot: 1 });
+
 export class ManualClock {
   readonly nodeArgs = ['--import', new URL('./manual-clock-preload.js', import.meta.url).href];
   readonly #children = new Set<ChildProcess>();
-  #state: ClockState = { originMs: Date.now(), elapsedMs: 0, aheadMs: 0, boot: 1 };
+  #state = initialState();
   #delivered: Promise<unknown> = Promise.resolve();
 
   get env(): Readonly<Record<string, string>> {
@@ -80,6 +82,8 @@ export class ManualClock {
 
 /** One clock for the whole test process, so that its pooled brokers can reuse each other's processes. */
 export const clock = new ManualClock();
+// Several test files share a process, and each expects the clock to start at the real time.
+process.on('test file loading', (isLoading) => void (isLoading && clock.set(initialState())));
 
 function deliver(child: ChildProcess, state: ClockState): Promise<void> {
   return new Promise((resolve, reject) => {

@@ -15,7 +15,7 @@ let ids: object;
 let possessions: string[];
 const state = async () => (await client.possessions()).filter((text: string) => !text.startsWith('{"entries"'));
 before(async () => {
-  broker = await BrokerProcess.start({ clock: new ManualClock() });
+  broker = await BrokerProcess.pooled({ clock: new ManualClock() });
   client = new TenantClient(broker.client.port, 1, 'default-tenant');
   ids = await client.fill();
   possessions = await state();

@@ -6,7 +6,7 @@ import { BrokerProcess } from './broker-process.ts';
 for (const shards of [1, 3]) {
   it(`a public path honours idempotency keys and spread queues, on ${shards} shards`, async (t) => {
     const args = ['--auth', 'tokens', '--public-paths', '/health,/api/v1/', '--shards', String(shards)];
-    const broker = await BrokerProcess.start({ args });
+    const broker = await BrokerProcess.pooled({ args });
     t.after(() => broker.dispose());
     const send = async (path: string, body?: object, headers = {}) => {
       const init = body && { method: 'POST', body: JSON.stringify(body) };

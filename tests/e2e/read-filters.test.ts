@@ -22,7 +22,7 @@ let broker: BrokerProcess;
 const reads: { key: string; query: readonly string[]; get(parameters: object): Promise<Response> }[] = [];
 before(async () => {
   const clock = new ManualClock();
-  broker = await BrokerProcess.start({ clock, args: ['--shards', '2'] });
+  broker = await BrokerProcess.pooled({ clock, args: ['--shards', '2'] });
   const ids = await new TenantClient(broker.client.port, 1, 'default-tenant').fill();
   await using client = new LaneClient(broker.url);
   await client.locks.acquire('held', { ttl: '1h' });

@@ -11,7 +11,7 @@ import { freezeProcess } from './frozen-process.ts';
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   client = new LaneClient(broker.url);
 });
 after(async () => {

@@ -5,7 +5,7 @@ import { BrokerProcess } from './broker-process.ts';
 const [tenant, other] = [1, 2].map((number) => `7e7a2700-0000-4000-8000-00000000000${number}`);
 
 test('fencing tokens of a recreated tenant keep rising, although another shard has fewer tenants', async (t) => {
-  const broker = await BrokerProcess.start({ args: ['--shards', '3', '--trust-tenant-header', 'true'] });
+  const broker = await BrokerProcess.pooled({ args: ['--shards', '3', '--trust-tenant-header', 'true'] });
   t.after(() => broker.dispose());
   const acquire = async (caller: string, name: string): Promise<number> => {
     const json = { operations: [{ op: 'acquire', name, owner: 'worker', ttlSeconds: 600 }] };

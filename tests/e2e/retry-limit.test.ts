@@ -7,7 +7,7 @@ import { BrokerProcess } from './broker-process.ts';
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start({ args: ['--shards', '3'] });
+  broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
   client = new LaneClient({ url: broker.url, logger: null, handleSignals: false });
 });
 after(async () => {

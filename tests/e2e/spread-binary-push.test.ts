@@ -18,7 +18,7 @@ function bodyOf(partition: string, payload: string): Buffer {
 }
 
 it('binary pushes reach the shard of their partition, which also rejects the malformed ones', async (t) => {
-  const broker = await BrokerProcess.start({ args: ['--shards', '3'] });
+  const broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
   t.after(() => broker.dispose());
   const client = new LaneClient({ url: broker.url, handleSignals: false });
   t.after(() => client.close());

@@ -18,7 +18,7 @@ async function drain(client: BrokerClient, group: string): Promise<string[]> {
 
 for (const shards of ['1', '3']) {
   it(`groups keep their start and their pause when a queue is spread (--shards ${shards})`, async (t) => {
-    const broker = await BrokerProcess.start({ args: ['--shards', shards, '--trust-tenant-header', 'true'] });
+    const broker = await BrokerProcess.pooled({ args: ['--shards', shards, '--trust-tenant-header', 'true'] });
     t.after(() => broker.dispose());
     // The default tenant is in the first shard, a named one in the last.
     const clients = [

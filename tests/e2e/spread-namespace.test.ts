@@ -6,7 +6,7 @@ import { BrokerProcess } from './broker-process.ts';
 import { until } from './clock.ts';
 
 test('a group gets every message of later queues, spread or not, while it waits and after a stop', async () => {
-  const broker = await BrokerProcess.start({ args: ['--shards', '3'] });
+  const broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
   const client = new LaneClient({ url: broker.url, logger: null });
   const create = async (name: string, spread: boolean) => {
     await client.queue(name).namespace('shop').configure({ spread });

@@ -19,7 +19,7 @@ export class SpreadTenant {
   constructor() {
     before(async () => {
       const [port] = await freePorts(1);
-      this.broker = await BrokerProcess.start({ port, args: ['--shards', '3', '--trust-tenant-header', 'true'] });
+      this.broker = await BrokerProcess.pooled({ port, args: ['--shards', '3', '--trust-tenant-header', 'true'] });
       await this.newTenant();
     });
     after(async () => {

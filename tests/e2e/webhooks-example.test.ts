@@ -19,7 +19,7 @@ const unanswered: ServerResponse[] = [];
 const callsOf = (customer: string) => endpoints.seen.filter(({ path }) => path === `/${customer}`);
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   endpoints = await ScriptedServer.start(({ path }, response) => {
     if (path === '/dead') response.destroy();
     else if (path === '/slow') unanswered.push(response);

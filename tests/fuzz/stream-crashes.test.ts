@@ -6,7 +6,7 @@ import { BrokerProcess } from '../e2e/broker-process.ts';
 describe('a stream query', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
   });
   after(() => broker.dispose());
 

@@ -1,9 +1,13 @@
 /** Installs the Python SDK and its development tools. Needs PyPI. */
 import { join } from 'node:path';
+import { lazyV8 } from '../e2e/broker-process.ts';
 import { checkout, environment, run } from '../install/sandbox.ts';
 
 export const sdk = join(checkout, 'packages/python');
 export const interpreters = (process.env['LANEMQ_PYTHONS'] ?? 'python3').split(' ');
+
+/** How the Python tests start brokers and TypeScript workers. */
+const command = [process.execPath, ...lazyV8, join(checkout, 'bin/lanemq.js')];
 
 /** Runs `python -m` with these arguments. */
 export type Python = (cwd: string, ...args: string[]) => Promise<string>;
@@ -14,6 +18,7 @@ export async function installSdk(interpreter: string, home: string, project = sd
   const python: Python = (cwd, ...args) =>
     run(cwd, [join(home, 'bin/python'), '-m', ...args], {
       ...environment,
+      LANEMQ_COMMAND: command.map((word) => JSON.stringify(word)).join(' '),
       PYTHONDONTWRITEBYTECODE: undefined,
       PYTHONPYCACHEPREFIX: join(home, 'bytecode'),
     });

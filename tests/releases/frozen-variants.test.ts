@@ -1,7 +1,9 @@
-/** Uncompacted logs, tiered directories, cluster members, shards and backups of earlier releases open. */
+/** A data directory of each earlier release opens, as do uncompacted logs, tiered directories, members, shards and backups. */
 import { soakTest } from '../e2e/broker-process.ts';
 import { opensWhole } from './opens-whole.ts';
 
+for (const release of ['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b', 'cf95fe0d', 'cc8aaaff', '82522daf'])
+  opensWhole(`${release}-compacted`, 1);
 for (const name of ['942754bc-log', 'dfd9ba6b-tiered', '1781b5f4-tiered', '1781b5f4-member']) opensWhole(name, 1);
 for (const name of ['63253c20-backup', '1781b5f4-backup']) opensWhole(name, 3);
 

@@ -19,7 +19,7 @@ let directory: string;
 let queues = 0;
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
   directory = await mkdtemp(join(tmpdir(), 'lanemq-worker-'));
 });
 afterEach(killPrograms);

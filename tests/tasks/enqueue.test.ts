@@ -5,7 +5,7 @@ import { App } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 
-const broker = await BrokerProcess.start();
+const broker = await BrokerProcess.pooled();
 const app = new App({ url: broker.url, logger: null, retry429: { maxAttempts: 1 } });
 after(() => app.close().then(() => broker.dispose()));
 

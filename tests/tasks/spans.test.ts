@@ -15,7 +15,7 @@ const exporter = new InMemorySpanExporter();
 new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
 
 test('the span of a job in a child process has the type of its error', async (t) => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   process.env['LANEMQ_URL'] = broker.url;
   const worker = new Worker(failing.app, { module: new URL('failing-processes.js', import.meta.url) });
   t.after(async () => {
@@ -33,7 +33,7 @@ test('the span of a job in a child process has the type of its error', async (t)
 });
 
 test("spans name their task and job, and report only the task's own errors", async (t) => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const app = new App({ url: broker.url, logger: null, tracing: api });
   const greet = app.queue('mail').task({ name: 'greet' }, () => {});
   const charge = app.queue('billing').task({ name: 'charge', backoff: 1 }, async (_, job) => {

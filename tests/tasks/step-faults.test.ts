@@ -305,7 +305,7 @@ test('a result that does not fit its type is not taken for a failed child', asyn
 });
 
 test('output is stored in parts that fit a low body limit', async (t) => {
-  const small = await BrokerProcess.start({ args: ['--max-body-bytes', '2KiB'] });
+  const small = await BrokerProcess.pooled({ args: ['--max-body-bytes', '2KiB'] });
   const limited = new App({ url: small.url, logger });
   const worker = new Worker(limited, { grace: 0 });
   t.after(async () => {

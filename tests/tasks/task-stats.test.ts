@@ -8,7 +8,7 @@ import { FaultyProxy } from '../client/faulty-proxy.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 
-const broker = await BrokerProcess.start();
+const broker = await BrokerProcess.pooled();
 after(() => broker.dispose());
 
 describe('each run counts once', { concurrency: true }, () => {

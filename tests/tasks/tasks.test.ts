@@ -487,7 +487,7 @@ test('drain gives up on a job that never ends', async () => {
 });
 
 test('a worker outlasts a small body limit, and reports an outage', async (t) => {
-  const small = await BrokerProcess.start({ args: ['--max-body-bytes', '2KiB'] });
+  const small = await BrokerProcess.pooled({ args: ['--max-body-bytes', '2KiB'] });
   t.after(() => small.dispose());
   logged = [];
   const app = new App({ url: small.url, logger, retryAttempts: 1 });

@@ -13,7 +13,7 @@ import { until } from '../e2e/clock.ts';
 
 let broker: BrokerProcess;
 before(async () => {
-  broker = await BrokerProcess.start({ args: ['--shards', '2'] });
+  broker = await BrokerProcess.pooled({ args: ['--shards', '2'] });
 });
 after(() => broker.dispose());
 

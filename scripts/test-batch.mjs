@@ -1,0 +1,20 @@
+/**
+ * Runs test files one after the other in this process, which test.mjs starts with test-reporter.mjs. The files share
+ * loaded modules, optimized code and pooled brokers. Each becomes a suite, so its top-level hooks apply only to its own tests.
+ */
+import { once } from 'node:events';
+import { describe, mock } from 'node:test';
+import { reported } from './test-reporter.mjs';
+import { compiled } from './test-suites.mjs';
+
+const environment = { ...process.env };
+
+for (const file of process.argv.splice(2)) {
+  const ended = once(reported, file);
+  process.emit('test file loading', true);
+  void describe(file, () => import(`../${compiled(file)}`).finally(() => process.emit('test file loading', false)));
+  await ended;
+  mock.reset();
+  for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
+  Object.assign(process.env, environment);
+}

@@ -1,0 +1,86 @@
+/** scripts/test.mjs counts every kind of failure, and a file that fails keeps no other from running. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { describe, it, type TestContext } from 'node:test';
+import { checkout, environment } from '../install/sandbox.ts';
+
+const passes = "it('passes', () => {});";
+
+/** Runs a copy of the runner on these test files, which share one process, in the order of their names. */
+async function run(t: TestContext, files: Record<string, string>, directory = 'tests/e2e', args: string[] = []) {
+  const root = await mkdtemp(join(tmpdir(), 'lanemq-runner-'));
+  t.after(() => rm(root, { recursive: true }));
+  const filter = (path: string) => /scripts(\/(test|untracked)[\w.-]*)?$/.test(path);
+  await cp(join(checkout, 'scripts'), join(root, 'scripts'), { recursive: true, filter });
+  await writeFile(join(root, 'package.json'), '{"type":"module"}');
+  for (const path of ['tests', 'packages/broker/tests']) await mkdir(join(root, path), { recursive: true });
+  for (const [name, code] of Object.entries(files)) {
+    const file = `${directory}/${name}.test`;
+    for (const path of [`${file}.ts`, `${file.replace('tests/', 'dist/tests/')}.js`]) {
+      await mkdir(dirname(join(root, path)), { recursive: true });
+      await writeFile(join(root, path), `import { after, beforeEach, describe, it, mock } from 'node:test';\n${code}`);
+    }
+  }
+  const [code, output] = await new Promise<[unknown, string]>((resolve) => {
+    const options = { cwd: root, env: environment };
+    execFile(process.execPath, ['scripts/test.mjs', ...args], options, (error, stdout, stderr) =>
+      resolve([error?.code ?? 0, stdout + stderr]),
+    );
+  });
+  const failed = [...output.matchAll(/^failed: \S+\/(\w+)\.test\.ts$/gm)].map(([, name]) => name);
+  return { output, summary: { code, failed, totals: output.trim().split('\n').at(-1) } };
+}
+
+describe('the test runner', { concurrency: 2 }, () => {
+  it('counts each kind of failure for its file, and runs the files after it', async (t) => {
+    const { output, summary } = await run(t, {
+      a: `${passes} it.skip('is skipped');`,
+      assertion: `describe('outer', () => it('fails', () => { throw new Error('a wrong value'); }));`,
+      empty: '',
+      exit: "it('exits', () => process.exit(0));",
+      hook: `${passes} after(() => { throw new Error('a broken hook'); });`,
+      load: "throw new Error('a broken import');",
+      pending: "it('awaits nothing that can happen', () => new Promise(() => {}));",
+      signal: "it('is killed', () => process.kill(process.pid, 'SIGKILL'));",
+      z: passes,
+    });
+    assert.deepEqual(summary.failed, ['assertion', 'empty', 'exit', 'hook', 'load', 'pending', 'signal'], output);
+    assert.equal(summary.code, 1);
+    assert.match(summary.totals, /^3 passed, \d+ failed, 1 skipped$/);
+    assert.match(output, /outer > fails .*a wrong value.*a broken hook.*a broken import/s);
+  });
+
+  it('fails for an error that comes after its test has ended, even beside another failure', async (t) => {
+    const { output, summary } = await run(t, {
+      a: "it('fails', () => { throw new Error('a wrong value'); });",
+      b: "it('leaves a timer', () => void setTimeout(() => { throw new Error('a late error'); }, 10));",
+    });
+    assert.deepEqual(summary, { code: 1, failed: ['a', 'b'], totals: '1 passed, 2 failed' }, output);
+    assert.match(output, /a late error/);
+  });
+
+  it('ends a test that polls for ever, and names it', async (t) => {
+    const polls = "it('polls', async () => { for (;;) await new Promise((resolve) => setTimeout(resolve, 10)); });";
+    const { output, summary } = await run(t, { a: polls }, 'tests/e2e', ['--timeout', '10']);
+    assert.deepEqual(summary, { code: 1, failed: ['a'], totals: '0 passed, 1 failed' }, output);
+    assert.match(output, /without progress, in \S+ > polls/);
+  });
+
+  for (const directory of ['tests/e2e', 'packages/broker/tests/simulation']) {
+    it(`keeps the hooks, mocks and variables of a file in ${directory} from the next`, async (t) => {
+      const changes = `
+        await new Promise(setImmediate);
+        beforeEach(() => { globalThis.hooks = (globalThis.hooks ?? 0) + 1; });
+        after(() => { globalThis.hasEnded = true; });
+        it('changes', () => { mock.method(Math, 'abs', () => 7); process.env.CHANGED = '1'; });`;
+      const checks = `
+        import assert from 'node:assert/strict';
+        it('checks', () => assert.deepEqual([hooks, hasEnded, Math.abs(1), process.env.CHANGED], [1, true, 1, undefined]));`;
+      const { output, summary } = await run(t, { a: changes, b: checks }, directory);
+      assert.deepEqual(summary, { code: 0, failed: [], totals: '2 passed, 0 failed' }, output);
+    });
+  }
+});
