@@ -22,6 +22,7 @@ const extended = [
   'tests/runtimes/',
   'tests/tier/',
   'tests/benchmarks/application',
+  'tests/client/addresses',
   'tests/client/argument-types',
   'tests/client/builder-settings',
   'tests/client/console',
@@ -30,18 +31,21 @@ const extended = [
   'tests/client/full-account',
   'tests/client/late-copies',
   'tests/client/many-lanes',
+  'tests/client/merged-calls',
   'tests/client/merged-equals-sequential',
   'tests/client/narrowing',
   'tests/client/outage',
   'tests/client/pipeline',
   'tests/client/processes',
   'tests/client/queue-v1',
+  'tests/client/rates',
   'tests/client/results',
   'tests/client/retried-push',
   'tests/client/retry-later',
   'tests/client/scope',
   'tests/client/shared-pushes',
   'tests/client/stopping',
+  'tests/client/streams',
   'tests/client/type',
   'tests/e2e/behaviours',
   'tests/e2e/browser',
@@ -63,10 +67,12 @@ const extended = [
   'tests/e2e/recreated-',
   'tests/e2e/restored-positions',
   'tests/e2e/retry-limit',
+  'tests/e2e/retry-policy',
   'tests/e2e/scenarios-',
   'tests/e2e/shards',
   'tests/e2e/spread-',
   'tests/e2e/stream-concurrency',
+  'tests/e2e/timers',
   'tests/e2e/tls',
   'tests/e2e/tokens',
   'tests/e2e/webhooks-example',
@@ -81,17 +87,20 @@ const extended = [
   'tests/releases/encryption-key',
   'tests/releases/frozen-variants',
   'tests/releases/migration',
+  'tests/releases/open',
   'tests/releases/repair',
   'tests/tasks/command',
   'tests/tasks/from-bullmq',
   'tests/tasks/late-start',
   'tests/tasks/outbox',
+  'tests/tasks/scenarios',
   'tests/tasks/step-decisions',
   'tests/tasks/step-faults',
   'tests/tasks/step-hooks',
   'tests/tasks/task-stats',
   'tests/tasks/worker',
   'packages/broker/tests/app/routes',
+  'packages/broker/tests/cli/process',
   'packages/broker/tests/http/access/tenancy',
   'packages/broker/tests/runtime/long-partition',
   'packages/broker/tests/runtime/loop/walk',
@@ -99,6 +108,8 @@ const extended = [
   'packages/broker/tests/runtime/tenants/shared-tables',
   'packages/broker/tests/runtime/tier/object-sweep',
   'packages/broker/tests/runtime/tier/ownership',
+  'packages/broker/tests/runtime/tier/replay-reads',
+  'packages/broker/tests/runtime/tier/tiering',
   'packages/broker/tests/runtime/upkeep/housekeeping',
   'packages/broker/tests/runtime/upkeep/rewriter',
   'packages/broker/tests/simulation/cluster/cluster-bugs',
@@ -212,6 +223,7 @@ const longest = [
   'tests/e2e/shards',
   'tests/examples',
   'tests/tasks/',
+  'tests/tidy/runner',
   'packages/broker/tests/storage/backup/',
   simulation,
 ];
@@ -352,8 +364,11 @@ const batchSizes = {
   'tests/releases/': 10,
 };
 
-/** A top-level statement that changes a global or the environment, or the registration of a global tracer. */
-const changesProcess = /^(globalThis\.|process\.env\[|Object\.assign\(process\.env)|\.register\(\)/m;
+/**
+ * A top-level statement that changes a global or the environment, a global tracer, or fake timers, which cannot drive a timer
+ * that a module has started for an earlier file.
+ */
+const changesProcess = /^(globalThis\.|process\.env\[|Object\.assign\(process\.env)|\.register\(\)|mock\.timers/m;
 
 /**
  * Groups the jobs that can share a process. The same jobs always give the same batches, so a failure can be repeated.

@@ -53,7 +53,7 @@ const nodeArgsOf = (batch) => [
   '--initial-old-space-size=128',
   '--single-threaded',
   versions.get(batch[0].node ?? process.execPath).startsWith('v20.')
-    ? '--interrupt-budget=2000000'
+    ? `--interrupt-budget=${isSimulated(batch[0]) ? 500_000 : 2_000_000}`
     : '--invocation-count-for-turbofan=30000',
   ...(isSimulated(batch[0]) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
   ...(batch.some(({ file }) => readFileSync(root + file, 'utf8').includes("'fast-check'"))
