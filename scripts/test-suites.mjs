@@ -176,7 +176,8 @@ export const soakParts = {
   crashes: ['tests/crash/', 'tests/connectors/'],
   clusters: ['tests/cluster/'],
   network: ['tests/network/'],
-  releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/', 'tests/python/'],
+  releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/'],
+  python: ['tests/python/'],
   compatibility: ['tests/compatibility/'],
   churn: ['tests/e2e/scenarios-queue-churn', 'tests/e2e/scenarios-counters'],
   scale: ['tests/e2e/scenarios-'],
@@ -382,7 +383,9 @@ export function batchesOf(jobs) {
     const directory = Object.keys(batchSizes).find((prefix) => job.file.startsWith(prefix));
     // Importing documented-responses.ts turns its check on for the whole process.
     const traits = [directory, job.node, isSimulated(job), source.includes('documented-responses')];
-    const kind = directory === undefined || changesProcess.test(source) ? job : traits.join();
+    // With several shards, tested-shards.ts changes the environment when it is first imported.
+    const isAlone = directory === undefined || job.shards !== undefined || changesProcess.test(source);
+    const kind = isAlone ? job : traits.join();
     if (!kinds.has(kind)) kinds.set(kind, { size: batchSizes[directory] ?? 1, jobs: [] });
     kinds.get(kind).jobs.push(job);
   }
@@ -398,4 +401,8 @@ export function batchesOf(jobs) {
  * How long a file may go without a test that starts or ends, before it is taken to hang.
  * @type {(job: Job, isSoak: boolean) => number}
  */
-export const timeoutSecondsOf = ({ file }, isSoak) => 60 * (isSoak ? 70 : matches(file, ['tests/python/']) ? 30 : 5);
+export function timeoutSecondsOf({ file }, isSoak) {
+  if (isSoak) return 70 * 60;
+  // A whole run of pytest, or the build of a release, is a single step.
+  return matches(file, ['tests/python/', 'tests/install/']) ? 30 * 60 : 5 * 60;
+}

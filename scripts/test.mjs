@@ -5,9 +5,10 @@
  *                         [--shards N] [--node EXECUTABLE]... [--concurrency N] [--timeout SECONDS] [--verbose] [--again]
  *
  * The default suite is quick, or every file with --only or --shards. --changed keeps the files that the changes since a
- * commit can affect. --node repeats the files that depend most on Node's version. --verbose prints the output of passing
- * files too. --again reruns failed files alone, to show whether a failure depends on load or on the files before it; the first
- * result still counts. The exit code is 1 when a test failed or none ran.
+ * commit can affect. --node repeats the files that depend most on Node's version. --timeout is how long a file may go
+ * without a test that starts or ends. --verbose prints the output of passing files too. --again reruns failed files alone,
+ * to show whether a failure depends on load or on earlier files; the first result still counts.
+ * The exit code is 1 when a test failed or none ran.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
