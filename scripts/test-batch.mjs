@@ -4,16 +4,22 @@
  */
 import { once } from 'node:events';
 import { describe, mock } from 'node:test';
-import { reported } from './test-reporter.mjs';
+import { setImmediate } from 'node:timers/promises';
+import { reported, send } from './test-reporter.mjs';
 import { compiled } from './test-suites.mjs';
 
 const environment = { ...process.env };
 
 for (const file of process.argv.splice(2)) {
+  send({ loading: file });
   const ended = once(reported, file);
   process.emit('test file loading', true);
   void describe(file, () => import(`../${compiled(file)}`).finally(() => process.emit('test file loading', false)));
   await ended;
+  // Node reports an unhandled rejection of the last test only after the current turn.
+  await setImmediate();
+  // A file that has failed may have left anything behind, so the runner starts a new process for the rest.
+  if (process.exitCode) break;
   mock.reset();
   for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
   Object.assign(process.env, environment);

@@ -7,15 +7,26 @@ import { writeSync } from 'node:fs';
 import { inspect } from 'node:util';
 
 /**
- * @typedef {{ started: string } | { ended: string } | { text: string } | { outcome: 'passed' | 'failed' | 'skipped', text: string }
- *   | { file: string }} Report
+ * @typedef {object} Report
+ * @property {string} [loading] The file that runs from now on.
+ * @property {string} [started] A test or suite that has started.
+ * @property {string} [ended] One that has ended.
+ * @property {'passed' | 'failed' | 'skipped'} [outcome] To be counted.
+ * @property {string} [text] To be printed.
+ * @property {true} [isFinal] The process has reported all that it had to.
  */
 
 /** Emits the name of a test file when all its results have been sent. */
 export const reported = new EventEmitter();
 
-/** @type {(report: Report) => void} */
-const send = (report) => void writeSync(3, `${JSON.stringify(report)}\n`);
+/** @param {Report} report */
+export function send(report) {
+  // Some versions of Node set the exit code only at the end, and test-batch.mjs reads it after each file.
+  if (report.outcome === 'failed') process.exitCode = 1;
+  // JSON leaves the Unicode line separators as they are, and readline would split at them.
+  const line = JSON.stringify(report).replace(/[\u2028\u2029]/g, (mark) => `\\u${mark.charCodeAt(0).toString(16)}`);
+  writeSync(3, `${line}\n`);
+}
 
 const isTotal = ({ nesting, message }) => nesting === 0 && /^\w+ [\d.]+$/.test(message);
 
@@ -37,17 +48,15 @@ export default async function* report(events) {
     const { error, duration_ms: ms } = data.details;
     const isSuite = data.details.type === 'suite';
     const name = `${[...path.slice(0, data.nesting), data.name].join(' > ')} (${Math.round(ms)} ms)`;
-    if (data.skip || data.todo) {
+    if (data.todo || (data.skip && error === undefined)) {
       send({ outcome: 'skipped', text: `- ${name} # ${data.skip || data.todo}` });
     } else if (error === undefined) {
       if (!isSuite) send({ outcome: 'passed', text: `✔ ${name}` });
     } else if (!isSuite || error.failureType !== 'subtestsFailed') {
       send({ outcome: 'failed', text: `✖ ${name}\n${inspect(error.cause ?? error)}\n` });
     }
-    if (data.nesting === 0) {
-      send({ file: data.name });
-      reported.emit(data.name);
-    }
+    if (data.nesting === 0) reported.emit(data.name);
   }
+  send({ isFinal: true });
   yield '';
 }

@@ -369,7 +369,7 @@ const batchSizes = {
  * A top-level statement that changes a global or the environment, a global tracer, or fake timers, which cannot drive a timer
  * that a module has started for an earlier file.
  */
-const changesProcess = /^(globalThis\.|process\.env\[|Object\.assign\(process\.env)|\.register\(\)|mock\.timers/m;
+const changesProcess = /^(delete |Object\.assign\()?(globalThis|process\.env)\b|\.register\(\)|mock\.timers/m;
 
 /**
  * Groups the jobs that can share a process. The same jobs always give the same batches, so a failure can be repeated.
@@ -404,5 +404,6 @@ export function batchesOf(jobs) {
 export function timeoutSecondsOf({ file }, isSoak) {
   if (isSoak) return 70 * 60;
   // A whole run of pytest, or the build of a release, is a single step.
-  return matches(file, ['tests/python/', 'tests/install/']) ? 30 * 60 : 5 * 60;
+  if (matches(file, ['tests/python/', 'tests/install/'])) return 30 * 60;
+  return isCluster({ file }) ? 15 * 60 : 5 * 60;
 }

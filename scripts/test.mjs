@@ -91,7 +91,7 @@ const mappedBuffers = { MALLOC_MMAP_THRESHOLD_: '1000000', MALLOC_TRIM_THRESHOLD
 const results = [];
 
 /**
- * Runs the files in one process, and adds to `results`. If one of them ends the process or hangs, the rest get a new one.
+ * Runs the files in one process, and adds to `results`. After one that fails, the rest get a new one.
  * @param {import('./test-suites.mjs').Job[]} batch
  */
 async function run(batch) {
@@ -146,20 +146,19 @@ async function run(batch) {
   let isComplete = false;
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => (output += text));
   for await (const line of createInterface({ input: child.stdio[3] })) {
-    const { started, ended, outcome, text, file } = JSON.parse(line);
+    const { loading, started, ended, outcome, text, isFinal } = JSON.parse(line);
     timer.refresh();
     if (started !== undefined) running.push(started);
     if (running.includes(ended)) running.splice(running.lastIndexOf(ended), 1);
     if (outcome !== undefined) counts[outcome]++;
     if (text !== undefined && (outcome !== 'passed' || values.verbose)) output += `${text}\n`;
-    // The last file is reported after the exit, because an error outside any test shows only in the exit code.
-    if (file === remaining[0].file && remaining.length === 1) isComplete = true;
-    else if (file === remaining[0].file) finish(emptiness());
+    if (loading !== undefined && loading !== remaining[0].file) finish(emptiness());
+    if (isFinal) isComplete = true;
   }
   const [code, signal] = await closed;
   clearTimeout(timer);
-  const isExplained = code === 0 || results.some(({ job, failed }) => batch.includes(job) && failed) || counts.failed;
-  finish(hang ?? (isComplete && isExplained ? emptiness() : `its process ended with ${signal ?? `code ${code}`}`));
+  const hasEndedWell = isComplete && (code === 0 || (code === 1 && counts.failed > 0));
+  finish(hang ?? (hasEndedWell ? emptiness() : `its process ended with ${signal ?? `code ${code}`}`));
   if (remaining.length > 0) await run(remaining);
 }
 

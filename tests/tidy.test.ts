@@ -14,6 +14,7 @@ import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './tidy/file
 import { importsAreDeclared, importsKeepToTheTable } from './tidy/import-rules.ts';
 import {
   cursorsAreWrittenInOnePlace,
+  helpersHaveNoHooks,
   noMachineIsMentioned,
   nothingIsLeftForLater,
   pureFoldersStayPure,
@@ -32,6 +33,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'nothing mentions the machine it was written on': noMachineIsMentioned,
   'every source is reached from an entry point': noFileIsDead,
   'every test mirrors a source or stands in a suite': testsMirrorSources,
+  'helpers of tests have no top-level hooks': helpersHaveNoHooks,
   'files are named in kebab-case': namesAreKebabCase,
   'links between documents resolve': linksResolve,
   'sources named in documents exist': namedSourcesExist,

@@ -10,6 +10,8 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
       results.push({ name: data.name, skip: Boolean(data.skip), error: undefined });
     } else if (type === 'test:fail' && Reflect.get(data.details.error, 'failureType') !== 'subtestsFailed') {
       results.push({ name: data.name, skip: false, error: inspect(data.details.error.cause) });
+    } else if (type === 'test:diagnostic' && data.nesting === 0 && /^(Error|Warning): /.test(data.message)) {
+      results.push({ name: 'an error outside any test', skip: false, error: data.message });
     }
   }
   yield JSON.stringify(results);

@@ -10,7 +10,7 @@ import { checkout, environment } from '../install/sandbox.ts';
 const passes = "it('passes', () => {});";
 
 /** Runs a copy of the runner on these test files, which share one process, in the order of their names. */
-async function run(t: TestContext, files: Record<string, string>, directory = 'tests/e2e', args: string[] = []) {
+async function run(t: TestContext, files: Record<string, string>, directory = 'tests/e2e', args = ['--timeout', '60']) {
   const root = await mkdtemp(join(tmpdir(), 'lanemq-runner-'));
   t.after(() => rm(root, { recursive: true }));
   const filter = (path: string) => /scripts(\/(test|untracked)[\w.-]*)?$/.test(path);
@@ -43,11 +43,10 @@ describe('the test runner', { concurrency: 2 }, () => {
       exit: "it('exits', () => process.exit(0));",
       hook: `${passes} after(() => { throw new Error('a broken hook'); });`,
       load: "throw new Error('a broken import');",
-      pending: "it('awaits nothing that can happen', () => new Promise(() => {}));",
       signal: "it('is killed', () => process.kill(process.pid, 'SIGKILL'));",
       z: passes,
     });
-    assert.deepEqual(summary.failed, ['assertion', 'empty', 'exit', 'hook', 'load', 'pending', 'signal'], output);
+    assert.deepEqual(summary.failed, ['assertion', 'empty', 'exit', 'hook', 'load', 'signal'], output);
     assert.equal(summary.code, 1);
     assert.match(summary.totals, /^3 passed, \d+ failed, 1 skipped$/);
     assert.match(output, /outer > fails .*a wrong value.*a broken hook.*a broken import/s);
@@ -62,10 +61,55 @@ describe('the test runner', { concurrency: 2 }, () => {
     assert.match(output, /a late error/);
   });
 
+  it('fails a file that sets the exit code, although a later one clears it', async (t) => {
+    const { output, summary } = await run(t, {
+      a: "it('sets', () => { process.exitCode = 1; });",
+      z: "it('clears', () => { process.exitCode = 0; });",
+    });
+    assert.deepEqual([summary.code, summary.failed], [1, ['a']], output);
+  });
+
+  it('reports a late error, although a later file ends the process with code 0', async (t) => {
+    const { output, summary } = await run(t, {
+      a: "it('leaves a timer', () => void setTimeout(() => { throw new Error('a late error'); }, 10));",
+      z: `it('waits', () => new Promise((resolve) => setTimeout(resolve, 100)));
+        after(() => void setTimeout(() => process.exit(0), 500));`,
+    });
+    assert.equal(summary.code, 1, output);
+  });
+
+  it('blames an unhandled rejection on its own file, not on the last', async (t) => {
+    const { output, summary } = await run(t, {
+      a: "it('rejects', () => void Promise.reject(new Error()));",
+      z: passes,
+    });
+    assert.deepEqual(summary.failed, ['a'], output);
+  });
+
+  it('blames a failure after t.skip() on its own file, and prints it', async (t) => {
+    const { output, summary } = await run(t, {
+      a: "it('skips', (t) => { t.skip(); throw new Error('a wrong value'); });",
+      z: passes,
+    });
+    assert.deepEqual(summary.failed, ['a'], output);
+    assert.match(output, /a wrong value/);
+  });
+
+  it('reports an error that contains a Unicode line separator', async (t) => {
+    const { output, summary } = await run(t, { a: "it('fails', () => { throw new Error('a\\u2028b'); });", z: passes });
+    assert.deepEqual(summary, { code: 1, failed: ['a'], totals: '1 passed, 1 failed' }, output);
+  });
+
+  it('runs the file after one that never finishes loading', async (t) => {
+    const files = { a: 'await new Promise(() => {});', z: passes };
+    const { output, summary } = await run(t, files, 'tests/e2e', ['--timeout', '10']);
+    assert.deepEqual(summary.failed, ['a'], output);
+  });
+
   it('ends a test that polls for ever, and names it', async (t) => {
     const polls = "it('polls', async () => { for (;;) await new Promise((resolve) => setTimeout(resolve, 10)); });";
-    const { output, summary } = await run(t, { a: polls }, 'tests/e2e', ['--timeout', '10']);
-    assert.deepEqual(summary, { code: 1, failed: ['a'], totals: '0 passed, 1 failed' }, output);
+    const { output, summary } = await run(t, { a: polls, z: passes }, 'tests/e2e', ['--timeout', '10']);
+    assert.deepEqual(summary, { code: 1, failed: ['a'], totals: '1 passed, 1 failed' }, output);
     assert.match(output, /without progress, in \S+ > polls/);
   });
 

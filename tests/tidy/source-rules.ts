@@ -117,3 +117,15 @@ export const cursorsAreWrittenInOnePlace: Rule = (tree) =>
         message: 'write a cursor with writeCursor, which requires the reason for its move',
       })),
     );
+
+/** Test files share processes, in which a module is evaluated once. Its hook would apply only to the first file that imports it. */
+export const helpersHaveNoHooks: Rule = (tree) =>
+  [...tree]
+    .filter(([path]) => /(^|\/)tests\/.*(?<!\.test)\.ts$/.test(path))
+    .flatMap(([path, text]) =>
+      [...text.matchAll(/^(before|after)(Each)?\(/gm)].map(({ index }) => ({
+        path,
+        line: lineAt(text, index),
+        message: 'declare the hook in a function that each test file calls',
+      })),
+    );
