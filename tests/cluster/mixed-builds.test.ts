@@ -35,8 +35,20 @@ const alsoExpected: readonly Correction[] = [
   { reason: 'They change the cluster', request: /^(POST|DELETE) \S*\/raft\// },
 ];
 
-/** The calls of recovery, membership changes and background work, which the scenario does not reliably cause. */
-const unreached = ['handOver', 'inventory', 'knownTenants', 'noteRefused', 'remove', 'shareLimits'];
+/**
+ * The calls of recovery, membership changes and background work, which the scenario does not reliably cause. A worker's
+ * heartbeat is forwarded to its tenant's shard as a request.
+ */
+const unreached = [
+  'handOver',
+  'inventory',
+  'knownTenants',
+  'noteRefused',
+  'remove',
+  'shareLimits',
+  'watchReady',
+  'workerHeartbeat',
+];
 
 /**
  * An ephemeral queue's owner asks the leader for its definition. Owners are hashed from addresses, which differ in each run, so the leader
@@ -69,6 +81,14 @@ async function pushWhilePlacementsChange([leader, follower]: BrokerClient[], has
     await Promise.all([change, push(), push(), push()]);
     return hasAsked();
   }, 'the follower of shard 0 asks for placements');
+}
+
+/** Requests about a spread queue that need calls of their own, which the scenario does not cause. */
+async function searchSpreadQueue(client: BrokerClient): Promise<void> {
+  const json = { id: 'w', name: 'w', slots: 1, queues: [{ queue: 'spread', tasks: ['work'], running: 0 }] };
+  assert.equal((await client.request('POST', '/api/v1/workers/heartbeat', { json })).status, 200);
+  for (const path of ['messages?where=data=1', 'messages?account=1', 'dlq?where=data=1'])
+    assert.equal((await client.request('GET', `/api/v1/${path}&queue=spread`)).status, 200, path);
 }
 
 /** Release 0.7 would ignore job options, so the SDK refuses them whichever member it asks. */
@@ -149,6 +169,7 @@ for (const [name, mains, declare] of [
       return client;
     });
     await pushWhilePlacementsChange(admins, () => isCalled('placements'));
+    for (const client of admins) await searchSpreadQueue(client);
     const uncalled = Object.values(peerCalls)
       .flat()
       .filter((call) => !isCalled(call));

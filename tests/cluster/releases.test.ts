@@ -33,9 +33,9 @@ for (const [name, shards] of [
         const [first, second] = cluster.brokers;
         await first.kill();
         for (let shard = 0; shard < shards; shard++) await cluster.owner([second], shard);
-        // A cluster does not count a short outage toward leases and delays, so their deadlines move.
+        // A cluster does not count a short outage toward leases, delays and expiry, so their deadlines move.
         const recorded = JSON.stringify([...reads, ...writes], (field, value) =>
-          ['leaseExpiresAt', 'dueAt', 'deliverAt', 'nextDeliveryAt'].includes(field) ? undefined : value,
+          ['leaseExpiresAt', 'dueAt', 'deliverAt', 'nextDeliveryAt', 'expiresAt'].includes(field) ? undefined : value,
         );
         await assertResponses(second.url, JSON.parse(recorded));
       } finally {

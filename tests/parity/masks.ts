@@ -35,7 +35,7 @@ function shapeOf(value: unknown, isInArray = false): unknown {
 const byJson = (a: unknown, b: unknown): number => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1);
 
 function maskValue(value: unknown, ignoresOrder: boolean, name = ''): unknown {
-  if (typeof value === 'string') return maskText(value);
+  if (typeof value === 'string') return name === 'logId' ? '<random>' : maskText(value);
   if (typeof value === 'number') return timed.test(name) || hashed.test(name) || value > 1e12 ? '<number>' : value;
   if (typeof value !== 'object' || value === null) return value;
   const ordered = <Item>(items: Item[]): Item[] => (ignoresOrder ? items.sort(byJson) : items);

@@ -142,6 +142,8 @@ def start_jobs_with_options(app: App, language: str) -> dict[str, str]:
     ids = start_options.enqueue().result(60)
     for ref in map(app.job, ids.values()):
         until(lambda ref=ref: ref.status().phase in ("waiting", "retrying", "delayed"), ref.status)
+    # The sleep in the race is a wait too.
+    until(lambda: "review" in json.dumps(app.job(ids["race"]).status().waits_for))
     return ids
 
 
@@ -165,7 +167,9 @@ def write_tasks(root: Path, folder: Path, has_options: bool = True) -> None:
             for child in checkpoints["enqueued:all"]["children"]:
                 until(lambda child=child: Client(url).status(*child).state in ("delayed", "completed"))
         if has_options:
-            (folder / "options.json").write_text(json.dumps({each: start_jobs_with_options(app, each) for each in jobs}))
+            (folder / "options.json").write_text(
+                json.dumps({each: start_jobs_with_options(app, each) for each in jobs})
+            )
     (folder / "jobs.json").write_text(json.dumps(jobs))
 
 

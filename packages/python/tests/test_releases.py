@@ -198,9 +198,7 @@ def test_a_job_that_a_worker_of_a_release_dead_letters_reaches_on_failure(lanemq
 
 
 @pytest.mark.parametrize("language", ["python", "tasks"])
-def test_a_worker_of_a_release_shares_a_queue_and_hands_over(
-    language, lanemq, start_released_worker, own, tmp_path
-):
+def test_a_worker_of_a_release_shares_a_queue_and_hands_over(language, lanemq, start_released_worker, own, tmp_path):
     client, pushes = lanemq.client, {}
 
     def add(n, lane, task="work", **args):

@@ -1,4 +1,5 @@
 /** The tasks of `frozen_options.py`. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { app } from './frozen-steps.mjs';
 
 export { app };
@@ -23,11 +24,17 @@ const caught = queue.task({ name: 'caught' }, async (_, job) => {
 });
 
 const race = queue.task({ name: 'race' }, async (_, job) => {
+  await job.step('load', () => null);
   let decide;
   const decided = new Promise((resolve) => {
     decide = resolve;
   });
-  const steps = [job.step('slow', () => decided.then(() => 'slow')), job.step('fast', () => 'fast')];
+  const fast = async () => {
+    await sleep(100);
+    await job.sleep('nap', 1);
+    return 'fast';
+  };
+  const steps = [job.step('slow', () => decided.then(() => 'slow')), fast()];
   const winner = await Promise.race(steps);
   decide();
   await Promise.all(steps);

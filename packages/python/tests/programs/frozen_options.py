@@ -27,14 +27,20 @@ async def caught(job: Job) -> list[str]:
 
 @queue.task
 async def race(job: Job) -> list[str]:
-    """Both steps are stored, so only the record of the race keeps the first one from winning in a later run."""
+    """A later run calls the loser first, and finds it stored. Only the record of the race keeps the winner."""
+    await job.step("load", lambda: None)
     decided = asyncio.Event()
 
     async def slow() -> str:
         await decided.wait()
         return "slow"
 
-    steps = [asyncio.ensure_future(job.step("slow", slow)), asyncio.ensure_future(job.step("fast", lambda: "fast"))]
+    async def fast() -> str:
+        await asyncio.sleep(0.1)
+        await job.sleep("nap", 0.001)
+        return "fast"
+
+    steps = [asyncio.ensure_future(job.step("slow", slow)), asyncio.ensure_future(fast())]
     winner = await next(iter(asyncio.as_completed(steps)))
     decided.set()
     await asyncio.gather(*steps)
