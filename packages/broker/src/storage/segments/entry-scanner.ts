@@ -59,14 +59,15 @@ export class EntryScanner {
   /** Epoch of the last good entry: epochs never fall. May be set between scans. */
   epoch = 0;
   readonly #checksum: Checksum;
+  readonly #scanBytes: number;
   /** The next `scanBytes` of the file, read while the entries before them are checked. */
-  readonly #ahead: Uint8Array;
+  #ahead = new Uint8Array(0);
   #reading: Promise<number | Error> | null = null;
   /** Position in the file of the next read. */
   #readAt = 0;
   /** Good bytes are #bytes[#at, #end). */
-  #bytes: Uint8Array;
-  #view: DataView;
+  #bytes = new Uint8Array(0);
+  #view = new DataView(this.#bytes.buffer);
   #at = 0;
   #end = 0;
   #last: EntryFacts = emptyEntryFacts();
@@ -74,9 +75,7 @@ export class EntryScanner {
 
   constructor(checksum: Checksum, options: Pick<LogOptions, 'scanBytes'>) {
     this.#checksum = checksum;
-    this.#ahead = new Uint8Array(options.scanBytes);
-    this.#bytes = new Uint8Array(2 * options.scanBytes);
-    this.#view = new DataView(this.#bytes.buffer);
+    this.#scanBytes = options.scanBytes;
   }
 
   /** Facts of the last good entry. The object is reused. */
@@ -89,6 +88,13 @@ export class EntryScanner {
    * for a whole entry whose format version is unknown to this broker.
    */
   async scan(file: ScannedFile, range: ScanRange, visit: EntryVisitor): Promise<ScanEnd> {
+    // Large buffers make V8 collect the whole heap, so a short range gets short ones.
+    const readBytes = Math.min(this.#scanBytes, range.end - range.from);
+    if (readBytes > this.#ahead.length) {
+      this.#ahead = new Uint8Array(readBytes);
+      this.#bytes = new Uint8Array(2 * readBytes);
+      this.#view = new DataView(this.#bytes.buffer);
+    }
     this.#at = 0;
     this.#end = 0;
     this.#readAt = positionInSegment(range.base, range.from);

@@ -7,9 +7,11 @@ import { EntryScanner, type ScannedFile } from './entry-scanner.ts';
 import { isLegacyEntry, MigrationNeeded } from './legacy-layout.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
-import { type LogOptions, logOptionTable } from './log-options.ts';
+import { logOptionTable } from './log-options.ts';
 import { addressInSegment, positionInSegment, readSegmentHeader, segmentHeader } from './segment-format.ts';
 import { judgeTail } from './segment-tail.ts';
+
+const options = { scanBytes: logOptionTable.scanBytes.default };
 
 export interface SegmentSource {
   readonly base: LogAddress;
@@ -55,7 +57,6 @@ export async function copySegment(
       return count;
     },
   };
-  const options = scanOptions(source);
   const scanner = new EntryScanner(checksum, options);
   scanner.sequence = facts.firstSequence - 1;
   scanner.epoch = facts.epoch;
@@ -73,12 +74,6 @@ export async function copySegment(
     : { sequence: last.sequence, stampUs: last.stampUs, position: positionInSegment(base, last.address) };
 }
 
-/** Small segments are read with small buffers, because there may be very many of them. */
-function scanOptions({ bytes }: SegmentSource): Pick<LogOptions, 'scanBytes'> {
-  const { min, default: most } = logOptionTable.scanBytes;
-  return { scanBytes: Math.max(min, Math.min(most, bytes)) };
-}
-
 /**
  * True when the bytes at `from` are an unfinished write: a crash cut it short, or a broker was writing during the read.
  * In the second case a later entry may say that the place is on disk by now; a second look then finds an entry there.
@@ -90,7 +85,6 @@ async function isUnfinished(
   checksum: Checksum,
 ): Promise<boolean> {
   const { base, path, file, bytes } = source;
-  const options = scanOptions(source);
   const { proof } = await judgeTail(file, { base, from, fileBytes: bytes }, before, checksum, options);
   if (proof === null) return true;
   const scanner = new EntryScanner(checksum, options);

@@ -104,7 +104,7 @@ async function eachChunk(
   visit: (bytes: Uint8Array, position: number) => Promise<void>,
 ): Promise<void> {
   const overlap = entryHeader.bytes - 1;
-  const buffer = new Uint8Array(chunkBytes + overlap);
+  const buffer = new Uint8Array(Math.min(chunkBytes + overlap, Math.max(0, end - from)));
   for (let position = from; position < end; position += chunkBytes) {
     const wanted = Math.min(buffer.length, end - position);
     const count = await file.read(buffer.subarray(0, wanted), position);
