@@ -49,19 +49,26 @@ const versions = new Map(
  * with the exit of its process: https://github.com/nodejs/node/issues/54918.
  * @type {(batch: import('./test-suites.mjs').Job[]) => string[]}
  */
-const nodeArgsOf = (batch) => [
-  '--min-semi-space-size=16',
-  '--initial-old-space-size=128',
-  '--single-threaded',
-  versions.get(batch[0].node ?? process.execPath).startsWith('v20.')
-    ? `--interrupt-budget=${isSimulated(batch[0]) ? 500_000 : 2_000_000}`
-    : '--invocation-count-for-turbofan=30000',
-  ...(isSimulated(batch[0]) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
-  ...(batch.some(({ file }) => readFileSync(root + file, 'utf8').includes("'fast-check'"))
-    ? ['--import', `${root}scripts/seed-properties.mjs`]
-    : []),
-  `--test-reporter=${root}scripts/test-reporter.mjs`,
-];
+function nodeArgsOf(batch) {
+  const [job] = batch;
+  const major = Number.parseInt(versions.get(job.node ?? process.execPath).slice(1), 10);
+  return [
+    '--min-semi-space-size=16',
+    '--single-threaded',
+    major === 20
+      ? `--interrupt-budget=${isSimulated(job) ? 500_000 : 2_000_000}`
+      : '--invocation-count-for-turbofan=30000',
+    '--initial-old-space-size=512',
+    '--heap-growing-percent=400',
+    // Each start of a broker allocates large buffers. By default, V8 marks the whole heap after every 64 MB of them.
+    ...(major >= 24 ? ['--external-memory-accounted-in-global-limit'] : []),
+    ...(isSimulated(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
+    ...(batch.some(({ file }) => readFileSync(root + file, 'utf8').includes("'fast-check'"))
+      ? ['--import', `${root}scripts/seed-properties.mjs`]
+      : []),
+    `--test-reporter=${root}scripts/test-reporter.mjs`,
+  ];
+}
 
 const print = (text) => process.stdout.write(`${text}\n`);
 

@@ -47,7 +47,7 @@ export const soakTest = (slow ? test : () => undefined) as typeof test;
 /** The V8 flags of scripts/test.mjs suit short-lived brokers too. The soak keeps the defaults. */
 export const lazyV8 = slow
   ? []
-  : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation)/.test(flag));
+  : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation|.*(space|heap|memory)-)/.test(flag));
 
 /** A broker fills each new segment with zeros, which takes a tenth of its start at the default size. The soak keeps that size. */
 const smallSegments = slow ? {} : { LANEMQ_SEGMENT_BYTES: '8MiB' };
@@ -125,7 +125,8 @@ function serve(settings: BrokerSettings, executable: string, order: ServeOrder):
   const [command, ...args] = [
     ...limited,
     process.execPath,
-    ...lazyV8,
+    // A test with flags of its own may depend on when the heap is collected.
+    ...(nodeArgs.length === 0 ? lazyV8 : lazyV8.filter((flag) => !/space|heap|memory/.test(flag))),
     ...nodeArgs,
     // Another release has other classes.
     ...(executable === brokerMain ? (background?.nodeArgs ?? []) : []),
