@@ -18,8 +18,12 @@ for (const file of process.argv.splice(2)) {
   await ended;
   // Node reports an unhandled rejection of the last test only after the current turn.
   await setImmediate();
-  // A file that has failed may have left anything behind, so the runner starts a new process for the rest.
-  if (process.exitCode) break;
+  // A file that has failed may have left anything behind, even a handle that keeps this process alive.
+  // The runner starts a new one for the rest.
+  if (process.exitCode) {
+    setTimeout(() => process.exit(), 5000).unref();
+    break;
+  }
   mock.reset();
   for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
   Object.assign(process.env, environment);

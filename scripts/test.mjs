@@ -116,7 +116,11 @@ async function run(batch) {
     detached: true,
   });
   groups.add(child.pid);
-  child.once('exit', () => endGroup(child.pid));
+  child.once('exit', () => {
+    endGroup(child.pid);
+    // A process that has left the group may still hold these pipes.
+    for (const stream of [child.stdout, child.stderr]) setTimeout(() => stream.destroy(), 2000).unref();
+  });
   const closed = once(child, 'close');
 
   const variant = shards ? ` (${shards} shards)` : node ? ` (Node ${versions.get(node)})` : '';
@@ -164,15 +168,20 @@ async function run(batch) {
   }
   const [code, signal] = await closed;
   clearTimeout(timer);
-  const hasEndedWell = isComplete && (code === 0 || (code === 1 && counts.failed > 0));
+  const hasEndedWell = code === 0 ? isComplete : code === 1 && counts.failed > 0;
   finish(hang ?? (hasEndedWell ? emptiness() : `its process ended with ${signal ?? `code ${code}`}`));
   if (remaining.length > 0) await run(remaining);
 }
 
 const suite = values.suite ?? (values.only || values.shards ? 'all' : 'quick');
-let jobs = (
-  values.soak === undefined ? jobsOf(suite, { shards: values.shards, nodes: values.node }) : soakJobsOf(values.soak)
-).filter(({ file }) => values.only?.some((word) => file.includes(word) || compiled(file).includes(word)) ?? true);
+let jobs =
+  values.soak === undefined ? jobsOf(suite, { shards: values.shards, nodes: values.node }) : soakJobsOf(values.soak);
+if (values.only !== undefined) {
+  const isNamed = ({ file }, word) => file.includes(word) || compiled(file).includes(word);
+  const unknown = values.only.filter((word) => !jobs.some((job) => isNamed(job, word)));
+  if (unknown.length > 0) throw new Error(`--only matches no test file of this suite: ${unknown.join(', ')}`);
+  jobs = jobs.filter((job) => values.only.some((word) => isNamed(job, word)));
+}
 if (values.changed !== undefined) {
   const { affectedBy, changedSince } = await import('./affected-tests.mjs');
   const changed = changedSince(values.changed);

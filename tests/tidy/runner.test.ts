@@ -34,7 +34,7 @@ async function run(t: TestContext, files: Record<string, string>, directory = 't
   return { output, summary: { code, failed, totals: output.trim().split('\n').at(-1) } };
 }
 
-describe('the test runner', { concurrency: 2 }, () => {
+describe('the test runner', { concurrency: 3 }, () => {
   it('counts each kind of failure for its file, and runs the files after it', async (t) => {
     const { output, summary } = await run(t, {
       a: `${passes} it.skip('is skipped');`,
@@ -98,6 +98,24 @@ describe('the test runner', { concurrency: 2 }, () => {
   it('reports an error that contains a Unicode line separator', async (t) => {
     const { output, summary } = await run(t, { a: "it('fails', () => { throw new Error('a\\u2028b'); });", z: passes });
     assert.deepEqual(summary, { code: 1, failed: ['a'], totals: '1 passed, 1 failed' }, output);
+  });
+
+  it('does not wait for what a failed test has left running', async (t) => {
+    const a = `
+      import { spawn } from 'node:child_process';
+      it('fails', () => {
+        const writer = "process.stdout.on('error', process.exit); setInterval(() => process.stdout.write(' '), 100)";
+        spawn(process.execPath, ['--eval', writer], { detached: true, stdio: 'inherit' });
+        throw new Error('a wrong value');
+      });`;
+    const { output, summary } = await run(t, { a, z: passes });
+    assert.deepEqual(summary, { code: 1, failed: ['a'], totals: '1 passed, 1 failed' }, output);
+  });
+
+  it('refuses a name that matches no file', async (t) => {
+    const { output, summary } = await run(t, { a: passes }, 'tests/e2e', ['--only', 'a.test', '--only', 'typo']);
+    assert.equal(summary.code, 1);
+    assert.match(output, /matches no test file of this suite: typo/);
   });
 
   it('runs the file after one that never finishes loading', async (t) => {

@@ -123,7 +123,7 @@ export const helpersHaveNoHooks: Rule = (tree) =>
   [...tree]
     .filter(([path]) => /(^|\/)tests\/.*(?<!\.test)\.ts$/.test(path))
     .flatMap(([path, text]) =>
-      [...text.matchAll(/^(before|after)(Each)?\(/gm)].map(({ index }) => ({
+      [...text.matchAll(/^(\w+\.)?(before|after)(Each)?\(/gm)].map(({ index }) => ({
         path,
         line: lineAt(text, index),
         message: 'declare the hook in a function that each test file calls',

@@ -60,7 +60,7 @@ export class EntryScanner {
   epoch = 0;
   readonly #checksum: Checksum;
   readonly #scanBytes: number;
-  /** The next `scanBytes` of the file, read while the entries before them are checked. */
+  /** The next bytes of the file, at most `scanBytes`, read while the entries before them are checked. */
   #ahead = new Uint8Array(0);
   #reading: Promise<number | Error> | null = null;
   /** Position in the file of the next read. */
