@@ -5,10 +5,15 @@
 import { once } from 'node:events';
 import { describe, mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { reported, send } from './test-reporter.mjs';
 import { compiled } from './test-suites.mjs';
 
 const environment = { ...process.env };
+
+// Node prints an error that belongs to no test only when the process ends by itself.
+for (const event of ['uncaughtExceptionMonitor', 'unhandledRejection'])
+  process.on(event, (error) => send({ error: inspect(error) }));
 
 for (const file of process.argv.splice(2)) {
   send({ loading: file });
@@ -16,6 +21,7 @@ for (const file of process.argv.splice(2)) {
   process.emit('test file loading', true);
   void describe(file, () => import(`../${compiled(file)}`).finally(() => process.emit('test file loading', false)));
   await ended;
+  mock.reset();
   // Node reports an unhandled rejection of the last test only after the current turn.
   await setImmediate();
   // A file that has failed may have left anything behind, even a handle that keeps this process alive.
@@ -24,7 +30,6 @@ for (const file of process.argv.splice(2)) {
     setTimeout(() => process.exit(), 5000).unref();
     break;
   }
-  mock.reset();
   for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
   Object.assign(process.env, environment);
 }

@@ -13,6 +13,7 @@ import { inspect } from 'node:util';
  * @property {string} [ended] One that has ended.
  * @property {'passed' | 'failed' | 'skipped'} [outcome] To be counted.
  * @property {string} [text] To be printed.
+ * @property {string} [error] To be printed if the process ends before it has reported the failure.
  * @property {true} [isFinal] The process has reported all that it had to.
  */
 
@@ -28,6 +29,7 @@ export function send(report) {
   writeSync(3, `${line}\n`);
 }
 
+const textOf = (error) => inspect(error.cause ?? error);
 const isTotal = ({ nesting, message }) => nesting === 0 && /^\w+ [\d.]+$/.test(message);
 
 /** @param {AsyncIterable<import('node:test/reporters').TestEvent>} events */
@@ -36,7 +38,8 @@ export default async function* report(events) {
   const path = [];
   for await (const { type, data } of events) {
     if (type === 'test:dequeue') send({ started: data.name });
-    else if (type === 'test:complete') send({ ended: data.name });
+    else if (type === 'test:complete')
+      send({ ended: data.name, error: data.details.error && textOf(data.details.error) });
     else if (type === 'test:start') path.splice(data.nesting, path.length, data.name);
     else if (type === 'test:diagnostic' && !isTotal(data)) {
       // Node reports an error that belongs to no running test as a diagnostic of the root, at the end.
@@ -53,7 +56,7 @@ export default async function* report(events) {
     } else if (error === undefined) {
       if (!isSuite) send({ outcome: 'passed', text: `✔ ${name}` });
     } else if (!isSuite || error.failureType !== 'subtestsFailed') {
-      send({ outcome: 'failed', text: `✖ ${name}\n${inspect(error.cause ?? error)}\n` });
+      send({ outcome: 'failed', text: `✖ ${name}\n${textOf(error)}\n` });
     }
     if (data.nesting === 0) reported.emit(data.name);
   }

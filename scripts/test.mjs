@@ -34,6 +34,8 @@ const { values } = parseArgs({
     again: { type: 'boolean', default: false },
   },
 });
+if (values.soak !== undefined && (values.suite ?? values.node ?? values.shards) !== undefined)
+  throw new Error('--soak cannot be combined with --suite, --node or --shards');
 const root = fileURLToPath(new URL('..', import.meta.url));
 // The files that the soak repeats on three shards keep their usual size.
 if (values.soak !== undefined && values.soak !== 'shards') process.env.LANEMQ_TEST_SLOW = '1';
@@ -127,6 +129,7 @@ async function run(batch) {
   const remaining = [...batch];
   let counts = { passed: 0, failed: 0, skipped: 0 };
   let output = '';
+  const errors = new Set();
   let startedAtMs = performance.now();
   /** Ends the report of the first remaining file. `fault` is a failure that belongs to no single test. */
   function finish(fault) {
@@ -134,7 +137,8 @@ async function run(batch) {
     const name = job.file + variant;
     const { failed, skipped } = Object.assign(counts, fault && { failed: counts.failed + 1 });
     const earlier = batch.slice(0, batch.indexOf(job)).map(({ file }) => file);
-    if (fault) output += `✖ ${job.file}: ${fault}\n`;
+    const unprinted = [...errors].filter((error) => !output.includes(error));
+    if (fault) output += `${[...unprinted, `✖ ${job.file}: ${fault}`].join('\n')}\n`;
     if (failed > 0 && earlier.length > 0) output += `Earlier in the same process: ${earlier.join(' ')}\n`;
     // The network soak reports the pause of each fault.
     if (failed > 0 || values.verbose || values.soak === 'network') print(output);
@@ -143,6 +147,7 @@ async function run(batch) {
     results.push({ job, name, ...counts });
     counts = { passed: 0, failed: 0, skipped: 0 };
     output = '';
+    errors.clear();
     startedAtMs = performance.now();
   }
   const emptiness = () => (counts.passed + counts.failed + counts.skipped === 0 ? 'it has no tests' : undefined);
@@ -157,13 +162,14 @@ async function run(batch) {
   let isComplete = false;
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => (output += text));
   for await (const line of createInterface({ input: child.stdio[3] })) {
-    const { loading, started, ended, outcome, text, isFinal } = JSON.parse(line);
+    const { loading, started, ended, outcome, text, error, isFinal } = JSON.parse(line);
     timer.refresh();
     if (started !== undefined) running.push(started);
     if (running.includes(ended)) running.splice(running.lastIndexOf(ended), 1);
     if (outcome !== undefined) counts[outcome]++;
     if (text !== undefined && (outcome !== 'passed' || values.verbose)) output += `${text}\n`;
     if (loading !== undefined && loading !== remaining[0].file) finish(emptiness());
+    if (error !== undefined) errors.add(error);
     if (isFinal) isComplete = true;
   }
   const [code, signal] = await closed;

@@ -30,7 +30,7 @@ async function run(t: TestContext, files: Record<string, string>, directory = 't
       resolve([error?.code ?? 0, stdout + stderr]),
     );
   });
-  const failed = [...output.matchAll(/^failed: \S+\/(\w+)\.test\.ts$/gm)].map(([, name]) => name);
+  const failed = [...output.matchAll(/^failed: \S+\/(\w+)\.test\.ts$/gm)].map(([, name]) => name).sort();
   return { output, summary: { code, failed, totals: output.trim().split('\n').at(-1) } };
 }
 
@@ -110,6 +110,20 @@ describe('the test runner', { concurrency: 3 }, () => {
       });`;
     const { output, summary } = await run(t, { a, z: passes });
     assert.deepEqual(summary, { code: 1, failed: ['a'], totals: '1 passed, 1 failed' }, output);
+  });
+
+  it('prints the errors of a process that cannot end by itself', async (t) => {
+    const { output, summary } = await run(t, {
+      a: `it('throws late', () => { setInterval(() => {}, 100); void Promise.reject(new Error('a late error')); });
+        it('fakes timers', () => mock.timers.enable({ apis: ['setTimeout'] }));`,
+      b: `describe('both', { concurrency: true }, () => {
+        it('exits', () => new Promise(() => setTimeout(() => process.exit(3), 500)));
+        it('fails', () => { throw new Error('a wrong value'); });
+      });`,
+    });
+    assert.deepEqual(summary.failed, ['a', 'b'], output);
+    assert.doesNotMatch(output, /without progress/);
+    for (const text of ['a late error', 'a wrong value']) assert.ok(output.includes(text), output);
   });
 
   it('refuses a name that matches no file', async (t) => {
