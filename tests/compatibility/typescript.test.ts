@@ -71,7 +71,8 @@ for (const release of releases) {
   after(() => rm(root, { recursive: true, force: true }));
   const sources = (await run(root, ['git', 'ls-files', '*.ts', ':!packages', ':!site'])).split('\n');
   await compile(release, root, sources);
-  const files = sources.filter((file) => testsPublicApi(root, file));
+  // A release has its own copy of this file, which would run the tests of the release before it.
+  const files = sources.filter((file) => !file.startsWith('tests/compatibility/') && testsPublicApi(root, file));
 
   describe(`the TypeScript tests of ${release}`, { skip, concurrency: 2 }, () => {
     for (const [file, entries] of chosenFiles(release, files)) {
