@@ -66,8 +66,8 @@ const of07: Readonly<Record<string, Entries>> = {
   'packages/python/tests/test_django.py': {
     'test_ordinary_tests_of_pytest_django_work_with_the_outbox[postgresql]': {
       documented: 'Settings of the accounts `lanemq-priority…` apply only to older jobs',
-      error:
-        /assert \[\(1,\), \(-1,\)\] == \[\(-1,\), \(1,\)\].*::test_a_worker_keeps_the_priority_that_an_operator.*= 1 failed, /s,
+      // Two of its inner tests expect that a priority is an account.
+      error: /assert \[\(1,\), \(-1,\)\] == \[\(-1,\), \(1,\)\].*assert 'ignores the priorities' in.*= 2 failed, /s,
     },
   },
   'packages/python/tests/test_operations.py': {
