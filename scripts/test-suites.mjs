@@ -24,15 +24,22 @@ const extended = [
   'tests/benchmarks/application',
   'tests/client/addresses',
   'tests/client/argument-types',
+  'tests/client/binary-forms',
   'tests/client/builder-settings',
   'tests/client/console',
   'tests/client/documented-',
+  'tests/client/ephemeral',
+  'tests/client/fetcher',
   'tests/client/filter-names',
   'tests/client/full-account',
+  'tests/client/kv',
   'tests/client/late-copies',
+  'tests/client/lost-route',
   'tests/client/many-lanes',
   'tests/client/merged-calls',
   'tests/client/merged-equals-sequential',
+  'tests/client/merged-transactions',
+  'tests/client/mistakes',
   'tests/client/narrowing',
   'tests/client/outage',
   'tests/client/pipeline',
@@ -46,7 +53,9 @@ const extended = [
   'tests/client/shared-pushes',
   'tests/client/stopping',
   'tests/client/streams',
+  'tests/client/surroundings',
   'tests/client/type',
+  'tests/client/values',
   'tests/e2e/behaviours',
   'tests/e2e/browser',
   'tests/e2e/command-line-',
@@ -76,6 +85,7 @@ const extended = [
   'tests/e2e/webhooks-example',
   'tests/examples',
   'tests/fuzz/mutated-requests',
+  'tests/fuzz/stream-crashes',
   'tests/parity/delivery',
   'tests/parity/round-trips',
   'tests/parity/sdk-round-trips',
@@ -96,6 +106,7 @@ const extended = [
   'tests/tasks/worker',
   'packages/broker/tests/app/routes',
   'packages/broker/tests/cli/process',
+  'packages/broker/tests/http/access/enter',
   'packages/broker/tests/http/access/tenancy',
   'packages/broker/tests/runtime/long-partition',
   'packages/broker/tests/runtime/loop/walk',
@@ -107,6 +118,7 @@ const extended = [
   'packages/broker/tests/runtime/tier/tiering',
   'packages/broker/tests/runtime/upkeep/housekeeping',
   'packages/broker/tests/runtime/upkeep/rewriter',
+  'packages/broker/tests/simulation/accounts/accounts.',
   'packages/broker/tests/simulation/cluster/cluster-bugs',
   'packages/broker/tests/simulation/holds/holds',
   'packages/broker/tests/simulation/links/links.',
@@ -207,7 +219,7 @@ const alsoOnShards = [
   'tests/crash/transaction',
 ];
 
-/** Files that start first, so that no core waits for one of them at the end. */
+/** Files that start first, in this order, so that no core waits for one of them at the end. */
 const longest = [
   'tests/python/',
   'tests/install/',
@@ -216,7 +228,7 @@ const longest = [
   'tests/cluster/faults',
   'tests/cluster/shards',
   'tests/crash/',
-  'tests/e2e/shards',
+  'tests/e2e/',
   'tests/examples',
   'tests/tasks/',
   'tests/tidy/runner',
@@ -309,13 +321,12 @@ const runsOnShards = (file) =>
 
 /** Lists sources rather than compiled files, so that output left by a deleted test never runs. */
 function testFiles() {
-  const files = ['tests', 'packages/broker/tests'].flatMap((folder) =>
+  return ['tests', 'packages/broker/tests'].flatMap((folder) =>
     readdirSync(new URL(`../${folder}`, import.meta.url), { recursive: true })
       .filter((name) => name.endsWith('.test.ts'))
       .map((name) => `${folder}/${name}`)
       .sort(),
   );
-  return files.sort((a, b) => Number(matches(b, longest)) - Number(matches(a, longest)));
 }
 
 /**
@@ -352,8 +363,10 @@ export const compiled = (file) => file.replace('tests/', 'dist/tests/').replace(
 
 /** Directories whose files share processes, and how many files a process gets at most. */
 const batchSizes = {
+  // virtual-host.ts replaces a timer while it loads the SDK, so no earlier file may have loaded that.
+  [`${simulation}network/`]: 1,
   [simulation]: 10,
-  'packages/broker/tests/': 50,
+  'packages/broker/tests/': 30,
   'tests/e2e/': 15,
   'tests/client/': 20,
   'tests/tasks/': 5,
@@ -368,9 +381,10 @@ const changesProcess = /^(delete |Object\.assign\()?(globalThis|process\.env)\b|
 
 /**
  * Groups the jobs that can share a process. The same jobs always give the same batches, so a failure can be repeated.
- * @type {(jobs: Job[]) => Job[][]}
+ * The soak gives each file a process, which also shows that none depends on another.
+ * @type {(jobs: Job[], isSoak: boolean) => Job[][]}
  */
-export function batchesOf(jobs) {
+export function batchesOf(jobs, isSoak) {
   /** @type {Map<unknown, { size: number, jobs: Job[] }>} */
   const kinds = new Map();
   for (const job of jobs) {
@@ -379,7 +393,7 @@ export function batchesOf(jobs) {
     // Importing documented-responses.ts turns its check on for the whole process.
     const traits = [directory, job.node, isSimulated(job), source.includes('documented-responses')];
     // With several shards, tested-shards.ts changes the environment when it is first imported.
-    const isAlone = directory === undefined || job.shards !== undefined || changesProcess.test(source);
+    const isAlone = isSoak || directory === undefined || job.shards !== undefined || changesProcess.test(source);
     const kind = isAlone ? job : traits.join();
     if (!kinds.has(kind)) kinds.set(kind, { size: batchSizes[directory] ?? 1, jobs: [] });
     kinds.get(kind).jobs.push(job);
@@ -388,8 +402,8 @@ export function batchesOf(jobs) {
     const length = Math.ceil(jobs.length / size);
     return Array.from({ length }, (_, batch) => jobs.filter((_, index) => index % length === batch));
   });
-  const isLong = (batch) => Number(matches(batch[0].file, longest));
-  return batches.sort((a, b) => isLong(b) - isLong(a) || b.length - a.length);
+  const rank = ([{ file }]) => [...longest, ''].findIndex((prefix) => file.startsWith(prefix));
+  return batches.sort((a, b) => rank(a) - rank(b) || b.length - a.length);
 }
 
 /**

@@ -205,8 +205,7 @@ if (values.soak !== undefined || ['extended', 'full'].includes(suite)) {
   }
 }
 
-// The soak gives each file a process, which also shows that none depends on another.
-const batches = isSlow ? jobs.map((job) => [job]) : batchesOf(jobs);
+const batches = batchesOf(jobs, isSlow);
 let clusters = 0;
 async function work() {
   for (;;) {
