@@ -7,11 +7,11 @@ import { EntryScanner, type ScannedFile } from './entry-scanner.ts';
 import { isLegacyEntry, MigrationNeeded } from './legacy-layout.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
-import { logOptionTable } from './log-options.ts';
+import { logOptions } from './log-options.ts';
 import { addressInSegment, positionInSegment, readSegmentHeader, segmentHeader } from './segment-format.ts';
 import { judgeTail } from './segment-tail.ts';
 
-const options = { scanBytes: logOptionTable.scanBytes.default };
+const options = logOptions();
 
 export interface SegmentSource {
   readonly base: LogAddress;
