@@ -16,6 +16,7 @@ import { checkOptions } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
 import { andThen } from './call-order.ts';
 import { successorHeaders } from './current-job.ts';
+import { variable } from './environment.ts';
 import { findJob, laneOfUnique } from './find-job.ts';
 import {
   accountOf,
@@ -99,6 +100,8 @@ export interface RunOptions {
   readonly maxBackoff?: Duration;
   /** The errors that are retried; any other dead-letters the job. Default: all. */
   readonly retryOn?: ErrorClass | readonly ErrorClass[] | ((error: unknown) => boolean);
+  /** With `repeat`, every run repeats the steps whose errors the task has caught. Default: `LANEMQ_CAUGHT_ERRORS`, or `keep`. */
+  readonly caughtErrors?: 'keep' | 'repeat';
   /** Default: none. */
   readonly timeout?: Duration;
   /** Runs the handler in a child process, which can be killed. Default: the worker's event loop. */
@@ -166,6 +169,7 @@ export interface Runnable {
   readonly backoffMs: number | undefined;
   readonly maxBackoffMs: number | undefined;
   readonly retryOn: RunOptions['retryOn'];
+  readonly caughtErrors?: RunOptions['caughtErrors'];
   readonly timeoutMs: number | null;
   readonly isInProcess: boolean;
 }
@@ -181,7 +185,7 @@ const jobOptionNames = ['key', 'delay', 'account', 'lane', 'retries', 'backoff',
 /** The transactionId of a call that joins a unique job then names that job. */
 const aliasHeaders = { [jobHeaders.uniqueAlias]: '1' };
 
-export const runOptionNames = ['retries', 'backoff', 'maxBackoff', 'retryOn', 'timeout', 'runIn'];
+export const runOptionNames = ['retries', 'backoff', 'maxBackoff', 'retryOn', 'caughtErrors', 'timeout', 'runIn'];
 
 /** @internal */
 export function runnableOf(options: Declaration, handler: Runnable['handler']): Runnable {
@@ -196,8 +200,24 @@ export function runnableOf(options: Declaration, handler: Runnable['handler']): 
   }
   const retries = options.retries == null ? undefined : retriesOf(options.retries);
   const maxBackoffMs = options.maxBackoff == null ? undefined : millis('maxBackoff', options.maxBackoff);
+  const caughtErrors = options.caughtErrors ?? variable('LANEMQ_CAUGHT_ERRORS') ?? 'keep';
+  if (caughtErrors !== 'keep' && caughtErrors !== 'repeat') {
+    throw new TypeError(`task ${name}: caughtErrors and LANEMQ_CAUGHT_ERRORS can only be 'keep' or 'repeat'`);
+  }
   const isInProcess = runIn === 'process';
-  return { name, input, output, handler, retries, backoffMs, maxBackoffMs, retryOn, timeoutMs, isInProcess };
+  return {
+    name,
+    input,
+    output,
+    handler,
+    retries,
+    backoffMs,
+    maxBackoffMs,
+    retryOn,
+    caughtErrors,
+    timeoutMs,
+    isInProcess,
+  };
 }
 
 /** `Input` is what `enqueue` takes and `Args` what the handler gets; likewise `Returned` and `Result`. */

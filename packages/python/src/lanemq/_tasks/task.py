@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import os
 import re
 import string
 import time
@@ -111,6 +112,8 @@ class RunOptions(TypedDict, total=False):
     """Default: the event loop for `async def`, and otherwise a thread."""
     retry_on: RetryOn
     """The exceptions that are retried, or a function that decides. Others dead-letter the job. Default: all."""
+    caught_errors: Literal["keep", "repeat"]
+    """With `repeat`, every run repeats the steps whose errors were caught. Default: `LANEMQ_CAUGHT_ERRORS`, or keep."""
 
 
 class TaskOptions(RunOptions, JobDefaults, total=False):
@@ -503,6 +506,9 @@ class TaskHandler(Handler):
             raise ValueError(f"run_in must be 'thread' or 'process', got {options['run_in']!r}")
         default: RunIn = "loop" if inspect.iscoroutinefunction(function) else "thread"
         super().__init__(function, task.name, options.get("run_in", default), task.queue.app._hooks)
+        self.caught_errors = options.get("caught_errors", os.environ.get("LANEMQ_CAUGHT_ERRORS") or "keep")
+        if self.caught_errors not in ("keep", "repeat"):
+            raise ValueError(f"task {task.name!r}: caught_errors and LANEMQ_CAUGHT_ERRORS must be 'keep' or 'repeat'")
         self.task = task
         self.timeout = None if (timeout := options.get("timeout")) is None else seconds(timeout)
         retries = options.get("retries", 0)
