@@ -69,6 +69,9 @@ class Request:
     """It checks an address, so its own silence starts no further check."""
     has_lost_response: bool = False
     """Set by the transport if an attempt had an unknown outcome."""
+    headers: Mapping[str, str] | None = None
+    response_headers: Mapping[str, str] | None = None
+    """Set by the transport."""
 
     def __str__(self) -> str:
         return f"{self.method} {self.path.partition('?')[0]}"
@@ -389,11 +392,14 @@ class _Sender:
         if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
             self._warnings.add(warning)
             log.warning("broker warning for %s: %s", request, warning)
+        request.response_headers = response.headers
         return response.status, response.headers, response.body
 
     def _encode(self, request: Request, address: Address, token: str | None, key: str | None) -> bytes:
         body = request.body or b""
         lines = {"host": f"Host: {address.host_header}\r\n", **self._headers}
+        for name, value in (request.headers or {}).items():
+            lines[name] = f"{name}: {value}\r\n"
         if token is not None:
             lines["authorization"] = f"Authorization: Bearer {token}\r\n"
         if key is not None:
