@@ -1,0 +1,60 @@
+/** The application processes of a history, and the proxy through which they reach the broker. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, request } from 'node:http';
+import { createInterface } from 'node:readline';
+
+const replyTimeoutMs = 120_000;
+
+export class Application {
+  readonly child;
+  readonly #exit;
+  readonly #lines;
+  #errors = '';
+
+  constructor([program, ...args]: readonly string[], env: Record<string, string>) {
+    this.child = spawn(program, args, { env: { ...process.env, ...env } });
+    this.#exit = once(this.child, 'exit');
+    this.#lines = createInterface(this.child.stdout)[Symbol.asyncIterator]();
+    this.child.stderr.on('data', (text) => {
+      this.#errors = (this.#errors + text).slice(-4000);
+    });
+  }
+
+  /** Resolves with `result` or `error`. */
+  async attempt(...call) {
+    const timer = setTimeout(() => this.kill(), replyTimeoutMs);
+    this.child.stdin.write(`${JSON.stringify(call)}\n`);
+    const { done, value } = await this.#lines.next().finally(() => clearTimeout(timer));
+    if (done) throw new Error(`a call never returns: ${call[0]}\n${this.#errors}`);
+    return JSON.parse(value);
+  }
+
+  async ask(...call) {
+    const { result, error } = await this.attempt(...call);
+    if (error) throw new Error(`${call[0]} has failed: ${error}`);
+    return result;
+  }
+
+  async kill(): Promise<void> {
+    this.child.kill('SIGKILL');
+    await this.#exit;
+  }
+}
+
+/** For each word in `losses`, it drops the next successful response to a path with that segment. */
+export async function startProxy(brokerUrl: () => string, losses: Set<string>) {
+  const server = createServer((incoming, outgoing) => {
+    const { method, headers, url } = incoming;
+    const upstream = request(brokerUrl(), { method, headers, path: url }, (response) => {
+      const isLost = response.statusCode !== 204 && url.split(/[/?]/).some((segment) => losses.delete(segment));
+      response.on('error', () => outgoing.destroy());
+      if (isLost) response.resume().on('end', () => outgoing.destroy());
+      else response.pipe(outgoing.writeHead(response.statusCode, response.headers));
+    });
+    incoming.pipe(upstream).on('error', () => outgoing.destroy());
+    outgoing.on('close', () => outgoing.writableFinished || upstream.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return server;
+}
