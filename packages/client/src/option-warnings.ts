@@ -37,7 +37,7 @@ const optionNames = {
   pushTexts: ['signal'],
   buffer: ['messageCount', 'timeMillis', 'maxSize', 'retryDelayMillis'],
   pop: ['signal'],
-  consume: ['signal', 'onTrouble', 'pool'],
+  consume: ['signal', 'onTrouble', 'pool', 'confirmsStarts'],
   accounts: ['sort', 'limit', 'after', 'overridden'],
   ack: [
     'group',

@@ -87,6 +87,8 @@ export const limits = {
   leaseSecondsMax: 7 * 24 * 3600,
   /** After an outage, the time that workers have to ack or renew the leases that it interrupted. */
   leaseGraceSeconds: 5,
+  /** How long after a pop or a confirmation of its lease a task worker may still start a job. */
+  startWindowMs: 250,
   /** Under the retry policy `backoff`: the longest wait of a failed message, unless `retryDelay` is longer. */
   backoffWaitMsMax: 60_000,
   /** Under `backoff`: retries of a message before it is dead-lettered, unless `retryLimit` was set. */

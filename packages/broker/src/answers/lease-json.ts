@@ -19,6 +19,7 @@ export function extendJson(leaseId: string, outcome: ExtendOutcome, times: Times
     ...(outcome.cancelled && {
       cancelled: outcome.cancelled.map(({ pid, offset }) => ({ partitionId: String(pid), offset })),
     }),
+    ...(outcome.paused && { paused: outcome.paused.map(String) }),
     ...(success ? {} : { error: 'no live lease with this id: it has expired, or its messages are acked' }),
   };
 }

@@ -112,6 +112,8 @@ export interface PopRequest {
   readonly each?: boolean;
   /** Most messages from one partition. */
   readonly perPartition?: number;
+  /** The worker has its lease confirmed before it starts a job late, or one with a deadline. */
+  confirms?: boolean;
   readonly autopilot: boolean;
   /** Arrival stamp of an earlier pop that this pop continues, as if the earlier one had kept waiting. */
   readonly continuedUs?: number;
@@ -179,7 +181,7 @@ export interface Engine {
   /** All of the request, or nothing. */
   transact(request: SentTransaction, reply: Reply<Committed | RolledBack>): void;
   /** `leaseStamp` comes from `leaseStampOf`; −1 = the client's text is no lease id of this shard. */
-  extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>): void;
+  extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>, confirms?: boolean): void;
   /** Queues that live in memory alone. */
   readonly ephemeral: EphemeralEngine;
   /** Tenants and the audit log. */

@@ -268,7 +268,7 @@ export async function extendLease(
   transport: Transport,
   leaseId: string,
   seconds: number,
-  how: Pick<Call, 'signal' | 'attempts' | 'timeoutMillis'> = {},
+  how: Pick<Call, 'signal' | 'attempts' | 'timeoutMillis' | 'headers'> = {},
 ): Promise<ExtendResult> {
   const path = `/api/v1/lease/${pathSegment(leaseId)}/extend`;
   const body: ExtendBody = { seconds };

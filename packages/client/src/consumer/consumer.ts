@@ -73,6 +73,8 @@ export interface ConsumeOptions {
   readonly onTrouble?: (error: unknown, messages: readonly WireMessage[]) => void;
   /** @internal For the task worker. Consumers that are given the same object share their `concurrency`. */
   readonly pool?: PoolOptions | undefined;
+  /** @internal For the task worker, whose handler asks `mayStart` of its context. */
+  readonly confirmsStarts?: boolean;
 }
 
 /** Callbacks for each handled message, or for each batch without `each()`. */

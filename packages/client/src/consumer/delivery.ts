@@ -64,6 +64,7 @@ export class Delivery<T> {
       intervalMillis: settings.renewIntervalMillis,
       progressTtlSeconds: settings.results?.ttlSeconds,
       abortsOnCancel: settings.abortsOnCancel,
+      confirmsStarts: job.options.confirmsStarts,
       isNeeded: () => !state.isStopped,
       neededMillis: () => state.closesAtMs + leaseRestMillis - performance.now(),
       onLost: (reason, lost) =>

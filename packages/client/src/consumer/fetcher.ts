@@ -21,6 +21,7 @@ export interface Fetched {
   readonly messages: readonly WireMessage[];
   /** The same messages, grouped by partition. */
   readonly partitions: readonly (readonly WireMessage[])[];
+  /** The lease began then or later. */
   readonly askedAtMs: number;
   readonly leaseMillis: number | null;
   readonly isRateLimited: boolean;
@@ -162,6 +163,7 @@ export class Fetcher<T> {
       partitions: width ?? pop.partitions,
       wait: isMain && pop.wait && !this.#needsName,
       timeoutMillis,
+      confirms: options.confirmsStarts === true,
       sharesRetries: this.#sharesRetries,
       perPartition: options.pool?.strictOrder ? 1 : perPartition,
     };
@@ -221,7 +223,14 @@ export class Fetcher<T> {
       const wasPrompt = performance.now() - askedAtMs < emptyPollPauseMillis;
       if (asked.wait && target.queue === '' && (messages.length === 0 || !wasPrompt)) this.waitsAtBroker = !wasPrompt;
       if (messages.length > 0) {
-        return { messages, partitions: byPartition(messages), askedAtMs, leaseMillis, isRateLimited, accountSeparator };
+        return {
+          messages,
+          partitions: byPartition(messages),
+          askedAtMs: Math.min(askedAtMs + (answer.waitedMillis ?? 0), performance.now()),
+          leaseMillis,
+          isRateLimited,
+          accountSeparator,
+        };
       }
       this.#credits = 0;
       const skippedWait = this.#job.pop.wait && !asked.wait;

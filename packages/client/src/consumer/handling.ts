@@ -24,10 +24,15 @@ export interface HandlerContext {
   readonly progress: (value: unknown, message?: Pick<WireMessage, 'partitionId' | 'offset'>) => Promise<void>;
 }
 
+interface HeldLease {
+  readonly leftMillis: number;
+  mayStart(message: WireMessage): boolean | Promise<void>;
+}
+
 /** Its signal is made on first use: most handlers never use it. */
 export class Handling implements HandlerContext {
   readonly messages: readonly WireMessage[];
-  readonly #lease: { readonly leftMillis: number };
+  readonly #lease: HeldLease;
   readonly #context: ClientContext;
   readonly #terms: ProgressTerms;
   #stop: AbortController | null = null;
@@ -35,12 +40,7 @@ export class Handling implements HandlerContext {
   #reporters: Map<WireMessage, ProgressReporter> | null = null;
   #isFinished = false;
 
-  constructor(
-    context: ClientContext,
-    terms: ProgressTerms,
-    messages: readonly WireMessage[],
-    lease: { readonly leftMillis: number },
-  ) {
+  constructor(context: ClientContext, terms: ProgressTerms, messages: readonly WireMessage[], lease: HeldLease) {
     this.#lease = lease;
     this.#context = context;
     this.#terms = terms;
@@ -65,6 +65,11 @@ export class Handling implements HandlerContext {
   /** For the task worker: how long the handler may still rely on its lease, by the local clock. */
   get leaseLeftMs(): number {
     return this.#reason === null ? this.#lease.leftMillis : 0;
+  }
+
+  /** For the task worker. After a promise, it has to ask again. */
+  mayStart(): boolean | Promise<void> {
+    return this.#lease.mayStart(this.messages[0]);
   }
 
   get reporters(): ReadonlyMap<WireMessage, ProgressReporter> | null {

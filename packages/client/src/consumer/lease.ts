@@ -18,6 +18,7 @@ import { pause } from '../transport/transport.ts';
 import { extendLease } from './ack.ts';
 import { Handling } from './handling.ts';
 import type { ProgressTerms } from './progress.ts';
+import { confirmHeaders, StartWindow } from './start-window.ts';
 import { endSuspect } from './suspects.ts';
 
 /** Facts of a lease when its messages arrive. */
@@ -38,6 +39,8 @@ export interface LeaseTerms {
   readonly progressTtlSeconds?: number | undefined;
   /** False or missing: cancellations are ignored. */
   readonly abortsOnCancel?: boolean | undefined;
+  /** True if handlers ask `mayStart`. */
+  readonly confirmsStarts?: boolean | undefined;
   /** Called once for every lost partition, together with the others lost at the same moment. */
   readonly onLost: (reason: LaneError, partitionIds: readonly string[]) => void;
 }
@@ -80,6 +83,11 @@ export class Lease {
   /** By partition and offset; null = none. */
   #cancelled: Set<string> | null = null;
   #confirming: Promise<void> | null = null;
+  /** Until when a job may start without a further confirmation. */
+  #startByMs: number;
+  /** The partitions that are paused or no longer leased, by the latest confirmation; null before the first. */
+  #barred: readonly string[] | null = null;
+  #isStartWaiting = false;
   /** Resolves when the acks that the consumer itself has made in the partition are answered. */
   ownAcks: (partitionId: string) => Promise<void> | undefined = () => undefined;
   #renewTimer: ReturnType<typeof setTimeout> | undefined;
@@ -102,6 +110,7 @@ export class Lease {
     this.#doubtfulAtMs = terms.lengthMillis === null ? nowMs : terms.askedAtMs + this.#lengthMillis / 2;
     // A pop that waited long does not tell when its lease began: the lease is confirmed before a handler begins.
     this.#endsAtMs = (terms.renews && nowMs < this.#doubtfulAtMs ? terms.askedAtMs : nowMs) + this.#lengthMillis;
+    this.#startByMs = terms.confirmsStarts ? context.leases.startWindow.endOf(terms.askedAtMs) : 0;
     context.leases.add(terms.leaseId, this);
     this.#renewalDueAtMs = terms.askedAtMs + this.#intervalMillis;
     // At least half of the lease is left, else it is confirmed at once: quick handlers end before the first request.
@@ -124,11 +133,26 @@ export class Lease {
   }
 
   async #confirm(): Promise<void> {
-    while (this.isDoubtful && this.#open.size > 0 && this.#terms.isNeeded()) {
+    const isWanted = (): boolean => (this.isDoubtful || this.#isStartWaiting) && this.#open.size > 0;
+    // A renewal that is under way may not have asked for a confirmation.
+    if (this.#renewing !== null) await this.#renewing;
+    while (isWanted() && this.#terms.isNeeded()) {
       await this.#renew();
-      if (!this.isDoubtful || this.#open.size === 0) return;
-      await pause(this.#againMillis, this.#overSignal).catch(() => {});
+      if (isWanted()) await pause(this.#againMillis, this.#overSignal).catch(() => {});
     }
+  }
+
+  /**
+   * A job may have been cancelled or paused since it was fetched. If the broker's last response is too old to rule that out, this
+   * returns the promise of a newer one.
+   */
+  mayStart(message: WireMessage): boolean | Promise<void> {
+    const { partitionId, expiresAt } = message;
+    if (!this.#open.has(partitionId) || this.isCancelled(message) || this.#barred?.includes(partitionId)) return false;
+    // Without a confirmation, the broker would take a job with a deadline for one that never arrived.
+    if (performance.now() < this.#startByMs && (expiresAt === undefined || this.#barred !== null)) return true;
+    this.#isStartWaiting = true;
+    return this.#terms.isNeeded() && this.confirm();
   }
 
   /** Time until the lease ends unless it is renewed. */
@@ -307,6 +331,7 @@ export class Lease {
     if (this.#open.size === 0 && (this.#presumedLost.size === 0 || this.#isLongOutage)) return;
     this.#wasRenewalAnswered = false;
     const sentAtMs = performance.now();
+    const confirms = this.#isStartWaiting;
     const isRenewal = this.isDoubtful || sentAtMs + this.#pauseMillis >= this.#renewalDueAtMs;
     // The broker never shortens a lease: extending by one second changes nothing, and the answer tells the time left.
     const lengthMillis = Math.min(this.#lengthMillis, this.#terms.neededMillis?.() ?? Number.POSITIVE_INFINITY);
@@ -318,8 +343,20 @@ export class Lease {
         this.#terms.leaseId,
         seconds,
         // One try: this class makes the next one, and knows when it is too late.
-        { signal: this.#overSignal, attempts: 1, timeoutMillis: Math.max(timeoutMillisMin, patienceMillis) },
+        {
+          signal: this.#overSignal,
+          attempts: 1,
+          timeoutMillis: Math.max(timeoutMillisMin, patienceMillis),
+          ...(confirms && { headers: confirmHeaders }),
+        },
       );
+      if (confirms) {
+        this.#isStartWaiting = false;
+        this.#startByMs = this.#context.leases.startWindow.endOf(sentAtMs);
+        this.#barred = this.#terms.partitionIds.filter(
+          (id) => !answer.success || answer.partitionIds?.includes(id) === false || answer.paused?.includes(id),
+        );
+      }
       this.#take(answer, sentAtMs, isRenewal ? seconds * 1000 : null);
       this.#speakAt(sentAtMs + this.#pauseMillis);
     } catch (error) {
@@ -369,6 +406,7 @@ export class Lease {
 
 /** Leases whose messages are with handlers, by id: acks look them up here. */
 export class LeaseBook {
+  readonly startWindow = new StartWindow();
   readonly #leases = new Map<string, Lease>();
 
   add(leaseId: string, lease: Lease): void {

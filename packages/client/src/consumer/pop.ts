@@ -14,6 +14,7 @@ import { sendAcks } from './ack.ts';
 import { readPopped } from './binary-pop.ts';
 import { Message } from './message.ts';
 import type { PopStop } from './pop-stop.ts';
+import { confirmHeaders } from './start-window.ts';
 import { admitSuspect } from './suspects.ts';
 
 const firstShardName = shardHints.firstShard.toLowerCase();
@@ -32,6 +33,8 @@ export interface PopTarget {
 
 /** Options of a pop. */
 export interface PopSettings {
+  /** For a task worker, which has its lease confirmed before a late start. */
+  readonly confirms?: boolean;
   /** 0: the broker chooses. */
   readonly batch: number;
   readonly partitions: number | null;
@@ -79,6 +82,8 @@ export interface AutopilotChoice {
 }
 
 export interface PopAnswer {
+  /** With `confirms`: how long the pop has waited at the broker, as far as that says. */
+  readonly waitedMillis?: number;
   readonly messages: readonly WireMessage[];
   /** null: the answer does not say. */
   readonly autopilot: AutopilotChoice | null;
@@ -128,6 +133,8 @@ export async function popMessages(
   const { shards } = context.transport;
   const [firstShard, shard = shards.ofPartition(queue, partition ?? '')] =
     partition === null ? shards.takeTurn(queue, group) : [];
+  const confirming = settings.confirms ? confirmHeaders : undefined;
+  const headers = firstShard === undefined ? confirming : { ...confirming, [firstShardName]: String(firstShard) };
   const call: Call = {
     method: 'GET',
     path,
@@ -138,7 +145,7 @@ export async function popMessages(
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
     shard,
-    ...(firstShard === undefined ? {} : { headers: { [firstShardName]: String(firstShard) } }),
+    ...(headers && { headers }),
     ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   };
@@ -170,6 +177,7 @@ export async function popMessages(
     autopilot: autopilotOf(body.autopilot),
     leaseMillis,
     name,
+    waitedMillis: Number(answer.headers.get('lanemq-waited')) || 0,
     isRateLimited: body.rateLimited === true,
     accountSeparator: answer.headers.get('lanemq-account-separator'),
   };

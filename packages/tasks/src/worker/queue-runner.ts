@@ -52,6 +52,11 @@ interface Nack extends AckContext {
   readonly error?: string;
 }
 
+interface Lease extends HandlerContext {
+  /** False if the job was cancelled or paused since it was fetched. After a promise, ask again. */
+  mayStart(): boolean | Promise<void>;
+}
+
 type Failed = Exclude<Outcome, { type: 'completed' | 'suspended' }>;
 
 const notStarted = { status: 'retry', error: 'the job has not started', unhandled: true } as const;
@@ -120,6 +125,7 @@ export class QueueRunner {
         signal: stopping,
         onTrouble,
         pool: this.slots.pool,
+        confirmsStarts: true,
       });
   }
 
@@ -149,14 +155,17 @@ export class QueueRunner {
     // The client's consumer handles a cancellation or a lost lease.
     if (isRedelivery && lease.signal.aborted) throw new Settled(notStarted.error);
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
-    if (message.expiresAt !== undefined) {
-      // In a turn of its own, no other handler can block the event loop between this check and the start.
-      await new Promise((resolve) => setImmediate(resolve));
-      if (this.#lateJobs.mustReturn(message.id, message.expiresAt)) {
-        if (child !== null) processes?.release(child);
-        await this.#nack(message, { status: 'retry', unhandled: true }, lease);
-        return undefined;
-      }
+    let mayStart: ReturnType<Lease['mayStart']>;
+    do {
+      // In a turn of its own, no other handler can block the event loop between the check of the deadline and the start.
+      if (message.expiresAt !== undefined) await new Promise((resolve) => setImmediate(resolve));
+      mayStart = (lease as Lease).mayStart();
+      if (typeof mayStart !== 'boolean') await mayStart;
+    } while (typeof mayStart !== 'boolean');
+    if (!mayStart || (message.expiresAt !== undefined && this.#lateJobs.mustReturn(message.id, message.expiresAt))) {
+      if (child !== null) processes?.release(child);
+      await this.#nack(message, { status: 'retry', unhandled: true }, lease);
+      return undefined;
     }
     const job = new RunningJob(app, task.name, message, lease);
     job.resultBytesMax = this.resultBytesMax;

@@ -33,7 +33,7 @@ import {
 } from './retry-policy.ts';
 import { enterRevisit } from './revisit.ts';
 import { startOf } from './subscribe.ts';
-import { Move, writeCursor } from './write-cursor.ts';
+import { Move, unconfirmedLease, writeCursor } from './write-cursor.ts';
 
 /** A message that may have caused a failure is delivered without others of its partition, or without any others. */
 type Isolation = 'none' | 'partition' | 'response';
@@ -83,6 +83,10 @@ export class Claimer {
     this.#row = row;
     this.#slot = cursors.slot[row];
     cursors.read(row, partitions.pid[this.#slot], this.#cursor);
+    if (this.#cursor.heldUntilUs !== unconfirmedLease || this.#cursor.leaseStamp === 0) return;
+    // No handler has seen the last delivery, so it does not count.
+    this.#cursor.leaseStamp = 0;
+    forgetHead(this.#cursor);
   }
 
   /** Gives a new cursor the start of its group, or that of the pop if the group is not registered. False: it is loading. */
@@ -327,6 +331,8 @@ export class Claimer {
     const deadlinesUs = queue.hasExpiringJobs
       ? deadlinesWithin(this.#context, this.#cursor.pid, this.#before + 1, end)
       : undefined;
+    if (this.#command.confirms && this.#cursor.backoff && deadlinesUs?.has(this.#cursor.attemptOffset))
+      this.#cursor.heldUntilUs = unconfirmedLease;
     this.#write();
     spendRates(this.#context, this.#subscription, this.#slot, count, this.#command.commitOnDelivery);
     queue.counters.delivered += count;

@@ -1,17 +1,17 @@
 /** Changes to leases other than acks. */
 
-import { limits } from '@lanemq/protocol';
+import { accountOf, limits } from '@lanemq/protocol';
 import { isReachable } from '../grants.ts';
 import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { claimBit } from '../state/cursor-table.ts';
-import { type Queue, usPerSecond } from '../state/queue.ts';
+import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import type { ExtendOutcome } from './outcomes.ts';
 import { uncountDelivery } from './retry-policy.ts';
 import { enterRevisit } from './revisit.ts';
-import { Move, writeCursor } from './write-cursor.ts';
+import { Move, unconfirmedLease, writeCursor } from './write-cursor.ts';
 
 const record = new CursorRecord();
 const move = new Move();
@@ -26,12 +26,18 @@ export function leasedFrom({ cursors, partitions, revisits }: BrokerState, row: 
 }
 
 /** Every live lease under an id gets a later end, but none an earlier one, and none beyond the queue's maxLeaseSeconds. */
-export function decideExtend(context: DecisionContext, leaseStamp: number, seconds: number): ExtendOutcome {
+export function decideExtend(
+  context: DecisionContext,
+  leaseStamp: number,
+  seconds: number,
+  confirms = false,
+): ExtendOutcome {
   const { state, nowUs } = context;
   const { cursors, partitions } = state;
   const askedUs = nowUs + Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond;
   const pids: number[] = [];
   const cancelled: { pid: number; offset: number }[] = [];
+  const paused: number[] = [];
   let earliestUs = 0;
   for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0; ) {
     const next = cursors.nextOfLease[cursors.claim[row]];
@@ -40,11 +46,13 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
       const pid = partitions.pid[cursors.slot[row]];
       cursors.read(row, pid, record);
       const untilUs = withinMax(subscription.queue, leaseStamp, askedUs);
-      if (untilUs > record.expiresAtUs) {
-        record.expiresAtUs = untilUs;
+      if (untilUs > record.expiresAtUs || record.heldUntilUs === unconfirmedLease) {
+        record.expiresAtUs = Math.max(untilUs, record.expiresAtUs);
+        if (record.heldUntilUs === unconfirmedLease) record.heldUntilUs = 0;
         writeCursor(context, record, 'stay');
       }
       pids.push(pid);
+      if (confirms && isPaused(state, subscription, cursors.slot[row])) paused.push(pid);
       if (state.due.cancelled > 0) {
         state.due.cancelledIn(pid, leasedFrom(state, row), record.leaseEnd, (offset) =>
           cancelled.push({ pid, offset }),
@@ -62,7 +70,16 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
     leaseUs,
     pids,
     ...(cancelled.length > 0 && { cancelled }),
+    ...(paused.length > 0 && { paused }),
   };
+}
+
+/** True if any kind of pause holds a partition for a group. */
+function isPaused({ partitions, pausedPartitions }: BrokerState, group: Subscription, slot: number): boolean {
+  const { pausedAtUs, accountSeparator, accountOverrides } = group.queue;
+  if (pausedAtUs !== 0 || group.pausedAtUs !== 0 || pausedPartitions.has(partitions.pid[slot])) return true;
+  if (!accountSeparator || accountOverrides.records.size === 0) return false;
+  return Boolean(accountOverrides.records.get(accountOf(partitions.nameText(slot), accountSeparator))?.pausedAtUs);
 }
 
 /**

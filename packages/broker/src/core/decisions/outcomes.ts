@@ -156,6 +156,8 @@ export interface AckOutcome {
 
 export interface ExtendOutcome {
   readonly ok: true;
+  /** The partitions in which no further job may start. */
+  readonly paused?: readonly number[];
   readonly renewed: number;
   /** Earliest new expiry, microseconds; 0 when nothing was renewed. */
   readonly expiresAtUs: number;

@@ -35,6 +35,8 @@ export interface PopCommand {
   readonly each?: boolean | undefined;
   /** Most messages from one partition. */
   readonly perPartition?: number | undefined;
+  /** The worker extends its lease before it starts a job with a deadline. */
+  readonly confirms?: boolean | undefined;
   readonly autopilot: boolean;
   /** Stamp of the first decision on this pop. The mode `new` starts there, however long the pop waits. */
   readonly arrivedUs: number;

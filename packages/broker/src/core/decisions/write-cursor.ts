@@ -60,8 +60,15 @@ export function writeCursor(context: DecisionContext, record: CursorRecord, move
     }
     if (record.revisits) settleRevisit(context, record);
   }
+  if (record.leaseStamp === 0 && record.heldUntilUs === unconfirmedLease) record.heldUntilUs = 0;
   journal.cursor(record);
 }
+
+/**
+ * A task worker extends its lease before it starts a job with a deadline. Until then, the cursor has this `heldUntilUs`. If the
+ * lease expires with it, the job has not started, and can still expire. To earlier releases, it is a wait that has ended.
+ */
+export const unconfirmedLease = 1;
 
 /** True when no message through `offset` is left for the group. A cursor without a position may start anywhere. */
 function hasPassed(state: BrokerState, record: CursorRecord, offset: number): boolean {

@@ -1,5 +1,6 @@
 /** How far a job with options has come. Uniqueness and expiry read this from the cursors, so no end of a job has to tell them. */
 import type { DecisionContext } from '../decisions/decision.ts';
+import { unconfirmedLease } from '../decisions/write-cursor.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { defaultGroup, type Queue, type Subscription } from '../state/queue.ts';
 
@@ -14,7 +15,8 @@ export function workingGroups(queue: Queue): readonly Subscription[] {
 }
 
 /** The progress of the group that is furthest. `row` is one of the table of options. */
-export function progressOf({ state, nowUs }: Pick<DecisionContext, 'state' | 'nowUs'>, row: number): Progress {
+export function progressOf(context: Pick<DecisionContext, 'state' | 'nowUs'>, row: number): Progress {
+  const { state, nowUs } = context;
   const { options } = state.jobs;
   const [pid, offset] = [options.pid[row], options.offset[row]];
   const slot = state.slotOf(pid);
@@ -30,11 +32,18 @@ export function progressOf({ state, nowUs }: Pick<DecisionContext, 'state' | 'no
   if (letters.some((letter) => letter.group === defaultGroup || groups.some(({ group }) => group === letter.group)))
     return 'ended';
   let stage = 0;
-  for (const group of groups) stage = Math.max(stage, stages.indexOf(progressIn(state, group, slot, offset, stampUs)));
+  for (const group of groups)
+    stage = Math.max(stage, stages.indexOf(progressIn(context, group, slot, offset, stampUs)));
   return stages[stage];
 }
 
-function progressIn(state: BrokerState, group: Subscription, slot: number, offset: number, stampUs: number): Progress {
+function progressIn(
+  { state, nowUs }: Pick<DecisionContext, 'state' | 'nowUs'>,
+  group: Subscription,
+  slot: number,
+  offset: number,
+  stampUs: number,
+): Progress {
   const { cursors, partitions, jobs } = state;
   const row = cursors.find(partitions.firstCursor[slot], group.number);
   if (row < 0 || !cursors.isPlaced(row))
@@ -46,7 +55,10 @@ function progressIn(state: BrokerState, group: Subscription, slot: number, offse
   if (hasRun) return 'started';
   const claim = cursors.claim[row];
   if (claim < 0) return 'unstarted';
-  if (cursors.leaseStamp[claim] !== 0 && offset <= cursors.leaseEnd[claim]) return 'leased';
+  if (cursors.leaseStamp[claim] !== 0 && offset <= cursors.leaseEnd[claim])
+    return cursors.heldUntilUs[claim] === unconfirmedLease && !cursors.hasLiveLease(row, nowUs)
+      ? 'unstarted'
+      : 'leased';
   return cursors.attemptOffset[claim] === offset ? 'started' : 'unstarted';
 }
 

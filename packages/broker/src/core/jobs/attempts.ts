@@ -4,6 +4,7 @@ import type { DecisionContext } from '../decisions/decision.ts';
 import { keepProgress } from '../decisions/results.ts';
 import { defaultGroup, type Queue } from '../state/queue.ts';
 import type { Attempt, GroupMessage } from './job-records.ts';
+import { isFetchedAhead } from './phases.ts';
 
 export type AttemptDraft = GroupMessage & { -readonly [Field in keyof Attempt]: Attempt[Field] };
 
@@ -21,15 +22,17 @@ export function recordsAttempts({ state, fanOut }: DecisionContext, queue: Queue
 
 /** An attempt that ends now. `row`: the group's cursor, or −1. */
 export function draftAttempt(
-  { state: { cursors }, schedule, nowUs }: DecisionContext,
+  { state, schedule, nowUs }: DecisionContext,
   { pid, subscription, offset }: GroupMessage,
   row: number,
   end: Attempt['end'],
 ): AttemptDraft {
+  const { cursors } = state;
   const claim = row < 0 ? -1 : cursors.claim[row];
   const isHead = claim >= 0 && cursors.attemptOffset[claim] === offset;
   const hasLease = claim >= 0 && cursors.leaseStamp[claim] !== 0;
-  const isLeased = hasLease && offset >= cursors.attemptOffset[claim] && offset <= cursors.leaseEnd[claim];
+  const isFetched = hasLease && offset >= cursors.attemptOffset[claim] && offset <= cursors.leaseEnd[claim];
+  const isLeased = isFetched && !(end === 'cancelled' && isFetchedAhead(state, row, offset));
   const hasRun = isLeased || end !== 'cancelled';
   return {
     pid,

@@ -19,10 +19,31 @@ export interface JobPlace {
 export type TimedPhase = readonly [phase: JobPhase, untilUs?: number] | null;
 
 /** Whatever the phases of all jobs in a queue depend on. */
-export function phaseRules({ timeline }: BrokerState, queue: Queue): string {
+export function phaseRules(state: BrokerState, queue: Queue): string {
   const group = queue.subscription(defaultGroup);
   const start = group?.registered ? group.sinceUs : 0;
-  return [queue.delayUs, queue.lifetimeUs, timeline.aheadUs, group?.number, group?.conflation, start].join();
+  return [
+    queue.delayUs,
+    queue.lifetimeUs,
+    state.timeline.aheadUs,
+    group?.number,
+    group?.conflation,
+    start,
+    hasTasks(state, queue),
+  ].join();
+}
+
+const hasTasks = ({ jobs }: BrokerState, queue: Queue): boolean => queue.isJobQueue || jobs.taskQueues.has(queue);
+
+/** For a job under the lease of a cursor. A task worker runs one job of a lane at a time, and has only fetched the later ones. */
+export function isFetchedAhead(state: BrokerState, row: number, offset: number): boolean {
+  const { cursors, partitions, due } = state;
+  const group = state.subscriptionOf(row);
+  if (group?.group !== defaultGroup || !hasTasks(state, group.queue)) return false;
+  const [pid, from] = [partitions.pid[cursors.slot[row]], leasedFrom(state, row)];
+  // A job that was cancelled under the lease may still be running. Other cancelled jobs were not delivered.
+  const wasLeased = due.isCancelledAt(pid, from) && due.groupsAt(pid, from).some((each) => each.state === 'leased');
+  return offset > (wasLeased ? from : due.firstKept(pid, from));
 }
 
 export function phaseOf(context: DecisionContext, job: JobPlace, nowUs: number): TimedPhase {
@@ -50,7 +71,7 @@ export function phaseOf(context: DecisionContext, job: JobPlace, nowUs: number):
   const claim = row < 0 ? -1 : cursors.claim[row];
   const isLeased = claim >= 0 && cursors.hasLiveLease(row, nowUs);
   if (isLeased && offset >= leasedFrom(state, row) && offset <= cursors.leaseEnd[claim]) {
-    return ['running', cursors.expiresAtUs[claim] + 1];
+    return [isFetchedAhead(state, row, offset) ? 'queued' : 'running', cursors.expiresAtUs[claim] + 1];
   }
   if (group !== undefined && !(group.revisits > 0 && state.revisits.holds(group.number, pid, offset))) {
     const isPassed = row >= 0 && offset <= cursors.committed[row];

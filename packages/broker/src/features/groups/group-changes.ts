@@ -320,6 +320,7 @@ export function decidePause(session: Session, request: PauseRequest): PauseOutco
   const nothing = { changed: false, pausedAtUs: 0, terms: null };
   const queue = findQueue(session.context, request.queue);
   if (queue === undefined) return { missing: 'queue', ...nothing };
+  if (request.paused) session.turns.startWindow.revokeIn(queue);
   if (partition !== null) {
     const slot = slotOfName(session, queue, partition);
     if (slot < 0) return { missing: 'partition', ...nothing };

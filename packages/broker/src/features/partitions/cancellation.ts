@@ -63,6 +63,7 @@ export function decideCancel(
   recordCancellation(context, slot, message.offset, stored ?? undefined);
   const groups = places.flatMap((place) => groupsAt(context, place));
   const reached = groups.filter((group) => group.state !== 'pending');
+  if (reached.some((group) => group.state === 'leased')) session.turns.startWindow.revoke();
   // First, since a message that only dead letters keep is gone with them and needs no mark.
   for (const place of places) removeDeadLetters(context, place);
   for (const place of places) {

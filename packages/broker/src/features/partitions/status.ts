@@ -4,6 +4,7 @@ import {
   aliasKey,
   currentRecord,
   type DeadLetterRecord,
+  defaultGroup,
   findQueue,
   type GroupMessage,
   isBeforeStart,
@@ -15,6 +16,7 @@ import {
   type OriginPlace,
   outcomeOf,
   type Place,
+  phaseOf,
   progressKey,
   type Refusal,
   recordsJobs,
@@ -356,6 +358,8 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const isHead = row >= 0 && subscription !== undefined && currentRecord(state, subscription, row, nowUs) === offset;
     const lastError = isHead ? schedule.notes.errorOf(row) : null;
     if (lease !== null && offset >= lease.from && offset <= lease.end) {
+      if (this.#request.group === defaultGroup && phaseOf(context, message, nowUs)?.[0] === 'queued')
+        return { ...unknown, state: 'leased', phase: 'queued', attempts: 0 };
       const worker = schedule.notes.workerOf(row)?.consumer;
       const attempt = {
         attempts: Math.max(1, standing.attemptCount),

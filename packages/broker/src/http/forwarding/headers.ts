@@ -13,7 +13,16 @@ import {
 import type { Refusal } from '../../core/mod.ts';
 import { type ClientRequest, headerOf, overrunName } from '../exchange/client-request.ts';
 
-const content: ReadonlySet<string> = new Set(['accept', 'content-type', 'content-encoding', 'last-event-id']);
+/** Task workers send it with pops, and with the lease extensions that precede a start. See runtime/loop/start-window.ts. */
+export const confirmName = 'lanemq-confirm';
+
+const content: ReadonlySet<string> = new Set([
+  'accept',
+  'content-type',
+  'content-encoding',
+  'last-event-id',
+  confirmName,
+]);
 const hopByHop: ReadonlySet<string> = new Set([
   'connection',
   'content-length',

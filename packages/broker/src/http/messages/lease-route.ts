@@ -5,8 +5,10 @@ import { extendJson } from '../../answers/mod.ts';
 import { type ExtendOutcome, leaseStampOf, type Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { headerOf } from '../exchange/client-request.ts';
 import { isObject, parseJson, SmallBodyExchange, type Unread } from '../exchange/small-body.ts';
 import { unknownName } from '../exchange/unknown-names.ts';
+import { confirmName } from '../forwarding/headers.ts';
 
 /** Seconds in a body. A missing or unreadable body means the default. */
 function secondsOf(value: unknown): number {
@@ -45,7 +47,8 @@ class ExtendExchange extends SmallBodyExchange implements Reply<ExtendOutcome> {
     const value = parseJson(body);
     const seconds = secondsOf(value);
     this.warnings = warningsOf(value, seconds);
-    engine.extendLease(leaseStampOf(engine.identity, leaseId, 0, leaseId.length), seconds, this);
+    const confirms = headerOf(this.call.request, confirmName) !== undefined;
+    engine.extendLease(leaseStampOf(engine.identity, leaseId, 0, leaseId.length), seconds, this, confirms);
   }
 
   protected override badBody(): void {

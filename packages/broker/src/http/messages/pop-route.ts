@@ -14,7 +14,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { headerOf, prefers } from '../exchange/client-request.ts';
 import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
-import { deliveryName } from '../forwarding/headers.ts';
+import { confirmName, deliveryName } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
 
@@ -49,6 +49,9 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   #namesStart = false;
   /** What the next pop continues; null = the client did not ask, or need not know. */
   #name: string | null = null;
+  /** Only for a task worker, which cannot tell by itself when a long poll has got its lease. */
+  #arrivedUs: number | null = null;
+  #waitedMs = 0;
 
   /** @param target null for a discover pop */
   start(target: PopRequest['target'] | null): void {
@@ -72,6 +75,10 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     if (request.isContinued) this.#name = String(engine.nowUs());
     // Closes connections of slow readers that hold much answer memory, before this pop needs it.
     supervisor.hasRoomForAnswer();
+    if (headerOf(this.call.request, confirmName) !== undefined) {
+      request.confirms = true;
+      this.#arrivedUs = engine.nowUs();
+    }
     const cancel = engine.pop(request, this);
     if (this.answered) return;
     this.#cancel = cancel;
@@ -104,6 +111,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     }
     if (outcome.runs.length === 0 && !outcome.conflation && !outcome.conflationConflict && !outcome.isFiltered) return;
     if (outcome.runs.length > 0) this.#leaseStamp = outcome.leaseStamp;
+    if (this.#arrivedUs !== null) this.#waitedMs = Math.floor((this.services.engine.nowUs() - this.#arrivedUs) / 1000);
     this.#accountSeparator = outcome.accountSeparator;
     const { supervisor, options } = this.services;
     // Messages committed on delivery cannot be given back, so their answer is made even without room.
@@ -162,6 +170,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
         if (this.#tellsDelivery) this.response.setHeader(deliveryName, String(this.#leaseStamp));
         if (this.#name !== null) this.response.setHeader('LaneMQ-Pop', this.#name);
         if (this.#accountSeparator) this.response.setHeader('LaneMQ-Account-Separator', this.#accountSeparator);
+        if (this.#waitedMs > 0) this.response.setHeader('LaneMQ-Waited', String(this.#waitedMs));
         this.answerBytes(200, this.#answerType, answer);
       }
     } else if (errorTable[failure.code].status === 400) {

@@ -305,9 +305,13 @@ export class MessageOperations implements LargePushHost {
     );
   }
 
-  extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>): void {
-    const { context } = this.#session;
-    this.#session.submit(new SimpleOperation(() => decideExtend(context, leaseStamp, seconds), reply));
+  extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>, confirms = false): void {
+    const { context, turns } = this.#session;
+    const decide = (): ExtendOutcome => {
+      if (confirms) turns.startWindow.open();
+      return decideExtend(context, leaseStamp, seconds, confirms);
+    };
+    this.#session.submit(new SimpleOperation(decide, reply));
   }
 }
 

@@ -109,6 +109,7 @@ export class PopOperation extends Waiter implements Operation {
     const decision = decidePop(context, this.#command);
     if (isRefusal(decision)) return this.#isBorrowing ? 'needs-load' : this.#refuse(decision);
     this.#followUp(decision);
+    if (this.#request.confirms && decision.outcome.runs.length > 0) this.#session.turns.startWindow.open();
     return decision.outcome.runs.length > 0 ? this.#answer(decision) : this.#withoutMessages(decision, wasWoken);
   }
 
@@ -341,6 +342,7 @@ function commandOf({ context, hasher }: Session, request: PopRequest, queueName:
     backoff: request.backoff,
     each: request.each,
     perPartition: request.perPartition,
+    confirms: request.confirms,
     autopilot: request.autopilot,
     where: request.where ?? null,
     worker: request.worker ?? null,

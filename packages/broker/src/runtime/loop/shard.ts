@@ -413,8 +413,8 @@ export class Shard implements Engine {
     this.session.messages.handBack(leaseStamp, caller);
   }
 
-  extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>): void {
-    this.session.messages.extendLease(leaseStamp, seconds, reply);
+  extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>, confirms = false): void {
+    this.session.messages.extendLease(leaseStamp, seconds, reply, confirms);
   }
 
   get ephemeral(): EphemeralEngine {

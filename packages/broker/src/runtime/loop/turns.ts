@@ -27,6 +27,8 @@ import { decideNoted, tellNoted } from '../tenants/audited-decision.ts';
 import { FreezeWatch } from './freeze-watch.ts';
 import { type Operation, refusals } from './operations.ts';
 import type { Session } from './session.ts';
+import { SlicedOperation } from './sliced-operation.ts';
+import { StartWindow } from './start-window.ts';
 import { TurnBudget } from './turn-budget.ts';
 
 const turnLimits = {
@@ -79,6 +81,7 @@ export class Turns {
   number = 0;
   /** Rows that all long operations together may look at in one turn. */
   readonly budget: TurnBudget;
+  readonly startWindow: StartWindow;
   readonly #session: Session;
   readonly #context: MutableContext;
   readonly #queue = new FairQueue<Operation>(tenantShareBytes);
@@ -112,6 +115,7 @@ export class Turns {
     this.#context = context;
     this.#freezes = new FreezeWatch(session);
     this.budget = new TurnBudget(this, session.host.clock);
+    this.startWindow = new StartWindow(session.host);
     this.#clockFacts = session.state.clockFacts;
   }
 
@@ -270,7 +274,11 @@ export class Turns {
     access.begin(operation.facts);
     if (caller.request !== undefined && this.#intercepts(operation, caller.request)) return;
     const recordsBefore = journal.recordCount;
+    const leasedBefore = schedule.leasedCount;
     const result = audit === undefined ? operation.decide() : decideNoted(this.#session, operation, audit);
+    // Deletions and seeks, which run in slices, end leases without their workers.
+    if (schedule.leasedCount < leasedBefore && operation instanceof SlicedOperation) this.startWindow.revoke();
+    this.startWindow.decided(operation);
     this.#context.tenant = nobody;
     this.#context.scope = undefined;
     this.#context.request = undefined;
@@ -308,7 +316,9 @@ export class Turns {
     if (facts.awaited !== null) void facts.awaited.then(() => this.submit(operation));
     else {
       access.end(facts);
-      this.hold({ caller: defaultCaller, facts, decide: () => 'done', release }, false);
+      const replay: Operation = { caller: defaultCaller, facts, decide: () => 'done', release };
+      this.startWindow.replayed(replay);
+      this.hold(replay, false);
     }
     return true;
   }
@@ -343,7 +353,7 @@ export class Turns {
       this.#held.shift();
       const { audit } = held.operation.caller;
       if (audit !== undefined) tellNoted(this.#session, audit);
-      held.operation.release(null);
+      this.startWindow.release(held.operation);
     }
     if (this.#isPutOff || this.#queue.size > 0) this.request();
     this.lookDrained();
@@ -419,8 +429,8 @@ export class Turns {
     this.#cancelDeadline = null;
     for (let held = this.#held.shift(); held !== null; held = this.#held.shift()) {
       const isKept = held.hasWritten && held.sequence <= durableSequence;
-      if (isOwnerMoved) held.operation.release(isKept ? null : refusal);
-      else held.operation.release(refusals.outcomeUnknown);
+      if (isOwnerMoved && isKept) this.startWindow.release(held.operation);
+      else held.operation.release(isOwnerMoved ? refusal : refusals.outcomeUnknown);
     }
   }
 }

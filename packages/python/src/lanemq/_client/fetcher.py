@@ -15,6 +15,7 @@ from .._base.errors import LaneError
 from .._base.runtime import log, runtime, until
 from .._transport.transport import Request, Transport
 from .._values.encoding import path
+from .start_window import WAITED_HEADER
 
 # Work that is leased ahead of the slots, to hide the round trip of a pop.
 _AHEAD_SECONDS = 0.025
@@ -53,6 +54,7 @@ class Fetcher:
         queues: Sequence[str],
         query: dict[str, str],
         *,
+        headers: dict[str, str] | None = None,
         on_messages: Callable[[str, dict[str, Any], float], Awaitable[None]],
         on_pop_ended: Callable[[], None],
         on_fatal: Callable[[Exception], None],
@@ -63,6 +65,7 @@ class Fetcher:
         self._transport = transport
         self._sources = deque(_Source(queue) for queue in queues)
         self._query = urlencode({**query, "retryPolicy": "backoff", "each": "true", "tellLease": "true"})
+        self._headers = headers
         self._on_messages = on_messages
         self._on_pop_ended = on_pop_ended
         self._on_fatal = on_fatal
@@ -175,8 +178,9 @@ class Fetcher:
             query += "&wait=true&timeout={wait}"
         route = f"{path('pop/queue/{}', source.queue)}?{query}"
         asked_at = monotonic()
+        request = Request("GET", route, wait=wait, is_background=True, headers=self._headers)
         try:
-            response = await self._transport.send(Request("GET", route, wait=wait, is_background=True))
+            response = await self._transport.send(request)
             if not wait:
                 self._round_trip = monotonic() - asked_at
             if self.outage is not None:
@@ -192,7 +196,8 @@ class Fetcher:
             source.has_backlog = lanes >= width or count >= batch
             source.is_rate_limited = response.get("rateLimited", False)
             self._lane_depth = count / lanes
-            await self._on_messages(source.queue, response, asked_at)
+            waited = int((request.response_headers or {}).get(WAITED_HEADER, 0)) / 1000
+            await self._on_messages(source.queue, response, min(asked_at + waited, monotonic()))
         except Exception as error:
             source.has_backlog = False
             if not isinstance(error, LaneError) or not error.retriable:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 from collections import deque
 from collections.abc import Callable
 
@@ -13,6 +14,7 @@ from .._base.runtime import log, runtime
 from .._transport.transport import Request, Transport
 from .._values.encoding import path, with_field
 from .message import Handler, Message, StopReason
+from .start_window import CONFIRM_HEADERS, StartWindow
 
 # A renewal also tells of cancellations, so this bounds how long a cancelled job goes on.
 _RENEW_SECONDS_MAX = 5.0
@@ -49,6 +51,7 @@ class Lease:
         length: float,
         asked_at: float,
         stop: Callable[[Lane, StopReason], None],
+        window: StartWindow,
     ) -> None:
         self.lanes: dict[str, Lane] = {}
         """By partition ID, until the broker has confirmed their last ack."""
@@ -57,6 +60,12 @@ class Lease:
         self._length = length
         self._stop = stop
         self._is_renewing = False
+        self._window = window
+        self._start_by = window.end_of(asked_at)
+        self._startable: set[str] | None = None
+        """The partitions that are leased and not paused, by the latest confirmation. None before the first."""
+        self._cancelled: set[tuple[str, int]] = set()
+        self._confirmation: asyncio.Task[bool] | None = None
         self._expire_at(asked_at + length)
 
     def _expire_at(self, ends_at: float) -> None:
@@ -84,31 +93,61 @@ class Lease:
     def is_live(self, now: float) -> bool:
         return now < self._ends_at
 
-    async def _renew(self) -> None:
+    def _is_barred(self, message: Message) -> bool:
+        partition_id = message._wire["partitionId"]
+        if message._stop_reason is not None or (partition_id, message._wire["offset"]) in self._cancelled:
+            return True
+        return self._startable is not None and partition_id not in self._startable
+
+    def start_by(self, message: Message) -> float:
+        # The I/O thread sets this time last, so another thread reads it first.
+        start_by = self._start_by
+        # Without a confirmation, the broker would take a job with a deadline for one that never arrived.
+        is_unconfirmed = self._startable is None and "expiresAt" in message._wire
+        return -math.inf if is_unconfirmed or self._is_barred(message) else start_by
+
+    async def confirm_start(self, message: Message) -> bool:
+        while not self._is_barred(message):
+            if monotonic() < self.start_by(message):
+                return True
+            if self._confirmation is None or self._confirmation.done():
+                self._confirmation = runtime().spawn(self._renew(confirms=True))
+            if not await asyncio.shield(self._confirmation):
+                break
+        return False
+
+    async def _renew(self, *, confirms: bool = False) -> bool:
+        """False without a response. The broker never shortens a lease, so one second only asks for its state."""
         sent_at = monotonic()
-        body = b'{"seconds":%d}' % max(1, round(self._length))
+        body = b'{"seconds":%d}' % (1 if confirms else max(1, round(self._length)))
+        headers = CONFIRM_HEADERS if confirms else None
         route = path("lease/{}/extend", self._id)
         try:
             response = await self._transport.send(
-                Request("POST", route, body, timeout=max(1, self._length / 3), is_background=True)
+                Request("POST", route, body, timeout=max(1, self._length / 3), is_background=True, headers=headers)
             )
         except LaneError as error:
             log.debug("a lease could not be renewed: %s", error)
             self._renew_at = monotonic() + min(1, self._length / 10)
-            return
+            return False
         finally:
-            self._is_renewing = False
+            if not confirms:
+                self._is_renewing = False
         held = set(response.get("partitionIds", self.lanes)) if response["success"] else set()
-        if held:
+        self._cancelled |= {(each["partitionId"], each["offset"]) for each in response.get("cancelled", ())}
+        if confirms:
+            self._startable = held.difference(response.get("paused", ()))
+            self._start_by = self._window.end_of(sent_at)
+        elif held:
             self._expire_at(sent_at + response.get("leaseMs", self._length * 1000) / 1000)
         else:
             self._renew_at = float("inf")
-        cancelled = {(each["partitionId"], each["offset"]) for each in response.get("cancelled", ())}
         for partition_id, lane in list(self.lanes.items()):
             if partition_id not in held:
                 self._stop(lane, "lease_lost")
-            elif lane.message is not None and (partition_id, lane.message._wire["offset"]) in cancelled:
+            elif lane.message is not None and (partition_id, lane.message._wire["offset"]) in self._cancelled:
                 self._stop(lane, "cancelled")
+        return True
 
 
 class ProgressReporter:

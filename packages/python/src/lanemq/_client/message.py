@@ -6,20 +6,21 @@ import asyncio
 import contextlib
 import functools
 import json
+import math
 import time
 import traceback
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal, Protocol, TypeAlias
 
 from .._base import orm
 from .._base.clock import EventLoop, is_frozen, monotonic
 from .._base.drivers import run_blocking
 from .._base.errors import DeadLetter, Retry, RetryLater, Suspended, Wait
 from .._base.leftovers import current_tasks, end_leftovers, track_tasks
-from .._base.runtime import log
+from .._base.runtime import log, on_io_thread, runtime
 from .._base.thread_calls import ThreadCalls, current_calls, track_thread_calls
 from .._values.encoding import to_json, with_field
 from .._values.zones import WithZones
@@ -34,10 +35,21 @@ RESULT_BYTES_MAX = 64 * 1024
 """What every queue and broker stores. A worker's heartbeat may tell it a higher limit."""
 THREAD_POLL_SECONDS = 0.02
 _PROGRESS_BYTES_MAX = 8 * 1024
+_CONFIRMATIONS_MAX = 3
 _LISTED_WAITS_MAX = 10
 _WAITS_BYTES_MAX = 4000
 _ERROR_BYTES_MAX = 4096
 _DELAY_SECONDS_MAX = 366 * 86_400
+
+
+class StartCheck(Protocol):
+    """A job may have been cancelled or paused since it was fetched. Only a recent response rules that out."""
+
+    def start_by(self, message: Message) -> float:
+        """Until this time of `monotonic`, the job may start without asking the broker."""
+
+    async def confirm_start(self, message: Message) -> bool:
+        """Asks the broker, on the I/O thread. False if the job has to be returned."""
 
 
 class Message:
@@ -55,6 +67,7 @@ class Message:
     _is_in_hooks = False
     _has_run_in_child = False
     _on_stop: Callable[[Message, StopReason], None] | None = None
+    _start_check: StartCheck | None = None
     _lease_end: Callable[[], float] | None = None
     """The lease lasts at least until this time of `monotonic`, which child processes share."""
     _encode_own_result: Callable[[Any, int], bytes] | None = None
@@ -113,6 +126,25 @@ class Message:
     @property
     def _is_late(self) -> bool:
         return "deadline" in self._wire and time.time() >= self._wire["deadline"]
+
+    def _start_by(self) -> float:
+        return math.inf if self._start_check is None else self._start_check.start_by(self)
+
+    async def _confirm_start(self) -> bool:
+        return self._start_check is None or await on_io_thread(self._start_check.confirm_start(self))
+
+    def _may_start(self) -> bool:
+        return monotonic() < self._start_by() or runtime().submit(self._confirm_start()).result()
+
+    async def _amay_start(self) -> bool:
+        """Another handler can block the event loop while the response waits for it, so this asks again."""
+        for _ in range(_CONFIRMATIONS_MAX):
+            if monotonic() < self._start_by():
+                return True
+            if not await self._confirm_start():
+                return False
+        # The loop is hardly ever free, so it waits for the broker without running anything else.
+        return self._may_start()
 
     def _stop(self, reason: StopReason) -> None:
         """Interrupts the run after a response that tells of a cancellation or a lost lease. On the I/O thread."""
@@ -292,7 +324,7 @@ class Handler:
 
     def run(self, message: Message, runner: asyncio.Runner | None = None) -> Ack:
         """A coroutine runs in the event loop of `runner`, or else in a new one."""
-        if message._is_late:
+        if not message._may_start() or message._is_late:
             return Ack("retry", delay=0, is_unhandled=True)
         message._began_at = monotonic()
         try:
@@ -323,7 +355,7 @@ class Handler:
         return ack
 
     async def arun(self, message: Message) -> Ack:
-        if message._is_late:
+        if not await message._amay_start() or message._is_late:
             return Ack("retry", delay=0, is_unhandled=True)
         message._began_at = monotonic()
         try:

@@ -22,6 +22,7 @@ from .fetcher import Fetcher
 from .leases import Lane, Lease, ProgressReporter
 from .message import Ack, Handler, Message, RunIn, StopReason
 from .pools import Pool, Slots, StrictPool
+from .start_window import CONFIRM_HEADERS, StartWindow
 
 _TICK_SECONDS = 0.1
 # A message that has waited this long for its slot goes back to the broker, for another worker.
@@ -35,6 +36,7 @@ _suspect: Lease | None = None
 
 class Scheduler:
     _message_type: type[Message] = Message
+    _confirms_starts = False
     _io: Runtime
     _loop_executor: LoopExecutor
     _executors: dict[RunIn, Executor]
@@ -61,6 +63,7 @@ class Scheduler:
         self._leases: set[Lease] = set()
         self._running: dict[str, Lane] = {}
         """By partition ID."""
+        self._start_window = StartWindow()
         self._redeliveries = 0
         self._is_scheduled = False
         self._is_ready = False
@@ -72,6 +75,7 @@ class Scheduler:
             self._transport,
             slots.queues,
             {"consumerGroup": group, "subscriptionMode": "all", "consumer": f"{socket.gethostname()}:{os.getpid()}"},
+            headers=CONFIRM_HEADERS if self._confirms_starts else None,
             on_messages=self._accept,
             on_pop_ended=self._schedule,
             on_fatal=self._fail,
@@ -128,7 +132,8 @@ class Scheduler:
 
     async def _accept(self, queue: str, response: dict[str, Any], asked_at: float) -> None:
         global _suspect
-        lease = Lease(self._transport, response["leaseId"], response["leaseMs"] / 1000, asked_at, self._interrupt)
+        length = response["leaseMs"] / 1000
+        lease = Lease(self._transport, response["leaseId"], length, asked_at, self._interrupt, self._start_window)
         now, result_ttl = monotonic(), self._result_ttls[queue]
         for wire in response["messages"]:
             partition_id = wire["partitionId"]
@@ -193,6 +198,8 @@ class Scheduler:
             return
         message._flush_acks, message._on_stop = self._acks.flush_before, self._stop_message
         message._lease_end = lane.lease.ends_at
+        if self._confirms_starts:
+            message._start_check = lane.lease
         lane.message, lane.handler, lane.started_at = message, handler, now
         self._running[lane.partition_id] = lane
         pool = self._pool_of[message.queue]
