@@ -167,7 +167,11 @@ class World {
       }),
     /** Gives the workers a chance to act. No check depends on their using it. */
     rest: async () => {
-      for (let size = -1; size !== statSync(this.#events).size; await sleep(120)) size = statSync(this.#events).size;
+      for (let size = -1; size !== statSync(this.#events).size; await sleep(150)) {
+        size = statSync(this.#events).size;
+        // On a loaded machine, this takes longer too.
+        await this.#client.ask('workers');
+      }
     },
     audit: () => this.#eventually(() => this.#disagreement()),
   };

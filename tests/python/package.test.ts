@@ -10,8 +10,9 @@ import { after, before, describe, it } from 'node:test';
 import { withoutPostgres } from '../../scripts/lib/postgres.ts';
 import { withoutNats } from '../cluster/nats-servers.ts';
 import { without } from '../deploy/programs.ts';
-import { slow } from '../e2e/broker-process.ts';
+import { sized, slow } from '../e2e/broker-process.ts';
 import { checkout, run } from '../install/sandbox.ts';
+import { inPython, testScenarios, testSeeds } from '../model/suite.ts';
 import { installSdk, interpreters, type Python, sdk } from './virtual-environment.ts';
 
 const skip = withoutNats || withoutPostgres(['postgres']) || without('openssl');
@@ -42,6 +43,12 @@ for (const interpreter of slow ? interpreters : interpreters.slice(0, 1)) {
           '../python_server/src',
           '../python_server/hatch_build.py',
         );
+      });
+
+      describe('under the job model', { concurrency: 2 }, () => {
+        const command = () => inPython(join(home, 'bin/python'));
+        testScenarios(command);
+        testSeeds(command, 0, sized(4, 60));
       });
     }
 
