@@ -101,6 +101,8 @@ export class TimerTable {
   bytes = 0;
   /** Bytes of payloads that no timer refers to any more, counted since this state was loaded. */
   droppedBytes = 0;
+  /** Told about each timer that is added or gets another time, except by `moveDates`. */
+  onPlaced: ((row: number) => void) | null = null;
 
   constructor() {
     this.#rows.take();
@@ -305,6 +307,7 @@ export class TimerTable {
     this.#countAdded(queue.tenant, timer.dueUs, memory);
     queue.bytes += memory;
     this.bytes += memory;
+    this.onPlaced?.(row);
     return before >= 0;
   }
 
@@ -426,6 +429,7 @@ export class TimerTable {
     this.#countAdded(tenant, dueUs, 0);
     this.#countRemoved(tenant, beforeUs, 0);
     this.#notes.set(row, notes);
+    this.onPlaced?.(row);
   }
 
   /**

@@ -17,8 +17,9 @@ export interface Portion {
 
 /** A queue whose timers cannot fire now. */
 interface HeldQueue {
-  /** Its due timers, in order. Some may have been cancelled or replaced since. */
-  timers: readonly DueTimer[];
+  /** Its due timers. Some may have been cancelled or replaced since. */
+  timers: DueTimer[];
+  isInOrder: boolean;
   retryUs: number;
   /** Tries in a row that did not succeed. */
   attempts: number;
@@ -32,12 +33,18 @@ export class DueTimers {
   readonly #held = new Map<TimerQueue, HeldQueue>();
   /** Behind this place in the order of times no timer was taken yet. */
   #taken = { dueUs: 0, scheduledUs: 0, index: 0 };
-  /** Due timers before that place: they have run, and their next run was missed, too. */
-  #missed: DueTimer[] = [];
+  /** By row, the timers that were put before that place: they were replaced while due, or their next run is overdue too. */
+  readonly #missed = new Map<number, DueTimer>();
 
   constructor(state: BrokerState, tenant: number) {
     this.#state = state;
     this.#tenant = tenant;
+  }
+
+  /** Call it whenever a timer gets a time. The walk only goes forward, so it would miss one that is put where it has been. */
+  placed(row: number): void {
+    if (this.#isPassed(row)) this.#missed.set(row, this.#timerAt(row));
+    else this.#missed.delete(row);
   }
 
   /** Stamp at which to look again; Infinity = at the next change. */
@@ -66,9 +73,6 @@ export class DueTimers {
     const due: DueTimer[] = [];
     let bytes = 0;
     let cronTimers = 0;
-    const dueTimer = (row: number): DueTimer => {
-      return { row, scheduledUs: timers.scheduledUsOf(row), index: timers.indexOf(row) };
-    };
     /** False = the portion is full. */
     const add = (timer: DueTimer): boolean => {
       const { row } = timer;
@@ -77,28 +81,22 @@ export class DueTimers {
       if (timers.notesOf(row).repeat?.everyMs === 0) cronTimers++;
       return due.length < portion.timers && bytes < portion.payloadBytes && cronTimers < portion.cronTimers;
     };
-    /** Adds a timer to those of its held queue in `lists`. False = its queue is not held. */
-    const isHeld = (timer: DueTimer, lists: Map<HeldQueue, DueTimer[]>): boolean => {
-      const held = this.#held.get(timers.queueOf(timer.row));
-      if (held === undefined) return false;
-      const list = lists.get(held);
-      if (list === undefined) lists.set(held, [timer]);
-      else list.push(timer);
-      return true;
-    };
     let isOpen = true;
-    const missed = this.#missed;
-    this.#missed = [];
-    const earlier = new Map<HeldQueue, DueTimer[]>();
-    for (const timer of missed) {
-      if (!isTimerDue({ state, nowUs }, timer) || isHeld(timer, earlier)) continue;
-      if (isOpen) isOpen = add(timer);
-      else this.#missed.push(timer);
+    for (const timer of this.#inOrder([...this.#missed.values()])) {
+      const held = this.#held.get(timers.queueOf(timer.row));
+      if (held !== undefined) {
+        held.timers.push(timer);
+        held.isInOrder = false;
+      } else if (isOpen) isOpen = add(timer);
+      else return due;
+      this.#missed.delete(timer.row);
     }
-    for (const [held, list] of earlier) held.timers = [...list, ...held.timers];
+    this.#missed.clear();
     for (const [queue, held] of this.#held) {
       if (!isOpen) return due;
       if (held.retryUs > nowUs) continue;
+      if (!held.isInOrder) held.timers = this.#inOrder(held.timers);
+      held.isInOrder = true;
       let taken = 0;
       const dueBefore = due.length;
       while (isOpen && taken < held.timers.length) {
@@ -110,7 +108,6 @@ export class DueTimers {
     }
     if (!isOpen) return due;
     let passed = 0;
-    const later = new Map<HeldQueue, DueTimer[]>();
     const { dueUs, scheduledUs, index } = this.#taken;
     timers.forEachByTime(this.#tenant, dueUs, scheduledUs, index, (row) => {
       if (timers.dueUsOf(row) > nowUs) return false;
@@ -119,10 +116,11 @@ export class DueTimers {
         scheduledUs: timers.scheduledUsOf(row),
         index: timers.indexOf(row) + 1,
       };
-      const timer = dueTimer(row);
-      return isHeld(timer, later) ? ++passed < passedMax : add(timer);
+      const held = this.#held.get(timers.queueOf(row));
+      if (held === undefined) return add(this.#timerAt(row));
+      held.timers.push(this.#timerAt(row));
+      return ++passed < passedMax;
     });
-    for (const [held, list] of later) held.timers = [...held.timers, ...list];
     return due;
   }
 
@@ -132,23 +130,36 @@ export class DueTimers {
     if (left.length > 0) {
       const attempts = left.length < tried.length ? 1 : (held?.attempts ?? 0) + 1;
       const retryUs = nowUs + timerRetryUs(attempts);
-      this.#held.set(queue, { timers: [...left, ...(held?.timers ?? [])], retryUs, attempts });
+      // A timer that got another time during the batch is found again by that time, and must not be taken twice.
+      const unmoved = left.filter(({ row }) => !this.#missed.has(row) && this.#isPassed(row));
+      const timers = [...unmoved, ...(held?.timers ?? [])];
+      this.#held.set(queue, { timers, isInOrder: held?.isInOrder ?? true, retryUs, attempts });
     } else if (held !== undefined) {
       held.attempts = 0;
       if (held.timers.length === 0) this.#held.delete(queue);
     }
-    const leftRows = new Set(left.map(({ row }) => row));
-    for (const { row, scheduledUs, index } of tried) {
-      const timer = { row, scheduledUs, index };
-      if (!leftRows.has(row) && this.#isPassed(timer)) this.#missed.push(timer);
-    }
   }
 
-  /** True when a timer waits for a time before those that were taken last, where nobody looks any more. */
-  #isPassed({ row, scheduledUs, index }: DueTimer): boolean {
+  #timerAt(row: number): DueTimer {
     const { timers } = this.#state;
-    if (timers.scheduledUsOf(row) !== scheduledUs || timers.indexOf(row) !== index) return false;
-    const { dueUs, scheduledUs: takenUs, index: takenIndex } = this.#taken;
-    return (timers.dueUsOf(row) - dueUs || scheduledUs - takenUs || index - takenIndex) < 0;
+    return { row, scheduledUs: timers.scheduledUsOf(row), index: timers.indexOf(row) };
+  }
+
+  /** Leaves out those that were cancelled or replaced. */
+  #inOrder(list: readonly DueTimer[]): DueTimer[] {
+    const { timers } = this.#state;
+    return list
+      .filter(
+        ({ row, scheduledUs, index }) => timers.scheduledUsOf(row) === scheduledUs && timers.indexOf(row) === index,
+      )
+      .sort(
+        (a, b) => timers.dueUsOf(a.row) - timers.dueUsOf(b.row) || a.scheduledUs - b.scheduledUs || a.index - b.index,
+      );
+  }
+
+  #isPassed(row: number): boolean {
+    const { timers } = this.#state;
+    const { dueUs, scheduledUs, index } = this.#taken;
+    return (timers.dueUsOf(row) - dueUs || timers.scheduledUsOf(row) - scheduledUs || timers.indexOf(row) - index) < 0;
   }
 }

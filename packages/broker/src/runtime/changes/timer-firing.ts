@@ -87,6 +87,8 @@ export class TimerFiring {
     this.#pushes.checksAccountSize = false;
     this.#aheadUs = session.state.timeline.aheadUs;
     this.nextDate = (cron, timeZone, afterMs) => session.host.calendar.next(cron, timeZone, afterMs);
+    const { timers } = session.state;
+    timers.onPlaced = (row) => this.#due.get(timers.queueOf(row).tenant)?.placed(row);
   }
 
   /** Takes the timers that are due, and begins to fire them. Called at the end of each turn. */
