@@ -297,7 +297,13 @@ export class DescribeOperation extends GroupWalk<GroupDetail | null> {
         this.#found.push({ row, partitionsTotal: queue.slotCount, ...begin, partitions: [] });
       }
       const found = this.#found[this.#found.length - 1];
-      const room = Math.min(this.#left, this.#offset + this.#limit - this.#index, queue.slotCount - this.#index);
+      // Partitions may have been deleted since the last slice, which moves the later ones up.
+      if (this.pid > 0) this.#index = this.session.state.slotIndexAfter(queue, this.pid);
+      const room = Math.min(
+        this.#left,
+        this.#offset + this.#limit - found.partitionsThrough,
+        queue.slotCount - this.#index,
+      );
       if (room <= 0) {
         this.nextQueue();
         continue;
@@ -307,7 +313,8 @@ export class DescribeOperation extends GroupWalk<GroupDetail | null> {
       if (rows === undefined) return needsLoad;
       found.partitions.push(...rows);
       this.#index += count;
-      found.partitionsThrough = this.#index;
+      this.pid = this.session.state.partitions.pid[queue.slots[this.#index - 1]];
+      found.partitionsThrough += count;
       found.throughCreatedUs = this.session.state.partitions.createdAtUs[queue.slots[this.#index - 1]];
       this.#left -= count;
       cost += count;

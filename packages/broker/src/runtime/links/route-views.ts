@@ -4,7 +4,7 @@ import type { FilteredGroup, LaneStanding } from '@lanemq/protocol';
 import { heldFromUs, isKnown, type Queue } from '../../core/mod.ts';
 import type { RouteReaderView, RouteView } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
-import { walkStepRows } from '../loop/walk.ts';
+import { walkSlots } from '../reads/sight.ts';
 import { unackedSinceUs } from './oldest-unacked.ts';
 
 export function filterView({ where, backfill }: Queue): FilteredGroup {
@@ -67,12 +67,11 @@ export class RouteViews {
     const oldest = new Map<Queue, number>();
     for (const other of new Set([...queue.readers, ...this.#holdersOf(queue)])) {
       let lowest = Number.POSITIVE_INFINITY;
-      for (let i = 0; i < other.slotCount && state.queueByNumber.has(other.number); i++) {
-        const slot = other.slots[i];
+      yield* walkSlots(state, other, 0, (slot) => {
         const stampOf = (offset: number): number => access.stampOf(slot, state.partitions.pid[slot], offset);
         lowest = Math.min(lowest, unackedSinceUs(state, slot, stampOf));
-        if (i % walkStepRows === 0) yield Math.min(other.slotCount, walkStepRows);
-      }
+        return true;
+      });
       oldest.set(other, lowest);
     }
     return this.summary(queue, oldest);
