@@ -346,7 +346,7 @@ export {
 export { headersOfCopy, parseOptions, uniqueKeyHash } from './job-options/option-headers.ts';
 export { optionsRefusal, uniqueKeyRefusal } from './job-options/push-options.ts';
 export { jobWithId, offsetOfJob, unfinishedJob } from './job-options/unique-jobs.ts';
-export { decideExpiredJobs, passWithdrawn, withdrawnLag } from './job-options/withdrawal.ts';
+export { decideExpiredJobs, passWithdrawn } from './job-options/withdrawal.ts';
 export { attemptRowBytes } from './jobs/attempt-table.ts';
 export { type AttemptDraft, draftAttempt, recordCancellation, recordsAttempts } from './jobs/attempts.ts';
 export { markEnd, nextEndMarkUs } from './jobs/forgetting.ts';

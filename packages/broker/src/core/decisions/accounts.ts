@@ -10,7 +10,6 @@ import {
   type QueueOptions,
 } from '@lanemq/protocol';
 import { accountRules } from '../accounts/account-settings.ts';
-import { withdrawnLag } from '../job-options/withdrawal.ts';
 import type { AccountRecord } from '../record-kinds.ts';
 import type { Queue } from '../state/queue.ts';
 import { type DecisionContext, nameRefusal } from './decision.ts';
@@ -118,11 +117,7 @@ export function accountFullRefusal(
 ): Refusal | null {
   const { maxSize } = accountRules(queue.options, queue.accountOverrides.records.get(account));
   if (maxSize === 0) return null;
-  let lag = slowestLag(context, queue, account, overlay);
-  if (lag + fresh <= maxSize) return null;
-  const { accounts } = context.schedule;
-  const row = accounts.tableOf(queue)?.named(account);
-  lag -= withdrawnLag(context.state, queue, (slot) => accounts.accountOf(slot) === row);
+  const lag = slowestLag(context, queue, account, overlay);
   if (lag + fresh <= maxSize) return null;
   queue.counters.refused++;
   return {
@@ -136,23 +131,21 @@ export function accountFullRefusal(
   };
 }
 
-/** The lag of the account's slowest group after the planned acks, or all its messages if no group consumes. */
+/** The lag of the account's slowest group after the planned acks, or all its messages if no group consumes. Cancelled ones do not count. */
 function slowestLag({ state, schedule }: DecisionContext, queue: Queue, name: string, overlay: Overlay | null): number {
-  const { accounts } = schedule;
+  const { accounts, cancelledLag } = schedule;
   const bytes = encoder.encode(name);
   let worst = -1;
-  let messages = 0;
   for (const each of [queue, ...queue.filtered]) {
     const table = accounts.tableOf(each);
     const account = table?.find(bytes, 0, bytes.length) ?? -1;
-    if (each === queue && table !== undefined && account >= 0) messages = table.messages[account];
     for (const subscription of each.subscriptions) {
       const line = accounts.lineOf(subscription);
       if (line === undefined || !subscription.isConsumer) continue;
       let lag = 0;
       if (account >= 0) {
         line.reach(account);
-        lag = line.lagOf(account);
+        lag = line.lagOf(account) - cancelledLag.of(each, subscription, overlay, account);
       }
       for (const [row, settled] of overlay?.settledByRow ?? []) {
         const isOfGroup = state.cursors.subscription[row] === subscription.number;
@@ -161,5 +154,8 @@ function slowestLag({ state, schedule }: DecisionContext, queue: Queue, name: st
       worst = Math.max(worst, lag);
     }
   }
-  return worst < 0 ? messages : worst;
+  if (worst >= 0) return worst;
+  const table = accounts.tableOf(queue);
+  const account = table?.find(bytes, 0, bytes.length) ?? -1;
+  return table === undefined || account < 0 ? 0 : table.messages[account] - cancelledLag.of(queue, null, null, account);
 }

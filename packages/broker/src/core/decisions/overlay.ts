@@ -6,7 +6,7 @@
 import { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { asStored } from '../state/cursor-table.ts';
-import { defaultGroup, type PendingChange, type Queue, type Subscription } from '../state/queue.ts';
+import { defaultGroup, type PendingChange, type Subscription } from '../state/queue.ts';
 import { PlannedKeys } from './kv.ts';
 import { leaveRevisit } from './revisit.ts';
 
@@ -19,8 +19,8 @@ export interface PlannedCursor {
 }
 
 export class Overlay {
-  readonly #cursors = new Map<number, PlannedCursor>();
-  readonly #pending = new Map<Subscription, PendingChange>();
+  readonly cursors = new Map<number, PlannedCursor>();
+  readonly pending = new Map<Subscription, PendingChange>();
   /** Messages that planned acks settle, by cursor row. Only of queues with accounts. */
   readonly settledByRow = new Map<number, number>();
   readonly #newPartitions = new Set<string>();
@@ -51,7 +51,7 @@ export class Overlay {
 
   /** The planned state of a cursor row; undefined when no planned operation changes it. */
   cursor(row: number): PlannedCursor | undefined {
-    return this.#cursors.get(row);
+    return this.cursors.get(row);
   }
 
   /** True when a planned ack of the default group ends the unfinished job at this offset. */
@@ -59,20 +59,15 @@ export class Overlay {
     const { cursors, partitions } = state;
     const group = state.queueOfSlot(slot).subscription(defaultGroup);
     const row = cursors.find(partitions.firstCursor[slot], group?.number ?? 0);
-    const planned = this.#cursors.get(row);
+    const planned = this.cursors.get(row);
     if (planned === undefined) return false;
     return offset === planned.settledAgain || (offset > cursors.committed[row] && offset <= planned.record.committed);
-  }
-
-  /** Unfinished messages of a queue after the planned operations; see `Queue.depth`. */
-  depthOf(queue: Queue): number {
-    return queue.depth(this.#pending);
   }
 
   /** Notes that an operation will pass `written` to `writeCursor`. The row must exist. `nowUs`: the command's stamp. */
   writeCursor(state: BrokerState, row: number, written: CursorRecord, nowUs: number): void {
     const { pid, subscription: number } = written;
-    const earlier = this.#cursors.get(row);
+    const earlier = this.cursors.get(row);
     const before = earlier?.record ?? state.cursors.read(row, pid, asItWas);
     const record = Object.assign(new CursorRecord(), written);
     let settledAgain = earlier?.settledAgain ?? -1;
@@ -83,15 +78,15 @@ export class Overlay {
       settledAgain = record.committed;
       leaveRevisit(state, record);
     }
-    this.#cursors.set(row, { record: asStored(record), settledAgain });
+    this.cursors.set(row, { record: asStored(record), settledAgain });
     const gone = state.partitions.logStart[state.cursors.slot[row]] - 1;
     settled += Math.max(record.committed, gone) - Math.max(before.committed, gone);
     const leases = (isLeased(record, nowUs) ? 1 : 0) - (isLeased(before, nowUs) ? 1 : 0);
     const subscription = state.subscriptions.get(number) as Subscription;
     if (subscription.queue.accountSeparator !== '')
       this.settledByRow.set(row, settled + (this.settledByRow.get(row) ?? 0));
-    const sum = this.#pending.get(subscription);
-    this.#pending.set(subscription, {
+    const sum = this.pending.get(subscription);
+    this.pending.set(subscription, {
       settled: settled + (sum?.settled ?? 0),
       consumed: written.consumed + (sum?.consumed ?? 0),
       leases: leases + (sum?.leases ?? 0),

@@ -10,7 +10,6 @@ import { assert } from '../assert.ts';
 import { type IdParts, idIndexMax, idText, parseId, resemblesId } from '../ids.ts';
 import { PushOptions, readPushOptions } from '../job-options/push-options.ts';
 import { offsetOfJob, uniqueKeyIn } from '../job-options/unique-jobs.ts';
-import { withdrawnLag } from '../job-options/withdrawal.ts';
 import type { PlannedLinks, Run } from '../links/fan-out.ts';
 import { holdOrigins } from '../links/holds.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
@@ -588,7 +587,7 @@ export class PushDecider {
   }
 
   /** Pass 3: a queue with a maxSize accepts all new records of the push or none. */
-  #refuseFull({ state }: DecisionContext, groups: number, overlay: Overlay | null): Refusal | null {
+  #refuseFull({ state, schedule }: DecisionContext, groups: number, overlay: Overlay | null): Refusal | null {
     const { tenants } = state;
     let asked: Map<Queue, number> | null = null;
     for (let group = 0; group < groups; group++) {
@@ -599,8 +598,8 @@ export class PushDecider {
     }
     if (asked === null) return null;
     for (const [queue, fresh] of asked) {
-      let depth = totalDepth(tenants.limits, queue, overlay === null ? queue.depth() : overlay.depthOf(queue), fresh);
-      if (fresh > 0 && depth + fresh > queue.sizeMax) depth -= withdrawnLag(state, queue);
+      if (queue.spread < 2 && queue.depth(overlay?.pending) + fresh <= queue.sizeMax) continue;
+      const depth = totalDepth(tenants.limits, queue, schedule.cancelledLag.backlogOf(queue, overlay), fresh);
       if (fresh > 0 && depth + fresh > queue.sizeMax) {
         if (!tenants.limits.isWaiting) queue.counters.refused++;
         return {

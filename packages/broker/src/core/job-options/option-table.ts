@@ -29,8 +29,6 @@ export class OptionTable extends MessageRows {
   heapPlace = new Int32Array(rowsAtFirst);
   /** Rows by the time at which the leader checks whether they have expired. */
   readonly deadlines: Heap = new Heap(this);
-  /** Includes every partition with withdrawn messages that still count as lag. */
-  readonly pidsWithWithdrawn = new Set<number>();
   /** By row. A failed job outlives the messages of its other calls, and these hashes then lead to it. */
   readonly aliases = new Map<number, number[]>();
   aliasCount = 0;

@@ -6,8 +6,7 @@ import { recordCancellation } from '../jobs/attempts.ts';
 import { endRetryDelays, type Place } from '../links/link-release.ts';
 import { readiness } from '../readiness/conditions.ts';
 import { CursorRecord } from '../record-kinds.ts';
-import type { BrokerState } from '../state/broker-state.ts';
-import { type Queue, usPerSecond } from '../state/queue.ts';
+import { usPerSecond } from '../state/queue.ts';
 import { isOverdue, progressOf, workingGroups } from './job-progress.ts';
 import type { WithdrawalReason } from './option-records.ts';
 
@@ -87,21 +86,4 @@ export function passWithdrawn(context: DecisionContext, slot: number): void {
     move.begin(head - 1).pass(next - 1, 'removed');
     writeCursor(context, cursor, move);
   }
-}
-
-/** The withdrawn messages that the lag of a queue still includes, for example behind a running job. Limits leave them out. */
-export function withdrawnLag(state: BrokerState, queue: Queue, includes = (_slot: number): boolean => true): number {
-  const { cursors, partitions, due } = state;
-  const pids = state.jobs.options.pidsWithWithdrawn;
-  let total = 0;
-  for (const pid of pids) {
-    const slot = state.slotOf(pid);
-    if (slot >= 0 && (partitions.queueNumber[slot] !== queue.number || !includes(slot))) continue;
-    const rows = workingGroups(queue).map(({ number }) => cursors.find(partitions.firstCursor[slot] ?? -1, number));
-    const heads = rows.map((row) => (row >= 0 && cursors.isPlaced(row) ? cursors.committed[row] + 1 : 0));
-    const count = slot < 0 ? 0 : due.withdrawnFrom(pid, Math.max(partitions.logStart[slot], ...heads));
-    if (count === 0) pids.delete(pid);
-    total += count;
-  }
-  return total;
 }

@@ -78,7 +78,6 @@ const effects: Effects = {
   partitionsDeleted({ jobs }, { pids }) {
     for (const pid of pids) {
       jobs.released(pid, 0, all);
-      jobs.options.pidsWithWithdrawn.delete(pid);
       jobs.endMarks.delete(pid);
     }
   },

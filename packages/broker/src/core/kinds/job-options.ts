@@ -22,7 +22,7 @@ export const jobOptions: StateKind<'jobOptions' | 'messagesWithdrawn'> = {
       if (offset < state.partitions.nextOffset[slot]) state.observer?.dueChanged(slot);
     },
     messagesWithdrawn(state, record) {
-      withdraw(state, record);
+      state.due.withdraw(record);
       state.mix(record.to);
       state.observer?.dueChanged(state.slotOf(record.pid));
     },
@@ -32,14 +32,14 @@ export const jobOptions: StateKind<'jobOptions' | 'messagesWithdrawn'> = {
     rowsOf,
     (state, row) => {
       if ('isUsed' in row) state.jobs.options.isUsed = true;
-      else if ('reason' in row) withdraw(state, row);
+      else if ('reason' in row) state.due.withdraw(row);
       else put(state, row);
     },
   ),
   memory({ jobs: { options } }) {
     const tableBytes = options.size * optionRowBytes;
     const bytes = tableBytes + options.aliasCount * aliasBytes;
-    const heapItems = options.pidsWithWithdrawn.size + options.aliases.size;
+    const heapItems = options.aliases.size;
     return { name: 'options of jobs', cure: 'lower forgetAfterSeconds', bytes, tableBytes, heapItems };
   },
   quota: null,
@@ -56,12 +56,7 @@ export const jobOptions: StateKind<'jobOptions' | 'messagesWithdrawn'> = {
   erasure: null,
   describeLoss: null,
   partitionDeletion: null,
-  queueDeletion: {
-    deleted(state) {
-      const pids = state.jobs.options.pidsWithWithdrawn;
-      for (const pid of pids) if (state.slotOf(pid) < 0) pids.delete(pid);
-    },
-  },
+  queueDeletion: null,
   tenantDeletion: null,
 };
 
@@ -73,11 +68,6 @@ function put(state: BrokerState, record: JobOptionsRecord): void {
   queue.hasExpiringJobs ||= record.expiresUs !== 0;
   options.put(record);
   if (state.due.isCancelledAt(pid, offset)) options.stopLending(options.rowOf(pid, offset));
-}
-
-function withdraw({ due, jobs }: BrokerState, record: MessagesWithdrawnRecord): void {
-  due.withdraw(record);
-  jobs.options.pidsWithWithdrawn.add(record.pid);
 }
 
 function isRowLive(state: BrokerState, row: number): boolean {

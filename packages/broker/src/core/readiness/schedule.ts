@@ -20,6 +20,7 @@ import type { BrokerState, StateObserver } from '../state/broker-state.ts';
 import type { CursorTable } from '../state/cursor-table.ts';
 import type { PartitionTable } from '../state/partition-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
+import { CancelledLag } from './cancelled-lag.ts';
 import { ClaimNotes } from './claim-notes.ts';
 import { readiness } from './conditions.ts';
 import { Expiry } from './expiry.ts';
@@ -101,6 +102,7 @@ export class Schedule implements StateObserver {
   readonly deferredOutcomes = new DeferredOutcomes();
   readonly suspects: Suspects;
   readonly accounts: Accounts;
+  readonly cancelledLag: CancelledLag;
   /** Rows whose next record is damaged on disk, and since when that is known. In memory only: a restart reads them again. */
   readonly damage = new Map<number, DamagedRecords & { readonly sinceUs: number }>();
   watcher: LaneWatcher | null = null;
@@ -124,6 +126,7 @@ export class Schedule implements StateObserver {
     this.expiry = new Expiry(state, cleanupUs);
     this.notes = new ClaimNotes(state.cursors);
     this.suspects = new Suspects(state.cursors);
+    this.cancelledLag = new CancelledLag(state, (slot) => this.accounts.accountOf(slot));
     this.accounts = new Accounts(state, (subscription, rows, includes) =>
       listener.manyReady(subscription, rows, includes),
     );
@@ -579,6 +582,7 @@ export class Schedule implements StateObserver {
   }
 
   accountOptionsChanged(queue: Queue): void {
+    this.cancelledLag.queueChanged(queue);
     const table = this.accounts.tables.get(queue.number);
     if (table?.separator === queue.accountSeparator) {
       this.accounts.limitsChanged(table, this.nowUs);
@@ -668,6 +672,7 @@ export class Schedule implements StateObserver {
   }
 
   subscriptionAdded(subscription: Subscription): void {
+    this.cancelledLag.queueChanged(subscription.queue);
     this.accounts.addLine(subscription);
     if (!subscription.registered) return;
     // A group that begins now has no backlog. A group whose pop came before its queue was made again begins with that
@@ -678,6 +683,7 @@ export class Schedule implements StateObserver {
   }
 
   subscriptionRemoved(subscription: Subscription): void {
+    this.cancelledLag.queueChanged(subscription.queue);
     this.accounts.removeLine(subscription, this.nowUs);
     this.#lines.delete(subscription.number);
     this.#windows.delete(subscription.number);
@@ -700,6 +706,7 @@ export class Schedule implements StateObserver {
   }
 
   dueChanged(slot: number): void {
+    this.cancelledLag.slotChanged(slot);
     this.statusWaiters?.slotChanged(slot, false);
     this.pauseChanged(slot);
   }
@@ -722,6 +729,7 @@ export class Schedule implements StateObserver {
   }
 
   cursorChanged(row: number, consumed: number): void {
+    this.cancelledLag.slotChanged(this.#cursors.slot[row]);
     this.watcher?.cursorChanged(row, consumed);
     this.statusWaiters?.slotChanged(this.#cursors.slot[row], false);
     this.expiry.cursorChanged(this.#cursors.slot[row], this.nowUs);
@@ -751,6 +759,7 @@ export class Schedule implements StateObserver {
   }
 
   logStartMoved(queue: Queue, slot: number, records: number): void {
+    this.cancelledLag.slotChanged(slot);
     this.accounts.countMessages(queue, slot, -records);
     this.expiry.file(queue, slot, this.nowUs);
     this.statusWaiters?.slotChanged(slot, false);
@@ -784,6 +793,7 @@ export class Schedule implements StateObserver {
   }
 
   partitionRemoved(slot: number): void {
+    this.cancelledLag.slotRemoved(slot);
     this.accounts.partitionRemoved(slot, this.nowUs);
     this.statusWaiters?.slotChanged(slot, true);
     this.expiry.slotRemoved(slot);
@@ -791,6 +801,7 @@ export class Schedule implements StateObserver {
   }
 
   queueRemoved(queue: Queue): void {
+    this.cancelledLag.queueChanged(queue);
     this.expiry.queueRemoved(queue);
     this.accounts.remove(queue);
     for (const subscription of queue.subscriptions) {

@@ -142,15 +142,6 @@ export class DueTable {
     return row < 0 ? undefined : this.withdrawalOf(row);
   }
 
-  /** Number of withdrawn records of the partition from an offset on. */
-  withdrawnFrom(pid: number, offset: number): number {
-    let count = 0;
-    for (let row = this.next(pid, offset); row >= 0; row = this.next(pid, this.#offset[row] + 1)) {
-      if (this.withdrawalOf(row)) count += this.#offset[row] + 1 - Math.max(offset, this.firstOffsetOf(row));
-    }
-    return count;
-  }
-
   firstOffsetOf(row: number): number {
     return (this.#kind[row] > kind.cancelled ? this.#firstOffsets.get(row) : undefined) ?? this.#offset[row];
   }

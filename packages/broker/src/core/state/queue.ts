@@ -354,19 +354,25 @@ export class Queue {
 
   /**
    * Unfinished messages: those that the slowest consuming group or reader has not settled, or all messages when no group
-   * consumes. `planned`: changes by acknowledgements that are decided and not yet written.
+   * consumes. `planned`: changes by acknowledgements that are decided and not yet written. `ignored`: how many
+   * of a group's messages, or of all, do not count.
    */
-  depth(planned: ReadonlyMap<Subscription, PendingChange> | null = null, asked?: Set<Queue>): number {
+  depth(
+    planned: ReadonlyMap<Subscription, PendingChange> | null = null,
+    ignored = (_queue: Queue, _group: Subscription | null): number => 0,
+    asked?: Set<Queue>,
+  ): number {
     let worst = -1;
     for (const subscription of this.subscriptions) {
       const change = planned?.get(subscription) ?? unchanged;
-      if (subscription.consumesAfter(change)) worst = Math.max(worst, subscription.pending() - change.settled);
+      if (subscription.consumesAfter(change))
+        worst = Math.max(worst, subscription.pending() - change.settled - ignored(this, subscription));
     }
     for (const reader of this.readers) {
       // Each queue of a chain is asked once, however many paths lead to it.
-      if (!asked?.has(reader)) worst = Math.max(worst, reader.depth(planned, asked?.add(reader) ?? new Set()));
+      if (!asked?.has(reader)) worst = Math.max(worst, reader.depth(planned, ignored, asked?.add(reader) ?? new Set()));
     }
-    return worst < 0 && this.readers.length === 0 ? this.retainedRecords : worst;
+    return worst < 0 && this.readers.length === 0 ? this.retainedRecords - ignored(this, null) : worst;
   }
 }
 

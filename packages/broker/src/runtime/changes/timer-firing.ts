@@ -32,7 +32,6 @@ import {
   uniqueKeyRefusal,
   unscopedTimerKey,
   widthOf,
-  withdrawnLag,
 } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import type { Operation } from '../loop/operations.ts';
@@ -297,9 +296,9 @@ export class TimerFiring {
   #roomIn(name: string, wanted: number): number {
     const queue = findQueue(this.#session.context, name);
     if (queue === undefined || queue.sizeMax === 0) return Number.POSITIVE_INFINITY;
-    const { state } = this.#session;
-    const room = queue.sizeMax - totalDepth(state.tenants.limits, queue, queue.depth(), wanted);
-    return room >= wanted ? room : Math.max(0, room + withdrawnLag(state, queue));
+    const { state, schedule } = this.#session;
+    const backlog = totalDepth(state.tenants.limits, queue, schedule.cancelledLag.backlogOf(queue), wanted);
+    return Math.max(0, queue.sizeMax - backlog);
   }
 
   /** The payload as the queue stores it now: its encryption may have been switched on or off since the timer was scheduled. */

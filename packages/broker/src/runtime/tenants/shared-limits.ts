@@ -270,8 +270,10 @@ export class SharedLimits implements LimitGate {
   #usedOf(tenant: Tenant, limit: SharedLimit): number {
     const { state } = this.#session;
     switch (limit.kind) {
-      case 'size':
-        return state.queues.get(tenant.number, limit.queue)?.depth() ?? 0;
+      case 'size': {
+        const queue = state.queues.get(tenant.number, limit.queue);
+        return queue === undefined ? 0 : this.#session.schedule.cancelledLag.backlogOf(queue);
+      }
       case 'leases':
         return this.#subscriptionOf(tenant, limit)?.leasedPartitions ?? 0;
       case 'partitions':

@@ -230,7 +230,8 @@ export class Housekeeping {
       const queue = this.#state.queueOfSlot(slot);
       if (partitions.isEmpty(slot)) this.#lookAtEmpty(queue, slot, abandoned);
       else {
-        if (this.#state.jobs.options.pidsWithWithdrawn.has(partitions.pid[slot])) passWithdrawn(context, slot);
+        if (queue.isJobQueue || this.#state.jobs.options.rowFrom(partitions.pid[slot], 0) >= 0)
+          passWithdrawn(context, slot);
         const records = partitions.nextOffset[slot] - partitions.logStart[slot];
         if (decideTrimWhole(context, queue, slot)) {
           this.counts.expiredRecords += records;

@@ -88,7 +88,7 @@ it('a debounced job keeps its ID, events and waiting readers for longer than job
   assert.equal((await machine.scheduler.runUntil(waiting)).body.result, 101);
   await machine.pass(30);
   const { jobs, due } = machine.store.state;
-  assert.deepEqual([jobs.options.size, due.size, jobs.options.pidsWithWithdrawn.size], [0, 0, 0]);
+  assert.deepEqual([jobs.options.size, due.size], [0, 0]);
 });
 
 it('maxWait bounds the delay, also in a lane that is never empty', async (t) => {
