@@ -17,6 +17,7 @@ import { Accounts } from '../accounts/accounts.ts';
 import { assert } from '../assert.ts';
 import { DeferredOutcomes } from '../jobs/outcomes.ts';
 import type { BrokerState, StateObserver } from '../state/broker-state.ts';
+import { grownFloat64 } from '../state/columns.ts';
 import type { CursorTable } from '../state/cursor-table.ts';
 import type { PartitionTable } from '../state/partition-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
@@ -84,6 +85,8 @@ export class Schedule implements StateObserver {
   readonly #places: BlockPlaces;
   readonly #listener: ReadyListener;
   readonly deadlines: Heap;
+  /** Orders equal deadlines. By cursor row: the stamp of its delayed message, or of the lane of a job that waits; else 0. */
+  #pushedUs = new Float64Array(0);
   /** Partitions by the moment at which records of them, or the partition, may have to be removed. */
   readonly expiry: Expiry;
   readonly #lines = new Map<number, PriorityRows>();
@@ -119,7 +122,7 @@ export class Schedule implements StateObserver {
     this.#partitions = state.partitions;
     this.#places = places;
     this.#listener = listener;
-    this.deadlines = new Heap(state.cursors);
+    this.deadlines = new Heap(state.cursors, (a, b) => this.#wasPushedBefore(a, b));
     this.#head = new Head(state, this.damage, (slot, offset) =>
       places.stampOf(slot, state.partitions.pid[slot], offset),
     );
@@ -472,7 +475,7 @@ export class Schedule implements StateObserver {
     // A loading row belongs to a pop, and is filed when the pop gives it back.
     if (before === readiness.loading && condition === readiness.ready) return;
     if (condition === readiness.ready) before = this.#setPriority(row, head.priority);
-    if (untilUs > 0 && Number.isFinite(untilUs)) this.deadlines.set(row, untilUs);
+    if (untilUs > 0 && Number.isFinite(untilUs)) this.#setDeadline(head, untilUs);
     else this.deadlines.clear(row);
     this.#cursors.readiness[row] = condition;
     if (before === readiness.skipped) this.#countSkipped(row, before, condition);
@@ -480,6 +483,25 @@ export class Schedule implements StateObserver {
     if (before === readiness.leased && condition !== readiness.leased) this.#leaseEnded(subscription, row);
     if (this.#file(subscription, row, before, where) && !subscription.isPaused)
       this.#listener.rowReady(subscription, row);
+  }
+
+  #setDeadline({ row, slot, offset, isLeased, subscription }: Head, untilUs: number): void {
+    const { due } = this.#state;
+    const delayed = isLeased || due.waiting === 0 ? -1 : due.find(this.#partitions.pid[slot], offset);
+    const isWaitingJob = !isLeased && subscription.queue.isJobQueue;
+    const isDelayed = delayed >= 0 && due.dueUsOf(delayed) === untilUs;
+    const pushedUs = isDelayed ? due.stampOf(delayed) : isWaitingJob ? this.#partitions.createdAtUs[slot] : 0;
+    if (pushedUs > 0 && row >= this.#pushedUs.length) this.#pushedUs = grownFloat64(this.#pushedUs, 2 * (row + 1));
+    if (row < this.#pushedUs.length) this.#pushedUs[row] = pushedUs;
+    this.deadlines.set(row, untilUs);
+  }
+
+  /** Within one push, the older partition is first. */
+  #wasPushedBefore(a: number, b: number): boolean {
+    const { pid } = this.#partitions;
+    const aUs = this.#pushedUs[a] ?? 0;
+    const bUs = this.#pushedUs[b] ?? 0;
+    return aUs < bUs || (aUs === bUs && aUs > 0 && pid[this.slotOf(a)] < pid[this.slotOf(b)]);
   }
 
   /** Takes a ready row out of its line if its priority changes. Returns the row's condition. */
