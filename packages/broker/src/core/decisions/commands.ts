@@ -61,6 +61,14 @@ export interface PushItems {
   readonly traceIds?: readonly (Uint8Array | undefined)[] | null;
   /** Present if some items are links, whose payloads are stored already. */
   readonly links?: ItemLinks;
+  /** Present if timers push the items. */
+  readonly runs?: TimerRuns;
+}
+
+/** What the job options of a timer's message depend on. */
+export interface TimerRuns {
+  /** When the item's timer was last scheduled, if `uniqueKey` is that timer's key; otherwise 0. */
+  scheduledUs(item: number, uniqueKey: string | undefined): number;
 }
 
 /** As much of a push as decides its shards: only the slices of queues and partitions are read. */

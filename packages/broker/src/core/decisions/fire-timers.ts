@@ -4,13 +4,15 @@
  */
 import { limits } from '@lanemq/protocol';
 import { usPerMs } from '../state/queue.ts';
+import { unscopedTimerKey } from '../state/scoped-names.ts';
 import type { TimerNotes, TimerRepeat } from '../timer-records.ts';
-import { type PushItems, pushHash, pushSlice } from './commands.ts';
+import { type PushItems, pushHash, pushSlice, type TimerRuns } from './commands.ts';
 import { type DecisionContext, ensureQueue, type NeedsLoad } from './decision.ts';
 import { fileDeadLetter } from './file-dead-letter.ts';
 import { itemStatus, type PushOutcome, type Refusal } from './outcomes.ts';
 import type { PushDecider } from './push.ts';
 import { supersedeResults } from './results.ts';
+import { widthOf } from './spread.ts';
 import { runMsOf } from './timers.ts';
 
 /** Group of the dead letters of timers that could not fire. */
@@ -53,7 +55,16 @@ export function decideFire(
   encrypted: ReadonlySet<string>,
   nextDate: NextDate,
 ): PushOutcome | Refusal | NeedsLoad {
-  const outcome = pushes.decide(context, items, encrypted);
+  const { timers } = context.state;
+  const runs: TimerRuns = {
+    scheduledUs(item, uniqueKey) {
+      const row = rows[item];
+      const key =
+        widthOf(context, timers.queueOf(row).name) > 0 ? unscopedTimerKey(timers.keyOf(row)) : timers.keyOf(row);
+      return key === uniqueKey ? timers.scheduledUsOf(row) : 0;
+    },
+  };
+  const outcome = pushes.decide(context, { ...items, runs }, encrypted);
   if (outcome.ok !== true) return outcome;
   const { statuses } = outcome;
   endRuns(

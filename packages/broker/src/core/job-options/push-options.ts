@@ -2,6 +2,7 @@
  * The job options of one push. A call with a unique key starts a job, or joins the job that has the key:
  *
  *   debounce         the call's message becomes the job, under the job's ID, and the previous one is withdrawn
+ *   a replaced timer the same, so that the run that waits gets the new arguments
  *   with an alias    the call's message is stored and withdrawn, so that its transactionId leads to the job
  *   otherwise        the call stores no message
  */
@@ -13,7 +14,7 @@ import type { WholeOutcome } from '../decisions/push-parts.ts';
 import { writeIdBytes } from '../ids.ts';
 import { messageIdBytes } from '../message-key.ts';
 import { type Queue, usPerMs } from '../state/queue.ts';
-import { progressOf } from './job-progress.ts';
+import { lastJobOffset, progressOf, workingGroups } from './job-progress.ts';
 import { readOptions, type SentOptions, uniqueKeyHash } from './option-headers.ts';
 import type { JobOptionsRecord, UniqueJob } from './option-records.ts';
 import { optionRowBytes } from './option-table.ts';
@@ -123,6 +124,10 @@ export class PushOptions {
       if (job === undefined || !sent || !this.#mayJoin(job, sent, slot)) {
         job = { stored: null, key, hasStarted: false, calls: [], current: item, priority, expiresUs };
         this.#newJobs++;
+      } else if (this.#isOutdated(job, item, slot)) {
+        this.hasJoined = true;
+        Object.assign(job, { current: item, priority, expiresUs });
+        this.#withdrawn[group]++;
       } else {
         this.hasJoined = true;
         job.priority = Math.max(job.priority, priority);
@@ -183,6 +188,20 @@ export class PushOptions {
     // A debounced call moves the job to the end of its lane. In a lane that is never empty, it would then never run.
     const isLast = state.due.firstKept(stored.pid, stored.offset + 1) === state.partitions.nextOffset[slot];
     return isLast || nowUs < stored.unique.firstUs + sent.maxWaitMs * usPerMs;
+  }
+
+  /** True when the job is a run that the item's timer had pushed before it was replaced. */
+  #isOutdated({ stored }: PlannedJob, item: number, slot: number): boolean {
+    const sent = this.#sent[item];
+    if (sent?.mode !== 'started' || stored?.unique === undefined) return false;
+    if (stored.unique.stampUs >= (this.items.runs?.scheduledUs(item, sent.key) ?? 0)) return false;
+    const { state, schedule, nowUs } = this.#context;
+    if (stored.offset === stored.unique.firstOffset || stored.offset === lastJobOffset(state, slot)) return true;
+    // The job moves to the end of its lane. In a busy lane it does so only once, or frequent replacements would starve it.
+    return !workingGroups(state.queueOfSlot(slot)).some((each) => {
+      const row = schedule.rowOf(each, slot);
+      return row >= 0 && state.cursors.hasLiveLease(row, nowUs);
+    });
   }
 
   /** Once the items have their places: gives each call the ID of its job, and limits delays to `maxWait`. */
