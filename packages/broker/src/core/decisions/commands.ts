@@ -67,6 +67,8 @@ export interface PushItems {
 
 /** What the job options of a timer's message depend on. */
 export interface TimerRuns {
+  /** The stamp for which the run was planned. */
+  plannedUs(item: number): number;
   /** When the item's timer was last scheduled, if `uniqueKey` is that timer's key; otherwise 0. */
   scheduledUs(item: number, uniqueKey: string | undefined): number;
 }

@@ -57,6 +57,7 @@ export function decideFire(
 ): PushOutcome | Refusal | NeedsLoad {
   const { timers } = context.state;
   const runs: TimerRuns = {
+    plannedUs: (item) => plannedUs(context, rows[item], nextDate),
     scheduledUs(item, uniqueKey) {
       const row = rows[item];
       const key =
@@ -97,6 +98,27 @@ export function endRuns(context: DecisionContext, rows: readonly number[], nextD
   if (ended.length === 0) return;
   const { tenant, name: queue } = timers.queueOf(rows[0]);
   journal.timersEnded({ tenant, queue, timerKeys: ended, fired: true });
+}
+
+/** The stamp for which a due run was planned. One run that stands for several missed ones counts as the latest of them. */
+function plannedUs({ state: { timers, timeline }, nowUs }: DecisionContext, row: number, nextDate: NextDate): number {
+  const { repeat } = timers.notesOf(row);
+  const runUs = timers.runUsOf(row);
+  if (repeat === null || repeat.missed === 'all' || nowUs - runUs < limits.timerEveryMsMin * usPerMs) return runUs;
+  if (repeat.everyMs > 0) return nowUs - ((nowUs - runUs) % (repeat.everyMs * usPerMs));
+  const after = (us: number): number => {
+    const date = nextDate(repeat.cron, repeat.timeZone, Math.floor((us - timeline.aheadUs) / usPerMs));
+    return date === null ? Number.POSITIVE_INFINITY : date * usPerMs + timeline.aheadUs;
+  };
+  // The calendar only looks forward, so this is a binary search. The latest run is between `latestUs` and `endUs`.
+  let [latestUs, endUs] = [runUs, nowUs];
+  for (let nextUs = after(latestUs); nextUs <= nowUs; nextUs = after(latestUs)) {
+    const middleUs = (nextUs + endUs) / 2;
+    const laterUs = after(middleUs);
+    if (laterUs <= nowUs) latestUs = Math.max(nextUs, laterUs);
+    else [latestUs, endUs] = [nextUs, middleUs];
+  }
+  return latestUs;
 }
 
 /** Stamp of the run that follows the one planned for `runUs`; null = there is none. */

@@ -116,7 +116,7 @@ export class PushOptions {
     for (const item of fresh) {
       const sent = this.#sent[item];
       const priority = sent?.priority ?? 0;
-      const expiresUs = sent ? this.#expiresUs(sent) : 0;
+      const expiresUs = sent ? this.#expiresUs(sent, item) : 0;
       const key = sent?.key === undefined ? 0 : uniqueKeyHash(state.identity, sent.key);
       needsRow ||= priority < 0;
       if (!needsRow && priority === 0 && expiresUs === 0 && key === 0) continue;
@@ -159,9 +159,10 @@ export class PushOptions {
     return mode === 'debounce' || hasAlias || this.#overlay !== null;
   }
 
-  #expiresUs({ expiresInMs, expiresAtMs }: SentOptions): number {
+  #expiresUs({ expiresInMs, expiresAtMs }: SentOptions, item: number): number {
     const { state, nowUs } = this.#context;
-    if (expiresInMs !== undefined) return nowUs + expiresInMs * usPerMs;
+    if (expiresInMs !== undefined)
+      return Math.max(nowUs, (this.items.runs?.plannedUs(item) ?? nowUs) + expiresInMs * usPerMs);
     return expiresAtMs === undefined ? 0 : Math.max(nowUs, expiresAtMs * usPerMs + state.timeline.aheadUs);
   }
 
