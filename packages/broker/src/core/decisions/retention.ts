@@ -46,10 +46,10 @@ export function expiryRule(
   slot: number,
 ): Readonly<ExpiryRule> {
   rule.ageBeforeUs = state.timeline.expiredBefore(queue.ageUs, nowUs);
-  rule.completedBeforeUs = state.timeline.expiredBefore(queue.completedUs, nowUs);
+  rule.completedBeforeUs = state.timeline.expiredBefore(queue.keptFinishedUs, nowUs);
   rule.completedThrough = -1;
   rule.completedUntilUs = Number.POSITIVE_INFINITY;
-  if (queue.completedUs > 0) {
+  if (queue.keptFinishedUs > 0) {
     rule.completedUntilUs = Math.min(completedRule(state, slot).completedUntilUs, heldSinceUs(state, queue, slot));
     if (schedule.expiry.finishedUs(queue, slot, nowUs) > rule.completedBeforeUs) {
       const ended = endedThrough(state, state.partitions.pid[slot], rule.completedBeforeUs);
@@ -95,6 +95,10 @@ export function completedRule(
   }
   // Records that no group or reader ever consumed are kept.
   rule.completedThrough = isConsumed || isRead(queue, partitions.lastStampUs[slot]) ? lowest : -1;
+  if (queue.unconsumedForgetUs > 0) {
+    const kept = state.due.firstKept(partitions.pid[slot], partitions.logStart[slot], Number.POSITIVE_INFINITY);
+    rule.completedThrough = kept - 1;
+  }
   return rule;
 }
 

@@ -25,12 +25,12 @@ export function nextEndMarkUs({ jobs }: BrokerState, pid: number, afterUs: numbe
 export function markEnd(context: DecisionContext, slot: number, offset: number): void {
   const { state, schedule, journal, nowUs } = context;
   const queue = state.queueOfSlot(slot);
-  if (queue.forgetUs === 0 || offset < state.partitions.logStart[slot]) return;
+  if (!queue.forgetsJobs || offset < state.partitions.logStart[slot]) return;
   const pid = state.partitions.pid[slot];
   const stampUs = schedule.expiry.finishedUs(queue, slot, nowUs);
   const last = state.jobs.endMarks.get(pid)?.at(-1);
   const isNew =
-    last === undefined || (offset > last.offset && stampUs - last.stampUs >= queue.completedUs / marksPerPeriod);
+    last === undefined || (offset > last.offset && stampUs - last.stampUs >= queue.keptFinishedUs / marksPerPeriod);
   if (isNew && recordsJobs(context)) journal.endMark({ pid, offset, stampUs });
 }
 

@@ -87,7 +87,7 @@ export class Expiry {
       if (keptUs > 0) untilUs = timeline.expiresAt(partitions.lastStampUs[slot], keptUs);
       if (queue.idleUs > 0) untilUs = Math.max(untilUs, trimmedUs + queue.idleUs);
     } else {
-      const { ageUs, completedUs } = queue;
+      const { ageUs, keptFinishedUs: completedUs } = queue;
       const afterUs = ageUs === 0 || completedUs === 0 ? ageUs + completedUs : Math.min(ageUs, completedUs);
       if (afterUs > 0) untilUs = timeline.expiresAt(partitions.oldestStampUs(slot), afterUs);
     }
@@ -119,7 +119,7 @@ export class Expiry {
 
   /** When the groups last worked on the partition, if `forgetAfterSeconds` counts from then; otherwise 0. */
   finishedUs(queue: Queue, slot: number, nowUs: number): number {
-    if (queue.forgetUs === 0) return 0;
+    if (!queue.forgetsJobs) return 0;
     const { partitions, cursors, deadLetters, revisits } = this.#state;
     const [pid, end] = [partitions.pid[slot], lastJobOffset(this.#state, slot) + 1];
     // A dead letter is not finished. Without its message, its status would be unknown once a redrive has completed it.
@@ -129,7 +129,10 @@ export class Expiry {
     for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
       leasedUs = Math.max(leasedUs, cursors.memoStamp[row]);
     }
-    const markedUs = this.#state.jobs.endMarks.get(pid)?.at(-1)?.stampUs ?? 0;
+    const mark = this.#state.jobs.endMarks.get(pid)?.at(-1);
+    const unmarked = mark === undefined ? partitions.logStart[slot] : mark.offset + 1;
+    if (queue.unconsumedForgetUs > 0 && this.#state.due.isCancelledAt(pid, unmarked)) return this.#startedUs;
+    const markedUs = mark?.stampUs ?? 0;
     return Math.max(markedUs, leasedUs, leasedUs === 0 ? 0 : Math.min(leasedUs + assumedRunUs, this.#startedUs));
   }
 
@@ -151,14 +154,23 @@ export class Expiry {
   appended(queue: Queue, slot: number): void {
     const { partitions } = this.#state;
     if (partitions.oldestStampUs(slot) !== partitions.lastStampUs[slot]) return;
-    if (queue.ageUs > 0 || queue.completedUs > 0 || this.heapPlace[slot] > 0) this.file(queue, slot);
+    if (queue.ageUs > 0 || queue.keptFinishedUs > 0 || this.heapPlace[slot] > 0) this.file(queue, slot);
   }
 
   cursorChanged(slot: number, nowUs: number): void {
     this.cursorMoved(slot);
-    if (this.#state.queueOfSlot(slot).forgetUs === 0) return;
+    if (!this.#state.queueOfSlot(slot).forgetsJobs) return;
     if (slot >= this.#changedUs.length) this.#changedUs = grownFloat64(this.#changedUs, 2 * slot + slotsAtFirst);
     this.#changedUs[slot] = nowUs;
+  }
+
+  /** A job of the slot may have expired or been cancelled, and no worker may come to pass it. */
+  dueChanged(slot: number, nowUs: number): void {
+    const queue = this.#state.queueOfSlot(slot);
+    if (queue.unconsumedForgetUs > 0) {
+      this.cursorChanged(slot, nowUs);
+      this.file(queue, slot);
+    } else if (queue.isJobQueue) this.cursorMoved(slot);
   }
 
   cursorMoved(slot: number): void {

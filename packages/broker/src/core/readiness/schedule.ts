@@ -731,6 +731,7 @@ export class Schedule implements StateObserver {
     this.cancelledLag.slotChanged(slot);
     this.statusWaiters?.slotChanged(slot, false);
     this.pauseChanged(slot);
+    this.expiry.dueChanged(slot, this.nowUs);
   }
 
   clockCorrected(): void {

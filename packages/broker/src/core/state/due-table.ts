@@ -147,9 +147,9 @@ export class DueTable {
   }
 
   /** The first offset from `offset` on that is not cancelled. It stops early in a long run of cancelled records. */
-  firstKept(pid: number, offset: number): number {
+  firstKept(pid: number, offset: number, rowsMax = passedRowsMax): number {
     let kept = offset;
-    for (let rows = 0; rows < passedRowsMax && this.size > 0; rows++) {
+    for (let rows = 0; rows < rowsMax && this.size > 0; rows++) {
       const row = this.find(pid, kept);
       if (row < 0 || !this.isCancelled(row)) break;
       kept = this.#offset[row] + 1;

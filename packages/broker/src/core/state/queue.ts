@@ -247,6 +247,27 @@ export class Queue {
     return this.forgetUs > 0 && this.origins.length === 0;
   }
 
+  /**
+   * Until a queue has a consumer, no cursor passes the jobs that expire or are cancelled, and no worker has applied its
+   * options. They are forgotten after this time anyway; 0 = the queue has a consumer, or keeps them.
+   */
+  get unconsumedForgetUs(): number {
+    const isDefault = this.hasExpiringJobs && !this.isSet('forgetAfterSeconds');
+    if (this.forgetUs === 0 && !isDefault) return 0;
+    if (this.readers.length > 0 || this.subscriptions.some((each) => each.isConsumer)) return 0;
+    return this.completedUs || (this.ageUs > 0 ? 0 : forgetUsDefault);
+  }
+
+  /** How long finished messages stay; 0 = for ever. */
+  get keptFinishedUs(): number {
+    return this.completedUs || this.unconsumedForgetUs;
+  }
+
+  /** True when `keptFinishedUs` counts from the end of each job, not from its push. */
+  get forgetsJobs(): boolean {
+    return this.forgetUs > 0 || this.unconsumedForgetUs > 0;
+  }
+
   /** True when `forgetAfterSeconds` applies to its messages, or to the payloads of its links. */
   get hasForgettableJobs(): boolean {
     return this.forgetUs > 0 || this.origins.some(({ forgetUs }) => forgetUs > 0);
@@ -254,7 +275,7 @@ export class Queue {
 
   /** How long an empty partition stays after its last use; 0 = for ever. `cleanupUs`: the broker's default. */
   keptEmptyUs(cleanupUs: number): number {
-    const idleUs = this.idleUs || this.forgetUs;
+    const idleUs = this.idleUs || this.forgetUs || this.unconsumedForgetUs;
     if (idleUs > 0) return Math.max(idleUs, this.dedupUs);
     return cleanupUs > 0 && this.isSet('dedupWindowSeconds') ? Math.max(cleanupUs, this.dedupUs) : cleanupUs;
   }
@@ -375,6 +396,9 @@ export class Queue {
     return worst < 0 && this.readers.length === 0 ? this.retainedRecords - ignored(this, null) : worst;
   }
 }
+
+/** As in the task SDKs. */
+const forgetUsDefault = 3600 * usPerSecond;
 
 /** The shorter of two durations, where 0 means "no limit". */
 function shorter(a: number, b: number): number {

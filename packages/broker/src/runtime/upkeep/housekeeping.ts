@@ -237,7 +237,8 @@ export class Housekeeping {
           this.counts.expiredRecords += records;
           continue;
         }
-        if (queue.forgetUs > 0 && records > 1)
+        // Without a consumer, no lease tells after a restart when a job has ended.
+        if ((queue.forgetUs > 0 && records > 1) || queue.unconsumedForgetUs > 0)
           markEnd(context, slot, completedRule(this.#state, slot).completedThrough);
         if (mayTrim(expiryRule(context, queue, slot), this.#state, slot)) {
           partly.push({ queue, slot, pid: partitions.pid[slot] });
@@ -275,12 +276,13 @@ export class Housekeeping {
     const oldestUs = this.#state.partitions.oldestStampUs(slot);
     const { nowUs } = this.#host.context;
     const { timeline } = this.#state;
-    const expiredUs = timeline.expiredBefore(queue.completedUs, nowUs);
+    const expiredUs = timeline.expiredBefore(queue.keptFinishedUs, nowUs);
     const overdueUs = expiredUs - oldestUs;
     const finishedUs = expiry.finishedUs(queue, slot, nowUs);
     const endedUs = Math.min(finishedUs, nextEndMarkUs(this.#state, this.#state.partitions.pid[slot], expiredUs));
     if (overdueUs <= 0) expiry.file(queue, slot);
-    else if (finishedUs > expiredUs) expiry.waitForGroups(queue, slot, timeline.expiresAt(endedUs, queue.completedUs));
+    else if (finishedUs > expiredUs)
+      expiry.waitForGroups(queue, slot, timeline.expiresAt(endedUs, queue.keptFinishedUs));
     else if (queue.linkHolds.length + queue.readers.length === 0) expiry.waitForGroups(queue, slot);
     // Acks in other queues do not wake the partition, so it is polled, less often the longer it is held.
     else expiry.waitForGroups(queue, slot, nowUs + Math.min(Math.ceil(overdueUs / 4), troubleUs));
