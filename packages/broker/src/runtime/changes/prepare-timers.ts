@@ -1,6 +1,13 @@
 /** Prepares operations on timers, for timer batches and transactions. What makes timers fire is timer-firing.ts. */
-import type { SentTimerOperation, SentTimerSchedule } from '../../codec/mod.ts';
-import { optionsRefusal, parseOptions, type Refusal, storesTimers, type TimerOperation } from '../../core/mod.ts';
+import { cronPitfalls, type SentTimerOperation, type SentTimerSchedule } from '../../codec/mod.ts';
+import {
+  optionsRefusal,
+  parseOptions,
+  type Refusal,
+  storedTimerKey,
+  storesTimers,
+  type TimerOperation,
+} from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { asError } from '../reads/failed-read.ts';
 import { keyMissing, storageFull } from './storage-refusals.ts';
@@ -81,7 +88,8 @@ function storedPayload(
 }
 
 /** The first run of a repeating timer, as in PushItems. */
-function firstRun(session: Session, { repeat }: SentTimerSchedule, index: number): number | Refusal {
+function firstRun(session: Session, operation: SentTimerSchedule, index: number): number | Refusal {
+  const { repeat } = operation;
   const { context, host, state } = session;
   const refuse = (message: string): Refusal => ({
     ok: false,
@@ -90,6 +98,9 @@ function firstRun(session: Session, { repeat }: SentTimerSchedule, index: number
   });
   if (repeat === null) return refuse('it has no time');
   if (repeat.everyMs > 0) return -(repeat.everyMs * usPerMs + 1);
+  const pitfall = cronPitfalls(repeat).find(({ refuses }) => refuses);
+  // A worker declares its stored cron jobs again at each start, which a refusal would prevent.
+  if (pitfall !== undefined && !isStored(session, operation)) return refuse(pitfall.text);
   const nowMs = Math.floor((context.nowUs - state.timeline.aheadUs) / usPerMs);
   try {
     const date = host.calendar.next(repeat.cron, repeat.timeZone, nowMs);
@@ -97,4 +108,11 @@ function firstRun(session: Session, { repeat }: SentTimerSchedule, index: number
   } catch (error) {
     return refuse(`the cron expression ${repeat.cron} in the time zone ${repeat.timeZone}: ${asError(error).message}`);
   }
+}
+
+function isStored({ context, state }: Session, operation: SentTimerSchedule): boolean {
+  const key = storedTimerKey(context, operation);
+  const row = typeof key === 'string' ? state.timers.find(context.tenant, operation.queue, key) : -1;
+  const known = row < 0 ? null : state.timers.notesOf(row).repeat;
+  return known?.cron === operation.repeat?.cron && known?.timeZone === operation.repeat?.timeZone;
 }

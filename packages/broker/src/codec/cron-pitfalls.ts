@@ -1,0 +1,54 @@
+/** Cron expressions and time zones that the calendar accepts, but may read differently than their author. */
+import type { TimerRepeat } from '../core/mod.ts';
+
+export interface CronPitfall {
+  readonly text: string;
+  /** False if the calendar's reading is a common one, and so only deserves a warning. */
+  readonly refuses: boolean;
+}
+
+/** Node's zone database keeps Java's old abbreviations. Each has the zone that it gets there, and the one that is meant. */
+const misreadZones = new Map([
+  ['ACT', ['Australia/Darwin', 'America/Rio_Branco']],
+  ['ART', ['Africa/Cairo', 'America/Argentina/Buenos_Aires']],
+  ['AST', ['America/Anchorage', 'America/Halifax']],
+  ['BST', ['Asia/Dhaka', 'Europe/London']],
+  ['ECT', ['Europe/Paris', 'America/Guayaquil']],
+  ['NST', ['Pacific/Auckland', 'America/St_Johns']],
+  ['SST', ['Pacific/Guadalcanal', 'Pacific/Pago_Pago']],
+]);
+/** These are right for many who write them. */
+const sharedZones = new Map([
+  ['CST', ['America/Chicago', 'Asia/Shanghai']],
+  ['EST', ['America/Panama', 'America/New_York']],
+  ['IST', ['Asia/Kolkata', 'Europe/Dublin']],
+  ['MST', ['America/Phoenix', 'America/Denver']],
+  ['PST', ['America/Los_Angeles', 'Asia/Manila']],
+]);
+
+function ofZone(name: string): CronPitfall[] {
+  const zones = misreadZones.get(name) ?? sharedZones.get(name);
+  if (zones === undefined) return [];
+  const text = `the time zone ${name} is ambiguous, and stands for ${zones[0]} here: use a full name, such as that or ${zones[1]}`;
+  return [{ text, refuses: misreadZones.has(name) }];
+}
+
+function ofExpression(cron: string): CronPitfall[] {
+  const fields = cron.trim().split(/\s+/);
+  const [, , hour, day, month, weekday = ''] = fields;
+  // AWS requires a ? in one of its day fields, which are the hour and the month here.
+  const hasAwsDays = fields.filter((field) => field === '?').length === 1 && [hour, month].includes('?');
+  if (fields.length === 6 && hasAwsDays && /^(\*|\d{4})/.test(weekday)) {
+    const text =
+      'the cron expression has the format of AWS, but six fields start with seconds here: give only its first five, ' +
+      'with weekdays as names, such as MON';
+    return [{ text, refuses: true }];
+  }
+  if (day !== '?' || !/(^|,)[1-7]/.test(weekday)) return [];
+  const text = 'weekday 1 of a cron expression is Monday here, but Sunday in Quartz: use names, such as MON';
+  return [{ text, refuses: false }];
+}
+
+export function cronPitfalls({ cron, timeZone }: Pick<TimerRepeat, 'cron' | 'timeZone'>): CronPitfall[] {
+  return [...ofExpression(cron), ...ofZone(timeZone.toUpperCase())];
+}
