@@ -349,6 +349,8 @@ export { jobWithId, offsetOfJob, unfinishedJob } from './job-options/unique-jobs
 export { decideExpiredJobs, passWithdrawn } from './job-options/withdrawal.ts';
 export { attemptRowBytes } from './jobs/attempt-table.ts';
 export { type AttemptDraft, draftAttempt, recordCancellation, recordsAttempts } from './jobs/attempts.ts';
+export type { ErrorTexts } from './jobs/error-texts.ts';
+export { parseFailure } from './jobs/failures.ts';
 export { markEnd, nextEndMarkUs } from './jobs/forgetting.ts';
 export {
   type Attempt,

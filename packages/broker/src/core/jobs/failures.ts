@@ -14,11 +14,13 @@ const encoder = new TextEncoder();
 
 /** Call it after the cursor's record. False: the error could not be stored. */
 export function storeLastError(context: DecisionContext, row: number, text: string | null): boolean {
-  const { cursors, partitions } = context.state;
+  const { cursors, partitions, errorTexts } = context.state;
   const claim = cursors.claim[row];
-  const error = text === null ? null : text.slice(0, lastErrorLengthMax);
-  if (claim < 0 || error === (cursors.lastErrors.get(claim)?.error ?? null)) return true;
+  const clear = text === null ? null : text.slice(0, lastErrorLengthMax);
+  const before = cursors.lastErrors.get(claim)?.error ?? null;
+  if (claim < 0 || clear === (before && errorTexts.toClear(before))) return true;
   if (!recordsJobs(context)) return false;
+  const error = clear && errorTexts.toStored(context.state.queueOfSlot(cursors.slot[row]), clear);
   context.journal.lastError({ pid: partitions.pid[cursors.slot[row]], subscription: cursors.subscription[row], error });
   return true;
 }
@@ -28,13 +30,19 @@ export function keepsFailures({ state }: DecisionContext, queue: Queue, message:
   return queue.hasForgettableJobs || state.jobs.logOf(message) >= 0;
 }
 
+export interface Failure {
+  readonly attempt: number;
+  readonly error: string | null;
+}
+
+/** Reads the value of an entry of the kind `failure`. */
+export function parseFailure({ errorTexts }: DecisionContext['state'], json: string): Failure {
+  const failure: Failure = JSON.parse(json);
+  return { ...failure, error: failure.error && errorTexts.toClear(failure.error) };
+}
+
 /** Appends an entry of the kind `failure`. At a limit it is left out, since the failure itself must go through. */
-export function logFailure(
-  context: DecisionContext,
-  message: GroupMessage,
-  originPid: number,
-  failure: { readonly attempt: number; readonly error: string | null },
-): void {
+export function logFailure(context: DecisionContext, message: GroupMessage, originPid: number, failure: Failure): void {
   const { state, journal, nowUs: stampUs } = context;
   const { logs } = state.jobs;
   const row = logs.find(message);
@@ -43,7 +51,8 @@ export function logFailure(
     return;
   if (row >= 0 && logs.failures[row] >= limits.logFailuresMax) return;
   if (state.tenants.memory.admit(0, logRowBytes + runRowBytes, true) !== null) return;
-  const value = encoder.encode(JSON.stringify(failure));
+  const error = failure.error && state.errorTexts.toStored(state.queueOfSlot(state.slotOf(message.pid)), failure.error);
+  const value = encoder.encode(JSON.stringify({ ...failure, error }));
   const entry = { kind: 'failure', name: '', stampUs, isOutside: false, isEncrypted: false, value } as const;
   journal.logRun({ ...message, originPid, from: row < 0 ? 0 : logs.length[row], entries: [entry] });
 }

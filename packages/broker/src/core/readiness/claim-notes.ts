@@ -18,6 +18,7 @@ export interface Worker {
 
 export class ClaimNotes {
   readonly #cursors: CursorTable;
+  readonly #toClear: (stored: string) => string;
   /** Cursor and record that the note belongs to. */
   readonly #rows: number[] = [];
   readonly #heads: number[] = [];
@@ -28,7 +29,8 @@ export class ClaimNotes {
   readonly #isOlder: boolean[] = [];
   readonly #errors: (string | null)[] = [];
 
-  constructor(cursors: CursorTable) {
+  constructor(cursors: CursorTable, toClear: (stored: string) => string) {
+    this.#toClear = toClear;
     this.#cursors = cursors;
   }
 
@@ -97,6 +99,8 @@ export class ClaimNotes {
   errorOf(row: number): string | null {
     const claim = this.#cursors.claim[row];
     if (claim < 0) return null;
-    return this.#cursors.lastErrors.get(claim)?.error ?? (this.#isNoted(row, claim) ? this.#errors[claim] : null);
+    const stored = this.#cursors.lastErrors.get(claim)?.error;
+    if (stored !== undefined) return this.#toClear(stored);
+    return this.#isNoted(row, claim) ? this.#errors[claim] : null;
   }
 }

@@ -127,7 +127,7 @@ export class Schedule implements StateObserver {
       places.stampOf(slot, state.partitions.pid[slot], offset),
     );
     this.expiry = new Expiry(state, cleanupUs);
-    this.notes = new ClaimNotes(state.cursors);
+    this.notes = new ClaimNotes(state.cursors, (stored) => state.errorTexts.toClear(stored));
     this.suspects = new Suspects(state.cursors);
     this.cancelledLag = new CancelledLag(state, (slot) => this.accounts.accountOf(slot));
     this.accounts = new Accounts(state, (subscription, rows, includes) =>

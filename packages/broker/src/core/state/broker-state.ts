@@ -10,6 +10,7 @@ import { accountLimitOptions } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { EdgeState } from '../edges/edge-state.ts';
 import { type BrokerIdentity, firstNumber, shardOf, shardsMax } from '../ids.ts';
+import { unencryptedErrors } from '../jobs/error-texts.ts';
 import { addJobEffects } from '../jobs/job-effects.ts';
 import { JobState } from '../jobs/job-state.ts';
 import type { ValueWalk } from '../kinds/state-kind.ts';
@@ -128,6 +129,8 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   createdAtUs = 0;
   /** `--compat queen`. Not stored: decisions and reads may use it, but record handlers must not, or replay would diverge. */
   isQueenMode = false;
+  /** Likewise for decisions and reads only, because a replay has no encryption key. */
+  errorTexts = unencryptedErrors;
   readonly tenants = new Tenants();
   readonly auditLog = new AuditLog();
   readonly partitions: PartitionTable;

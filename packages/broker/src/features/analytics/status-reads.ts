@@ -104,11 +104,12 @@ export function* readStatus(session: Session, filter: StatusFilter): Walk<Status
   const errors = new Map<string, number>();
   const pids = new Set<number>();
   let looked = 0;
-  for (const { error, pid, queueNumber } of state.deadLetters.all()) {
+  for (const { error: stored, pid, queueNumber } of state.deadLetters.all()) {
     if (++looked % walkStepRows === 0) yield walkStepRows;
     const queue = state.queueByNumber.get(queueNumber);
     if (queue === undefined || !isWanted(queue)) continue;
     pids.add(pid);
+    const error = state.errorTexts.toClear(stored);
     if (errors.size < distinctErrorsMax || errors.has(error)) errors.set(error, (errors.get(error) ?? 0) + 1);
   }
   const queues: QueueSummary[] = [];

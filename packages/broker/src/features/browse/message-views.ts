@@ -164,7 +164,7 @@ export function* viewDetail(sight: Sight, record: RecordView): Walk<MessageDetai
   const letter = dead.get(recordKey(record.pid, record.offset));
   return {
     ...view,
-    errorMessage: letter?.error ?? null,
+    errorMessage: letter === undefined ? null : state.errorTexts.toClear(letter.error),
     retryCount: letter?.retryCount ?? 0,
     options: queue.options,
     mode: modeOf(queue),

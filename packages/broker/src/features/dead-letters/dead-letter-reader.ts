@@ -130,7 +130,7 @@ function viewOf(
     createdAtUs: block.stampUs,
     failedAtUs: row.stampUs,
     retryCount: row.retryCount,
-    error: row.error,
+    error: state.errorTexts.toClear(row.error),
     headers: headersOf(block),
     payload: clearPayload(block, cipher),
   };

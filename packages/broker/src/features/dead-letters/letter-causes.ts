@@ -48,14 +48,15 @@ export function* readCauses(
     count(byRetryCount, row.retryCount);
     count(byGroup, row.group);
     count(byDay, Math.floor(state.timeline.timeOf(row.stampUs) / usPerDay));
-    let cause = byError.get(row.error);
+    const error = state.errorTexts.toClear(row.error);
+    let cause = byError.get(error);
     if (cause === undefined) {
       looked += foldRows;
-      let text = foldError(row.error, keepStatusCodes);
+      let text = foldError(error, keepStatusCodes);
       if (causes.size >= causesMax && !causes.has(text)) text = 'other';
-      cause = causes.get(text) ?? { count: 0, example: row.error };
+      cause = causes.get(text) ?? { count: 0, example: error };
       causes.set(text, cause);
-      if (byError.size < causesMax) byError.set(row.error, cause);
+      if (byError.size < causesMax) byError.set(error, cause);
     }
     cause.count++;
   }

@@ -1,7 +1,7 @@
 /** Reads a page of a message's log, and waits for entries or for the end of the message. */
 
 import { limits } from '@lanemq/protocol';
-import type { LogEntry, LogRun, Refusal } from '../../core/mod.ts';
+import { type LogEntry, type LogRun, parseFailure, type Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import { decrypted } from '../../runtime/changes/result-keys.ts';
 import { firstRuns, readRuns } from '../../runtime/logs/read-runs.ts';
@@ -88,7 +88,7 @@ function planPage(session: Session, request: LogRequest, standing: Standing): Pl
 
 /** Null = an entry cannot be decrypted. */
 function entryViews(
-  { host }: Session,
+  { host, state }: Session,
   { kinds }: LogRequest,
   plan: Plan,
   runs: readonly LogEntry[][],
@@ -100,7 +100,8 @@ function entryViews(
       if (position < plan.from || !kinds.includes(kind)) continue;
       const clear = isEncrypted ? decrypted(host.cipher, value) : value;
       if (clear === null) return null;
-      views.push({ position, kind, name, stampUs, isOutside, text: utf8Text(clear) });
+      const text = kind === 'failure' ? JSON.stringify(parseFailure(state, utf8Text(clear))) : utf8Text(clear);
+      views.push({ position, kind, name, stampUs, isOutside, text });
     }
   }
   return views;

@@ -6,6 +6,7 @@ import {
   defaultGroup,
   type GroupMessage,
   type LogRun,
+  parseFailure,
   type Refusal,
   type StoredAttempt,
 } from '../../core/mod.ts';
@@ -81,7 +82,7 @@ export async function readHistory(
   const failures = (await readRuns(session, runs)).flat().filter(({ kind }) => kind === 'failure');
   const errors = failures
     .slice(-errorsMax)
-    .map(({ value, stampUs }) => ({ atUs: stampUs, ...JSON.parse(utf8Text(value)) }));
+    .map(({ value, stampUs }) => ({ atUs: stampUs, ...parseFailure(session.state, utf8Text(value)) }));
   const view = errors.length === 0 ? status : { ...status, errors };
   return attempt === null ? view : withAttempt(session, view, attempt, withResult);
 }

@@ -22,7 +22,7 @@ export function matchesFilter(state: BrokerState, row: DeadLetterRecord, filter:
   const { partition = null, error = null, fromUs = null, toUs = null } = filter;
   if (fromUs !== null && row.stampUs < fromUs) return false;
   if (toUs !== null && row.stampUs > toUs) return false;
-  if (error !== null && !matchesError(row.error, error)) return false;
+  if (error !== null && !matchesError(state.errorTexts.toClear(row.error), error)) return false;
   if (partition === null) return true;
   if (row.partition !== undefined) return row.partition === partition;
   const slot = state.slotOf(row.pid);
