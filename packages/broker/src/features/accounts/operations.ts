@@ -43,9 +43,10 @@ export const configure: Operation<SettingsRequest, AccountView> = {
 
 export const pause: Operation<PauseRequest, AccountView> = {
   run: (session, request, reply) =>
-    change(session, request, reply, (queue) =>
-      decidePauseAccount(session.context, queue, request.account, request.change),
-    ),
+    change(session, request, reply, (queue) => {
+      if (request.change !== null) session.turns.startWindow.revokeIn(queue);
+      return decidePauseAccount(session.context, queue, request.account, request.change);
+    }),
 };
 
 /** Safe to repeat. Without `force`, an account of a queue that others read or link to is refused. */
