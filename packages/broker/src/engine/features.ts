@@ -54,6 +54,8 @@ export const features = [
   'attempts',
   // Applies the headers of job options, and reads the records `jobOptions` and `messagesWithdrawn`.
   'job-options',
+  // Decrypts the errors of dead letters, cursors and failure entries.
+  'encrypted-errors',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -8,7 +8,6 @@ import { unscopedTimerKey } from '../state/scoped-names.ts';
 import type { TimerNotes, TimerRepeat } from '../timer-records.ts';
 import { type PushItems, pushHash, pushSlice, type TimerRuns } from './commands.ts';
 import { type DecisionContext, ensureQueue, type NeedsLoad } from './decision.ts';
-import { fileDeadLetter } from './file-dead-letter.ts';
 import { itemStatus, type PushOutcome, type Refusal } from './outcomes.ts';
 import type { PushDecider } from './push.ts';
 import { supersedeResults } from './results.ts';
@@ -217,7 +216,8 @@ export function decideTimerLetter(
   journal.block(pid, offset, nowUs, waiting, Int32Array.of(0), 0, 1, isEncrypted);
   supersedeResults(context, queue, pid, item, Int32Array.of(0));
   journal.dueChanged({ pid, offset, dueUs: 0, isDate: false });
-  fileDeadLetter(state, journal, {
+  // The error is the broker's own, and may say that the key is missing, so it is not encrypted.
+  journal.deadLetter({
     stampUs: nowUs,
     index: 0,
     queueNumber: queue.number,

@@ -372,7 +372,8 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const isPassed = offset <= Math.max(position, partitions.logStart[slot] - 1);
     if (!standing.comesAgain(offset)) {
       const letter = state.deadLetters.rowsAt(pid, offset).find(({ group }) => group === this.#request.group);
-      if (letter !== undefined && isPassed) return deadView(letter);
+      if (letter !== undefined && isPassed)
+        return deadView({ ...letter, error: state.errorTexts.toClear(letter.error) });
       if (subscription && !this.#wasAhead && isBeforeStart(context, subscription, row, message)) {
         return { ...unknown, outcome: 'skipped' };
       }

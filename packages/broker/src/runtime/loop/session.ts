@@ -31,6 +31,7 @@ import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
 import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
+import { encryptedErrors } from '../jobs/encrypted-errors.ts';
 import { JobIndexes } from '../jobs/job-indexes.ts';
 import { JobKeys } from '../jobs/job-keys.ts';
 import { Backfills } from '../links/backfills.ts';
@@ -150,6 +151,7 @@ export class Session {
     this.journal = new DraftJournal(store.log.draft, state, hasher);
     this.tenancy = { ...tenancyDefaults, ...options.tenancy };
     state.isQueenMode = options.isQueenMode ?? false;
+    state.errorTexts = encryptedErrors(host);
     state.tenants.defaults = this.tenancy.quota;
     this.sharedLimits = host.siblings === undefined ? null : new SharedLimits(this, host.siblings);
     if (this.sharedLimits !== null) state.tenants.limits = this.sharedLimits;
