@@ -171,7 +171,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
   diagnostics: ['browse', 'groups'],
   fetch: [],
   groups: [],
-  jobs: ['browse', 'partitions'],
+  jobs: ['accounts', 'browse', 'partitions'],
   kv: [],
   locks: [],
   logs: ['browse', 'partitions'],

@@ -63,6 +63,8 @@ export interface Account {
   readonly queue: string;
   /** Name of the account. */
   readonly account: string;
+  /** The name that was given to a task's `enqueue`, if `account` is its escaped form. */
+  readonly enqueuedAs?: string;
   /** Number of its partitions. */
   readonly partitions: number;
   /** The settings in effect. */

@@ -56,6 +56,8 @@ export const features = [
   'job-options',
   // Decrypts the errors of dead letters, cursors and failure entries.
   'encrypted-errors',
+  // Serves the calls `accountUse`, `account`, `configureAccount`, `pauseAccount` and `deleteAccount`.
+  'account-names',
 ] as const;
 
 export type Feature = (typeof features)[number];

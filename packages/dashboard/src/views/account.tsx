@@ -17,7 +17,7 @@ import { counted, groupName } from '../parts/words.ts';
 import { backlogColumns } from './accounts.tsx';
 import { askToPause, resume } from './pausing.tsx';
 
-type Name = Pick<Account, 'queue' | 'account'>;
+type Name = Pick<Account, 'queue' | 'account' | 'enqueuedAs'>;
 
 const meanings: Readonly<Record<AccountSettingName, string>> = {
   maxLeasedPartitions: 'Concurrency limit: lanes that a group may lease at a time',
@@ -36,7 +36,7 @@ function edit(shown: Account): void {
   const own = (name: AccountSettingName): number | null =>
     shown.overridden.includes(name) ? shown.settings[name] : null;
   ask({
-    title: `Settings of ${shown.account}`,
+    title: `Settings of ${shown.enqueuedAs ?? shown.account}`,
     button: 'Save',
     body: (
       <>
@@ -76,10 +76,11 @@ function edit(shown: Account): void {
 
 async function askToDelete(name: Name): Promise<void> {
   const { partitions, messages, deadLetters, timers, keys, readers } = await callsOf(name).delete({ dryRun: true });
+  const { enqueuedAs = name.account } = name;
   ask({
-    title: `Delete ${name.account}`,
+    title: `Delete ${enqueuedAs}`,
     button: 'Delete the account',
-    typed: signal(name.account),
+    typed: signal(enqueuedAs),
     body: (
       <>
         <p>
@@ -99,7 +100,7 @@ async function askToDelete(name: Name): Promise<void> {
     run: () =>
       act(
         () => callsOf(name).delete({ force: readers.length > 0 }),
-        `The account ${name.account} is deleted.`,
+        `The account ${enqueuedAs} is deleted.`,
         null,
         queueLink(name.queue),
       ),
@@ -107,9 +108,9 @@ async function askToDelete(name: Name): Promise<void> {
 }
 
 export function AccountView({ queue, account }: Name) {
-  const name = { queue, account };
-  const live = useLive(JSON.stringify(['account', queue, account]), () => callsOf(name).get());
+  const live = useLive(JSON.stringify(['account', queue, account]), () => callsOf({ queue, account }).get());
   const shown = live.value.value;
+  const name: Name = shown ?? { queue, account };
   return (
     <>
       <Heading
@@ -117,7 +118,7 @@ export function AccountView({ queue, account }: Name) {
           ['Queues', linkTo(['queues'])],
           [queue, queueLink(queue)],
         ]}
-        title={account}
+        title={name.enqueuedAs ?? account}
         isName
       >
         {shown !== undefined && (

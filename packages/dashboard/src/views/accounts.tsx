@@ -104,7 +104,12 @@ export function AccountTable({ queue }: { readonly queue: string }) {
           </form>
         }
         columns={[
-          { name: 'Account', cell: ({ account }) => <RowLink to={accountLink(queue, account)}>{account}</RowLink> },
+          {
+            name: 'Account',
+            cell: ({ account, enqueuedAs }) => (
+              <RowLink to={accountLink(queue, account)}>{enqueuedAs ?? account}</RowLink>
+            ),
+          },
           ...backlogColumns((account: Account) => account),
         ]}
         empty="None at this moment."

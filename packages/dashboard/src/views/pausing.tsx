@@ -8,12 +8,13 @@ import { groupName } from '../parts/words.ts';
 export interface PauseTarget {
   readonly queue: string;
   readonly account?: string;
+  readonly enqueuedAs?: string;
   readonly lane?: string;
   readonly group?: string;
 }
 
-function nameOf({ queue, account, lane, group }: PauseTarget): string {
-  if (account !== undefined) return `The account ${account}`;
+function nameOf({ queue, account, enqueuedAs, lane, group }: PauseTarget): string {
+  if (account !== undefined) return `The account ${enqueuedAs ?? account}`;
   if (lane !== undefined) return `The lane ${lane}`;
   return group === undefined ? `The queue ${queue}` : `The group ${groupName(group)} on ${queue}`;
 }

@@ -32,7 +32,10 @@ export function WorkerTime({ queue }: { readonly queue: string }) {
       <ol class="bars">
         {bars.map(([account, leases]) => (
           <li key={account}>
-            <a href={accountLink(queue, account)}>{account}</a>
+            <a href={accountLink(queue, account)}>
+              {kept.current.flatMap(({ accounts }) => accounts).find((each) => each.account === account)?.enqueuedAs ??
+                account}
+            </a>
             <span>
               <span style={{ width: `${(100 * leases) / bars[0][1]}%` }} />
             </span>

@@ -25,7 +25,7 @@ export function flaggedAccount({
 }
 
 export async function deleteAccount(call: Call, calls: AccountCalls, name: string): Promise<void> {
-  const counts = await calls.delete({ dryRun: true });
+  const counts = await calls.delete({ dryRun: true, force: call.given.has('--force') });
   if (!counts.existed) throw new LaneError({ code: 'not_found', status: 404, message: `there is no ${name}` });
   const sentence = `deleting ${name} removes ${count(counts.partitions, 'lane')}, ${removedText(counts)}`;
   if (!(await isWanted(call, { sentence, counts, name: counts.queue, isGrave: counts.readers.length > 0 }))) return;
@@ -64,7 +64,19 @@ export const accounts = callCommand({
       throw new UsageError(`--sort is ${JSON.stringify(order)}, but must be one of ${accountSorts.join(', ')}`);
     }
     const [limit, after] = [given.number('--limit', 1, limits.accountsPageMax), given.text('--after')];
-    const query = { sort, ...(limit !== undefined && { limit }), ...(after !== undefined && { after }) };
+    // The table shows customers' names, but pages follow their stored spellings.
+    const last =
+      after &&
+      /%(?!25|3A|5F)|:/.test(after) &&
+      (await queue
+        .account(after)
+        .get()
+        .catch(() => null));
+    const query = {
+      sort,
+      ...(limit !== undefined && { limit }),
+      ...(after !== undefined && { after: last ? last.account : after }),
+    };
     const list = await (group === undefined ? queue : queue.group(group)).accounts(query);
     if (!printer.isForPeople) {
       printer.rows(list.accounts, {});
@@ -76,7 +88,7 @@ export const accounts = callCommand({
       of.groups.length === 0 ? [{ of }] : of.groups.map((row) => ({ ...row, of })),
     );
     printer.rows(rows, {
-      ACCOUNT: ({ of }) => of.account,
+      ACCOUNT: ({ of }) => of.enqueuedAs ?? of.account,
       LANES: ({ of }) => of.partitions,
       ...groupColumns,
       SETTINGS: ({ of }) => overridesText(of),
@@ -118,13 +130,17 @@ export const account = callCommand({
     const changes = given.list('name=value').map(settingChange);
     if (changes.length > 0 && group !== undefined) throw new UsageError('settings apply to every group: omit --group');
     const calls = (group === undefined ? queue : queue.group(group)).account(given.required('account'));
-    const result = await (changes.length === 0
-      ? calls.get()
-      : calls.configure(Object.fromEntries(changes) as AccountChanges));
+    let result = await calls.get();
+    // A read also finds a customer whose name looks escaped, so the change uses the spelling that it returns.
+    if (changes.length > 0)
+      result = await queue.account(result.account).configure(Object.fromEntries(changes) as AccountChanges);
     const { until, by, reason } = result;
     const pause = `; paused until ${until ?? 'resumed'}${by ? ` by ${by}` : ''}${reason ? `: ${reason}` : ''}`;
     const size = count(result.partitions, 'lane');
-    printer.result(result, `account ${result.account} of ${result.queue} has ${size}${result.paused ? pause : ''}`);
+    printer.result(
+      result,
+      `account ${result.enqueuedAs ?? result.account} of ${result.queue} has ${size}${result.paused ? pause : ''}`,
+    );
     if (!printer.isForPeople) return;
     printer.rows(Object.entries(result.settings), {
       SETTING: ([name]) => name,

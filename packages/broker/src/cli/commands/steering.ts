@@ -46,7 +46,8 @@ export const pause = callCommand({
       ...(reason === undefined ? {} : { reason }),
       ...(by === undefined ? {} : { by }),
     });
-    printer.result(result, `${name} is paused ${result.until === null ? 'until resumed' : `until ${result.until}`}`);
+    const paused = 'enqueuedAs' in result ? `account ${result.enqueuedAs} of ${result.queue}` : name;
+    printer.result(result, `${paused} is paused ${result.until === null ? 'until resumed' : `until ${result.until}`}`);
   },
 });
 

@@ -17,6 +17,7 @@ import { type QueryParameters, shown } from '../../http/exchange/query-parameter
 import { type Answer, ok } from '../../http/exchange/read-route.ts';
 import { withHint } from '../../http/exchange/unknown-names.ts';
 import { pauseBody, pauseTerms } from '../groups/http-pause.ts';
+import { accountEndpoint } from './http-names.ts';
 import * as operations from './operations.ts';
 import type { AccountName, AccountView, ListRequest } from './views.ts';
 
@@ -64,7 +65,7 @@ export const listAccounts = endpoint({
 });
 
 /** GET …/{account} */
-export const showAccount = endpoint({
+export const showAccount = accountEndpoint({
   query: 'reject',
   input: ({ names, query }) => ({ ...accountName(names), group: groupIn(query) }),
   operation: operations.show,
@@ -94,16 +95,17 @@ const settingsBody = field.object(
 );
 
 /** POST …/{account}/configure */
-export const configureAccount = endpoint({
+export const configureAccount = accountEndpoint({
   query: 'reject',
   body: { name: 'bad account body', schema: settingsBody },
   input: ({ names, body }) => ({ ...accountName(names), changes: body as AccountChanges }),
   operation: operations.configure,
+  names: () => ({ trustsEscapes: true }),
   respond,
 });
 
 /** POST …/{account}/pause */
-export const pauseAccount = endpoint({
+export const pauseAccount = accountEndpoint({
   query: 'reject',
   body: { name: 'bad account body', schema: v.optional(pauseBody, {}) },
   input: ({ names, body, times }) => ({ ...accountName(names), change: pauseTerms(body, times) }),
@@ -112,17 +114,19 @@ export const pauseAccount = endpoint({
 });
 
 /** POST …/{account}/resume */
-export const resumeAccount = endpoint({
+export const resumeAccount = accountEndpoint({
   query: 'reject',
   input: ({ names }) => ({ ...accountName(names), change: null }),
   operation: operations.pause,
+  names: () => ({ removes: 'isPaused' }),
   respond,
 });
 
 /** DELETE …/{account} */
-export const deleteAccount = endpoint({
+export const deleteAccount = accountEndpoint({
   query: 'reject',
   input: ({ names, query }) => ({ ...accountName(names), dryRun: query.flag('dryRun'), force: query.flag('force') }),
   operation: operations.deleteAccount,
+  names: ({ force }) => ({ isDestructive: true, removes: 'hasOverrides', trustsEscapes: force }),
   respond: (deletion) => ok(deletion),
 });

@@ -4,12 +4,14 @@ import { decideAccountSettings, decidePauseAccount, type Queue, type Refusal } f
 import type { Reply } from '../../engine/mod.ts';
 import { sum } from '../../routing/merge/combine.ts';
 import type { Session } from '../../runtime/loop/session.ts';
-import { type Operation, read } from '../operation.ts';
+import { idempotent, type Operation, once, read } from '../operation.ts';
 import { byMeasure, listAccounts, queueWithAccounts, readAccount, viewAccount } from './account-reads.ts';
 import { Deletion } from './deletion.ts';
+import { useOf } from './names.ts';
 import type {
   AccountName,
   AccountRequest,
+  AccountUse,
   AccountView,
   DeletionRequest,
   ListRequest,
@@ -32,16 +34,24 @@ export const list: Operation<ListRequest, ListView> = {
   },
 };
 
+export const use: Operation<AccountName, AccountUse | null> = {
+  peer: read('accountUse'),
+  run: (session, name, reply) => session.decide(() => useOf(session, session.context.tenant, name), reply),
+};
+
 export const show: Operation<AccountRequest, AccountView> = {
+  peer: read('account'),
   run: (session, request, reply) => session.walk(() => readAccount(session.context, request), reply),
 };
 
 export const configure: Operation<SettingsRequest, AccountView> = {
+  peer: idempotent('configureAccount'),
   run: (session, { changes, ...name }, reply) =>
     change(session, name, reply, (queue) => decideAccountSettings(session.context, queue, name.account, changes)),
 };
 
 export const pause: Operation<PauseRequest, AccountView> = {
+  peer: idempotent('pauseAccount'),
   run: (session, request, reply) =>
     change(session, request, reply, (queue) => {
       if (request.change !== null) session.turns.startWindow.revokeIn(queue);
@@ -51,6 +61,7 @@ export const pause: Operation<PauseRequest, AccountView> = {
 
 /** Safe to repeat. Without `force`, an account of a queue that others read or link to is refused. */
 export const deleteAccount: Operation<DeletionRequest, AccountDeletion> = {
+  peer: once('deleteAccount'),
   run: (session, request, reply) => session.submit(new Deletion(session, request, reply)),
 };
 

@@ -7,6 +7,16 @@ export interface AccountName {
   readonly account: string;
 }
 
+/** What a queue has under one spelling of a name. */
+export interface AccountUse {
+  /** Partitions or timers. */
+  readonly hasData: boolean;
+  /** Settings or a pause. */
+  readonly hasOverrides: boolean;
+  readonly isPaused: boolean;
+  readonly isTaskQueue: boolean;
+}
+
 export interface AccountRequest extends AccountName {
   /** Null = all groups. */
   readonly group: string | null;

@@ -7,9 +7,17 @@
  * status, the transactionId or the content more partitions are read; the search ends after `messagesScannedMax` records or `messagesScannedBytes`.
  */
 
-import { accountOf, limits } from '@lanemq/protocol';
+import { accountOf, escapeAccount, limits } from '@lanemq/protocol';
 import { BlockReader } from '../../codec/mod.ts';
-import { type BrokerState, defaultGroup, Heap, type Queue, visibleQueues } from '../../core/mod.ts';
+import {
+  type BrokerState,
+  defaultGroup,
+  Heap,
+  hasEscapedAccounts,
+  isEscaped,
+  type Queue,
+  visibleQueues,
+} from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { comparedPerRow, type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
@@ -63,13 +71,16 @@ export function* findCandidates(
   const mode = { hasQueueMode: false, busGroupsCount: 0 };
   const { partitions } = state;
   let separator = '';
+  const { account = '' } = filter;
+  const spellings = account === '' || isEscaped(account) ? [account] : [account, escapeAccount(account)];
+  let accounts = spellings;
   const consider = (slot: number): boolean => {
     const newestUs = partitions.lastStampUs[slot];
     if (
       partitions.nextOffset[slot] > partitions.logStart[slot] &&
       newestUs >= filter.fromUs &&
       partitions.createdAtUs[slot] < toUs &&
-      (filter.account === undefined || accountOf(partitions.nameText(slot), separator) === filter.account)
+      (filter.account === undefined || accounts.includes(accountOf(partitions.nameText(slot), separator)))
     ) {
       newest.add(partitions.pid[slot], newestUs);
     }
@@ -83,6 +94,7 @@ export function* findCandidates(
     if (++looked % walkStepRows === 0) yield walkStepRows;
     if (state.queueByNumber.get(queue.number) !== queue || !selects(filter, queue)) continue;
     separator = queue.accountSeparator;
+    accounts = hasEscapedAccounts(state, queue) ? spellings : [account];
     for (const { group } of queue.subscriptions) {
       if (group === defaultGroup) mode.hasQueueMode = true;
       else mode.busGroupsCount++;

@@ -9,6 +9,7 @@ import { BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { type QueryParameters, shown } from '../../http/exchange/query-parameters.ts';
 import { ok } from '../../http/exchange/read-route.ts';
+import { accountEndpoint } from '../accounts/http-names.ts';
 import { messageName, statusJson } from '../partitions/http.ts';
 import * as operations from './operations.ts';
 import type { ChangeRequest, Cursor, JobView } from './views.ts';
@@ -47,15 +48,16 @@ function phasesOf(name: string | null, allowed: readonly JobPhase[], byDefault =
 }
 
 /** GET …/jobs/counts */
-export const countJobs = endpoint({
+export const countJobs = accountEndpoint({
   query: 'reject',
   input: ({ names: [queue], query }) => ({ queue, account: filterOf(query, 'account') }),
   operation: operations.count,
+  names: () => ({ trustsEscapes: true }),
   respond: (counts) => ok({ counts: Object.fromEntries(jobPhases.map((phase, i) => [phase, counts[i]])) }),
 });
 
 /** GET …/jobs */
-export const listJobs = endpoint({
+export const listJobs = accountEndpoint({
   query: 'reject',
   admission: 'search',
   input: ({ names: [queue], query }) => ({
@@ -67,6 +69,7 @@ export const listJobs = endpoint({
     limit: Math.min(Math.max(query.integer('limit') ?? pageJobs.default, 1), pageJobs.max),
   }),
   operation: operations.list,
+  names: () => ({ trustsEscapes: true }),
   respond: ({ jobs, next }, { queue }, { times }) =>
     ok(`{"jobs":[${jobs.map((job) => jobJson(queue, job, times)).join()}],"next":${JSON.stringify(cursorText(next))}}`),
 });
@@ -96,7 +99,7 @@ function changeJobs(
   byDefault: readonly JobPhase[],
   allowed: readonly JobPhase[],
 ): Handler {
-  return endpoint({
+  return accountEndpoint({
     query: 'reject',
     body: { name: `bad ${action} body`, schema: changeBody },
     input: ({ names: [queue], body }) => ({
@@ -110,6 +113,7 @@ function changeJobs(
       limit: pageJobs.max,
     }),
     operation: operations.change,
+    names: () => ({ trustsEscapes: true, isDestructive: true }),
     respond: ({ changed, next }) => ok({ changed, next: cursorText(next) } satisfies JobChange),
   });
 }
