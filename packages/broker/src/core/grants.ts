@@ -1,5 +1,6 @@
 /** The grants of a scoped token, and the part of a tenant's queues that they show to one request. */
-import { type GrantAction, matchesPattern, parseGrant } from '@lanemq/protocol';
+import { escapeAccount, type GrantAction, matchesPattern, parseGrant } from '@lanemq/protocol';
+import { isEscaped } from './accounts/escaped-names.ts';
 import type { BrokerState } from './state/broker-state.ts';
 import type { Queue } from './state/queue.ts';
 
@@ -34,13 +35,24 @@ class Patterns {
 /** Longest name that a refusal repeats. */
 const shownLengthMax = 200;
 
+/** The task SDKs store the customer `50%` as `50%25`. No other customer's partitions start with `50%:`, so that pattern covers both. */
+function spellingsOf(pattern: string): string[] {
+  const account = pattern.slice(0, Math.max(0, pattern.indexOf(':')));
+  return account === '' || isEscaped(account)
+    ? [pattern]
+    : [pattern, escapeAccount(account) + pattern.slice(account.length)];
+}
+
 export class Grants {
   readonly plain: GrantList;
+  /** The pattern of partitions, and then its escaped spelling if it has one; null = all partitions. */
+  readonly partitions: readonly string[] | null;
   readonly #patterns = new Map<GrantAction, Patterns>();
 
   /** Ignores texts that are not grants. */
   constructor(plain: GrantList) {
     this.plain = plain;
+    this.partitions = plain.partition === null ? null : spellingsOf(plain.partition);
     for (const { action, pattern } of plain.list.flatMap((text) => parseGrant(text) ?? [])) {
       this.#add(action, pattern);
       if (action === 'consume' || action === 'manage') this.#add('read', pattern);
@@ -54,8 +66,9 @@ export class Grants {
 
   /** Without `partition`, the action is on the whole queue. A pattern as `name` asks for every name that it matches. */
   allows(action: GrantAction, name: string, partition?: string): boolean {
-    const only = this.plain.partition;
-    if (only !== null && (partition === undefined || !matchesPattern(only, partition))) return false;
+    const only = this.partitions;
+    if (only !== null && (partition === undefined || !only.some((each) => matchesPattern(each, partition))))
+      return false;
     return this.#patterns.get(action)?.has(name) === true;
   }
 

@@ -75,8 +75,7 @@ export function accountEndpoint<
       const request = declared.input(sent);
       const [{ account }, { call }] = [request, sent.exchange];
       if (account === null || escapeAccount(account) === account) return { request, name: null, comparesShards: false };
-      const isGranted = call.identity.grants?.plain.partition === `${account}:*`;
-      const isStored = isGranted || (rulesOf(request).trustsEscapes && isEscaped(account));
+      const isStored = rulesOf(request).trustsEscapes && isEscaped(account);
       return { request, name: isStored ? null : account, comparesShards: comparesAccounts(call, account) };
     },
     respond: (output, { request }, sent) => declared.respond(output, request, sent),

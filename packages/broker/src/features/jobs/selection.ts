@@ -1,6 +1,6 @@
 /** Finds the jobs that a request means, one bounded page at a time. Call these within `readInSteps`. */
 
-import { accountOf, jobPhases, limits } from '@lanemq/protocol';
+import { accountOf, jobPhases, limits, matchesPattern } from '@lanemq/protocol';
 import type { BlockReader } from '../../codec/mod.ts';
 import { defaultGroup, findQueue, type Queue, type Refusal } from '../../core/mod.ts';
 import { type Caller, jobListsNotUpgraded } from '../../engine/mod.ts';
@@ -11,6 +11,7 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { ReadPace } from '../../runtime/reads/read-pace.ts';
 import { recordFilter } from '../../runtime/reads/record-filter.ts';
 import { type RecordView, viewRecord } from '../../runtime/reads/record-view.ts';
+import { useOf } from '../accounts/names.ts';
 import { asked, Refused } from '../browse/stepped-read.ts';
 import type { CountRequest, Cursor, PageRequest, Position } from './views.ts';
 
@@ -43,13 +44,16 @@ const keyMissing: Refusal = {
 };
 
 /** The account that the caller means and may see. A token for the partitions of one account need not name it. */
-function accountFor({ context: { scope } }: Session, queue: Queue, named: string | null): string | null | Refusal {
-  const pattern = scope?.grants.plain.partition ?? '*';
+function accountFor(session: Session, queue: Queue, named: string | null): string | null | Refusal {
+  const patterns = session.context.scope?.grants.partitions ?? ['*'];
+  const [pattern] = patterns;
   if (pattern === '*') return named;
   const separator = separatorOf(queue);
-  const prefix = pattern.slice(0, -1);
-  const account = named ?? prefix.slice(0, -separator.length);
-  if (pattern.endsWith('*') && (account + separator).startsWith(prefix)) return account;
+  const [given, escaped] = patterns.map((each) => each.slice(0, -1 - separator.length));
+  const isStoredEscaped = (): boolean =>
+    escaped !== undefined && useOf(session, queue.tenant, { queue: queue.name, account: given })?.hasData === false;
+  const account = named ?? (isStoredEscaped() ? escaped : given);
+  if (pattern.endsWith('*') && patterns.some((each) => matchesPattern(each, account + separator))) return account;
   const message = `the token is limited to the partitions ${pattern}: name an account that lies wholly within them`;
   return { ok: false, code: 'forbidden', message };
 }
