@@ -240,4 +240,16 @@ test('the command line shows and changes accounts', async () => {
   assert.match(await lanemq('delete Q acme:0 --account acme --yes', 2), /only one of/);
   assert.equal(JSON.parse(await lanemq('delete Q --account acme --yes')).partitions, 2);
   assert.equal(JSON.parse(await lanemq('accounts Q --sort name')).account, 'other');
+
+  const tasks = await newQueue({ '50%25': 1, 'org%3A42': 1, org5: 1 }, { forgetAfterSeconds: 3600 });
+  assert.match(await lanemq(`accounts ${tasks.name} --sort name --after org:42`), /org5/);
+  for (const customer of ['50%', 'org:42']) {
+    await lanemq(`pause ${tasks.name} --account ${customer}`);
+    await lanemq(`account ${tasks.name} ${customer} weight=2`);
+    assert.match(
+      await lanemq(`accounts ${tasks.name} --output table`),
+      new RegExp(`^${customer} +1 .*weight=2 paused$`, 'm'),
+    );
+    assert.equal(JSON.parse(await lanemq(`delete ${tasks.name} --account ${customer} --yes`)).messages, 1);
+  }
 });

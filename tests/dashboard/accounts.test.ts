@@ -47,6 +47,16 @@ describe('accounts in the dashboard', { skip: withoutBrowser }, () => {
       await page.unrouteAll({ behavior: 'wait' });
     }));
 
+  it('shows a customer by the name that its jobs were enqueued with', async () => {
+    const tasks = stage.client.queue('tasks');
+    await tasks.configure({ accountSeparator: ':', forgetAfterSeconds: 3600 });
+    await tasks.pushMany([{ partition: 'org%3A42:1', value: 1 }]);
+    await stage.show('#/queues/tasks', async (page) => {
+      await page.getByRole('table', { name: 'Accounts: 1' }).getByRole('link', { name: 'org:42' }).click();
+      await page.getByRole('heading', { name: 'org:42' }).waitFor();
+    });
+  });
+
   it('opens an account from its lane, and changes, pauses and deletes it', () =>
     stage.show(`#/queues/jobs/lanes/${encodeURIComponent(`${flood}:0`)}`, async (page) => {
       const button = (name: string) => page.getByRole('button', { name, exact: true });

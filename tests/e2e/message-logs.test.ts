@@ -167,6 +167,38 @@ it('a result is encrypted with its queue, and one that is too large says so', as
   }
 });
 
+it('errors are encrypted with their queue, and every read shows them in clear', async () => {
+  const jobs = new JobCalls(broker, 'errors', admin);
+  const error = 'the card of Zoë was declined';
+  async function assertShown(...paths: string[]): Promise<void> {
+    for (const path of [`${jobs.path}/status`, `${jobs.path}/log`, 'resources/queues/errors/jobs', ...paths]) {
+      const text = JSON.stringify(await jobs.call('GET', path));
+      assert.ok(text.includes(error) && !text.includes('lanemq:encrypted'), `${path}: ${text}`);
+    }
+  }
+  const job = await jobs.start({ encryptionEnabled: true, forgetAfterSeconds: 3600 });
+  await jobs.ack(job, { status: 'failed', error, delayMs: 600_000 });
+  await assertShown('why?queue=errors&partition=p');
+  await jobs.call('POST', 'consumer-groups/__QUEUE_MODE__/queues/errors/partitions/p/give-up', { offset: 0 });
+  await broker.restart();
+  await assertShown(
+    'dlq?queue=errors&error=declined',
+    'analytics/dlq-signatures?queue=errors',
+    'status',
+    `messages/${job.partitionId}/a`,
+  );
+  let stored = '';
+  for (const path of await readdir(broker.dataFolder, { recursive: true })) {
+    const text = await readFile(join(broker.dataFolder, path), 'latin1').catch(() => '');
+    assert.ok(!text.includes('was declined'), path);
+    stored = /"(lanemq:encrypted:[^"]+)"/.exec(text)?.[1] ?? stored;
+  }
+  assert.notEqual(stored, '');
+  const other = new JobCalls(broker, 'clear-errors', admin);
+  await other.ack(await other.start(), { status: 'dlq', error: stored });
+  assert.equal((await other.status()).lastError.trim(), stored, 'an error that looks encrypted is not decrypted');
+});
+
 it('a search reads encrypted payloads, and only those that the token may read', async () => {
   for (const queue of ['sealed', 'foreign']) {
     const jobs = new JobCalls(broker, queue, admin);
@@ -177,6 +209,36 @@ it('a search reads encrypted payloads, and only those that the token may read', 
     const queuesWith = async (data: number) =>
       (await reader.call('GET', `${route}?where=data%3D${data}`)).messages.map(({ queue }) => queue);
     assert.deepEqual([await queuesWith(1), await queuesWith(2)], [['sealed'], []], route);
+  }
+});
+
+it("a token for a customer's name reads its jobs, and no other customer's", async () => {
+  const operator = new JobCalls(broker, 'named', admin);
+  await operator.call('POST', 'configure', {
+    queue: 'named',
+    options: { accountSeparator: ':', forgetAfterSeconds: 60 },
+  });
+  const partitions = ['50%25:1', '50%2525:1', 'org%3A42:1', 'org:42:1'];
+  const items = partitions.map((partition) => ({ queue: 'named', partition, transactionId: 'a', payload: 1 }));
+  await operator.call('POST', 'push', { items });
+  for (const [partition, own, customer] of [
+    ['50%:*', '50%25:1', '50%'],
+    ['50%25:*', '50%25:1', '50%'],
+    ['org%3A42:*', 'org%3A42:1', 'org:42'],
+    ['org:42:*', 'org:42:1'],
+  ]) {
+    const { token } = await operator.call('POST', 'tokens', { grants: ['read:named'], partition });
+    const read = (path: string) => new JobCalls(broker, 'named', token).send('GET', `resources/queues/named/${path}`);
+    for (const each of partitions) {
+      const { status } = await read(`partitions/${encodeURIComponent(each)}/messages/a/status`);
+      assert.equal(status, each === own ? 200 : 403, `${partition} reads ${each}`);
+    }
+    for (const query of customer ? ['', `?account=${encodeURIComponent(customer)}`] : [])
+      assert.deepEqual(
+        (await read(`jobs${query}`)).body.jobs.map((job) => job.partition),
+        [own],
+      );
+    if (customer !== 'org:42') assert.equal((await read('jobs?account=org:42')).status, 403);
   }
 });
 
