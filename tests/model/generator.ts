@@ -97,6 +97,10 @@ export function generate(seed: number): History {
     race: () => [enqueue(place(), { count: 80, does: 'work' }), control(`${labels.at(-1)}.60`), ['rest'], ['resume']],
     fullBacklog: () => [
       enqueue(place(), { count: 12 }),
+      ...pick(
+        [],
+        [['schedule', 's', { every: '60s' }], schedule('t:1'), ['skip', 400], ['schedule', 's', { every: '60s' }]],
+      ),
       ...some(start(), skip(), control(), ['cancelAll', {}]),
       anyJob(),
     ],

@@ -305,7 +305,8 @@ export class Model {
         job.runs > 0 && !['fail', 'gatherUnserved'].includes(job.does) && (job.does !== 'wait' || job.hasEvent),
       failed: job.does === 'fail' || (job.does === 'gather' && /cancelled|full|unknown/.test(error)),
       cancelled: job.mayBeCancelled,
-      expired: this.#mayExpire(job) && (job.runs === 0 || this.#hasFault || job.mayBeLost),
+      // In a lane, a job can run before the end of its predecessor is stored. After a crash, nothing tells of that run.
+      expired: this.#mayExpire(job) && (job.runs === 0 || (job.lane !== job.id && (this.#hasFault || job.mayBeLost))),
     };
     return !isPossible[phase] && `a job is wrongly ${phase}`;
   }
@@ -351,6 +352,7 @@ export class Model {
       const waitsForEver =
         job.task === 'unserved' ? job.expiresMs === never : job.does === 'gatherUnserved' && job.phase === 'waiting';
       if (!job.seen && !waitsForEver) return `a job never ends: ${job.label} is ${job.phase}`;
+      if (job.task === 'unserved' && job.phase === 'expired') return `an expired job is never forgotten: ${job.label}`;
     }
     for (const label of [...[...this.schedules.values()].map((each) => each.label), ...(this.#history.crons ?? [])]) {
       if (!(this.#startedMs.get(label) > sinceMs)) return `a schedule never fires again: ${label}`;

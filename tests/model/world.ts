@@ -66,7 +66,7 @@ class World {
     this.#client = this.#spawn();
     this.#broker = await BrokerProcess.start({
       nodeArgs: ['--import', new URL('./broker-preload.js', import.meta.url).href],
-      env: { MODEL_DIRECTORY: this.#directory, LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) },
+      env: { MODEL_DIRECTORY: this.#directory, LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32), LANEMQ_SEGMENT_BYTES: '4MiB' },
     });
     const options = { maxSize: backlog, encryptionEnabled: isEncrypted, accountSeparator: ':' };
     await this.#request('POST', 'configure', { queue: 'jobs', options });
@@ -99,7 +99,13 @@ class World {
     },
     /** Jobs that the model does not follow, behind the children in the queue without a worker. */
     fill: (count) =>
-      this.#client.ask('enqueue', 'unserved', Array(count).fill({ label: '', does: '' }), { lane: 'x' }, null),
+      this.#client.ask(
+        'enqueue',
+        'unserved',
+        Array(count).fill({ label: 'x'.repeat(1500), does: '' }),
+        { lane: 'x' },
+        null,
+      ),
     cancel: (label) => this.#onJob('cancel', this.#ids.get(label)),
     retry: (label) => this.#onJob('retry', this.#ids.get(label)),
     send: (label) => this.#onJob('send', this.#ids.get(label)),
@@ -195,7 +201,7 @@ class World {
       const toNextHour = (hourMs - (this.#nowMs % hourMs)) / 1000 + 1;
       if (outstanding) {
         // Each jump can cost a lease, so slow workers get more and more real time between two.
-        await steps.skip(outstanding.startsWith('a schedule') ? toNextHour : 100);
+        await steps.skip(outstanding.startsWith('a job') ? 100 : toNextHour);
         await sleep(30 * rounds++);
       }
       return outstanding;
