@@ -92,6 +92,7 @@ const suiteFolders: readonly string[] = [
   'tests/fuzz/',
   'tests/hostile/',
   'tests/manual/',
+  'tests/model/',
   'tests/network/',
   'tests/deploy/',
   'tests/install/',

@@ -22,7 +22,7 @@ it('only the parts that use a tool ask for it', () => {
   assert.deepEqual(partsWith('docker-compose'), ['clients']);
   assert.deepEqual(
     needs.filter(({ names }) => names.length === 0).map(({ part }) => part),
-    ['worlds', 'simulations', 'units', 'churn', 'scale', 'shards'],
+    ['worlds', 'simulations', 'units', 'model', 'churn', 'scale', 'shards'],
   );
 });
 
