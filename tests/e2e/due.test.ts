@@ -167,8 +167,6 @@ describe('due messages', () => {
     assert.ok(Math.abs(Date.parse(String(far.body[1].dueAt)) - clock.nowMs() - 30 * day) < 60_000);
     assert.deepEqual(await due.names(queue, { partition: 'x' }), []);
     const refused: [object, RegExp][] = [
-      [{ delayMs: -5 }, /delayMs/],
-      [{ delayMs: 1.5 }, /delayMs/],
       [{ delayMs: '10' }, /delayMs/],
       [{ delayMs: null }, /delayMs/],
       [{ delayMs: true }, /delayMs/],

@@ -26,6 +26,11 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
+    reason: 'A rate and a delay need not be whole numbers, so their errors no longer say so',
+    request: /\[mistyped \S*\/(maxPerSecond|delayMs)\]/,
+    accepts: /^\/body\/error: was .*(integer|whole number).*, now .* a number/,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

@@ -172,11 +172,12 @@ export const queueOptionTable = {
     meaning: 'Concurrency limit: partitions that a group may lease at a time; 0 = no limit.',
   },
   maxPerSecond: {
-    type: 'integer',
+    type: 'number',
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Rate limit per group in messages per second, with bursts of a tenth of that; 0 = no limit.',
+    meaning:
+      'Rate limit per group in messages per second, with bursts of a tenth of that; 0.5 = 30 a minute, 0 = no limit.',
   },
   spread: {
     type: 'integer',

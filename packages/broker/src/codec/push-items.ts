@@ -370,9 +370,10 @@ export class PushScan {
 
   /** A delay as stored in PushItems; NaN when it is refused. */
   private delayOf(at: number, text: string): number {
-    const delayMs = wholeNumber(text);
+    // A delay is often computed, so it may have a fraction, or have passed already.
+    const delayMs = Math.min(Math.max(0, Math.ceil(Number(text))), Number.MAX_VALUE);
     if (delayMs >= 0) return -1 - delayMs * usPerMs;
-    this.refuse(at, `has a "delayMs" that is not a non-negative whole number of milliseconds: ${shown(text)}`);
+    this.refuse(at, `has a "delayMs" that is not a number of milliseconds: ${shown(text)}`);
     return Number.NaN;
   }
 

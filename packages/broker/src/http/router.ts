@@ -55,7 +55,9 @@ function announcesTooMuch(request: ClientRequest): boolean {
 
 /** Body of the 404 for an unknown path. */
 export function noSuchRoute(path: string): Uint8Array {
-  return Buffer.from(JSON.stringify({ code: 'no_such_route', error: 'not found', path }));
+  const [, prefix] = /^(\/api(?:\/v1)?)\/(?:api\/v1\/|health$)/.exec(path) ?? [];
+  const detail = prefix && `remove ${prefix} from the end of the broker's URL`;
+  return Buffer.from(JSON.stringify({ code: 'no_such_route', error: 'not found', detail, path }));
 }
 
 function refusePath(call: Call, path: string): void {

@@ -69,7 +69,7 @@ export interface GroupStanding {
 export function boundsOf(queue: Queue, subscription: Subscription | undefined, nowUs: number): GroupBounds | null {
   const { leasedMax, perSecondMax } = queue;
   if (leasedMax === 0 && perSecondMax === 0) return null;
-  const allowed = subscription === undefined ? perSecondMax : rateAllowance(subscription, nowUs);
+  const allowed = subscription === undefined ? Math.ceil(perSecondMax) : rateAllowance(subscription, nowUs);
   return {
     leasedPartitions: subscription?.leasedPartitions ?? 0,
     maxLeasedPartitions: leasedMax,
