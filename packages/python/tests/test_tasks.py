@@ -85,7 +85,7 @@ def test_bad_arguments_are_refused_at_the_call(lanemq, app):
             take.enqueue(**bad)
     with pytest.raises(TypeError, match="colour"):
         take.enqueue(colour=1)
-    for delay in ["soon", -1, datetime.now()]:
+    for delay in ["soon", math.nan, datetime.now()]:
         with pytest.raises(ValueError):
             take.using(delay=delay).enqueue()
     take.enqueue(anything="NaN and null are fine as text")

@@ -1,5 +1,5 @@
 /** How a handler asks for a delay. */
-import { limits } from '@lanemq/protocol';
+import { limits, parseDuration } from '@lanemq/protocol';
 import { badArgument, shown } from '../transport/answers.ts';
 
 /** Unlike `instanceof`, this also recognises the class of another copy of the SDK. */
@@ -25,17 +25,23 @@ export class RetryLater extends Error {
   readonly delayMs: number;
 
   /**
-   * @param delayMs rounded up, and clamped to its range, since it often comes from another service
+   * @param delayMs milliseconds, or a duration such as `30s`. It is rounded up, and clamped to its range, since it often
+   * comes from another service
    * @param reason shown as the last error by `status()` and `why`
    * @param options in a task, the caught error of a step as `cause` makes the next run repeat that step
-   * @throws LaneError `bad_argument` when `delayMs` is not a number.
+   * @throws LaneError `bad_argument` when `delayMs` is neither.
    */
-  constructor(delayMs: number, reason = 'the handler asked for a delay', options?: { readonly cause?: unknown }) {
+  constructor(
+    delayMs: number | string,
+    reason = 'the handler asked for a delay',
+    options?: { readonly cause?: unknown },
+  ) {
     super(reason, options);
-    if (typeof delayMs !== 'number' || Number.isNaN(delayMs)) {
-      throw badArgument(`RetryLater needs a number of milliseconds, got ${shown(delayMs)}`);
+    const ms = typeof delayMs === 'string' ? parseDuration(delayMs) : delayMs;
+    if (typeof ms !== 'number' || Number.isNaN(ms)) {
+      throw badArgument(`RetryLater needs a number of milliseconds or a duration such as '30s', got ${shown(delayMs)}`);
     }
-    this.delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(delayMs)));
+    this.delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(ms)));
     Object.defineProperty(this, brand, { value: true });
   }
 }

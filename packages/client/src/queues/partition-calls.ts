@@ -144,7 +144,8 @@ export async function sendIfSupported<Result>(
   try {
     return objectIn(await transport.send(call));
   } catch (cause) {
-    if (!isLaneError(cause, 'no_such_route')) throw cause;
+    // With a detail, the broker names another cause than its age.
+    if (!isLaneError(cause, 'no_such_route') || 'detail' in cause.body) throw cause;
     const message = `the broker does not support ${feature}: upgrade it`;
     throw new LaneError({ code: cause.code, status: cause.status, message, cause });
   }

@@ -552,9 +552,12 @@ export class Transport {
       this.#throwIfEnded(call.signal, true);
       if (call.consumes && !this.#consumes) throw closedError(true);
       if (isFrozen) throw frozenError(call);
+      const reason = networkReason(error);
+      const isAbsent = !this.#hasReachedBroker && reason.includes('ECONNREFUSED');
+      const remedy = isAbsent ? '. Start a broker with `lanemq serve`, or correct the URL' : '';
       throw new LaneError({
         code: 'network',
-        message: `no response to ${nameOf(call)}: ${networkReason(error)}`,
+        message: `no response to ${nameOf(call)}: ${reason}${remedy}`,
         request: nameOf(call),
         cause: error,
       });

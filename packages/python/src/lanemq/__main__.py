@@ -7,6 +7,7 @@ import faulthandler
 import importlib
 import logging
 import os
+import re
 import sys
 import threading
 import traceback
@@ -55,6 +56,11 @@ def _parser() -> argparse.ArgumentParser:
 
 def _load_worker(parser: argparse.ArgumentParser, options: dict[str, Any]) -> Worker:
     module_name, _, name = options.pop("app").partition(":")
+    if re.search(r"\.([cm]?[jt]s|py)$", module_name) and (os.path.isfile(module_name) or "/" in module_name):
+        if not module_name.endswith(".py"):
+            parser.error(f"TypeScript tasks have their own worker: run `npx lanemq-worker {module_name}`")
+        dotted = os.path.relpath(module_name).removesuffix(".py").replace(os.sep, ".")
+        parser.error(f"give a module, not a file: run `python -m lanemq worker {dotted}:{name or 'app'}`")
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as error:
@@ -103,6 +109,11 @@ def _run_reloading(parser: argparse.ArgumentParser, options: dict[str, Any]) -> 
 
 def main() -> None:
     parser = _parser()
+    if len(sys.argv) > 1 and not sys.argv[1].startswith(("-", "work")):
+        parser.error(
+            f"this command only has `worker`. The broker has the others: run `lanemq {sys.argv[1]}`, "
+            "from the package lanemq-server"
+        )
     options = vars(parser.parse_args())
     # The first process of a container ignores a signal that it has no handler for, and would go on to take jobs.
     with handling_signals(lambda *_: os._exit(0)):

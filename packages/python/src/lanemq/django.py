@@ -19,6 +19,13 @@ from datetime import datetime
 from typing import Annotated, Any, Literal, Self, Unpack
 
 import django
+
+if django.VERSION < (6, 0):
+    raise ModuleNotFoundError(
+        "lanemq.django needs Django 6.0 or newer: use a lanemq.App, and call app.autodiscover_tasks()",
+        name="django.tasks",
+    )
+
 from asgiref.sync import sync_to_async
 from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
@@ -42,7 +49,7 @@ from ._client.client import ClientOptions
 from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
 from ._tasks.app import App
 from ._tasks.errors import Failure
-from ._tasks.job import Job
+from ._tasks.job import Job, without_own_options
 from ._tasks.job_ref import JobRef
 from ._tasks.outbox import OnCommit
 from ._tasks.queue import CronJob, Queue
@@ -57,9 +64,8 @@ from ._tasks.task import (
     Task,
     TaskOptions,
     check_failure_handler,
-    format_template,
-    template_fields,
 )
+from ._tasks.templates import check_placeholders, format_template, has_placeholder, template_fields, warn_of_constants
 from ._transport.transport import Request
 from ._values.encoding import check_options, path, to_json
 from ._values.job_format import SEPARATOR, JobAddress, address_of, escape_account
@@ -150,6 +156,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     ) -> Self:
         """Also takes the options of a job. `priority` is Django's, from -100 to 100."""
         check_options(options, ["queue_name", "run_after", "backend", *JobOptions.__annotations__])
+        options["headers"] = without_own_options(options.get("headers"))
         own = {
             "priority": options.pop("priority", None),
             "queue_name": queue_name,
@@ -298,6 +305,8 @@ class Backend(BaseTaskBackend):
             raise InvalidTask(f"{task.module_path}: {error}.") from None
         if unknown := template_fields(keys[0]) - set(parameters_of(task.func)) if keys else None:
             raise InvalidTask(f"{task.module_path} has no argument {min(unknown)!r} for its key.")
+        if any(templates := [*keys, getattr(task, "account", None), getattr(task, "lane", None)]):
+            warn_of_constants(task.module_path, templates, parameters_of(task.func))
         if getattr(task, "coalesce", False) and getattr(task, "cron", None) is None:
             raise InvalidTask(f"{task.module_path} has no cron schedule, so it cannot coalesce: use unique.")
         if getattr(task, "tz", "UTC") != "UTC" and getattr(task, "cron", None) is None:
@@ -428,6 +437,9 @@ class Backend(BaseTaskBackend):
         given = getattr(task, "_job_options", {})
         options = with_defaults(_defaults_of(task), given, lambda key: _format(task, [key], args, kwargs)[0])
         if lane is None and (keyed := options.get("unique") or options.get("debounce")):
+            # The lane that follows is a hash, which could pass for one that tells the jobs apart.
+            if has_placeholder(keyed.key):
+                check_placeholders(task.module_path, [keyed.key], [account], _bind(task, args, kwargs))
             lane = _lane_of_unique(task, keyed.key)
         # Without USE_TZ it is in local time.
         run_after = task.run_after and task.run_after.astimezone()

@@ -135,6 +135,13 @@ async function watch(subcommand: readonly string[], values: Values): Promise<Err
  */
 export async function runWorker(command: readonly string[], values: Values): Promise<Error | null> {
   const module = String(values.get('module'));
+  const [, path, name = ':app'] = /^(?:\.\/)?(.*?)(?:\.py)?(:\w+)?$/s.exec(module) ?? [];
+  const isPython =
+    module.endsWith('.py') || (!existsSync(module) && !/\.[cm]?[jt]s$/.test(path) && module.endsWith(name));
+  if (isPython)
+    throw new TypeError(
+      `Python tasks have their own worker: run \`python -m lanemq worker ${path.replaceAll('/', '.')}${name}\``,
+    );
   if (!existsSync(module)) throw new TypeError(`there is no file ${module}`);
   const options = { module, ...optionsOf(values) };
   if (watchFlags.some((flag) => values.has(flag))) return await watch(command.slice(1), values);

@@ -6,6 +6,7 @@ import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { tracingOfJobs } from './job-spans.ts';
+import { MissingWorkers } from './missing-workers.ts';
 import { pushInBatches } from './push-in-batches.ts';
 import { Queue, type QueueOptions } from './queue.ts';
 import type { Job, PreparedJob } from './task.ts';
@@ -22,6 +23,7 @@ export type EnqueueHook = (job: {
 }) => Readonly<Record<string, string | undefined>> | undefined;
 
 const concurrentLookups = 8;
+const warningsMax = 1000;
 
 /** A live worker, as of its latest heartbeat. */
 export interface WorkerInfo {
@@ -48,6 +50,9 @@ export class App {
   readonly options: LaneClientOptions;
   /** @internal Overrides the options during a test. */
   testConnection: Connection | null = null;
+  /** @internal */
+  readonly missingWorkers = new MissingWorkers(this);
+  readonly #warnings = new Set<string>();
   #client: LaneClient | null = null;
 
   /** Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`. */
@@ -146,6 +151,15 @@ export class App {
     for (const { registrations } of this.queues.values()) registrations.endBoot();
     await client?.close();
   }
+
+  /** @internal For a mistake in the application's code, which would recur with each call. */
+  readonly warnOnce = (text: string): void => {
+    if (this.#warnings.has(text) || this.#warnings.size >= warningsMax) return;
+    this.#warnings.add(text);
+    const { logger = console, structuredLogs } = this.options;
+    const message = `lanemq: ${text}`;
+    logger?.warn(structuredLogs ? { event: 'app', message } : message);
+  };
 
   /** @internal */
   createClient(): LaneClient {

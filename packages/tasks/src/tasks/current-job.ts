@@ -5,7 +5,7 @@ import { DeadLetter } from './errors.ts';
 import type { JobAddress } from './job-format.ts';
 
 export interface RunningIn {
-  readonly message: Pick<Message, 'id' | 'queue' | 'partition' | 'transactionId'>;
+  readonly message: Pick<Message, 'id' | 'queue' | 'partition' | 'transactionId' | 'headers'>;
   /** True if the job cannot end before this lane has moved on. */
   holdsLane(address: JobAddress): boolean;
 }
@@ -32,6 +32,8 @@ export function successorHeaders({ queue, partition, key }: JobAddress): Message
   const isOwn = message?.transactionId === key && message.partition === partition && message.queue === queue;
   return isOwn ? { [followsHeader]: message.id } : undefined;
 }
+
+export const currentHeader = (name: string): string | undefined => currentJob()?.message.headers?.[name];
 
 export const ownLaneError = ({ queue, partition }: JobAddress): DeadLetter =>
   new DeadLetter(

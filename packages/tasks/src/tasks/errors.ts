@@ -1,7 +1,7 @@
 /** The errors of tasks. */
 import { RetryLater } from '@lanemq/client';
 import { shareClass } from '../values/classes.ts';
-import { type Duration, millis } from '../values/time.ts';
+import { type Duration, millisLeft } from '../values/time.ts';
 import type { JobStatus } from './job-format.ts';
 import type { ChildOutcome } from './steps.ts';
 
@@ -18,8 +18,7 @@ export class Retry extends Error {
 
   constructor(delay: Duration, reason = 'the task asked for a retry', options?: ErrorOptions) {
     super(reason, options);
-    // The delay often comes from another service's clock, so a time in the past is no error.
-    this.delayMs = millis('the delay of Retry', typeof delay === 'number' ? Math.max(0, delay) : delay);
+    this.delayMs = millisLeft('the delay of Retry', delay);
   }
 }
 shareClass(Retry, 'Retry');

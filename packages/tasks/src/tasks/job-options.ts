@@ -3,7 +3,8 @@ import type { MessageHeaders } from '@lanemq/client';
 import { jobHeaders, jobPriorityMax, queueOptionTable } from '@lanemq/protocol';
 import { isObject } from '../values/hints.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
-import { type Duration, millis } from '../values/time.ts';
+import { type Duration, millis, millisLeft } from '../values/time.ts';
+import { currentHeader } from './current-job.ts';
 import { escapeAccount, idHeaders, separator } from './job-format.ts';
 
 export type JobKey = string | number;
@@ -62,7 +63,7 @@ const timeoutHeader = 'lanemq-timeout';
 
 function timingOf(name: string, time: Duration | Date | undefined): Timing {
   if (time === undefined) return {};
-  if (typeof time !== 'object') return { delayMs: Math.ceil(millis(name, time)) };
+  if (typeof time !== 'object') return { delayMs: Math.ceil(millisLeft(name, time)) };
   if (Number.isFinite(time?.getTime?.())) return { dueAt: time.getTime() };
   throw new TypeError(`${name} must be a duration or a valid Date`);
 }
@@ -81,14 +82,17 @@ export function keyText(subject: string, key: unknown): string {
 /** The name is escaped, so that task `sync` with key `user:7` differs from task `sync:user` with key `7`. */
 export const uniqueKeyOf = (task: string, key: string): string => escapeAccount(task) + separator + key;
 
-/** Checks the headers that an application gives. */
+/** Checks the headers that an application gives. If it passes on `job.headers`, that job's own options are left out. */
 export function ownHeaders(given: unknown = {}): Record<string, string> {
   if (Object.prototype.toString.call(given) !== '[object Object]')
     throw new TypeError(`headers must be a plain object of strings, got ${String(given)}`);
-  const entries = Object.entries(given as object).filter(([, value]) => value !== undefined);
+  const entries = Object.entries(given as object).filter(
+    ([name, value]) => value !== undefined && !(name.startsWith('lanemq-') && value === currentHeader(name)),
+  );
   for (const [name, value] of entries) {
     if (typeof value !== 'string') throw new TypeError(`the header ${name} must be a string`);
-    if (name.startsWith('lanemq-')) throw new TypeError(`the header ${name} has the reserved prefix lanemq-`);
+    if (name.startsWith('lanemq-'))
+      throw new TypeError(`the header ${name} has the reserved prefix lanemq-: leave it out`);
   }
   return Object.fromEntries(entries);
 }
@@ -128,7 +132,7 @@ export class EncodedOptions {
   readonly timing: Timing;
   readonly isUnique: boolean;
   readonly #headers: Record<string, string>;
-  readonly #key: AnyKey | undefined;
+  readonly key: AnyKey | undefined;
 
   /** @param isSentLater the job waits in the outbox, which counts towards its expiry */
   constructor(task: JobDefaults<AnyKey>, job: JobOptions<AnyKey>, isSentLater = false) {
@@ -152,13 +156,13 @@ export class EncodedOptions {
     if (timeout !== undefined) headers[timeoutHeader] = String(positiveMillis('timeout', timeout));
     this.#headers = headers;
     this.isUnique = Boolean(unique || debounce);
-    this.#key = (unique || debounce || undefined)?.key;
-    if (this.isUnique && typeof this.#key !== 'function') keyText('the key of unique or debounce', this.#key);
+    this.key = (unique || debounce || undefined)?.key;
+    if (this.isUnique && typeof this.key !== 'function') keyText('the key of unique or debounce', this.key);
   }
 
   headersFor(task: string, args: unknown): Record<string, string> {
     if (!this.isUnique) return this.#headers;
-    const key = keyText('the key of unique or debounce', typeof this.#key === 'function' ? this.#key(args) : this.#key);
+    const key = keyText('the key of unique or debounce', typeof this.key === 'function' ? this.key(args) : this.key);
     return { ...this.#headers, ...idHeaders, [jobHeaders.unique]: uniqueKeyOf(task, key) };
   }
 }

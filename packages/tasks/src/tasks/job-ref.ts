@@ -14,19 +14,27 @@ import { encodeMarked } from '../values/encoder.ts';
 import { unmarked } from '../values/hints.ts';
 import { read } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
-import { type Duration, millis, sleep, startTimer } from '../values/time.ts';
+import { type Duration, millisLeft, sleep, startTimer } from '../values/time.ts';
 import { holdsLane, ownLaneError } from './current-job.ts';
 import { JobFailed, TimeoutError } from './errors.ts';
 import { accountOf, checkName, encodeId, type JobAddress, type JobStatus } from './job-format.ts';
 import { askQueue } from './job-lists.ts';
 import { nameAtBroker } from './job-name.ts';
 import { statusOf } from './job-status.ts';
+import type { MissingWorkers } from './missing-workers.ts';
 import { throughOutage } from './outage.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
 import { pushedAddress } from './pushed-address.ts';
 import { mayCollide } from './shared-keys.ts';
 
+interface Source {
+  readonly client: LaneClient;
+  readonly missingWorkers?: MissingWorkers;
+}
+
 const resultPollMs = 20_000;
+/** After each poll, `result()` checks whether the job has a worker, so the first one is short. */
+const firstPollMs = 5000;
 /** The broker ends a wait for progress or a final state, but not for another change of state. */
 const updatePollMs = 1000;
 /** Lets the last request of `result` end; the limit applies if the broker is unreachable. */
@@ -76,14 +84,15 @@ function inOutbox(cause: LaneError): LaneError {
 export class JobRef<Result = unknown> {
   /** The job as a message, for the client and the HTTP API. */
   readonly address: JobAddress;
-  readonly #app: { readonly client: LaneClient };
+  readonly #app: Source;
   readonly #output: StandardSchema | undefined;
   readonly #hasOwnKey: boolean;
   #takesMessageId: boolean;
   #isNew: boolean | null = null;
+  #task: string | undefined;
 
   /** @internal */
-  constructor(app: { readonly client: LaneClient }, address: JobAddress, output?: StandardSchema, hasOwnKey = false) {
+  constructor(app: Source, address: JobAddress, output?: StandardSchema, hasOwnKey = false) {
     this.address = address;
     this.#app = app;
     this.#output = output;
@@ -98,6 +107,7 @@ export class JobRef<Result = unknown> {
 
   /** @internal */
   async onPushed(task: string, pushed: PushResult, headers?: MessageHeaders): Promise<void> {
+    this.#task = task;
     this.#isNew ||= !this.#hasOwnKey || pushed.status !== 'duplicate';
     if (!this.#takesMessageId && !mayCollide(this.address.key)) return;
     const address =
@@ -133,19 +143,23 @@ export class JobRef<Result = unknown> {
    */
   async result(options: { readonly timeout?: Duration; readonly signal?: AbortSignal } = {}): Promise<Result> {
     checkOptions('result()', options, ['timeout', 'signal']);
-    const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : millis('timeout', options.timeout);
+    const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : millisLeft('timeout', options.timeout);
     const endMs = performance.now() + limitMs;
     if (holdsLane(this.address)) await this.#refuseOwnLane();
-    const late = (state: string): Error =>
-      new TimeoutError(`the job is still ${state} after ${limitMs / 1000} s (job ${this.id})`);
+    const late = (state: string, remedy: string | null = null): Error =>
+      new TimeoutError(
+        `the job is still ${state} after ${limitMs / 1000} s (job ${this.id})${remedy === null ? '' : `, and ${remedy}`}`,
+      );
     const status = await withController(options.signal, async (controller) => {
-      for (;;) {
+      for (let pollMs = firstPollMs; ; pollMs = resultPollMs) {
         const leftMs = Math.max(0, endMs - performance.now());
         const timer = startTimer(() => controller.abort(late('unconfirmed')), leftMs + timeoutMarginMs);
-        const polled = this.#pollThroughOutage({ wait: Math.min(resultPollMs, leftMs), signal: controller.signal });
+        const polled = this.#pollThroughOutage({ wait: Math.min(pollMs, leftMs), signal: controller.signal });
         const current = await polled.finally(() => clearTimeout(timer));
         if (current.final) return current;
-        if (performance.now() >= endMs) throw late(current.state);
+        const remedy =
+          current.state !== 'leased' ? await this.#app.missingWorkers?.report(this.address.queue, this.#task) : null;
+        if (performance.now() >= endMs) throw late(current.state, remedy);
       }
     });
     const failure = failureOf(status);

@@ -16,6 +16,7 @@ import { type Declaration, type Handler, type RunOptions, runnableOf, Task, type
 /** Limits across all workers. A missing one stays as it is at the broker, and 0 removes it. */
 export interface Limits {
   readonly concurrency?: number;
+  /** Can be a fraction, such as `100 / 60`. */
   readonly perSecond?: number;
   /** The most unfinished jobs that are accepted. */
   readonly backlog?: number;
@@ -26,7 +27,7 @@ export interface QueueOptions {
   readonly perAccount?: Limits;
   /** How long the jobs of a crashed worker wait. It does not limit a job's length. Default: 60 s. */
   readonly lease?: Duration;
-  /** How long finished jobs, their results and their keys are kept. Default: an hour. */
+  /** How long finished jobs, their results and their keys are kept; 0 is forever. Default: an hour. */
   readonly forgetAfter?: Duration;
   /** Further queue options, under their names in the HTTP API. */
   readonly options?: QueueOptionChanges;
@@ -90,6 +91,10 @@ export class Queue {
     };
     if ((declared.accountSeparator ?? separator) !== separator) {
       throw new TypeError(`the account separator of a task queue is always '${separator}'`);
+    }
+    if (given.forgetAfter !== undefined && declared.forgetAfterSeconds === 0) {
+      const remedy = "use '1s' to forget them soon, or options: { forgetAfterSeconds: 0 } to keep them";
+      this.app.warnOnce(`queue ${this.name}: a forgetAfter of 0 keeps finished jobs forever: ${remedy}`);
     }
     const options = this.options as Record<string, unknown>;
     for (const [name, value] of Object.entries(declared).filter(([, each]) => each !== undefined)) {

@@ -40,6 +40,7 @@ import {
 } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
+import { checkPlaceholders } from './placeholders.ts';
 import type { Queue } from './queue.ts';
 import {
   headersOfRuns,
@@ -383,12 +384,21 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return andThen(checking, (args) => {
       const key = given === undefined ? newTransactionId() : `${this.name}${separator}${given}`;
       if (mayCollide(key)) checkKey(this.name, key, queue.tasks.keys());
-      const prefix = escapeAccount(this.#nameOf('account', account, args)) + separator;
+      const ownAccount = this.#nameOf('account', account, args);
+      const prefix = escapeAccount(ownAccount) + separator;
       const own = options.headersFor(this.name, args);
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
-      const naming =
-        this.#nameOf('lane', lane, args) ??
-        (isUnique ? laneOfUnique(own[jobHeaders.unique]) : laneOfKey(timerKey ?? key));
+      const ownLane = this.#nameOf('lane', lane, args);
+      const place = `${ownAccount ?? ''} ${ownLane ?? ''}`;
+      checkPlaceholders(
+        this.name,
+        [given, options.key, timerKey],
+        [account, lane],
+        { args, json, place },
+        queue.app.warnOnce,
+      );
+      if (isUnique) this.#warnOfConstantKey(args);
+      const naming = ownLane ?? (isUnique ? laneOfUnique(own[jobHeaders.unique]) : laneOfKey(timerKey ?? key));
       const isPushed = outboxUntil === 0 && timerKey === undefined && Object.keys(own).length > 0;
       return andThen(naming, (laneName) => {
         const address = { queue: queue.name, partition: prefix + laneName, key, outboxUntil };
@@ -396,6 +406,14 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
         return andThen(isPushed ? queue.app.client.jobs.requireOptions(own) : undefined, () => job);
       });
     });
+  }
+
+  #warnOfConstantKey(args: unknown): void {
+    const key = (this.declaration.unique || this.declaration.debounce || undefined)?.key;
+    if (typeof key !== 'string' || !Object.hasOwn(Object(args), key)) return;
+    this.queue.app.warnOnce(
+      `task ${this.name}: '${key}' is the same key for every job: for the argument, write (args) => args.${key}`,
+    );
   }
 
   #hookHeaders(prefix: string, args: unknown): Record<string, string> {

@@ -10,6 +10,10 @@ export function millis(name: string, duration: Duration): number {
   throw new TypeError(`${name} must be milliseconds or a duration such as '1h30m', got ${String(duration)}`);
 }
 
+/** For a time that is often computed, as in `due - Date.now()`: one that has passed counts as 0. */
+export const millisLeft = (name: string, duration: Duration): number =>
+  millis(name, typeof duration === 'number' ? Math.max(0, duration) : duration);
+
 /** `setTimeout` fires at once when its delay overflows 32 bits. */
 export const startTimer = (work: () => void, delayMs: number): ReturnType<typeof setTimeout> =>
   setTimeout(work, Math.min(delayMs, 2 ** 31 - 1));

@@ -137,13 +137,22 @@ export class Worker {
   }
 
   /** Applies the declarations and starts to take jobs. It waits for an unavailable broker, and handles no signals. */
-  start(): Promise<void> {
+  async start(): Promise<void> {
+    this.#refuseRestart();
     this.#started ??= this.#start().catch((error: unknown) => {
       if (this.#stopping.signal.aborted) return;
       this.#fail(error);
       throw error;
     });
-    return this.#started;
+    await this.#started;
+  }
+
+  #refuseRestart(): void {
+    if (!this.#stopping.signal.aborted) return;
+    const text = 'the worker was stopped, and runs no more jobs: create a new Worker for each start';
+    if (this.#started !== null) throw this.#error ?? new TypeError(text);
+    // An application that gets a signal while it boots stops its worker before the first start.
+    this.#app.warnOnce(text);
   }
 
   /** Returns the jobs that have not started, and gives the others the grace time. */
@@ -157,6 +166,7 @@ export class Worker {
    * after a second signal, or if a job cannot be stopped.
    */
   async run(): Promise<void> {
+    this.#refuseRestart();
     const onSignal = (signal: (typeof signals)[number]): void => {
       if (this.#stopping.signal.aborted) void this.#exit(128 + constants.signals[signal]);
       else this.#log('info', `${signal}: the worker stops within ${this.#graceMs / 1000} s`);

@@ -8,10 +8,22 @@ from datetime import datetime, timedelta
 from typing import TypeAlias
 
 Duration: TypeAlias = float | str | timedelta
-"""Seconds, a `timedelta`, or a string such as `250ms`, `15m` or `1h30m`."""
-_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
+"""Seconds, a `timedelta`, or a string such as `250ms`, `1h30m` or `2 hours`."""
+_UNITS = {
+    "ms|milliseconds?": 0.001,
+    "s|secs?|seconds?": 1,
+    # A capital M could mean months.
+    "(?-i:m)|mins?|minutes?": 60,
+    "h|hrs?|hours?": 3600,
+    "d|days?": 86_400,
+    "w|weeks?": 604_800,
+}
 _NOT_A_DURATION = "is not a duration: use seconds, a timedelta, or a string such as '1h30m'"
-_PART = r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d|w)\s*"
+_PART = r"(\d+(?:\.\d+)?)\s*([a-zA-Z]+)\s*"
+
+
+def _unit_seconds(unit: str) -> float:
+    return next((length for names, length in _UNITS.items() if re.fullmatch(names, unit, re.IGNORECASE)), math.nan)
 
 
 def seconds(duration: Duration, *, clamp: bool = False) -> float:
@@ -23,8 +35,9 @@ def seconds(duration: Duration, *, clamp: bool = False) -> float:
             value = float(duration)
         except TypeError:
             raise TypeError(f"{duration!r} {_NOT_A_DURATION}") from None
-    elif re.fullmatch(f"(?:{_PART})+", duration):
-        value = sum(float(count) * _UNITS[unit] for count, unit in re.findall(_PART, duration))
+    elif re.fullmatch(f"(?:{_PART})+", duration.strip()):
+        # In floating point, 1.1h is slightly more than 3,960 s.
+        value = round(sum(float(count) * _unit_seconds(unit) for count, unit in re.findall(_PART, duration)), 9)
     else:
         value = float(duration) if re.fullmatch(r"\d+(\.\d+)?", duration) else math.nan
     if not math.isfinite(value) or (value < 0 and not clamp):
@@ -37,11 +50,11 @@ def whole_seconds(duration: Duration) -> int:
 
 
 def timing(delay: Duration | datetime | None) -> dict[str, int]:
-    """The fields that delay a message."""
+    """The fields that delay a message. A delay is often computed, so one that has passed counts as zero."""
     if delay is None:
         return {}
     if not isinstance(delay, datetime):
-        return {"delayMs": math.ceil(seconds(delay) * 1000)}
+        return {"delayMs": math.ceil(seconds(delay, clamp=True) * 1000)}
     if delay.utcoffset() is None:
         raise ValueError(f"{delay!r} needs a time zone")
     return {"dueAt": math.ceil(delay.timestamp() * 1000)}

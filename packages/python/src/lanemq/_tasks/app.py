@@ -18,6 +18,7 @@ from .job import Job
 from .job_ref import JobRef
 from .queue import Limits, Queue
 from .task import EnqueueHook, PreparedJob, push_jobs
+from .templates import warn_once
 
 R = TypeVar("R")
 
@@ -42,6 +43,7 @@ class App:
         self.queues: dict[str, Queue] = {}
         self._hooks: list[Hook] = list(self.client._hooks)
         self._enqueue_hooks: list[EnqueueHook] = []
+        self._discovers_tasks = False
 
     def queue(
         self,
@@ -69,6 +71,9 @@ class App:
             declared["leaseTime"] = whole_seconds(lease)
         if forget_after is not None:
             declared["forgetAfterSeconds"] = whole_seconds(forget_after)
+            if declared["forgetAfterSeconds"] == 0:
+                remedy = "use '1s' to forget them soon, or options={'forgetAfterSeconds': 0} to keep them"
+                warn_once(f"queue {name!r}: a forget_after of 0 keeps finished jobs forever: {remedy}")
         if declared.get("accountSeparator", SEPARATOR) != SEPARATOR:
             raise ValueError(f"the account separator of a task queue is always {SEPARATOR!r}")
         for option, value in [*limited.items(), *(options or {}).items()]:
@@ -101,8 +106,24 @@ class App:
         self._enqueue_hooks.append(function)
         return function
 
+    def autodiscover_tasks(self) -> None:
+        """Makes a worker set up Django, and import the `tasks` module of each installed app.
+
+        Nothing is imported before a worker is created, so those modules can import this app.
+        """
+        self._discovers_tasks = True
+
     def _before_worker(self, queues: Sequence[str]) -> None:
         """A worker is about to read the declarations. `queues` are those that it was told to serve."""
+        if self._discovers_tasks:
+            import django
+            from django.apps import apps
+            from django.utils.module_loading import autodiscover_modules
+
+            # `ready` would still be false in an `AppConfig.ready`, where `setup` cannot be called again.
+            if not apps.models_ready:
+                django.setup()
+            autodiscover_modules("tasks")
 
     def job(self, job_id: str) -> JobRef[Any]:
         """The job with this `id`; its result is plain JSON. Raises ValueError unless the ID names a declared queue."""

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextvars import ContextVar
 
 from .._steps.job_log import JobLog
 from .._steps.logged_zones import store_result_zones
 from .._steps.step_calls import StepCalls
 from .._values.job_format import JobAddress, account_of, address_of
+from .._values.job_options import Headers
 from .._values.zones import WithZones
 
 current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
@@ -51,3 +53,11 @@ class Job(StepCalls):
 
     def __repr__(self) -> str:
         return f"task {self.task!r} (job {self.id} in partition {self.partition!r} of queue {self.queue!r})"
+
+
+def without_own_options(headers: Headers | None) -> Headers | None:
+    """A task may pass on `job.headers`, whose reserved ones describe only the running job."""
+    if not isinstance(headers, Mapping) or (job := current_job.get()) is None:
+        return headers
+    own = [item for item in job.headers.items() if item[0].startswith("lanemq-")]
+    return dict(item for item in headers.items() if item not in own)

@@ -26,11 +26,14 @@ from .._values.encoding import path
 from .._values.job_format import JobAddress, account_of
 from .errors import JobFailed
 from .job import current_job
+from .missing_workers import report_missing_worker
 from .output import Output
 
 R_co = TypeVar("R_co", covariant=True)
 
 _RESULT_POLL_SECONDS = 20.0
+# After each poll, `result()` checks whether the job has a worker, so the first one is short.
+_FIRST_POLL_SECONDS = 5.0
 # The broker ends a wait for progress or a final state, but not for another change of state.
 _UPDATE_POLL_SECONDS = 1.0
 _RELAY_SECONDS = 10.0
@@ -44,10 +47,13 @@ class JobRef(Generic[R_co]):
     _takes_message_id = False
     """A later job may have the same key, so the ID should have the message ID, unless it has been read already."""
 
-    def __init__(self, client: Client, address: JobAddress, decode: Callable[[Any], R_co]) -> None:
+    def __init__(
+        self, client: Client, address: JobAddress, decode: Callable[[Any], R_co], task: str | None = None
+    ) -> None:
         self._client = client
         self._address = address
         self._decode = decode
+        self._task = task
 
     @property
     def id(self) -> str:
@@ -105,17 +111,23 @@ class JobRef(Generic[R_co]):
 
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Waits for the result. Raises JobFailed if there will be none, and TimeoutError after `timeout`."""
-        limit = math.inf if timeout is None else seconds(timeout)
+        limit = math.inf if timeout is None else seconds(timeout, clamp=True)
         deadline = monotonic() + limit
         # The margin lets the last request end; the limit applies if the broker is unreachable.
         async with driver().timeout(limit + 2):
             await self._refuse_deadlock()
+            poll = _FIRST_POLL_SECONDS
             while True:
-                status = await self._poll_through_outage(max(0, min(_RESULT_POLL_SECONDS, deadline - monotonic())))
+                status = await self._poll_through_outage(max(0, min(poll, deadline - monotonic())))
                 if status.final:
                     break
+                remedy = None
+                if status.state != "leased":
+                    remedy = await report_missing_worker(self._client, self._address.queue, self._task)
                 if monotonic() >= deadline:
-                    raise TimeoutError(f"the job is still {status.state} after {limit:g} s (job {self.id})")
+                    text = f"the job is still {status.state} after {limit:g} s (job {self.id})"
+                    raise TimeoutError(f"{text}, and {remedy}" if remedy else text)
+                poll = _RESULT_POLL_SECONDS
         self._check_success(status)
         if status.result_error:
             raise self._failure(f"the job completed, but its result was not stored: {status.result_error}", status)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import base64
 import json
+import time
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass
-from datetime import datetime, timedelta, tzinfo
+from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any, TypeAlias
 from urllib.parse import quote, unquote, urlencode
 
@@ -19,10 +20,28 @@ from .._transport.transport import Request
 from .._values.encoding import path, to_json
 from .._values.job_format import ID_HEADER, SEPARATOR, account_of, escape_account
 from .._values.job_options import MAX_WAIT_HEADER, MODE_HEADER, UNIQUE_HEADER, Key, key_text, positive_millis
+from .templates import warn_once
 
 SCHEDULE_PREFIX = f"schedule{SEPARATOR}"
 
 TimerRow: TypeAlias = dict[str, Any]
+
+
+# Several regions use these abbreviations. The broker takes the one with this offset, in hours.
+_ASSUMED_OFFSETS = {"CST": -6, "IST": 5.5, "PST": -8}
+
+
+def _zone_name(zone: tzinfo) -> str:
+    """`astimezone().tzinfo` is no zone, but today's offset with an abbreviation."""
+    name = str(zone)
+    if isinstance(zone, timezone):
+        text = f"the time zone {name} is ambiguous: use a full name, such as ZoneInfo('Europe/London')"
+        hours = zone.utcoffset(None) / timedelta(hours=1)
+        if _ASSUMED_OFFSETS.get(name, hours) != hours:
+            raise ValueError(text)
+        if time.daylight and name in time.tzname:
+            warn_once(text)
+    return name
 
 
 @dataclass(frozen=True)
@@ -36,7 +55,7 @@ class Cron:
     """At most one run waits, so a night without workers leaves one job."""
 
     def _fields(self) -> dict[str, Any]:
-        return {"cron": self.expression, "timeZone": str(self.tz) if isinstance(self.tz, tzinfo) else self.tz}
+        return {"cron": self.expression, "timeZone": _zone_name(self.tz) if isinstance(self.tz, tzinfo) else self.tz}
 
 
 @dataclass(frozen=True)

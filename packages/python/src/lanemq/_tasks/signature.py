@@ -8,13 +8,14 @@ from collections.abc import Callable, Generator
 from functools import cached_property
 from typing import Annotated, Any, NotRequired, get_origin
 
-from pydantic import PydanticSchemaGenerationError, with_config
+from pydantic import PydanticSchemaGenerationError, ValidationError, with_config
 from pydantic.fields import FieldInfo
 from typing_extensions import TypedDict
 
 from .._client.message import RESULT_BYTES_MAX
 from .._values import unset as _unset
 from .._values.annotations import real_date_classes, signature_of, type_hints
+from .._values.coercion import without_forms
 from .._values.conversion import DIGITS_MAX, Converter, report, without_values
 from .._values.encoding import JSON_CONFIG, to_json
 from .._values.parts import loaded
@@ -82,9 +83,13 @@ class Signature:
         if len(given) != len(args) + len(kwargs) or not self._required <= given.keys() <= self._names:
             # It is slow, but raises the same errors as a call.
             given = self._signature.bind(*args, **kwargs).arguments
-        validate = self._arguments.adapter.validate_python if self._is_plain else self._arguments.validate
-        named: dict[str, Any] = validate(given)
-        return named
+        if self._is_plain:
+            try:
+                named: dict[str, Any] = self._arguments.adapter.validate_python(given)
+                return named
+            except ValidationError:
+                pass  # The slower path converts more.
+        return without_forms(self._arguments.validate_input(given), f"task {self._name!r}")
 
     def encode_job(self, named: dict[str, Any]) -> bytes:
         """Decodes the arguments as a worker would, to refuse what it would reject or receive changed."""

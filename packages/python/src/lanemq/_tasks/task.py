@@ -5,8 +5,6 @@ from __future__ import annotations
 import functools
 import inspect
 import os
-import re
-import string
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -68,11 +66,12 @@ from .._values.job_options import (
 from . import outbox
 from .errors import Failure
 from .find_job import find_job, lane_of_unique
-from .job import Job, current_job
+from .job import Job, current_job, without_own_options
 from .job_ref import JobRef
 from .retry_policy import RetryPolicy
 from .schedules import Cron, Every, headers_of_runs, put_timer, remove_timer, schedule_key
 from .signature import Signature, parameters_of
+from .templates import check_placeholders, format_template, has_placeholder, template_fields, warn_of_constants
 
 if TYPE_CHECKING:
     from .queue import Queue
@@ -125,26 +124,6 @@ class TaskOptions(RunOptions, JobDefaults, total=False):
     """Likewise. The jobs of one account and lane run one at a time, in order, whatever their task."""
 
 
-@functools.cache
-def template_fields(template: str | None) -> set[str]:
-    """The arguments that a format string uses."""
-    names = (name for _, name, _, _ in string.Formatter().parse(template or "") if name is not None)
-    return {re.split(r"[.\[]", name)[0] for name in names}
-
-
-class _Formatter(string.Formatter):
-    def get_field(self, field_name: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
-        value, name = super().get_field(field_name, args, kwargs)
-        if value is None:
-            raise ValueError(f"the key, account or lane uses {field_name!r}, which is None")
-        # As in JSON, so that other languages name the same account and lane.
-        return value.value if isinstance(value, Enum) else value, name
-
-
-def format_template(template: str | None, arguments: Mapping[str, Any]) -> str | None:
-    return None if template is None else _Formatter().vformat(template, (), arguments)
-
-
 class Task(Generic[P, R]):
     """A function with `@queue.task`. Calling it runs the function directly."""
 
@@ -166,7 +145,9 @@ class Task(Generic[P, R]):
         self._defaults = {
             name: value for name in JobDefaults.__annotations__ if (value := options.get(name)) is not None
         }
-        for key in check_defaults(self._defaults):
+        keys = check_defaults(self._defaults)
+        warn_of_constants(self.name, [*keys, *self._templates.values()], parameters)
+        for key in keys:
             if unknown := template_fields(key) - set(parameters):
                 raise ValueError(f"task {self.name!r} has no argument {min(unknown)!r} for its key")
         if unknown := set().union(*map(template_fields, self._templates.values())) - set(parameters):
@@ -235,6 +216,7 @@ class Task(Generic[P, R]):
         `key`, account and lane is dropped. A `delay` also holds back the later jobs of the lane.
         """
         check_options(options, ["database", "key", "delay", "account", "lane", *JobOptions.__annotations__])
+        options["headers"] = without_own_options(options.get("headers"))
         given = {name: value for name, value in options.items() if value is not None}
         return Enqueuer(self, database, key, delay, None if account is None else account_text(account), lane, given)
 
@@ -286,7 +268,7 @@ class Task(Generic[P, R]):
         return self._ref(self.queue.app.job(job_id)._address)
 
     def _ref(self, address: JobAddress) -> JobRef[R]:
-        return JobRef(self.queue.app.client, address, self._signature.decode_result)
+        return JobRef(self.queue.app.client, address, self._signature.decode_result, self.name)
 
     def _arguments_by_name(self, named: dict[str, Any]) -> dict[str, Any]:
         """The arguments as the application's function receives them."""
@@ -434,6 +416,13 @@ class Enqueuer(Generic[P, R]):
             lane = lane_of_unique(headers[UNIQUE_HEADER]) if UNIQUE_HEADER in headers else lane_of_key(timer_key or key)
         return f"{escape_account(self._account_of(named))}{SEPARATOR}{lane}", key
 
+    def _check_placeholders(self, named: dict[str, Any], timer_key: str | None) -> None:
+        task, keyed = self._task, self._options.get("unique") or self._options.get("debounce")
+        keys = (self._key, keyed and keyed.key, timer_key)
+        if any(map(has_placeholder, (*keys, self._account, self._lane))):
+            lane = task._format("lane", named) if self._lane is None else name_text(self._lane)
+            check_placeholders(task.name, keys, [self._account_of(named), lane], task._arguments_by_name(named))
+
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:
         task = self._task
         named = task._signature.bind(args, kwargs)
@@ -441,6 +430,7 @@ class Enqueuer(Generic[P, R]):
         if self._key is not None and not name_text(self._key):
             raise ValueError("a deduplication key cannot be empty")
         headers, delay = self._encode_options(named)
+        self._check_placeholders(named, timer_key)
         partition, key = self._place(named, headers, None, timer_key)
         if may_collide(key):
             check_key(task.name, key, task.queue.tasks)
@@ -455,9 +445,8 @@ class Enqueuer(Generic[P, R]):
             headers={OUTBOX_HEADER: str(until)} if until else None,
         )
         for hook in task.queue.app._enqueue_hooks if timer_key is None else ():
-            job.headers |= own_headers(
-                hook(NewJob(task.queue.name, task.name, self._account_of(named), task._arguments_by_name(named)))
-            )
+            added = hook(NewJob(task.queue.name, task.name, self._account_of(named), task._arguments_by_name(named)))
+            job.headers |= own_headers(without_own_options(added))
         job.headers |= headers
         job.headers.update(self._headers)
         running = current_job.get()

@@ -383,6 +383,8 @@ class _Sender:
             reason = str(cause.strerror if isinstance(cause, TimeoutError) else cause)
             if context is not None and isinstance(cause, ssl.SSLCertVerificationError):
                 reason += f". {certificate_advice(context)}"
+            if isinstance(cause, ConnectionRefusedError) and not self._has_reached_broker:
+                reason += ". Start a broker with `lanemq serve`, or correct the URL"
             error = LaneError(f"no response to {request} from {address.url}: {reason}", "network")
             error.outcome_unknown = connection is not None
             raise error from cause

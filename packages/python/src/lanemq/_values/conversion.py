@@ -23,6 +23,7 @@ from .._base.errors import ConversionWarning, DeadLetter
 from . import hints
 from . import unset as _unset
 from .annotations import evaluate_in, real_date_classes, return_annotation
+from .coercion import FORM_ADVICE, flattened, with_texts
 from .differences import LOSES_ZONE, Difference, differences, dropped_keys
 from .encoding import JSON_CONFIG, UnfitValue, to_json
 from .libraries import is_row
@@ -124,6 +125,15 @@ class Converter:
                         return loaded(lazy.validate_python(value, by_name=True))
                 raise
         return self._eager(self.adapter.validate_python(plain, by_name=True))
+
+    def validate_input(self, value: Any) -> Any:
+        """Also takes a UUID or the like where a string is declared."""
+        try:
+            return self.validate(value)
+        except ValidationError as error:
+            if (converted := with_texts(value, error)) is value:
+                raise
+        return self.validate(converted)
 
     def encode(self, value: Any, use: Use, place: str, call: Any = None) -> Encoded:
         """Takes a validated value, and for a step the call that has returned it."""
@@ -335,6 +345,8 @@ def _converter_with_classes(kind: Any, function: Callable[..., Any] | None) -> C
 def encode_event(name: str, value: Any) -> bytes:
     """The sender does not know the type that the job expects, so each model is checked by its own."""
     data = json.loads(text := to_json(value := loaded(value)))
+    if flattened(value, []) is not value:
+        report(f"event {name!r}", [Difference("converted", "value", f"arrives with lists. {FORM_ADVICE}")], "input")
     needed: list[type] = []
     for record in _outermost_records(value):
         # Only the receiver may know the type of a generic dataclass, or of one with fields of other classes.

@@ -1,0 +1,260 @@
+"""What people type gives the right result or a clear error. tests/tasks/inputs.test.ts runs the same table."""
+
+import json
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, date, datetime, timedelta, timezone
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+from uuid import UUID, uuid4
+
+import django
+import pytest
+from django.utils.datastructures import MultiValueDict
+from django.utils.functional import lazystr
+from servers import ROOT, Broker, Process, beside, free_port, until
+
+from lanemq import (
+    App,
+    ConversionWarning,
+    Cron,
+    Debounce,
+    Every,
+    Job,
+    LaneError,
+    Limits,
+    Retry,
+    RetryLater,
+    Unique,
+    Worker,
+)
+from lanemq.__main__ import main
+
+TABLE = json.loads((ROOT / "tests/tasks/inputs.json").read_text())
+ID = UUID(int=1)
+FORM = MultiValueDict({"a": ["1"]})
+CHOICES = MultiValueDict({"a": ["1", "2"]})
+
+
+@pytest.fixture
+def queue(app):
+    return app.queue(uuid4().hex)
+
+
+def assert_warned(caplog, expected):
+    assert [str(expected) in text for text in caplog.messages] == [True] * bool(expected), caplog.messages
+
+
+@pytest.mark.parametrize(("text", "ms"), [*TABLE["durations"], ("30", 30_000), ("1s  1m", 61_000)])
+def test_durations(text, ms):
+    if ms is None:
+        with pytest.raises(ValueError, match="not a duration"):
+            RetryLater(text)
+    else:
+        assert Retry(text).delay == RetryLater(text).delay == ms / 1000
+
+
+@pytest.mark.parametrize("row", TABLE["schedules"], ids=str)
+def test_schedules(queue, caplog, row):
+    task, when = queue.task(lambda: None), Cron(row.get("cron", "0 8 1 7 *"), tz=row.get("zone", "UTC"))
+    if "error" in row:
+        with pytest.raises(LaneError, match=row["error"]):
+            task.schedule("a", when)
+    else:
+        assert f"{task.schedule('a', when):%H:%M}" == row["utc"]
+        assert_warned(caplog, row.get("warning"))
+
+
+def test_the_offset_of_a_local_zone_tells_whether_it_is_misread(queue):
+    task = queue.task(lambda: None)
+
+    def hour(name, offset):
+        return task.schedule("a", Cron("0 8 1 1 *", tz=timezone(timedelta(hours=offset), name))).hour
+
+    assert [hour("CST", -6), hour("IST", 5.5), hour("UTC", 0)] == [14, 2, 8]
+    for zone in (("CST", 8), ("IST", 1), ("BST", 1)):
+        with pytest.raises((ValueError, LaneError), match="ambiguous"):
+            hour(*zone)
+
+
+def options_of(given):
+    kinds = {"unique": Unique, "debounce": lambda key: Debounce(key, "1h")}
+    return {name: kinds[name](value) if name in kinds else value for name, value in given.items()}
+
+
+CONSTANTS = [{"task": {name: "doc"}, "jobs": 3, "warning": "write '{doc}'"} for name in ("account", "lane")]
+
+
+@pytest.mark.parametrize("row", TABLE["calls"] + CONSTANTS, ids=str)
+def test_calls(app, caplog, row):
+    queue = app.queue(uuid4().hex, forget_after=row.get("forgetAfter"))
+    declared = options_of(row.get("task", {})) | ({"lane": "{doc}"} if "hasLanes" in row else {})
+    task = queue.task(name=queue.name, **declared)(lambda doc: None).using(**options_of(row.get("job", {})))
+    if "error" in row:
+        with pytest.raises(ValueError, match=row["error"]):
+            task.enqueue("d1")
+    else:
+        for doc in row.get("docs", ["d1", "d2", "d3"]):
+            task.enqueue(doc)
+        assert queue.counts()["queued"] == row["jobs"]
+        assert_warned(caplog, row.get("warning"))
+
+
+def test_the_id_of_a_schedule_is_no_template(queue):
+    with pytest.raises(ValueError, match="not filled in"):
+        queue.task(lambda doc: None).schedule("{doc[id]}", Every("1h"), {"id": 7})
+
+
+def echo(queue, kind):
+    @queue.task
+    def show(value: kind):
+        return repr(value)
+
+    return show
+
+
+@pytest.mark.parametrize(
+    ("kind", "given", "received"),
+    [
+        (str, ID, str(ID)),
+        (str, 7, "7"),
+        (str | None, Decimal("1.50"), "1.50"),
+        (list[str], [Path("a/b"), date(2030, 1, 2), lazystr("hi")], ["a/b", "2030-01-02", "hi"]),
+        (str | list[str], [ID], [str(ID)]),
+        (set[str], {ID}, {str(ID)}),
+        (dict[str, str], {ID: ID}, {str(ID): str(ID)}),
+        (tuple[str, UUID, str | int], (ID, ID, 7), (str(ID), ID, 7)),
+        (Any, FORM, {"a": "1"}),
+        (dict, {"post": FORM}, {"post": {"a": "1"}}),
+        (dict[str, str], FORM, {"a": "1"}),
+        (dict, CHOICES, {"a": "2"}),
+        (Any, dict(CHOICES.lists()), {"a": ["1", "2"]}),
+    ],
+)
+def test_a_value_gets_its_obvious_form(lanemq, queue, kind, given, received):
+    before, ref = repr(given), echo(queue, kind).enqueue(given)
+    lanemq.drain(queue.app)
+    assert (ref.result(), repr(given)) == (repr(received), before)
+
+
+@pytest.mark.parametrize("given", [None, True, 1.0, datetime(2030, 1, 2, tzinfo=UTC), [ID]])
+def test_other_values_are_no_strings(queue, given):
+    with pytest.raises(ValueError, match="valid string"):
+        echo(queue, str).enqueue(given)
+
+
+def test_a_form_changes_no_values_silently(queue):
+    task = echo(queue, Any)
+    with pytest.raises(ValueError, match="several values"):
+        task.enqueue(CHOICES)
+    with pytest.warns(ConversionWarning, match="arrives with lists"):
+        task.enqueue(1).send("form", FORM)
+
+
+def test_a_job_passes_on_its_headers_but_not_its_options(lanemq, queue):
+    @queue.task
+    def child(job: Job):
+        return job.headers
+
+    @queue.task(retries=0)
+    async def parent(job: Job):
+        return (await child.using(headers={**job.headers, "b": "2"}).aenqueue()).id
+
+    ref = parent.using(key="k", priority=1, timeout="1h", headers={"a": "1"}).enqueue()
+    lanemq.drain(queue.app)
+    assert child.job(ref.result()).result() == {"a": "1", "b": "2"}
+
+
+def test_a_rate_can_be_a_fraction(app):
+    task = app.queue("calls", limits=Limits(per_second=0.0001)).task(lambda: None)
+
+    def call_twice():
+        task.enqueue().result(60)
+        with pytest.raises(TimeoutError, match=r"still pending[^,]+$"):
+            task.enqueue().result(0.1)
+
+    beside([Worker(app)], call_twice)
+
+
+def test_result_says_that_no_worker_has_the_task(queue, caplog, monkeypatch):
+    monkeypatch.setattr("lanemq._tasks.job_ref._FIRST_POLL_SECONDS", 0.01)
+    monkeypatch.setattr("lanemq._tasks.missing_workers._LOOKUP_SECONDS", 60)
+    waited, timed = (queue.declare(name=name)(lambda: None).enqueue() for name in ("waited", "timed"))
+    with pytest.raises(TimeoutError, match=r"no worker for task 'timed' .*python -m lanemq worker"):
+        timed.result(-1)
+    with ThreadPoolExecutor() as pool:
+        pool.submit(waited.result, 90)
+        until(lambda: "no worker for task 'waited'" in caplog.text)
+        waited.cancel()
+
+
+def test_a_wrong_url_or_option_names_the_remedy(own, tmp_path):
+    broker = own(Broker(tmp_path))
+    urls = {broker.url + end: remedy for end, remedy in TABLE["urls"]}
+    for url, remedy in (urls | {f"http://127.0.0.1:{free_port()}": "lanemq serve"}).items():
+        with pytest.raises(LaneError, match=f"{remedy}[^;]+$"):
+            App(url, retry_for=0).queue("jobs").task(lambda: None).enqueue()
+    with pytest.raises(TypeError, match="'tokn': the options are token"):
+        App(tokn="a")
+
+
+@pytest.mark.parametrize(
+    ("command", "remedy"),
+    [
+        ("serve --port 1", "`lanemq serve`"),
+        ("worker shop/jobs.py", "worker shop.jobs:app"),
+        ("worker src/jobs.ts", "lanemq-worker src/jobs.ts"),
+    ],
+)
+def test_a_wrong_command_names_the_right_one(command, remedy, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", ["lanemq", *command.split()])
+    with pytest.raises(SystemExit, match="2"):
+        main()
+    assert remedy in capsys.readouterr().err
+
+
+def test_a_worker_finds_the_tasks_of_installed_apps(app, own, tmp_path):
+    (tmp_path / "blog").mkdir()
+    (tmp_path / "settings.py").write_text("INSTALLED_APPS = ['blog', 'django.contrib.contenttypes']")
+    (tmp_path / "jobs.py").write_text("import lanemq\napp = lanemq.App()\napp.autodiscover_tasks()")
+    (tmp_path / "blog/tasks.py").write_text("""if True:
+        from django.contrib.contenttypes.models import ContentType
+        from jobs import app
+
+        @app.queue("blog").task(run_in="process")
+        def model():
+            return ContentType.__name__
+    """)
+    command = [sys.executable, "-m", "lanemq", "worker", "jobs:app"]
+    own(Process(command, {"DJANGO_SETTINGS_MODULE": "settings"}, cwd=tmp_path)).wait_for("ready")
+    assert app.queue("blog").declare(name="model")(lambda: None).enqueue().result(60) == "ContentType"
+
+
+@pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
+def test_the_django_backend_reads_the_same_inputs(lanemq):
+    program = """if True:
+        import django.conf, lanemq, lanemq.django, pytest
+        from django.http import QueryDict
+        from django.tasks import task
+        django.conf.settings.configure(TASKS={"default": {"BACKEND": "lanemq.django.Backend"}})
+
+        @task(account="doc", timeout="2 hours")
+        def index(doc): ...
+
+        @task(takes_context=True, priority=1, unique=lanemq.Unique("{doc}"))
+        def parent(context, doc):
+            index.using(headers=context.job.headers).enqueue(doc)
+            worker.stop()
+
+        for doc in range(10):
+            with pytest.raises(ValueError, match="pass the value itself"):
+                index.using(debounce=lanemq.Debounce("{doc}", "5s")).enqueue(doc)
+        assert index.enqueue(QueryDict("a=1")).args == [{"a": "1"}]
+        parent.enqueue("{doc}")
+        worker = lanemq.Worker(lanemq.django.worker_app())
+        worker.run()
+    """
+    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False)
+    assert (ended.returncode, ended.stderr.count("write '{doc}'")) == (0, 1), ended.stderr

@@ -1,0 +1,186 @@
+/** What people type gives the right result or a clear error. packages/python/tests/test_inputs.py runs the same table. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { after, type TestContext, test } from 'node:test';
+import { App, Retry, RetryLater } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
+import { BrokerProcess, brokerMain, repositoryRoot } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+import { buildRelease, mainOf, release08 } from '../install/release-build.ts';
+
+const table = JSON.parse(readFileSync(`${repositoryRoot}/tests/tasks/inputs.json`, 'utf8'));
+const broker = await BrokerProcess.pooled();
+after(() => broker.dispose());
+
+function open(t: TestContext, options: object = {}) {
+  const warnings: string[] = [];
+  const logger = { info() {}, error() {}, warn: (text: unknown) => warnings.push(String(text)) };
+  const app = new App({ url: broker.url, logger, ...options });
+  const workers: Worker[] = [];
+  t.after(() => Promise.all(workers.map((each) => each.stop())).then(() => app.close()));
+  const start = async (): Promise<Worker> => {
+    const worker = new Worker(app);
+    workers.push(worker);
+    await worker.start();
+    return worker;
+  };
+  return { app, queue: app.queue(randomUUID()), warnings, start };
+}
+
+function assertWarned(warnings: readonly string[], expected?: string): void {
+  assert.equal(warnings.length, expected ? 1 : 0, String(warnings));
+  if (expected) assert.ok(warnings[0].includes(expected), warnings[0]);
+}
+
+const errorOf = (...args: string[]): string => String(spawnSync(process.execPath, [brokerMain, ...args]).stderr);
+
+test('durations', () => {
+  for (const [text, ms] of table.durations) {
+    for (const kind of [Retry, RetryLater]) {
+      if (ms === null) assert.throws(() => new kind(text), /a duration such as/, text);
+      else assert.equal(new kind(text).delayMs, ms, text);
+    }
+  }
+});
+
+for (const { cron = '0 8 1 7 *', zone = 'UTC', utc, error, warning } of table.schedules) {
+  test(`${cron} in ${zone}`, async (t) => {
+    const { queue, warnings } = open(t);
+    const next = queue.declare({ name: 'report' }).schedule('a', undefined, { cron, timeZone: zone });
+    if (error) return await assert.rejects(next, new RegExp(error));
+    assert.equal((await next).toISOString().slice(11, 16), utc);
+    assertWarned(warnings, warning);
+  });
+}
+
+test('a cron job that 0.8 has stored keeps firing, and its worker starts, with warnings', async (t) => {
+  const upgraded = await BrokerProcess.prepare();
+  t.after(() => upgraded.dispose());
+  for (const main of [mainOf(await buildRelease(release08)), brokerMain]) {
+    upgraded.main = main;
+    await upgraded.launch();
+    const { app, start, warnings } = open(t, { url: upgraded.url });
+    let runs = 0;
+    app.queue('reports').cron('* * * * ? *', { name: 'report', timeZone: 'BST' }, () => void runs++);
+    const worker = await start();
+    if (main === brokerMain) {
+      assert.match(String(warnings), /format of AWS.*Europe\/London/);
+      await until(() => runs > 0 && /keeps firing.*BST/.test(upgraded.output), 'it has fired');
+    }
+    await worker.stop();
+    await upgraded.stop();
+  }
+});
+
+const optionsOf = ({ unique, debounce, ...others }: Record<string, string> = {}) => ({
+  ...others,
+  ...(unique && { unique: { key: unique } }),
+  ...(debounce && { debounce: { key: debounce, period: '1h' } }),
+});
+
+for (const { jobs, error, warning, ...row } of table.calls) {
+  test(JSON.stringify(row), async (t) => {
+    const { app, warnings } = open(t);
+    const queue = app.queue(randomUUID(), { forgetAfter: row.forgetAfter });
+    const lane = row.hasLanes && (({ doc }: { doc: string }) => doc);
+    const task = queue.declare<{ doc: string }>({ name: 'index', lane, ...optionsOf(row.task) });
+    const calls = Promise.all(
+      (row.docs ?? ['d1', 'd2', 'd3']).map((doc: string) => task.enqueue({ doc }, optionsOf(row.job))),
+    );
+    if (error) return await assert.rejects(calls, new RegExp(error));
+    await calls;
+    assert.equal((await queue.counts()).queued, jobs);
+    assertWarned(warnings, warning);
+  });
+}
+
+test("a declared key and a schedule's ID are no templates either, and a form is no object", async (t) => {
+  const { queue } = open(t);
+  const keyed = queue.declare<object>({ name: 'keyed', unique: { key: '{doc.id}' } });
+  await assert.rejects(keyed.enqueue({ doc: { id: 7 } }), /not filled in/);
+  const task = queue.declare<object>({ name: 'plain' });
+  await assert.rejects(task.schedule('{doc}', { doc: 7 }, { every: '1h' }), /not filled in/);
+  await assert.rejects(task.enqueue({ form: new URLSearchParams('a=1') }), /URLSearchParams/);
+});
+
+test('a push takes a delay that has passed, or has a fraction', async (t) => {
+  const { app, queue } = open(t);
+  await app.client
+    .queue(queue.name)
+    .pushMany([-5, -0.5, 3_600_000.5].map((delayMs) => ({ value: 1, partition: `${delayMs}`, delayMs })));
+  const { queued, delayed } = await queue.counts();
+  assert.deepEqual([queued, delayed], [2, 1]);
+});
+
+test('a rate can be a fraction', async (t) => {
+  const { app, start } = open(t);
+  const queue = app.queue(randomUUID(), { limits: { perSecond: 0.0001 } });
+  const task = queue.task({ name: 'call' }, () => {});
+  await start();
+  await (await task.enqueue()).result();
+  const held = await task.enqueue();
+  await assert.rejects(held.result({ timeout: 100 }), /still pending[^,]+$/);
+  assert.equal(errorOf('configure', queue.name, 'maxPerSecond=50.5', '--url', broker.url), '');
+  await held.result();
+});
+
+test('a job passes on its headers, but not its options', async (t) => {
+  const { queue, start } = open(t);
+  const child = queue.task({ name: 'child' }, (_, job) => job.headers);
+  const parent = queue.task({ name: 'parent', retries: 0 }, async (_, job) =>
+    (await child.enqueue(undefined, { headers: { ...job.headers, b: '2' } })).result(),
+  );
+  await start();
+  const ref = await parent.enqueue(undefined, { key: 'k', priority: 1, timeout: '1h', headers: { a: '1' } });
+  assert.deepEqual(await ref.result(), { a: '1', b: '2' });
+});
+
+test('a stopped worker does not pretend to start', async (t) => {
+  const { app, queue, start, warnings } = open(t);
+  queue.task({ name: 'work' }, () => {});
+  const [used, starting, unused] = [await start(), new Worker(app), new Worker(app)];
+  await used.start();
+  await Promise.all([used.stop(), starting.start(), starting.stop(), unused.stop()]);
+  await unused.start();
+  assertWarned(
+    warnings.filter((text) => text.includes('stopped')),
+    'create a new Worker',
+  );
+  await assert.rejects(used.start(), /create a new Worker/);
+  await assert.rejects(used.run(), /create a new Worker/);
+});
+
+test('result() says that no worker has the task', async (t) => {
+  const { queue, start, warnings } = open(t);
+  queue.task({ name: 'known' }, () => {});
+  const [waited, timed] = await Promise.all(['waited', 'timed'].map((name) => queue.declare({ name }).enqueue()));
+  await start();
+  const ending = assert.rejects(waited.result(), /cancelled/);
+  const explains = () =>
+    timed.result({ timeout: -1 }).catch(({ message }) => /no worker for task timed .*lanemq-worker/.test(message));
+  await until(explains, 'the timeout names the cause');
+  await until(() => warnings.some((text) => text.includes('no worker for task waited')), 'result() warns');
+  await waited.cancel();
+  await ending;
+});
+
+test('a wrong URL, option or command names the remedy', async (t) => {
+  const stopped = await BrokerProcess.pooled();
+  await stopped.dispose();
+  for (const [url, remedy] of [
+    [stopped.url, 'lanemq serve'],
+    ...table.urls.map(([end, text]: string[]) => [broker.url + end, text]),
+  ]) {
+    const task = open(t, { url, retryAttempts: 1 }).queue.declare({ name: 'work' });
+    for (const options of [{}, { priority: 1 }])
+      await assert.rejects(task.enqueue(undefined, options), new RegExp(remedy));
+    assert.match(errorOf('queues', '--url', url), new RegExp(remedy));
+  }
+  const { app, warnings } = open(t, { bearerTokn: 'a' });
+  await app.workers();
+  assertWarned(warnings, 'did you mean bearerToken?');
+  for (const module of ['shop/jobs.py', 'shop.jobs:app'])
+    assert.match(errorOf('worker', module), /python -m lanemq worker shop\.jobs:app/);
+});
