@@ -6,6 +6,7 @@ import { after, afterEach, before, beforeEach, describe, test } from 'node:test'
 import * as Bull from 'bullmq';
 import { App, DeadLetter, type Job, RetryLater } from 'lanemq/tasks';
 import { startTestBroker } from 'lanemq/tasks/testing';
+import { Worker } from 'lanemq/tasks/worker';
 import { RedisServer } from '../../benchmarks/support/redis-server.ts';
 import { without } from '../deploy/programs.ts';
 import { repositoryRoot } from '../e2e/broker-process.ts';
@@ -128,6 +129,112 @@ describe('BullMQ and LaneMQ', { skip: without('redis-server') }, () => {
     }
     await drainDelayed();
     assertBothRan(3);
+  });
+
+  const addToBoth = (n: number, theirs: Bull.JobsOptions, ours: Parameters<typeof work.enqueue>[1]) =>
+    Promise.all([bull.add('work', { n }, theirs), work.enqueue({ n }, ours)]);
+  const down = () => Promise.reject(new Error('down'));
+  const unique = { key: 'a' };
+
+  for (const [ours, lane] of [
+    [{ key: 'a' }, []],
+    [{ unique }, [2]],
+  ] as const) {
+    test(`a reminder with ${Object.keys(ours)} is removed and added again`, async () => {
+      const [job, ref] = await addToBoth(1, { jobId: 'a', delay: hourMs }, { ...ours, delay: hourMs });
+      await Promise.all([job.remove(), ref.cancel()]);
+      await addToBoth(2, { jobId: 'a' }, ours);
+      await drain();
+      assert.deepEqual(ran, { bull: [2], lane });
+    });
+  }
+
+  test('keys are per account and lane, and a finished job is found, but neither removed nor retried', async () => {
+    const theirs = { deduplication: { id: 'a' } };
+    const [job, ref] = await addToBoth(1, theirs, { unique });
+    for (const place of [{ account: 'x' }, { lane: 'x' }]) await addToBoth(1, theirs, { unique, ...place });
+    await drain();
+    assert.deepEqual(ran, { bull: [1], lane: [1, 1, 1] });
+    assert.deepEqual([await bull.getDeduplicationJobId('a'), (await work.find('a'))?.id], [null, ref.id]);
+    await job.remove();
+    assert.deepEqual([await job.getState(), await ref.cancel(), await ref.retry()], ['unknown', false, false]);
+  });
+
+  for (const [name, theirs, processor] of [
+    ['a ttl outlasts its job', { deduplication: { id: 'a', ttl: hourMs } }, () => {}],
+    ['a failed job keeps its jobId', { jobId: 'a', removeOnComplete: true }, down],
+  ] as const) {
+    test(`only in BullMQ, ${name}`, async () => {
+      handle = processor;
+      for (const n of [1, 2]) {
+        await addToBoth(n, theirs, { unique, retries: 0 });
+        await drain(processor);
+      }
+      assert.deepEqual(ran, { bull: [1], lane: [1, 2] });
+    });
+  }
+
+  for (const [ours, lane] of [
+    [{ unique }, [1]],
+    [{ unique: { key: 'a', until: 'started' } }, [1, 2]],
+    [{ debounce: { key: 'a', period: 1 } }, [1, 3]],
+  ] as const) {
+    test(`keepLastIfActive beside ${JSON.stringify(ours)}`, async () => {
+      const theirs = { deduplication: { id: 'a', keepLastIfActive: true } };
+      await addToBoth(1, theirs, ours);
+      handle = async () => {
+        for (const n of ran.lane.length === 1 ? [2, 3] : []) await work.enqueue({ n }, ours);
+      };
+      await drainDelayed(async ({ data }) => {
+        for (const n of data.n === 1 ? [2, 3] : []) await bull.add('work', { n }, theirs);
+      });
+      assert.deepEqual(ran, { bull: [1, 3], lane });
+    });
+  }
+
+  test('only LaneMQ replaces a debounced job that is due', async () => {
+    const theirs = { delay: 1, deduplication: { ...replacing.deduplication, ttl: 1 } };
+    for (const n of [1, 2]) {
+      await addToBoth(n, theirs, { debounce: { key: 'a', period: 1 } });
+      await until(async () => !(await bull.getDeduplicationJobId('a')), 'the period has passed');
+    }
+    await drainDelayed();
+    assert.deepEqual([ran.bull.length, ran.lane], [2, [2]]);
+  });
+
+  test('only LaneMQ restores the retries of a failed job', async () => {
+    const jobs = await addToBoth(1, { attempts: 3 }, { retries: 2 });
+    handle = down;
+    await drain(down);
+    for (const job of jobs) await job.retry();
+    await drain(down);
+    assert.deepEqual([ran.bull.length, ran.lane.length], [4, 6]);
+  });
+
+  test('only in LaneMQ, a run in backoff holds up its schedule', async () => {
+    handle = down;
+    await bull.upsertJobScheduler('a', { every: 100 }, { opts: { attempts: 2, backoff: hourMs } });
+    await work.schedule('a', { n: 1 }, { every: 1000, backoff: hourMs, coalesce: false });
+    const [theirs, ours] = [
+      new Bull.Worker(bull.name, () => down().finally(() => ran.bull.push(1)), options()),
+      new Worker(app),
+    ];
+    try {
+      await ours.start();
+      await until(async () => {
+        const { retrying, queued } = await queue.counts();
+        return ran.bull.length > 1 && retrying === 1 && queued > 0;
+      }, 'further runs are due');
+    } finally {
+      await Promise.all([theirs.close(), ours.stop(), work.unschedule('a')]);
+    }
+    assert.deepEqual(ran.lane, [1]);
+  });
+
+  test('a delay that has passed runs at once, and another holds back its lane', async () => {
+    for (const [n, delay] of [-5, hourMs, 0].entries()) await addToBoth(n, { delay }, { delay, lane: 'a' });
+    await drain();
+    assert.deepEqual([ran.bull.sort(), ran.lane], [[0, 2], [0]]);
   });
 
   test('three attempts are two retries', async () => {

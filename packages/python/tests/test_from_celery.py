@@ -9,6 +9,8 @@ import pytest
 from celery import Celery, chord
 from celery.contrib.testing.worker import start_worker
 from celery.exceptions import TaskRevokedError
+from celery.schedules import crontab
+from django.utils.datastructures import MultiValueDict
 from servers import beside, until
 
 from lanemq import App, ConversionWarning, Job, JobFailed, LaneError, Retry, Worker
@@ -55,6 +57,17 @@ def celery():
     def poll(self):
         CALLS.append(self.request.retries)
         raise self.retry(countdown=0)
+
+    @app.task(name="outlast", bind=True)
+    def outlast(self):
+        CALLS.append(self.request.retries)
+        raise self.retry(eta=datetime.fromisoformat(self.request.expires) + timedelta(seconds=0.1))
+
+    app.task(name="insist", autoretry_for=(ConnectionError,), default_retry_delay=0)(fail)
+
+    @app.task(name="echo")
+    def echo(value):
+        return value
 
     @app.task(name="forward", bind=True, acks_late=True, autoretry_for=(LaneError,), max_retries=None)
     def forward(self, n):
@@ -182,3 +195,48 @@ def test_a_forwarding_task_moves_a_delayed_job_once(celery, lanemq, app, double)
         celery.tasks["forward"].apply_async([2], countdown=0.01, task_id="one")
     until(lambda: len(CALLS) == 2)
     assert (lanemq.drain(app).completed, [ref.result() for ref in CALLS]) == (1, [4, 4])
+
+
+def test_only_celery_expires_a_retry(celery, queue):
+    @queue.task
+    def outlast(job: Job):
+        if not job.failures:
+            raise Retry(0.6)
+
+    def expires_before_its_start():
+        ref = outlast.using(expires=0.5).enqueue()
+        status = list(ref.updates())[-1]
+        assert status.succeeded or not status.errors
+        return not status.succeeded
+
+    # On a loaded machine, a job can expire before its first run.
+    while not CALLS:
+        assert isinstance(get(celery.tasks["outlast"].apply_async(expires=0.5)), TaskRevokedError)
+    assert CALLS == [0]
+    beside([Worker(queue.app)], lambda: until(lambda: not expires_before_its_start()))
+
+
+def test_a_countdown_may_have_passed_but_only_celery_takes_a_naive_time(celery, double, run):
+    theirs, naive = celery.tasks["double"], datetime.fromisoformat("2020-01-01")
+    assert get(theirs.apply_async([1], countdown=-5)) == run(double.using(delay=-5).enqueue(1)) == 2
+    assert get(theirs.apply_async([1], eta=naive)) == 2
+    with pytest.raises(ValueError, match="needs a time zone"):
+        double.using(delay=naive).enqueue(1)
+
+
+def test_the_defaults_of_celery_that_the_guide_names(celery, queue):
+    get(celery.tasks["insist"].delay("network"))
+    assert (len(CALLS), celery.tasks["fail"].default_retry_delay) == (4, 180)
+    assert crontab(0, 8, 1).day_of_week == {1}
+
+
+def test_a_form_has_one_value_for_each_key(celery, queue, run):
+    form = MultiValueDict({"a": ["1"]})
+    assert get(celery.tasks["echo"].delay(form)) == run(queue.task(lambda form: form).enqueue(form)) == {"a": "1"}
+
+
+def test_only_lanemq_fails_for_an_unknown_job(celery, queue):
+    assert celery.AsyncResult("unknown").state == "PENDING"
+    queue.pause()
+    with pytest.raises(JobFailed, match="unknown"):
+        queue.job("_:unknown", "unknown").result()
