@@ -220,6 +220,7 @@ test('a job polls behind a caught error without filling its log, and repeats a t
   const lengths = new Set<number>();
   const refs = await enqueue(async (job) => {
     await job.step('optional', () => Promise.reject(new Error(`try ${++tries}`))).catch(() => {});
+    await job.step('fallback', () => {});
     const attempt = await job
       .step('throttled', () => (job.attempt > 3 ? job.attempt : Promise.reject(new Error('429'))))
       .catch(() => Promise.reject(new RetryLater(0)));
@@ -323,7 +324,9 @@ test('a job that throws the first of many errors is told how to repeat them all'
   await enqueue(async (job) => {
     const errors: unknown[] = [];
     for (const item of 'abcdefgh')
-      await job.step(item, () => isUp || Promise.reject(new Error(item))).catch((error) => errors.push(error));
+      await job
+        .step(item, () => isUp || Promise.reject(new Error(item)))
+        .catch((error) => errors.push(error) && job.step(`undo-${item}`, () => {}));
     if (errors.length > 0) throw isUp ? new AggregateError(errors) : errors[0];
   });
   assert.match((await broker.drain()).errors[0], /throw new AggregateError/);

@@ -2,6 +2,7 @@
 
 import type { ErrorCode } from './errors.ts';
 import type { DeliveryStatus } from './partitions.ts';
+import { entryName } from './step-entries.ts';
 
 /** The order is part of the storage format. */
 export const logEntryKinds = ['checkpoint', 'output', 'event', 'failure'] as const;
@@ -15,7 +16,7 @@ export const logEntryKinds = ['checkpoint', 'output', 'event', 'failure'] as con
 export type LogEntryKind = (typeof logEntryKinds)[number];
 
 /** The checkpoint by which a worker asks for another event of this name, and the name under which that event is stored. */
-export const reopenedEventName = (name: string, round: number): string => `lanemq:reopened:${round}:${name}`;
+export const reopenedEventName = (name: string, round: number): string => entryName('lanemq:reopened', round, name);
 
 /** An entry to append. */
 export interface NewLogEntry {

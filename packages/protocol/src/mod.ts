@@ -342,6 +342,7 @@ export type {
   StatusPage,
   TaskList,
 } from './status.ts';
+export { type EntryPrefix, entryName, splitEntryName } from './step-entries.ts';
 export type {
   StreamBody,
   StreamClaimResult,

@@ -138,7 +138,7 @@ def test_caught_errors_come_back_with_their_classes_and_fields(lanemq, app, enqu
     enqueue(work)
     assert lanemq.drain(app, skip_sleeps=True).completed == 1
     assert seen[: len(cases)] == seen[len(cases) :]
-    assert not hasattr(caught[len(cases)].response, "request")
+    assert "secret" not in repr(caught[len(cases)].response)
 
 
 @pytest.mark.parametrize(("how", "attempt"), [("same", 2), ("wrapped", 2), ("replaced", 2)])
@@ -303,6 +303,7 @@ def test_a_job_polls_for_days_behind_a_caught_error_and_repeats_a_throttled_step
     def work(job: Job) -> int:
         with contextlib.suppress(ZeroDivisionError):
             job.sync.step("optional", lambda: tries.append(1) or 1 / 0)
+        job.sync.step("fallback", int)
         try:
             attempt = job.sync.step("throttled", lambda: job.attempt // (job.attempt > 12))
         except ZeroDivisionError:
@@ -408,6 +409,7 @@ def test_a_job_that_raises_the_first_of_many_errors_is_told_how_to_repeat_them_a
                 job.sync.step(str(item), lambda: 1 / divisor)
             except ZeroDivisionError as error:
                 errors.append(error)
+                job.sync.step(f"undo-{item}", int)
         if errors:
             raise ExceptionGroup("all", errors) if divisor else errors[0]
 
@@ -447,26 +449,7 @@ def test_a_wait_in_a_pool_of_multiprocessing_is_refused(lanemq, app, enqueue, is
         assert "from a ThreadPool of multiprocessing" in lanemq.drain(app).errors[0]
 
 
-def test_a_wait_that_a_step_hands_to_an_older_thread_is_refused(lanemq, app, enqueue, monkeypatch):
-    monkeypatch.setattr("lanemq._steps.step_runner._UNTRACKED_SECONDS", 0)
-
-    def work(job: Job) -> None:
-        def serve() -> None:
-            has_work.wait()
-            with contextlib.suppress(DeadLetter):
-                job.sync.sleep("nap", "1h")
-
-        has_work, thread = threading.Event(), threading.Thread(target=serve)
-        thread.start()
-        job.sync.step("outer", lambda: has_work.set() or thread.join())
-
-    enqueue(work)
-    assert "inside the step 'outer'" in lanemq.drain(app).errors[0]
-
-
-def test_the_task_and_its_executor_may_wait_beside_a_long_step(lanemq, app, enqueue, monkeypatch):
-    monkeypatch.setattr("lanemq._steps.step_runner._UNTRACKED_SECONDS", 0)
-
+def test_the_task_and_its_executor_may_wait_beside_a_long_step(lanemq, app, enqueue):
     def work(job: Job) -> None:
         has_begun, may_end = threading.Event(), threading.Event()
         with ThreadPoolExecutor(2) as pool:

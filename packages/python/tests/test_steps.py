@@ -8,7 +8,6 @@ import time
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime, timedelta
-from multiprocessing.pool import ThreadPool
 
 import pytest
 from programs import stepping
@@ -619,20 +618,22 @@ def test_a_step_that_was_given_up_writes_no_more(lanemq, app):
     assert chunks(ref) == ["second try"]
 
 
-@pytest.mark.parametrize("how", ["own pool", "shared pool", "threads"])
-def test_a_wait_in_a_thread_of_a_step_is_inside_that_step(lanemq, app, how):
-    @app.queue("jobs").task(retries=0, timeout=10)
-    def work(job: Job) -> None:
-        def outer() -> None:
-            with ThreadPool(1) if how == "threads" else ThreadPoolExecutor() as own:
-                list((shared if how == "shared pool" else own).map(lambda name: job.sync.sleep(name, "1h"), ["nap"]))
+def test_a_wait_in_a_thread_of_a_step_keeps_the_slot_until_it_ends(lanemq, app, monkeypatch, caplog):
+    monkeypatch.setattr("lanemq._steps.step_runner._HELD_UP_SECONDS", 0)
 
-        with ThreadPoolExecutor(1) as shared:
-            shared.submit(int).result()
-            job.sync.step("outer", outer)
+    @app.queue("jobs").task(retries=0)
+    def work(job: Job) -> int:
+        def outer() -> int:
+            wait = pool.submit(job.sync.wait_for, "go", timeout="1h")
+            until(lambda: "keeps its slot during the wait 'go'" in caplog.text)
+            app.job(job.id).send("go", job.attempt)
+            return wait.result()
 
-    work.enqueue()
-    assert "the wait 'nap' is inside the step 'outer'" in lanemq.drain(app).errors[0]
+        with ThreadPoolExecutor() as pool:
+            return job.sync.step("outer", outer)
+
+    ref = work.enqueue()
+    assert (lanemq.drain(app).errors, ref.result(0)) == ([], 1)
 
 
 def test_a_suspended_run_cannot_ack_its_job(lanemq, app):

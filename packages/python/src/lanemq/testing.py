@@ -19,7 +19,7 @@ import subprocess
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from urllib.parse import urlencode
 
@@ -28,6 +28,7 @@ import pytest
 from ._base.clock import EventLoop, is_frozen, monotonic
 from ._base.drivers import driver
 from ._base.durations import Duration, seconds
+from ._base.entry_names import Prefix
 from ._base.errors import LaneError, Wait
 from ._base.runtime import on_io_thread
 from ._client.client import Client
@@ -39,6 +40,7 @@ from ._django_tests import SharedConnections, write_to_outbox
 from ._steps.job_log import JobLog
 from ._tasks import outbox
 from ._tasks.app import App
+from ._tasks.job import Job
 from ._tasks.queue import Queue
 from ._transport.transport import TEST_BROKER
 from ._values.encoding import path
@@ -109,6 +111,8 @@ class Drained:
     retried: int
     dead: int
     errors: list[str]
+    warnings: list[str] = field(default_factory=list, compare=False)
+    """About calls that a successful job has never awaited."""
 
 
 @dataclass
@@ -172,6 +176,7 @@ class _DrainingWorker(Worker):
         self._runs = 0
         self.counts: Counter[str] = Counter()
         self.errors: list[str] = []
+        self.warnings: list[str] = []
 
     def _create_executors(self) -> dict[RunIn, Executor]:
         """A child process could not see the data of a test's transaction."""
@@ -196,7 +201,7 @@ class _DrainingWorker(Worker):
         async def skip(names: list[str]) -> None:
             try:
                 for name in names:
-                    await JobLog(message, self._appender).put(f"skipped:{name}", b"null")
+                    await JobLog(message, self._appender).put(Prefix.SKIPPED.of(name), b"null")
             finally:
                 start(lane, message)
 
@@ -206,6 +211,8 @@ class _DrainingWorker(Worker):
             start(lane, message)
 
     def _ack(self, lane: Lane, message: Message, ack: Ack) -> None:
+        assert isinstance(message, Job)
+        self.warnings += message._warnings
         is_handler = message.queue in self._failure_queues
         if not ack.is_unhandled:
             self._runs += 1
@@ -311,7 +318,9 @@ class LaneMQ:
                     raise TimeoutError(f"jobs are left after {seconds(timeout):g} s; so far: {dict(worker.counts)}")
                 await driver().sleep(0.01)
         counts = worker.counts
-        return Drained(counts["completed"], counts["failed"] + counts["retry"], counts["dlq"], worker.errors)
+        return Drained(
+            counts["completed"], counts["failed"] + counts["retry"], counts["dlq"], worker.errors, worker.warnings
+        )
 
     async def _is_empty(self, queues: list[str], delayed: bool) -> bool:
         for database_url, (relay, log_file) in self._relays.items():

@@ -1,12 +1,25 @@
-/** Decides which failed calls the next run repeats. A retry keeps an error that a step or gather has followed, unless the run fails with it. */
+/** Stores the errors that a task has caught, and decides which of those calls a retry repeats. */
+
 import type { RetryLater } from '@lanemq/client';
+import { entryName, splitEntryName } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
-import type { Call, Endings, Failure } from './endings.ts';
+import { type Call, type Endings, type Failure, keptFailures } from './endings.ts';
 import type { JobLog } from './job-log.ts';
+import { failedItems, type Site, type Work } from './loop-items.ts';
+import { restoredError, watchForNamesakes } from './restored-error.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
 const dayMs = 86_400_000;
+const optOut = "To repeat every failed step, declare caughtErrors: 'repeat', or set LANEMQ_CAUGHT_ERRORS=repeat.";
+
+interface Caught {
+  readonly seq: number;
+  readonly call: Call;
+  readonly error: unknown;
+}
+
+export const isRetryLater = (error: unknown): error is RetryLater => Symbol.for('lanemq.RetryLater') in Object(error);
 
 /** A job that polls cannot be told from one that waits in vain for a kept error to pass, so both get about a day. */
 const pollsMax = (delayMs: number): number => Math.min(1000, Math.max(10, dayMs / delayMs));
@@ -20,35 +33,71 @@ function withCauses(error: unknown, depth: number): unknown[] {
 export class CaughtErrors {
   readonly #log: JobLog;
   readonly #endings: Endings;
+  readonly #repeatsAll: boolean;
   /** Those that the handler has got, by ascending `seq`. */
-  readonly #errors: { readonly seq: number; readonly call: Call; readonly error: unknown }[] = [];
-  readonly #unstored: Failure[] = [];
+  readonly #errors: Caught[] = [];
+  readonly #unstored: [name: string, value: unknown][] = [];
+  /** In the order of their beginnings. */
+  readonly #work = new Map<Call, Work>();
   /** Those of calls that cannot be repeated, such as the timeout of a wait. */
   readonly #finalErrors: unknown[] = [];
   #storing: Promise<unknown> | undefined;
   #actedSeq = 0;
 
-  constructor(log: JobLog, endings: Endings) {
+  constructor(log: JobLog, endings: Endings, repeatsAll: boolean) {
     this.#log = log;
     this.#endings = endings;
+    this.#repeatsAll = repeatsAll;
+  }
+
+  /** A task that now repeats every failed step may have kept errors before. */
+  async load(): Promise<void> {
+    if (this.#repeatsAll) await this.#repeat(keptFailures(this.#log));
+  }
+
+  /** For each step and gather, also if it is stored. */
+  addWork(call: Call, site?: Site): void {
+    if (!call.isInStep) this.#work.set(call, { name: call.name, site });
   }
 
   add(call: Call, error: unknown): void {
+    if (this.#repeatsAll) return;
     const ending = this.#endings.number(call);
-    if (call.isStored && call.failure === undefined) this.#finalErrors.push(error);
-    else this.#errors.push({ seq: ending.seq, call, error });
-    if (!call.isStored) this.#unstored.push({ name: call.name, ...ending, error: storedError(error) });
+    if (call.isStored && call.failure === undefined) {
+      this.#finalErrors.push(error);
+      return;
+    }
+    this.#errors.push({ seq: ending.seq, call, error });
+    const work = this.#work.get(call);
+    if (work?.site !== undefined) {
+      work.begunAtError = this.#work.size;
+      work.hasFailed = !call.hasReturned && !isRetryLater(error);
+    }
+    if (call.isStored) return;
+    this.#unstored.push([entryName('failed', ending.seq), { name: call.name, ...ending, error: storedError(error) }]);
+    watchForNamesakes(error, () => this.#unstored.push([entryName('ambiguous', ending.seq), null]));
+  }
+
+  /** The copy of an earlier run's error. Where it cannot act as the original did, it throws what `fail` returns. */
+  restore({ name, seq, error }: Failure, fail: (message: string) => Error): unknown {
+    const cure = `Catch the error inside the step, and return what the task needs. ${optOut}`;
+    const isAmbiguous = this.#log.get(entryName('ambiguous', seq)) !== undefined;
+    return restoredError(
+      error,
+      (fault) => fail(`the stored copy of the error of ${name} ${fault}. ${cure}`),
+      isAmbiguous,
+    );
   }
 
   /** To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far. */
   store(acts = false): Promise<unknown> | undefined {
-    for (const failure of this.#unstored.splice(0)) {
-      this.#storing = Promise.all([this.#storing, this.#log.store(`failed:${failure.seq}`, failure)]);
+    for (const [name, value] of this.#unstored.splice(0)) {
+      this.#storing = Promise.all([this.#storing, this.#log.store(name, value)]);
     }
     const seq = this.#errors.at(-1)?.seq ?? 0;
     if (acts && seq > this.#actedSeq) {
       this.#actedSeq = seq;
-      this.#storing = Promise.resolve(this.#storing).then(() => this.#log.store(`acted:${seq}`, seq));
+      this.#storing = Promise.resolve(this.#storing).then(() => this.#log.store(entryName('acted', seq), seq));
     }
     return this.#storing;
   }
@@ -60,36 +109,61 @@ export class CaughtErrors {
   async allowRetry(thrown: unknown, place: number, attempt: number): Promise<string | DeadLetter | undefined> {
     if (this.#errors.length === 0) return;
     const causes = new Set(withCauses(thrown, causesMax));
-    const acts = this.#log.checkpoints().filter(([key]) => key.startsWith('acted:'));
-    const actedSeq = acts.reduce((last, [, { value }]) => Math.max(last, Number(value)), 0);
-    const repeated = this.#errors.filter(({ seq, error }) => seq > actedSeq || causes.has(error));
+    const repeated = this.#errors.filter(this.#repeatRule(causes));
     await this.#repeat(repeated);
     if (this.#finalErrors.some((error) => causes.has(error))) return;
-    const kept = this.#errors
-      .filter(({ seq, error }) => seq <= actedSeq && !causes.has(error))
-      .filter(({ call }) => !call.signal?.aborted && !this.#log.get(`step:${call.name}`));
+    const isRepeated = new Set(repeated);
+    const kept = this.#errors.filter(
+      (each) =>
+        !isRepeated.has(each) && !each.call.signal?.aborted && !this.#log.get(entryName('step', each.call.name)),
+    );
     if (kept.length === 0) return;
     const note = `The job keeps the caught error of ${kept.at(-1)?.call.name}, because a step or gather has followed it.`;
-    if (!(Symbol.for('lanemq.RetryLater') in Object(thrown)))
-      return `${note} To repeat failed calls, throw with { cause: error }, or throw new AggregateError(errors).`;
+    if (!isRetryLater(thrown))
+      return `${note} To repeat failed calls, throw with { cause: error }, or throw new AggregateError(errors). ${optOut}`;
     if (repeated.some(({ error }) => causes.has(error))) return;
-    const advice = `${note} To repeat that call, throw new RetryLater(ms, reason, { cause: error }). To poll without a limit, throw RetryLater inside a step.`;
-    if (await this.#mayPoll(place, attempt, (thrown as RetryLater).delayMs)) return advice;
+    const advice = `${note} To repeat that call, throw new RetryLater(ms, reason, { cause: error }). To poll without a limit, throw RetryLater inside a step. ${optOut}`;
+    if (await this.#mayPoll(place, attempt, thrown.delayMs)) return advice;
     return new DeadLetter(`RetryLater has made no progress. ${advice} Then redrive the job.`, { cause: thrown });
   }
 
+  /** The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors. */
+  #repeatRule(causes: ReadonlySet<unknown>): (caught: Caught) => boolean {
+    let [actedSeq, failedSeq, storedSeq, lastStored] = [0, 0, 0, ''];
+    for (const [key, { value }] of this.#log.checkpoints()) {
+      const [prefix, name] = splitEntryName(key);
+      if (prefix === 'acted') actedSeq = Math.max(actedSeq, Number(value));
+      if (prefix === 'failed') failedSeq = Math.max(failedSeq, Number(name));
+      if (prefix === 'step' || prefix === 'rejected' || prefix === 'gather')
+        [storedSeq, lastStored] = [failedSeq, name];
+    }
+    const all = [...this.#work.values()];
+    const thrown = this.#errors.findLast(({ error }) => causes.has(error));
+    // A run that has failed earlier than the last one has not seen all that followed its errors.
+    const hasSeenAll = all.some(({ name }) => name === lastStored);
+    const items = new Set(hasSeenAll ? failedItems(all, thrown && this.#work.get(thrown.call)) : []);
+    const lastEffect = all.findLastIndex(({ hasFailed }) => !hasFailed);
+    return ({ seq, call, error }) => {
+      if (seq > actedSeq || causes.has(error)) return true;
+      const work = this.#work.get(call);
+      if (work?.begunAtError === undefined) return false;
+      const haveFallbacksFailed = seq > storedSeq && lastEffect < work.begunAtError && work.begunAtError < all.length;
+      return haveFallbacksFailed || items.has(work);
+    };
+  }
+
   async #repeat(errors: readonly { readonly seq: number }[]): Promise<void> {
-    const seqs = errors.map(({ seq }) => seq).filter((seq) => this.#log.get(`failed:${seq}`));
-    if (seqs.length > 0) await this.#log.store(`retried:${seqs[0]}`, seqs);
+    const seqs = errors.map(({ seq }) => seq).filter((seq) => this.#log.get(entryName('failed', seq)));
+    if (seqs.length > 0) await this.#log.store(entryName('retried', seqs[0]), seqs);
   }
 
   /** Stores the attempt of the first poll in this place, and null after the last, so that a redrive counts anew. */
   async #mayPoll(place: number, attempt: number, delayMs: number): Promise<boolean> {
-    const marks = this.#log.checkpoints().filter(([key]) => key.startsWith(`polling:${place}:`));
+    const marks = this.#log.checkpoints().filter(([key]) => key.startsWith(entryName('polling', place, '')));
     const first = marks.at(-1)?.[1].value;
     const isFirst = typeof first !== 'number' || attempt < first;
     if (!isFirst && attempt - first < pollsMax(delayMs)) return true;
-    await this.#log.store(`polling:${place}:${marks.length + 1}`, isFirst ? attempt : null);
+    await this.#log.store(entryName('polling', place, marks.length + 1), isFirst ? attempt : null);
     return isFirst;
   }
 }

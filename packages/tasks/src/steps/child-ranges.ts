@@ -1,5 +1,5 @@
 /** Lists the children of a large gather in its parent's log, from which the dashboard links them. */
-import { sendInParts } from '@lanemq/protocol';
+import { entryName, sendInParts } from '@lanemq/protocol';
 import type { JobAddress } from '../tasks/job-format.ts';
 import type { JobLog } from './job-log.ts';
 
@@ -23,7 +23,7 @@ export async function storeChildRanges(
     else break;
     previous = pattern;
   }
-  await sendInParts(ranges, (part) => log.store(`listed:${id}:${part[0][0]}:${part.length}`, part), {
+  await sendInParts(ranges, (part) => log.store(entryName('listed', id, part[0][0], part.length), part), {
     itemsMax: rangesPerEntry,
   });
 }

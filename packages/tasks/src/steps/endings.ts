@@ -2,7 +2,9 @@
  * The order in which a job's calls end. Each ending gets a number, `seq`, which is stored with it. Every run hands the endings
  * to the handler in that order, and lets it react to each before the next, so every race has the same winner in every run.
  */
+
 import timers from 'node:timers';
+import { splitEntryName } from '@lanemq/protocol';
 import { sleep } from '../values/time.ts';
 import { GraceClock, graceMs } from './grace-clock.ts';
 import type { JobLog } from './job-log.ts';
@@ -27,6 +29,8 @@ export interface Call {
   ending?: Ending;
   /** The log has its ending. */
   isStored?: boolean;
+  /** The step's function has returned, even if its value could not be stored. */
+  hasReturned?: boolean;
   /** How it has failed in an earlier run. */
   failure?: Failure;
   /** Withdraws a wait. */
@@ -49,6 +53,17 @@ export async function afterMicrotasks(): Promise<void> {
     timer = setImmediate(resolve);
   });
   clearImmediate(timer);
+}
+
+/** The stored failures whose calls no retry has repeated, by ascending `seq`. */
+export function keptFailures(log: JobLog): Failure[] {
+  const failures = new Map<number, Failure>();
+  for (const [key, { value }] of log.checkpoints()) {
+    const [prefix] = splitEntryName(key);
+    if (prefix === 'failed') failures.set((value as Failure).seq, value as Failure);
+    if (prefix === 'retried') for (const seq of value as number[]) failures.delete(seq);
+  }
+  return [...failures.values()].sort((a, b) => a.seq - b.seq);
 }
 
 /** Calls by ascending rank. */
@@ -74,6 +89,8 @@ export class Endings {
   lastSeq = 0;
   /** How many this run has begun. */
   callsOutsideSteps = 0;
+  /** A call that overlapped with another has ended, so some branch may have lost a race. */
+  mayHaveLosers = false;
   readonly #log: JobLog;
   readonly #clock = new GraceClock();
   readonly #stored = new Map<string, Ending>();
@@ -112,23 +129,19 @@ export class Endings {
     return call;
   }
 
-  /** From then on, each call has the ending that an earlier run stored for it. */
-  async load(): Promise<void> {
-    await this.#log.load();
-    if (this.#isLoaded) return;
+  /** Once the log is loaded: gives each call the ending that an earlier run stored for it. */
+  index(): void {
     this.#isLoaded = true;
-    let failures: Failure[] = [];
+    const failures = keptFailures(this.#log);
     for (const [key, { value }] of this.#log.checkpoints()) {
-      const [kind] = key.split(':', 1);
-      if (kind === 'retried') failures = failures.filter(({ seq }) => !(value as number[]).includes(seq));
-      if (!['step', 'ended', 'failed'].includes(kind)) continue;
+      const [prefix, name] = splitEntryName(key);
+      if (prefix !== 'step' && prefix !== 'ended' && prefix !== 'failed') continue;
       // Release 0.7 stored no numbers.
       const { seq = this.#seq + 1, raced } = Object(value);
       this.#seq = Math.max(this.#seq, seq);
-      if (kind === 'failed') failures.push(value as Failure);
-      else this.#stored.set(key.slice(kind.length + 1), { seq, raced });
+      if (prefix !== 'failed') this.#stored.set(name, { seq, raced });
     }
-    for (const failure of failures.sort((a, b) => a.seq - b.seq)) {
+    for (const failure of failures) {
       this.#failures.set(failure.name, [...(this.#failures.get(failure.name) ?? []), failure]);
     }
     const all = [...failures, ...Array.from(this.#stored, ([name, ending]) => ({ name, ...ending }))];
@@ -179,6 +192,7 @@ export class Endings {
   }
 
   leave(call: Call): void {
+    this.mayHaveLosers ||= call.hasRaced || call.ending?.raced === true;
     if (!call.isInStep) this.#pendingOutsideSteps -= 1;
     this.#pending.delete(call);
     this.#checking.delete(call);

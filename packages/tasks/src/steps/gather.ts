@@ -1,7 +1,15 @@
 /** A parent's side of `gather`: enqueues the children once, and collects their outcomes in the parent's log. */
 import { createHash, randomBytes } from 'node:crypto';
 import type { DeliveryStatus, MessageHeaders, MessageName, PushEntry, PushResult } from '@lanemq/client';
-import { jobHeaders, jobIdHeader, limits, preparedMsOf, sendInParts } from '@lanemq/protocol';
+import {
+  entryName,
+  jobHeaders,
+  jobIdHeader,
+  limits,
+  preparedMsOf,
+  sendInParts,
+  splitEntryName,
+} from '@lanemq/protocol';
 import { ownLaneError } from '../tasks/current-job.ts';
 import { ChildrenFailed, DeadLetter } from '../tasks/errors.ts';
 import { encodeId, forgetSecondsDefault, type JobAddress, messageNameOf, resultErrorKey } from '../tasks/job-format.ts';
@@ -83,11 +91,11 @@ function endingOf(index: number, status: DeliveryStatus): Ending {
 
 /** For a job that has succeeded: lets the children go on that it has not waited for, also once it is forgotten. */
 export async function releaseChildren(log: JobLog, job: Job['message'], gathers: Iterable<Gather>): Promise<void> {
-  const watches = log
-    .checkpoints()
-    .flatMap(([name, { value }]): WatchName[] =>
-      /^(enqueued|renewed):/.test(name) && !log.get(name.replace(/^\w+/, 'ended')) ? (Object(value).watches ?? []) : [],
-    );
+  const watches = log.checkpoints().flatMap(([key, { value }]): WatchName[] => {
+    const [prefix, name] = splitEntryName(key);
+    const isOpen = (prefix === 'enqueued' || prefix === 'renewed') && !log.get(entryName('ended', name));
+    return isOpen ? (Object(value).watches ?? []) : [];
+  });
   const left = [...gathers].filter((gather) => gather.isUnfinished);
   if (watches.length === 0 && left.length === 0) return;
   const { outcome } = await log.throughOutage(() => log.client.jobs.readLog(log.name, logEnd));
@@ -136,14 +144,14 @@ export class Gather {
     timeoutMs: number,
     caught?: readonly Ending[],
   ): Promise<Gather> {
-    const held = log.get(`gather:${name}`) === undefined ? heldLanes(parent) : [];
+    const held = log.get(entryName('gather', name)) === undefined ? heldLanes(parent) : [];
     const hash = createHash('sha256');
     for (const job of jobs) {
       const address = job.addressWith('');
       // A generated lane is nobody else's.
       if (address.partition === job.ref.address.partition && held.includes(laneHash(address)))
         throw ownLaneError(address);
-      if (job.entry.headers?.[jobHeaders.uniqueMode] === 'debounce' && log.get(`gather:${name}`) === undefined)
+      if (job.entry.headers?.[jobHeaders.uniqueMode] === 'debounce' && log.get(entryName('gather', name)) === undefined)
         throw new DeadLetter(
           'a child cannot be debounced, since a later call would replace it: give it debounce: false',
         );
@@ -156,14 +164,14 @@ export class Gather {
     const id = randomBytes(8).toString('hex');
     const redriven = parent.redriven === true;
     const first: Plan = { id, count: jobs.length, notifying, ms: timeoutMs, js, redriven };
-    const { at, value } = await log.store(`gather:${name}`, first);
+    const { at, value } = await log.store(entryName('gather', name), first);
     const plan = value as Plan;
     const gather = new Gather(log, name, jobs, plan, Date.parse(at));
     for (const ending of caught ?? []) if (ending[1] !== 'succeeded') gather.#endings.set(ending[0], ending);
-    const isDecided = caught !== undefined || log.get(`ended:${name}`) !== undefined;
+    const isDecided = caught !== undefined || log.get(entryName('ended', name)) !== undefined;
     // Release 0.7 did not store that a gather had returned, but a later checkpoint shows it.
     const hasGoneOn = (): boolean =>
-      log.checkpoints().findLast(([key]) => !key.includes(plan.id))?.[0] !== `enqueued:${name}`;
+      log.checkpoints().findLast(([key]) => !key.includes(plan.id))?.[0] !== entryName('enqueued', name);
     const hasEnded = isDecided || (plan.redriven === undefined && gather.#unfinished().length === 0 && hasGoneOn());
     if (plan.count !== jobs.length || (!hasEnded && (plan.js ?? js) !== js)) {
       throw new DeadLetter(`gather ${name} has other jobs than in its first run: compute their arguments in a step`);
@@ -206,14 +214,14 @@ export class Gather {
     const mayRun = [...this.#endings.values()].some(
       ([, outcome]) => outcome === 'timed_out' || (outcome === 'failed' && !returnsOutcomes),
     );
-    if (!mayRun && this.#log.get(`ended:${this.#name}`) === undefined)
+    if (!mayRun && this.#log.get(entryName('ended', this.#name)) === undefined)
       await this.#log.throughOutage(() => deleteWatches(this.#log.client, this.#watches ?? []).catch(unlessRefused));
     const outcomes: ChildOutcome[] = [];
     for (const index of this.#jobs.keys()) outcomes.push(await this.#outcomeOf(index));
     if (returnsOutcomes) return outcomes;
     const failed = outcomes.filter(({ succeeded }) => !succeeded);
     if (failed.length === 0) return outcomes.map(({ result }) => result);
-    await this.#log.store(`unmet:${this.#plan.id}:${this.#round}`, null);
+    await this.#log.store(entryName('unmet', this.#plan.id, this.#round), null);
     const { id, outcome, error } = failed[0];
     const index = outcomes.indexOf(failed[0]);
     const cause = error ? `: ${error.split('\n', 1)[0]}` : '';
@@ -242,7 +250,7 @@ export class Gather {
   #deadLetters: Ending[] = [];
 
   get #enqueuedName(): string {
-    return this.#round === 0 ? `enqueued:${this.#name}` : `renewed:${this.#plan.id}:${this.#round}`;
+    return this.#round === 0 ? entryName('enqueued', this.#name) : entryName('renewed', this.#plan.id, this.#round);
   }
 
   /** Undefined if release 0.7 has enqueued the children. */
@@ -254,7 +262,7 @@ export class Gather {
     const { id } = this.#plan;
     let voids = 0;
     for (;;) {
-      const entry = this.#log.get(`round:${id}:${this.#round + 1}`);
+      const entry = this.#log.get(entryName('round', id, this.#round + 1));
       if (entry === undefined) break;
       const round = entry.value as Round;
       this.#round += 1;
@@ -267,7 +275,7 @@ export class Gather {
     }
     this.#endings.clear();
     for (this.#checkpoints = 0; ; this.#checkpoints += 1) {
-      const entry = this.#log.get(`children:${id}:${this.#checkpoints}`);
+      const entry = this.#log.get(entryName('children', id, this.#checkpoints));
       if (entry === undefined) return;
       for (const ending of entry.value as Ending[])
         if (this.#checkpoints >= voids || ending[1] !== 'timed_out') this.#endings.set(ending[0], ending);
@@ -277,7 +285,7 @@ export class Gather {
   /** Starts the timeout again after a redrive. If the gather had failed, the children that ran out of time get another run. */
   async #repair(parent: Job['message'], timeoutMs: number): Promise<void> {
     const { id, redriven } = this.#plan;
-    const hasFailed = this.#log.get(`unmet:${id}:${this.#round}`) !== undefined;
+    const hasFailed = this.#log.get(entryName('unmet', id, this.#round)) !== undefined;
     if (!hasFailed && (redriven || this.#round > 0 || this.#unfinished().length === 0)) return;
     const late = [...this.#endings.values()].flatMap(([index, outcome]) =>
       hasFailed && outcome === 'timed_out' ? index : [],
@@ -285,7 +293,7 @@ export class Gather {
     const statuses = await this.#statuses(late);
     const renewed = late.filter((_, at) => hasGivenUp(statuses[at].outcome));
     const round: Round = { voids: hasFailed ? this.#checkpoints : 0, renewed, ms: Math.max(this.#plan.ms, timeoutMs) };
-    await this.#log.store(`round:${id}:${this.#round + 1}`, round);
+    await this.#log.store(entryName('round', id, this.#round + 1), round);
     this.#readLog();
     await this.#enqueue(parent, false);
   }
@@ -467,7 +475,7 @@ export class Gather {
         bytes += Buffer.byteLength(JSON.stringify(endings[end])) + 1;
       }
       await sendInParts(endings.slice(start, end), async (part) => {
-        await this.#log.store(`children:${this.#plan.id}:${this.#checkpoints}`, part);
+        await this.#log.store(entryName('children', this.#plan.id, this.#checkpoints), part);
         this.#checkpoints += 1;
       });
     }

@@ -46,6 +46,11 @@ export class JobLog {
     return Date.parse(this.#clock.brokerTime) + performance.now() - this.#clock.localMs;
   }
 
+  /** The time since the job last stored a checkpoint. */
+  get stalledMs(): number {
+    return Math.max(0, this.nowMs - Date.parse(this.checkpoints().at(-1)?.[1].at ?? this.#clock.brokerTime));
+  }
+
   /** If so, another worker may have added entries. After a freeze, this is true before any timer has fired. */
   get mayHaveLostLease(): boolean {
     return this.#job.leaseLeftMs <= 0 && performance.now() >= this.#confirmedUntilMs;

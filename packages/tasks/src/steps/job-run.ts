@@ -8,6 +8,9 @@ export interface JobRun extends RunningIn {
   readonly interruption: object | null;
   /** Null until the handler starts. */
   readonly onSuspend: unknown;
+  readonly repeatsCaughtErrors: boolean;
+  /** Shortly before the run times out, by `performance.now`. */
+  readonly deadlineMs: number;
   readonly isInHooks: boolean;
   readonly hasRunInChild: boolean;
   readonly mayHaveStopped: boolean;

@@ -1,6 +1,6 @@
 /** Sends the output of one run to the job's log, in order, and voids what the run replaces. */
 import { randomBytes } from 'node:crypto';
-import { limits, sendInParts } from '@lanemq/protocol';
+import { entryName, limits, sendInParts, splitEntryName } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
 import type { OutputEntry } from '../tasks/output.ts';
 import type { Stored } from '../values/hints.ts';
@@ -83,9 +83,10 @@ export class OutputWriter {
     await this.flush();
     if (this.#readEarlier().splice(this.#repeated).length > 0) this.#unsent.push({ step: null, keep: this.#repeated });
     for (const [key, { value }] of this.#log.checkpoints())
-      if (key.startsWith('failed:')) this.#startedSteps.add(Object(value).name);
+      if (splitEntryName(key)[0] === 'failed') this.#startedSteps.add(Object(value).name);
     for (const step of this.#steps) {
-      if (step === null || this.#startedSteps.has(step) || this.#log.get(`step:${step}`) !== undefined) continue;
+      if (step === null || this.#startedSteps.has(step) || this.#log.get(entryName('step', step)) !== undefined)
+        continue;
       this.#unsent.push({ step, keep: 0 });
     }
   }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import timers from 'node:timers';
 import type { DeliveryStatus, KvPage, LaneClient, MessageHeaders, MessageName } from '@lanemq/client';
-import { limits } from '@lanemq/protocol';
+import { entryName, limits } from '@lanemq/protocol';
 import type { Job } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
@@ -16,7 +16,7 @@ export const logHeader = 'lanemq-parent-log';
 /** The child's own queue has its watch, so a missing one means that the parent has let it go. */
 export const watchedHeader = 'lanemq-parent-watched';
 /** Begins the name of an event by which a further parent gives a child these headers. */
-export const claimPrefix = 'lanemq:parent:';
+export const claimPrefix = entryName('lanemq:parent');
 export const ancestorsMax = 50;
 
 /** A parent's status is used for this long. */
@@ -40,7 +40,7 @@ export const orphanErrors = {
 export const hasGivenUp = (outcome: string | undefined): boolean =>
   outcome !== undefined && outcome !== 'succeeded' && outcome !== 'failed';
 
-export const noticeName = (kind: 'succeeded' | 'failed', child: string): string => `lanemq:${kind}:${child}`;
+export const noticeName = (kind: 'succeeded' | 'failed', child: string): string => entryName(`lanemq:${kind}`, child);
 
 export const laneHash = ({ queue, partition }: { readonly queue: string; readonly partition: string }): string =>
   createHash('sha256').update(`${queue}\n${partition}`).digest('hex').slice(0, 12);

@@ -31,11 +31,10 @@ export class StepOutput {
   }
 
   async load(log: JobLog): Promise<void> {
-    if (this.#adopted !== undefined) return;
-    this.#held ??= [];
+    this.#held = [];
     await log.load();
-    this.#adopted ??= log.checkpoints().flatMap(([, { value }]) => Object(value).adopted ?? []);
-    const held = this.#held ?? [];
+    this.#adopted = log.checkpoints().flatMap(([, { value }]) => Object(value).adopted ?? []);
+    const held = this.#held;
     this.#held = undefined;
     for (const write of held) write();
   }

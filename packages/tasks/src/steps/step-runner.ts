@@ -1,7 +1,7 @@
-/** The steps and waits of one run, and the decision to suspend it. */
+/** The steps and waits of one run. `#run` has the stages of a call, and `end` those with which the run ends. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { StandardSchema, TracingApi } from '@lanemq/client';
-import { errorTypeOf, limits } from '@lanemq/protocol';
+import { entryName, errorTypeOf } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
 import { storageKey } from '../tasks/current-job.ts';
 import { DeadLetter, EventTimeout, Suspended } from '../tasks/errors.ts';
@@ -10,26 +10,30 @@ import type { Child, GatherOptions, WaitOptions } from '../tasks/steps.ts';
 import { copyOf, type Stored } from '../values/hints.ts';
 import { isValidator, read } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
-import { type Duration, millis, startTimer } from '../values/time.ts';
-import { CaughtErrors } from './caught-errors.ts';
-import { type Call, Endings, setImmediate } from './endings.ts';
+import { type Duration, millis } from '../values/time.ts';
+import { AwaitProbe } from './await-probe.ts';
+import { BlockedWaits, type Suspension } from './blocked-waits.ts';
+import { CaughtErrors, isRetryLater } from './caught-errors.ts';
+import { type Call, Endings, type Failure } from './endings.ts';
 import { Gather, releaseChildren } from './gather.ts';
-import { GraceClock, graceMs } from './grace-clock.ts';
 import { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
+import { siteOf } from './loop-items.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
 import { StepOutput } from './step-output.ts';
-import { restoredError } from './stored-error.ts';
 import { decoded, storable } from './stored-values.ts';
-import { checkEvent, checkSleep, listWaits, type Over, type Wait } from './waits.ts';
-import { Interest, WatchedPromise } from './watched-promise.ts';
+import { watchForStray } from './stray-errors.ts';
+import { checkEvent, checkSleep, type Over, type Wait } from './waits.ts';
+import { WatchedPromise } from './watched-promise.ts';
 
-export interface Suspension {
-  readonly waits: readonly Wait[];
-  readonly waitsFor: readonly object[];
-  readonly delayMs: number;
-  readonly untilEvents: number | undefined;
-}
+export type { Suspension };
+
+/**
+ * - `running`: any call may start.
+ * - `ending`: the handler has returned, thrown or been suspended. Steps in progress finish, with the steps inside them.
+ * - `ended`: no call starts.
+ */
+type State = 'running' | 'ending' | 'ended';
 
 interface StepContext {
   readonly job: JobRun;
@@ -40,7 +44,6 @@ interface StepContext {
 export const current: AsyncLocalStorage<StepContext> = Reflect.get(globalThis, storageKey) ?? new AsyncLocalStorage();
 Reflect.set(globalThis, storageKey, current);
 
-const watchMs = 500;
 const never = (): Promise<never> => new Promise(() => {});
 
 async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unknown>): Promise<unknown> {
@@ -50,7 +53,7 @@ async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unk
   try {
     return await context.with(trace.setSpan(context.active(), span), work);
   } catch (error) {
-    if (error instanceof Suspended || Symbol.for('lanemq.RetryLater') in Object(error)) throw error;
+    if (error instanceof Suspended || isRetryLater(error)) throw error;
     span.setAttributes({ 'error.type': errorTypeOf(error) });
     if (error instanceof Error) span.recordException(error);
     span.setStatus({ code: 2 });
@@ -65,35 +68,32 @@ export class StepRunner {
   suspension: Suspension | null = null;
   /** Added to the error of a failed run. */
   errorNote: string | undefined;
+  readonly warnings: string[] = [];
+  #state: State = 'running';
   readonly #rejected = new Set<string>();
   readonly #app: App;
   readonly #job: JobRun;
   readonly #log: JobLog;
   /** Each name in use, with the steps around its call. */
   readonly #names = new Map<string, readonly string[]>();
-  /** Each with the function that resumes its call. */
-  readonly #waits = new Map<Wait, () => void>();
-  /** Of the waits that have not ended, by name. */
-  readonly #promises = new Map<string, WatchedPromise<unknown>>();
+  readonly #waits: BlockedWaits;
   readonly #gathers = new Map<string, Gather>();
   readonly #endings: Endings;
   readonly #caught: CaughtErrors;
   readonly #stepOutput = new StepOutput(() => this.#writer());
   /** The first misuse of a call, with the steps around it. */
   #misuse: { readonly error: DeadLetter; readonly steps: readonly string[] } | null = null;
-  #allowRetry: (() => Promise<void>) | null = null;
+  /** What the run has failed with, and after how many calls. */
+  #failure: { readonly error: unknown; readonly place: number } | null = null;
+  /** The errors of calls that the handler may never have seen. */
+  readonly #strays: { readonly error: unknown; readonly promise?: WatchedPromise<unknown> }[] = [];
+  #strayWatch: Promise<void> | undefined;
+  #loaded: Promise<void> | undefined;
   readonly #sink: OutputSink | undefined;
   #output: OutputSink | null = null;
+  /** Those in progress, apart from blocked waits. */
   #calls = 0;
-  readonly #clock = new GraceClock();
-  #lastCallMs = 0;
-  /** The error of a step that is still on its way cannot be told from one that the task has caught, so its time is limited. */
-  #cleanupUntilMs = 0;
-  #watch: ReturnType<typeof setTimeout> | undefined;
   #onIdle: (() => void) | null = null;
-  #isCheckScheduled = false;
-  #isEnding = false;
-  #hasEnded = false;
 
   constructor(app: App, job: JobRun, sink?: OutputSink) {
     this.#sink = sink;
@@ -101,27 +101,38 @@ export class StepRunner {
     this.#job = job;
     this.#log = new JobLog(app.client, job);
     this.#endings = new Endings(this.#log);
-    this.#caught = new CaughtErrors(this.#log, this.#endings);
+    this.#caught = new CaughtErrors(this.#log, this.#endings, job.repeatsCaughtErrors);
+    this.#waits = new BlockedWaits(this.#log, this.#endings, {
+      deadlineMs: job.deadlineMs,
+      isIdle: () => this.#state === 'running' && this.#calls === 0,
+      suspend: (suspension, name) => {
+        this.#state = 'ending';
+        this.suspension = suspension;
+        job.suspend(new Suspended(suspension.delayMs, `the job waits for ${name}`));
+      },
+    });
   }
 
   step(name: string, work: () => unknown, options: { readonly schema?: StandardSchema } = {}): Promise<unknown> {
     const steps = [name, ...this.#steps()];
+    const site = siteOf(work, this.step);
     return this.#call(name, false, async (call) => {
-      if (call.failure) throw restoredError(call.failure.error);
+      this.#caught.addWork(call, site);
+      if (call.failure) throw this.#restored(call.failure);
       this.#checked(() => checkOptions('step()', options, ['schema']));
       if (typeof work !== 'function') throw this.#misused(`step ${name} needs a function, not its result`);
       const { schema } = options;
       const { tracing } = this.#app.options;
-      if (this.#log.get(`step:${name}`) === undefined) {
+      if (this.#log.get(entryName('step', name)) === undefined) {
         this.#endings.reopen(call);
         await this.#caught.store(!call.isInStep);
-        if (this.#log.get(`rejected:${name}`) !== undefined) await this.#recover(call, schema);
+        if (this.#log.get(entryName('rejected', name)) !== undefined) await this.#recover(call, schema);
       }
-      if (this.#log.get(`step:${name}`) === undefined) {
+      if (this.#log.get(entryName('step', name)) === undefined) {
         const run = (): Promise<void> => this.#runStep(call, steps, work, schema);
         await (tracing ? inSpan(tracing, name, run) : run());
       }
-      return decoded(`step ${name}`, read(Object(this.#log.get(`step:${name}`)?.value), schema, name));
+      return decoded(`step ${name}`, read(Object(this.#log.get(entryName('step', name))?.value), schema, name));
     });
   }
 
@@ -138,7 +149,7 @@ export class StepRunner {
   ): Promise<unknown> {
     const time = (): object => ({ ms: this.#millis('the timeout of waitFor()', options?.timeout) });
     return this.#call(name, true, (call) => {
-      if (!call.isStored && this.#log.get(`wait:${name}`) === undefined) time();
+      if (!call.isStored && this.#log.get(entryName('wait', name)) === undefined) time();
       this.#checked(() => checkOptions('waitFor()', options, ['timeout', 'schema', 'signal']));
       return this.#wait(call, options, () => checkEvent(this.#log, name, time, options.schema));
     });
@@ -153,13 +164,14 @@ export class StepRunner {
     // It is awaited only after the log has been read.
     prepared.catch(() => {});
     return this.#call(name, true, async (call) => {
+      this.#caught.addWork(call);
       this.#checked(() => checkOptions('gather()', options, ['timeout', 'returnOutcomes', 'signal']));
-      const stored = Object(this.#log.get(`gather:${name}`)?.value);
+      const stored = Object(this.#log.get(entryName('gather', name))?.value);
       const timeoutMs = this.#millis('the timeout of gather()', options.timeout ?? '30d', stored.ms);
       const jobs = await prepared;
       if (!jobs.every((job) => job?.addressWith)) throw this.#misused(`gather ${name} needs jobs from task.prepare()`);
       return await this.#wait(call, options, async () => {
-        if (this.#log.get(`gather:${name}`) === undefined) await this.#caught.store(true);
+        if (this.#log.get(entryName('gather', name)) === undefined) await this.#caught.store(true);
         const failed = call.failure?.error.children;
         const gather = await Gather.start(this.#log, this.#job.message, name, jobs, timeoutMs, failed);
         this.#gathers.set(name, gather);
@@ -171,7 +183,7 @@ export class StepRunner {
   }
 
   write(chunk: unknown): void {
-    if ((this.#hasEnded && !this.#job.isInHooks) || this.suspension !== null) return;
+    if ((this.#state === 'ended' && !this.#job.isInHooks) || this.suspension !== null) return;
     // A step that has failed may have left work behind.
     const steps = this.#steps();
     if (steps.length > 0 && this.#names.get(steps[0]) !== steps) return;
@@ -181,12 +193,7 @@ export class StepRunner {
   /** To be called before `end` if the handler has thrown. */
   noteFailure(error: unknown): void {
     if (this.suspension !== null || this.#job.interruption !== null || this.#misuse !== null) return;
-    const { callsOutsideSteps } = this.#endings;
-    this.#allowRetry = async () => {
-      const verdict = await this.#caught.allowRetry(error, callsOutsideSteps, this.#job.message.deliveryAttempt);
-      if (verdict instanceof DeadLetter) this.#misuse ??= { error: verdict, steps: [] };
-      else this.errorNote = verdict;
-    };
+    this.#failure = { error, place: this.#endings.callsOutsideSteps };
   }
 
   /** Catching the error must not hide that a call was skipped. */
@@ -194,20 +201,53 @@ export class StepRunner {
     if (this.#misuse !== null) throw this.#misuse.error;
   }
 
-  /** Waits for the calls in progress, and stores the output. No call starts from now on. */
-  async end(hasSucceeded: boolean): Promise<void> {
-    this.#isEnding = true;
+  /** Hooks may write output later, so it is called again after them. */
+  async end(hasReturned: boolean): Promise<void> {
+    await this.#finishCalls();
+    const stray = hasReturned ? this.#strays.find(({ promise }) => !promise?.isTouched) : undefined;
+    if (stray !== undefined) this.noteFailure(stray.error);
+    if (this.suspension !== null) await this.#caught.store();
+    else if (hasReturned && stray === undefined) await this.#storeSuccess();
+    else await this.#prepareRetry();
+    await this.#output?.flush();
+    if (stray === undefined) return;
+    this.errorNote = `The task did not await the call that threw this error. ${this.errorNote ?? ''}`.trim();
+    throw stray.error;
+  }
+
+  async #finishCalls(): Promise<void> {
+    if (this.#state === 'running') this.#state = 'ending';
     this.#endings.stopExpecting();
     if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
-    const allowRetry = this.#hasEnded ? null : this.#allowRetry;
-    this.#hasEnded = true;
-    clearTimeout(this.#watch);
-    await (this.suspension === null ? allowRetry?.() : this.#caught.store());
-    if (hasSucceeded && this.#job.message.hasLog) await this.#writer().finish();
+    this.#state = 'ended';
+    this.#waits.close();
+    await this.#strayWatch;
+  }
+
+  async #storeSuccess(): Promise<void> {
+    if (this.#job.message.hasLog) await this.#writer().finish();
     await this.#output?.flush();
-    if (hasSucceeded && this.suspension === null && this.#misuse === null && !this.#job.mayHaveStopped)
+    if (this.#misuse === null && !this.#job.mayHaveStopped) {
       await releaseChildren(this.#log, this.#job.message, this.#gathers.values());
-    if (hasSucceeded) this.#log.forget();
+      await Promise.allSettled(
+        [...this.#waits.calls].map(([name, { promise }]) => promise.isTouched || this.#warn(name)),
+      );
+    }
+    this.#log.forget();
+  }
+
+  #warn(name: string): Promise<unknown> {
+    this.warnings.push(`${name} was never awaited, so the job did not wait for it`);
+    return this.#log.store(entryName('unused', name), null);
+  }
+
+  async #prepareRetry(): Promise<void> {
+    if (this.#failure === null) return;
+    const { error, place } = this.#failure;
+    this.#failure = null;
+    const verdict = await this.#caught.allowRetry(error, place, this.#job.message.deliveryAttempt);
+    if (verdict instanceof DeadLetter) this.#misuse ??= { error: verdict, steps: [] };
+    else this.errorNote = verdict;
   }
 
   get isInStep(): boolean {
@@ -231,6 +271,10 @@ export class StepRunner {
     return error;
   }
 
+  #restored(failure: Failure): unknown {
+    return this.#caught.restore(failure, (message) => this.#misused(message));
+  }
+
   #checked<T>(check: () => T): T {
     try {
       return check();
@@ -250,21 +294,51 @@ export class StepRunner {
   }
 
   #call(name: string, isWait: boolean, work: (call: Call) => Promise<unknown>): Promise<unknown> {
-    const result = new WatchedPromise(this.#run(name, isWait, work), () => this.#scheduleCheck());
-    if (isWait && !this.#promises.has(name)) this.#promises.set(name, result);
-    // A wait may be awaited long after its call, and a late call never. An unhandled rejection would end the worker.
-    if (isWait || this.#isEnding) result.catch(() => {});
-    return result;
+    const running = this.#run(name, isWait, work, (error) => this.#strays.push({ error, promise }));
+    const probe = isWait ? new AwaitProbe(running) : undefined;
+    const promise: WatchedPromise<unknown> = new WatchedPromise(
+      probe?.result ?? running,
+      () => this.#waits.scheduleCheck(),
+      true,
+    );
+    if (probe !== undefined && !this.#waits.calls.has(name)) this.#waits.calls.set(name, { promise, probe });
+    return promise;
   }
 
-  async #run(name: string, isWait: boolean, work: (call: Call) => Promise<unknown>): Promise<unknown> {
-    const outer = this.#steps();
-    // A step that is still running needs its inner steps to finish.
-    if (this.#hasEnded || (this.#isEnding && outer.length === 0)) {
-      if (this.suspension !== null && current.getStore()?.job === this.#job) return await never();
-      // The caller may hold a lock that other jobs need, so the call has to settle.
-      throw new DeadLetter(`${name} cannot start after the handler has ended`);
+  /** A call is admitted, reads the log, works or replays, and then waits for its turn to end. */
+  async #run(
+    name: string,
+    isWait: boolean,
+    work: (call: Call) => Promise<unknown>,
+    onStepError: (error: unknown) => void,
+  ): Promise<unknown> {
+    if (this.suspension !== null && current.getStore()?.job === this.#job) return await never();
+    let call: Call | undefined;
+    try {
+      call = this.#admit(name, isWait);
+      this.#loaded ??= this.#load();
+      await this.#loaded;
+      const [outcome] = await Promise.allSettled([Promise.resolve(call).then(work)]);
+      await this.#endings.turn(call);
+      if (outcome.status === 'fulfilled') return outcome.value;
+      this.#noteError(call, isWait, outcome.reason);
+      throw outcome.reason;
+    } catch (error) {
+      if (call !== undefined && !isWait) onStepError(error);
+      this.#strayWatch = watchForStray(error, () => {
+        if (!call?.signal?.aborted) this.#strays.push({ error });
+      });
+      throw error;
+    } finally {
+      if (call !== undefined) this.#release(call);
     }
+  }
+
+  #admit(name: string, isWait: boolean): Call {
+    const outer = this.#steps();
+    // The caller may hold a lock that other jobs need, so the call has to settle.
+    if (this.#state === 'ended' || (this.#state === 'ending' && outer.length === 0))
+      throw new DeadLetter(`${name} cannot start after the handler has ended`);
     this.throwIfMisused();
     this.#checked(() => checkName(name));
     if (isWait && outer.length > 0) throw this.#misused(`${name} cannot wait inside the step ${outer[0]}`);
@@ -275,20 +349,20 @@ export class StepRunner {
     const call = this.#endings.begin(name, outer.length > 0);
     if (!call.isInStep) this.#stepOutput.noteTurn();
     this.#calls += 1;
-    try {
-      await this.#stepOutput.load(this.#log);
-      await this.#endings.load();
-      const [outcome] = await Promise.allSettled([Promise.resolve(call).then(work)]);
-      await this.#endings.turn(call);
-      if (outcome.status === 'fulfilled') return outcome.value;
-      this.#noteError(call, isWait, outcome.reason);
-      throw outcome.reason;
-    } finally {
-      if (!call.isInStep) this.#stepOutput.noteTurn();
-      this.#promises.delete(name);
-      this.#endings.leave(call);
-      this.#leave();
-    }
+    return call;
+  }
+
+  async #load(): Promise<void> {
+    await this.#stepOutput.load(this.#log);
+    await this.#caught.load();
+    this.#endings.index();
+  }
+
+  #release(call: Call): void {
+    if (!call.isInStep) this.#stepOutput.noteTurn();
+    this.#endings.leave(call);
+    this.#waits.noteProgress();
+    this.#leave();
   }
 
   #noteError(call: Call, isWait: boolean, error: unknown): void {
@@ -296,15 +370,13 @@ export class StepRunner {
     // A step that runs again starts afresh, so it does not get the errors of its inner steps again.
     if (call.isInStep || this.#job.interruption !== null || this.#misuse !== null) return;
     this.#caught.add(call, error);
-    if (!isWait && !call.isStored && (this.#calls > 1 || this.#waits.size > 0))
-      this.#cleanupUntilMs = this.#clock.now() + graceMs;
+    if (!isWait && !call.isStored && (this.#calls > 1 || this.#waits.size > 0)) this.#waits.allowCleanup();
   }
 
   #leave(): void {
     this.#calls -= 1;
-    this.#lastCallMs = this.#clock.now();
     if (this.#calls === 0) this.#onIdle?.();
-    this.#scheduleCheck();
+    this.#waits.scheduleCheck();
   }
 
   async #wait(call: Call, options: WaitOptions, check: () => Promise<Wait | Over>): Promise<unknown> {
@@ -312,7 +384,7 @@ export class StepRunner {
     call.signal = signal;
     if (call.failure && !call.failure.error.children) {
       await this.#endings.turn(call);
-      throw signal?.aborted ? signal.reason : restoredError(call.failure.error);
+      throw signal?.aborted ? signal.reason : this.#restored(call.failure);
     }
     for (;;) {
       this.#job.throwIfInterrupted();
@@ -338,7 +410,7 @@ export class StepRunner {
   }
 
   async #storeEnding(call: Call, kind: 'step' | 'ended', value: object): Promise<void> {
-    await this.#log.store(`${kind}:${call.name}`, { ...value, ...this.#endings.number(call) });
+    await this.#log.store(entryName(kind, call.name), { ...value, ...this.#endings.number(call) });
     call.isStored = true;
   }
 
@@ -348,7 +420,7 @@ export class StepRunner {
       await decoded(`step ${name}`, read(copyOf(checkpoint), schema, name));
     } catch (error) {
       this.#rejected.add(name);
-      await this.#log.store(`rejected:${name}`, checkpoint);
+      await this.#log.store(entryName('rejected', name), checkpoint);
       throw error;
     }
   }
@@ -357,7 +429,7 @@ export class StepRunner {
   async #recover(call: Call, schema: StandardSchema | undefined): Promise<void> {
     const { name } = call;
     if (this.#rejected.has(name)) return;
-    const checkpoint = Object(this.#log.get(`rejected:${name}`)?.value);
+    const checkpoint = Object(this.#log.get(entryName('rejected', name))?.value);
     const [{ status }] = await Promise.allSettled([read(copyOf(checkpoint), schema, name)]);
     if (status === 'fulfilled') await this.#storeEnding(call, 'step', checkpoint);
     else this.#rejected.add(name);
@@ -378,6 +450,7 @@ export class StepRunner {
     const startMs = performance.now();
     try {
       const returned = await current.run({ job: this.#job, steps }, work);
+      call.hasReturned = true;
       this.#stepOutput.stop(name);
       if (this.#misuse?.steps.includes(name)) this.throwIfMisused();
       if (this.#job.mayHaveStopped) this.#job.throwIfInterrupted();
@@ -396,68 +469,12 @@ export class StepRunner {
   /** Resolves only if the wait may have ended in this run. */
   #block(wait: Wait, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
-      const resume = (): void => {
-        signal?.removeEventListener('abort', resume);
-        if ((this.#isEnding && this.#calls === 0) || !this.#waits.delete(wait)) return;
+      this.#waits.add(wait, signal, () => {
+        if (this.#state !== 'running' && this.#calls === 0) return;
         this.#calls += 1;
         resolve();
-      };
-      signal?.addEventListener('abort', resume);
-      this.#waits.set(wait, resume);
+      });
       this.#leave();
     });
-  }
-
-  /** The code after a call gets its turn first, and may start another. */
-  #scheduleCheck(): void {
-    if (this.#waits.size === 0 || this.#isCheckScheduled) return;
-    this.#isCheckScheduled = true;
-    setImmediate(() => {
-      this.#isCheckScheduled = false;
-      if (this.#hasEnded || this.#waits.size === 0) return;
-      if (this.#mustSuspend()) this.#suspend();
-      else this.#watch ??= startTimer(() => void this.#resumeWaits(), Math.min(watchMs, this.#delayMs()));
-    });
-  }
-
-  /** Resumes the waits that end while the job is running, since it may need one of them to finish. */
-  async #resumeWaits(): Promise<void> {
-    if ([...this.#waits.keys()].some(({ kind }) => kind !== 'sleep')) await this.#log.refresh().catch(() => {});
-    for (const [wait, resume] of this.#waits) {
-      const isOver = this.#log.nowMs >= wait.endMs || this.#log.events >= (wait.untilEvents ?? Infinity);
-      if (isOver || this.#job.interruption !== null) resume();
-    }
-    this.#watch = undefined;
-    this.#scheduleCheck();
-  }
-
-  #interestIn({ name }: Wait): number {
-    return this.#promises.get(name)?.interest ?? Interest.awaited;
-  }
-
-  #mustSuspend(): boolean {
-    const nowMs = this.#clock.now();
-    if (this.#calls > 0 || this.#isEnding || nowMs < this.#cleanupUntilMs) return false;
-    const least = nowMs < this.#lastCallMs + graceMs ? Interest.awaited : Interest.unclear;
-    return [...this.#waits.keys()].some((wait) => this.#interestIn(wait) >= least) && !this.#endings.expectsCall();
-  }
-
-  /** Until the first wait ends. */
-  #delayMs(): number {
-    const endMs = [...this.#waits.keys()].reduce(
-      (first, wait) => Math.min(first, wait.endMs),
-      Number.POSITIVE_INFINITY,
-    );
-    return Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(endMs - this.#log.nowMs)));
-  }
-
-  #suspend(): void {
-    const waits = [...this.#waits.keys()];
-    const awaited = waits.filter((wait) => this.#interestIn(wait) > Interest.none);
-    const delayMs = this.#delayMs();
-    const [untilEvents] = waits.flatMap((wait) => wait.untilEvents ?? []).sort((a, b) => a - b);
-    this.#isEnding = true;
-    this.suspension = { waits, waitsFor: listWaits(this.#log, awaited), delayMs, untilEvents };
-    this.#job.suspend(new Suspended(delayMs, `the job waits for ${awaited[0].name}`));
   }
 }

@@ -19,16 +19,43 @@ const textMax = 16_000;
 const fieldsLengthMax = 48_000;
 const childErrorsLengthMax = 100_000;
 /** The errors of HTTP clients hold their requests, with the credentials. */
+const requestField = /^(req|request|config|options)$/;
+const requestLineField = /^(method|url|baseURL|host|path|timeout)$/;
+const urlCredentials = /(?<=\/\/)[^/]*@|\?.*/g;
 const skippedField =
   /^(_(?!tag$)|(req|request(?!ed|_?id)\w*|config|options|socket|stack|auth(orization)?|(set-)?cookies?)$)/i;
 const secretField = /(authorization|password|secret|(api|secret|access|private)[-_]?key)$/i;
 const tokenField = /(^|access|auth|api|refresh|session|security)[-_]?token$/i;
-/** In a copied object, names the classes that it stands for. */
-const typesField = '_types';
-const marksField = '_marks';
-const typesKey = Symbol.for('lanemq.errorTypes');
+/** Like a getter, such a method without parameters is called once, and its response is stored. */
+const predicate = /^(is|has|can|should)[A-Z]/;
+/** Loggers call these if they exist. */
+const optionalMethod = /^(_|(constructor|toJSON|toString|valueOf|inspect|then)$)/;
 
-function typesOf(value: unknown): string[] {
+/** What a copied object has beside its fields. */
+export interface Copied {
+  /** The classes that it stands for. */
+  readonly _types?: readonly string[];
+  readonly _marks?: readonly string[];
+  /** The properties that the original had, and the copy lacks. */
+  _omitted?: string[];
+  /** Each with the length of `typesOf` its class, or null if it has none, and the response of a predicate. */
+  _methods?: [name: string, depth: number | null, response?: boolean][];
+}
+
+/** True while the SDK itself reads every property of a value. What the copy of an error lacks is then no fault. */
+export let isCopying = false;
+
+export function copying<T>(copy: () => T): T {
+  const before = isCopying;
+  isCopying = true;
+  try {
+    return copy();
+  } finally {
+    isCopying = before;
+  }
+}
+
+export function typesOf(value: unknown): string[] {
   const types: string[] = [];
   for (let each = Object(value); each !== null; each = Object.getPrototypeOf(each))
     if (Object.hasOwn(each, 'constructor')) types.push(String(each.constructor?.name));
@@ -49,7 +76,10 @@ const isPublicEntry = ([key, value]: readonly unknown[]): boolean =>
   typeof key !== 'string' || !(skippedField.test(key) || isSecret(key, value));
 
 /** The values that JSON would lose, by class: how to turn each into fields, and back. */
-const conversions = new Map<string, readonly [(value: never) => object, (fields: Record<string, string>) => unknown]>([
+export const conversions = new Map<
+  string,
+  readonly [(value: never) => object, (fields: Record<string, string>) => unknown]
+>([
   ['Date', [(date: Date) => ({ ms: String(date.getTime()) }), ({ ms }) => new Date(Number(ms))]],
   ['BigInt', [(number: bigint) => ({ text: String(number) }), ({ text }) => text && BigInt(text)]],
   ['Set', [(set: Set<unknown>) => ({ ...[...set] }), (fields) => new Set(Object.values(fields))]],
@@ -67,27 +97,50 @@ const conversions = new Map<string, readonly [(value: never) => object, (fields:
 const conversionOf = (value: unknown) =>
   [...conversions].find(([name]) => Object(value) instanceof Reflect.get(globalThis, name));
 
-function restoredValue(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(restoredValue);
-  const { [typesField]: types, [marksField]: marks, ...fields } = Object(value);
-  if (types?.includes('Error')) return restoredError({ types, marks, fields });
-  for (const key of Object.keys(fields)) fields[key] = restoredValue(fields[key]);
-  return conversions.get(types?.[0])?.[1](fields) ?? fields;
-}
-
 /** The output of a program often has the reason at its end. */
 const shortened = (text: string, max: number): string =>
   text.length <= max ? text : `${text.slice(0, max / 2)}...${text.slice(-max / 2)}`;
 
-function keysOf(value: object): string[] {
+function keysOf(value: object, isRequest: boolean): string[] {
   // These are often getters, or not enumerable.
   const keys = ['name', 'message', 'code', 'status', 'cause', 'errors', 'issues', ...Object.keys(value)];
   if (typesOf(value).includes('Response')) keys.push('ok', 'statusText', 'headers');
+  if (isRequest) keys.push('method', 'url');
   for (let each = value; each instanceof Error; each = Object.getPrototypeOf(each)) {
     for (const [key, { get }] of Object.entries(Object.getOwnPropertyDescriptors(each))) if (get) keys.push(key);
   }
-  return [...new Set(keys)].filter((key) => key in value && !skippedField.test(key)).slice(0, keysMax);
+  const isWanted = (key: string): boolean =>
+    isRequest ? requestLineField.test(key) : requestField.test(key) || !skippedField.test(key);
+  return [...new Set(keys)].filter((key) => key in value && isWanted(key)).slice(0, keysMax);
+}
+
+function responseOf(owner: object, name: string, method: () => unknown): [boolean?] {
+  try {
+    const response = owner instanceof Error && predicate.test(name) && method.length === 0 ? method.call(owner) : null;
+    if (response instanceof Promise) response.catch(() => {});
+    return typeof response === 'boolean' ? [response] : [];
+  } catch {
+    return [];
+  }
+}
+
+/** Lists what the copy lacks, so that code which needs it fails, and does not take it for absent. Returns their length. */
+function listOmissions(original: object, copy: Copied): number {
+  const seen = new Set([...Object.keys(copy), 'stack']);
+  const [omitted, methods]: [string[], Copied['_methods']] = [[], []];
+  for (let owner = original; owner === original || Object.getPrototypeOf(owner ?? Object.prototype); ) {
+    const depth = owner === original ? null : typesOf(owner).length;
+    for (const [key, { value, get }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+      if (seen.has(key) || seen.add(key).size > keysMax) continue;
+      if (typeof value === 'function') {
+        if (!optionalMethod.test(key)) methods.push([key, depth, ...responseOf(original, key, value)]);
+      } else if (value != null || get !== undefined) omitted.push(key);
+    }
+    owner = Object.getPrototypeOf(owner);
+  }
+  if (omitted.length > 0) copy._omitted = omitted;
+  if (methods.length > 0) copy._methods = methods;
+  return String([omitted, methods]).length;
 }
 
 const isSecret = (key: string, value: unknown): boolean =>
@@ -101,15 +154,18 @@ const isCopied = (value: object, depth: number): boolean =>
 function fieldsOf(thrown: unknown): unknown {
   const root: { value?: unknown } = {};
   const todo: [target: object, key: string, value: unknown, depth: number][] = [[root, 'value', thrown, 0]];
+  const copies: [original: object, copy: object][] = [];
   let length = 0;
   for (const [target, key, original, depth] of todo) {
     const [type, [toFields]] = conversionOf(original) ?? [null, []];
     const value = toFields ? toFields(original as never) : original;
     const isObject = typeof value === 'object' && value !== null;
     if (isObject ? !isCopied(value, depth) : /^(function|symbol)$/.test(typeof value)) continue;
+    const isRequest = requestField.test(key);
     if (isSecret(key, original)) continue;
+    if (isRequest && value != null && !(isObject && ('url' in value || 'method' in value))) continue;
     const types = type ? [type] : depth > 0 && value instanceof Error && typesOf(value);
-    const empty = Array.isArray(value) ? [] : { ...(types && { [typesField]: types, [marksField]: marksOf(value) }) };
+    const empty = Array.isArray(value) ? [] : { ...(types && { _types: types, _marks: marksOf(value) }) };
     // A long text leaves space for the fields after it.
     const textLengthMax = Math.min(textMax, Math.max(100, (fieldsLengthMax - length) / 2));
     const copy = isObject ? empty : typeof value === 'string' ? shortened(value, textLengthMax) : value;
@@ -117,20 +173,24 @@ function fieldsOf(thrown: unknown): unknown {
     if (length > fieldsLengthMax) break;
     Reflect.set(target, key, copy);
     if (!isObject) continue;
+    if (type === null && !Array.isArray(value)) copies.push([value, empty]);
     // Zod's classes have their own `instanceof`, which reads this.
     if (value instanceof Error && '_zod' in value)
       todo.push([empty, '_zod', { traits: Object(value._zod).traits }, depth]);
-    for (const each of keysOf(value)) {
+    for (const each of keysOf(value, isRequest)) {
       try {
         const field = Reflect.get(value, each);
         // A getter may have started it, and an unhandled rejection would end the worker.
         if (field instanceof Promise) field.catch(() => {});
+        else if (isRequest && field && typeof field !== 'number')
+          todo.push([empty, each, String(field).replace(urlCredentials, ''), depth + 1]);
         else todo.push([empty, each, field, depth + 1]);
       } catch {
         // A getter has thrown.
       }
     }
   }
+  for (const [original, copy] of copies) if (length < 2 * fieldsLengthMax) length += listOmissions(original, copy);
   return root.value;
 }
 
@@ -141,28 +201,5 @@ export function storedError(error: unknown): StoredError {
     return { children: failed.map(([index, child]) => [index, child.outcome, String(child.error).slice(0, length)]) };
   }
   const types = typesOf(error);
-  return { ...(types.includes('Error') && { types, marks: marksOf(error) }), fields: fieldsOf(error) };
-}
-
-/**
- * JavaScript cannot find a class by its name, but `instanceof` names it, and every error class inherits this method.
- * It changes the result only for restored errors, which get their class at that moment.
- */
-function hasInstance(this: ErrorConstructor, value: unknown): boolean {
-  if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
-  const types = Object.getOwnPropertyDescriptor(Object(value), typesKey)?.value;
-  return types?.includes(this.name) === true && Reflect.setPrototypeOf(value as object, this.prototype);
-}
-
-export function restoredError({ types, marks = [], fields }: StoredError): unknown {
-  if (types === undefined) return restoredValue(fields);
-  const error = Object.assign(new Error(Object(fields).message), restoredValue(fields));
-  for (const mark of marks) Reflect.set(error, Symbol.for(mark), true);
-  const builtIn = Reflect.get(globalThis, types[0])?.prototype;
-  if (builtIn === Error.prototype || builtIn instanceof Error) return Object.setPrototypeOf(error, builtIn);
-  if (!Object.hasOwn(Error, Symbol.hasInstance))
-    Reflect.defineProperty(Error, Symbol.hasInstance, { value: hasInstance, configurable: true, writable: true });
-  // For `error.constructor.name`, until `instanceof` supplies the class.
-  Object.setPrototypeOf(error, Object.defineProperty(class extends Error {}, 'name', { value: types[0] }).prototype);
-  return Object.defineProperty(error, typesKey, { value: types });
+  return { ...(types.includes('Error') && { types, marks: marksOf(error) }), fields: copying(() => fieldsOf(error)) };
 }

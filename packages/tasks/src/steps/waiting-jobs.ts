@@ -1,5 +1,7 @@
 /** Lets `drain` end the waits of suspended jobs, in the order in which they would end. */
+
 import type { LaneClient } from '@lanemq/client';
+import { entryName } from '@lanemq/protocol';
 import { defaultGroup } from '../tasks/job-format.ts';
 import type { Job } from '../tasks/task.ts';
 import type { Wait } from './waits.ts';
@@ -15,6 +17,8 @@ interface WaitingJob {
 }
 
 export class WaitingJobs {
+  /** About unused waits, since `drain` last took them. */
+  readonly warnings: string[] = [];
   /** By message ID. */
   readonly #jobs = new Map<string, WaitingJob>();
   /** A parent's own run does not clear this, because the ack of its child may not have arrived yet. */
@@ -33,7 +37,7 @@ export class WaitingJobs {
   async beforeRun(client: LaneClient, message: Job['message']): Promise<void> {
     const names = this.#jobs.get(message.id)?.skipped ?? [];
     this.#jobs.delete(message.id);
-    await Promise.all(names.map((name) => client.jobs.append(message, { name: `skipped:${name}` })));
+    await Promise.all(names.map((name) => client.jobs.append(message, { name: entryName('skipped', name) })));
   }
 
   /** Wakes the parents that may have news, or else the jobs whose waits of these kinds end first. False if there are none. */

@@ -1,6 +1,6 @@
 /** Finds out whether a sleep or a wait for an event is over. A duration is read only in the run that stores it. */
 import type { StandardSchema } from '@lanemq/client';
-import { reopenedEventName } from '@lanemq/protocol';
+import { entryName, reopenedEventName } from '@lanemq/protocol';
 import { EventTimeout } from '../tasks/errors.ts';
 import { unmarked } from '../values/hints.ts';
 import { read } from '../values/json.ts';
@@ -26,7 +26,7 @@ const listedMax = 10;
 const listBytesMax = 4000;
 
 const isOver = (log: JobLog, name: string, endMs: number): boolean =>
-  log.nowMs >= endMs || (log.get(`ended:${name}`) ?? log.get(`skipped:${name}`)) !== undefined;
+  log.nowMs >= endMs || (log.get(entryName('ended', name)) ?? log.get(entryName('skipped', name))) !== undefined;
 
 async function endOf(log: JobLog, key: string, time: () => object): Promise<number> {
   const { at, value } = log.get(key) ?? (await log.store(key, time()));
@@ -34,7 +34,7 @@ async function endOf(log: JobLog, key: string, time: () => object): Promise<numb
 }
 
 export async function checkSleep(log: JobLog, name: string, time: () => object): Promise<Wait | Over> {
-  const endMs = await endOf(log, `sleep:${name}`, time);
+  const endMs = await endOf(log, entryName('sleep', name), time);
   return isOver(log, name, endMs) ? { endedMs: endMs, value: () => undefined } : { kind: 'sleep', name, endMs };
 }
 
@@ -48,7 +48,7 @@ export async function checkEvent(
   const untilEvents = log.events + 1;
   let event = log.get(name, 'event');
   if (!event?.outside) {
-    const endMs = await endOf(log, `wait:${name}`, time);
+    const endMs = await endOf(log, entryName('wait', name), time);
     if (event === undefined && !isOver(log, name, endMs)) return { kind: 'event', name, endMs, untilEvents };
     // The timeout takes the event's name, so the broker decides which of them came first.
     event = await log.store(name, null, 'event');
@@ -71,7 +71,7 @@ async function eventValue(
   let next = log.get(reopened, 'event');
   if (!next?.outside) {
     const value = await decoded(`the event ${name}`, read(unmarked(sent), schema, name)).catch(async (error) => {
-      if (log.get(`ended:${name}`) === undefined) await log.store(reopened, null);
+      if (log.get(entryName('ended', name)) === undefined) await log.store(reopened, null);
       throw error;
     });
     // A corrected schema accepts it, so the name is closed again.
@@ -85,7 +85,7 @@ async function eventValue(
 export function listWaits(log: JobLog, waits: readonly Wait[]): object[] {
   const listed = waits.slice(0, listedMax).map(({ kind, name, endMs }) => {
     // A gather wakes before its timeout, to look at its children.
-    const plan = kind === 'children' ? log.get(`gather:${name}`) : undefined;
+    const plan = kind === 'children' ? log.get(entryName('gather', name)) : undefined;
     const until = new Date(plan ? Date.parse(plan.at) + Object(plan.value).ms : endMs).toJSON();
     return { kind, name, ...(until && { until }) };
   });

@@ -12,18 +12,12 @@ const isBuiltIn = (callback: unknown): callback is object =>
 /** `Promise.race`, `any` and `all` give one function to all their members. Once it is called, the others have lost. */
 const called = new WeakSet<object>();
 
-function noting<Value, Result>(callback: Callback<Value, Result>): Callback<Value, Result> {
-  if (!isBuiltIn(callback)) return callback;
-  return (value) => {
-    called.add(callback);
-    return callback(value);
-  };
-}
-
 export class WatchedPromise<T> extends Promise<T> {
   readonly #onUse: () => void;
   readonly #followers: { readonly callbacks: readonly unknown[]; readonly next: WatchedPromise<unknown> }[] = [];
   #awaits = 0;
+  /** Once it has settled: which of a follower's two callbacks is called. */
+  #outcome: 0 | 1 | undefined;
 
   static {
     // `await` and `Promise.race` read this. Unless it is `Promise`, they hide behind a promise of their own.
@@ -38,9 +32,24 @@ export class WatchedPromise<T> extends Promise<T> {
     });
   }
 
-  constructor(source: Promise<T>, onUse: () => void) {
-    super((resolve, reject) => void source.then(resolve, reject));
+  /** With `isHandled`, a rejection that nothing awaits does not end the process. */
+  constructor(source: Promise<T>, onUse: () => void, isHandled = false) {
+    const onValue = (value: T): T => {
+      this.#settle(0);
+      return value;
+    };
+    const onError = (error: unknown): never => {
+      this.#settle(1);
+      // Not earlier, since `AwaitProbe` cannot see past a promise that has two callbacks.
+      if (isHandled) void this.#plainThen(undefined, () => {});
+      throw error;
+    };
+    super((resolve, reject) => void source.then(onValue, onError).then(resolve, reject));
     this.#onUse = onUse;
+  }
+
+  get isTouched(): boolean {
+    return this.#awaits > 0 || this.#followers.length > 0;
   }
 
   get interest(): number {
@@ -55,11 +64,33 @@ export class WatchedPromise<T> extends Promise<T> {
 
   // biome-ignore lint/suspicious/noThenProperty: It is a promise.
   override then<A = T, B = never>(onValue?: Callback<T, A>, onError?: Callback<unknown, B>): Promise<A | B> {
-    // Neither a combinator's read of the constructor, nor that of `then` itself, is an `await`.
-    const awaits = Math.max(0, this.#awaits - Number(isBuiltIn(onValue)));
-    const next = new WatchedPromise(super.then(noting(onValue), noting(onError)), this.#onUse);
-    this.#awaits = awaits;
+    // A combinator's read of the constructor is no `await`.
+    this.#awaits = Math.max(0, this.#awaits - Number(isBuiltIn(onValue)));
+    const next = new WatchedPromise(this.#plainThen(onValue, onError), this.#onUse);
     this.#followers.push({ callbacks: [onValue, onError], next });
+    if (this.#outcome !== undefined) this.#settle(this.#outcome);
     return next;
+  }
+
+  /** The inherited method passes built-in functions to `then`, as a combinator does. */
+  override finally(onEnd?: (() => unknown) | null): Promise<T> {
+    const end = async (): Promise<unknown> => onEnd?.();
+    return this.then(
+      (value) => end().then(() => value),
+      (error) => end().then(() => Promise.reject(error)),
+    );
+  }
+
+  /** `then` itself reads the constructor too. */
+  #plainThen<A, B>(onValue: Callback<T, A>, onError: Callback<unknown, B>): Promise<A | B> {
+    const awaits = this.#awaits;
+    const next = super.then(onValue, onError);
+    this.#awaits = awaits;
+    return next;
+  }
+
+  #settle(outcome: 0 | 1): void {
+    this.#outcome = outcome;
+    for (const { callbacks } of this.#followers) if (isBuiltIn(callbacks[outcome])) called.add(callbacks[outcome]);
   }
 }

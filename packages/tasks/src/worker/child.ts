@@ -1,6 +1,7 @@
 /** The main program of a child process; see processes.ts. */
 import { Worker as Thread } from 'node:worker_threads';
 import type { App } from '../tasks/app.ts';
+import { withRunOptions } from '../tasks/job-options.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { within } from '../values/time.ts';
 import { ChildOutput } from './child-output.ts';
@@ -51,7 +52,7 @@ async function serve(request: ChildRequest): Promise<void> {
   job.failures = request.failures;
   job.retriesLeft = request.retriesLeft;
   const { tracing } = app.options;
-  const start = () => run(task, job, app.hooks);
+  const start = () => run(withRunOptions(task, message.headers), job, app.hooks);
   const context = tracing?.propagation.extract(tracing.context.active(), traceHeaders);
   const outcome = await (tracing?.context.with(context, start) ?? start());
   throttle.close();

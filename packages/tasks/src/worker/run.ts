@@ -1,6 +1,7 @@
 /** One run of a job: its arguments, hooks and handler, and the outcome. It is the same in a child process. */
 import type { RetryLater } from '@lanemq/client';
 import { errorTypeOf, isDeeperThan, limits } from '@lanemq/protocol';
+import { awaitHandler } from '../steps/await-probe.ts';
 import { current, type Suspension } from '../steps/step-runner.ts';
 import { decoded } from '../steps/stored-values.ts';
 import type { Hook } from '../tasks/app.ts';
@@ -15,7 +16,12 @@ import type { RunningJob } from './running-job.ts';
 
 /** Apart from `cause`, which stays in its process, an outcome is JSON. */
 export type Outcome =
-  | { readonly type: 'completed'; readonly result?: string; readonly resultError?: string }
+  | {
+      readonly type: 'completed';
+      readonly result?: string;
+      readonly resultError?: string;
+      readonly warnings?: readonly string[];
+    }
   | ({ readonly type: 'suspended' } & Suspension)
   | { readonly type: 'retry_later'; readonly error: string; readonly delayMs: number; readonly cause?: unknown }
   | {
@@ -127,7 +133,7 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
   try {
     value = await new Promise((resolve, reject) => {
       job.onSuspend = reject;
-      Promise.resolve(current.run({ job, steps: noSteps }, handler, args, job)).then(resolve, reject);
+      awaitHandler(current.run({ job, steps: noSteps }, handler, args, job)).then(resolve, reject);
     });
   } catch (cause) {
     job.steps?.noteFailure(cause);
@@ -197,12 +203,14 @@ export async function run(
   hooks: readonly Hook[],
   call: Call = callHandler,
 ): Promise<Outcome> {
+  job.repeatsCaughtErrors = task.caughtErrors === 'repeat';
+  job.deadlineMs = job.startedAtMs + 0.9 * (task.timeoutMs ?? Infinity);
   Reflect.set(job.message, resultEncoderKey, (value: unknown) => outcomeOfValue(task, value, job.resultBytesMax));
   try {
     const value = await (hooks.length === 0 ? call(task, job) : callWithHooks(hooks, task, job, call));
-    return value === undefined || value === null
-      ? withoutResult
-      : await outcomeOfValue(task, value, job.resultBytesMax);
+    const outcome =
+      value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value, job.resultBytesMax);
+    return job.steps?.warnings.length ? { ...outcome, type: 'completed', warnings: job.steps.warnings } : outcome;
   } catch (error) {
     // A hook may have wrapped the error.
     const { suspension } = job;

@@ -26,6 +26,8 @@ export class RunningJob implements Job {
   readonly message: Job['message'];
   failures = 0;
   retriesLeft = 0;
+  repeatsCaughtErrors = false;
+  deadlineMs = Infinity;
   readonly startedAtMs = performance.now();
   /** Why and when the job was told to stop. */
   interruption: { readonly reason: unknown; readonly atMs: number } | null = null;

@@ -145,6 +145,7 @@ const callerVariables: readonly string[] = [
   'LANEMQ_URL',
   'LANEMQ_TOKEN',
   'LANEMQ_TOKEN_FILE',
+  'LANEMQ_CAUGHT_ERRORS',
   'LANEMQ_PROFILE',
   'LANEMQ_CLIENT_CA',
   'LANEMQ_CLIENT_CERT',

@@ -26,7 +26,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from .clock import is_frozen, monotonic
-from .runtime import DaemonThreads, Mailbox, on_io_thread, refuse_on_io_thread, wait_for
+from .runtime import Mailbox, in_daemon_thread, on_io_thread, refuse_on_io_thread, wait_for
 
 P = ParamSpec("P")
 S = TypeVar("S")
@@ -63,7 +63,7 @@ class AsyncDriver:
 
     async def call(self, function: Callable[[], T]) -> T:
         """Calls a function that may block."""
-        return await asyncio.wrap_future(DaemonThreads().submit(contextvars.copy_context().run, function))
+        return await asyncio.wrap_future(in_daemon_thread(contextvars.copy_context().run, function))
 
     async def on_io_thread(self, work: Coroutine[Any, Any, T]) -> T:
         """For work that uses asyncio itself, or the state of a worker."""

@@ -9,7 +9,6 @@ import asyncio
 import functools
 import inspect
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from contextvars import Context, ContextVar
 from types import FrameType
@@ -22,6 +21,7 @@ P = ParamSpec("P")
 _GATHER_CALLBACK = "gather.<locals>._done_callback"
 _SHIELD_CALLBACK = "shield.<locals>._inner_done_callback"
 _WAIT_CALLBACK = "_wait.<locals>._on_completion"
+_RUN_CALLBACK = "_run_until_complete_cb"
 _PRIMITIVES = ("asyncio.locks", "asyncio.queues")
 _ANYIO = "anyio._backends._asyncio"
 
@@ -69,6 +69,8 @@ def _waiters(future: asyncio.Future[Any]) -> Iterator[asyncio.Future[Any] | None
         if name in (_GATHER_CALLBACK, _SHIELD_CALLBACK, _WAIT_CALLBACK):
             cells = dict(zip(callback.__code__.co_freevars, callback.__closure__, strict=True))
             yield cells["waiter" if name == _WAIT_CALLBACK else "outer"].cell_contents
+        elif isinstance(callback, functools.partial) and getattr(callback.func, "__name__", "") == "_release_waiter":
+            yield callback.args[0]  # `asyncio.wait_for` in Python 3.11.
         elif isinstance(owner, asyncio.TaskGroup):
             if cast(Any, owner)._exiting:
                 yield cast(Any, owner)._parent_task
@@ -82,6 +84,15 @@ def _all_waiters(task: asyncio.Task[Any], main: object) -> list[asyncio.Future[A
         if each is not None and each is not main and not each.done():
             found += [waiter for waiter in _waiters(each) if waiter not in found]
     return found
+
+
+@_false_on_error
+def is_awaited(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
+    """`main` is sure to wait for the task. A callback that is not known, such as a tracer's, proves nothing."""
+    waiters: list[Any] = [each for each in _all_waiters(task, main) if each is not None]
+    callbacks = (callback for each in waiters for callback, _ in each._callbacks or ())
+    # A thread of the job may have a loop of its own, as with `asyncio.run`.
+    return main in waiters or any(getattr(each, "__qualname__", None) == _RUN_CALLBACK for each in callbacks)
 
 
 @_false_on_error
@@ -112,18 +123,6 @@ def _modules(task: asyncio.Task[Any]) -> list[str]:
     return modules
 
 
-def _is_awaited_by(task: Any, main: object) -> bool:
-    waiters: list[Any] = [each for each in _all_waiters(task, main) if each is not None]
-    # In Python 3.11, `asyncio.wait_for` waits through a future that is the argument of a callback.
-    return main in waiters or any(
-        isinstance(callback, functools.partial)
-        and getattr(callback.func, "__name__", "") == "_release_waiter"
-        and _is_awaited_by(callback.args[0], main)
-        for each in waiters
-        for callback, _ in each._callbacks or ()
-    )
-
-
 @_false_on_error
 def may_signal(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
     """Whether `main` is blocked on something that the task's code may set, as opposed to I/O or a timer.
@@ -133,7 +132,7 @@ def may_signal(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
     packages = {name.partition(".")[0] for name in _modules(task)} - {"lanemq", "asyncio"}
     for each in asyncio.all_tasks() if packages else ():
         modules = _modules(each)
-        if not modules or not _is_awaited_by(each, main):
+        if not modules or main is None or main not in _all_waiters(each, main):
             continue
         # AnyIO waits for its sockets with events.
         if modules[-1] in _PRIMITIVES and ("anyio.streams.memory" in modules or "anyio" not in str(modules)):
@@ -144,16 +143,6 @@ def may_signal(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
         if is_bare and modules[-1].partition(".")[0] in packages:
             return True
     return False
-
-
-@_false_on_error
-def raise_in_task(main: asyncio.Task[Any] | None, error: BaseException) -> bool:
-    """Ends what `main` is blocked on, since the signal will not come in this run."""
-    for each in asyncio.all_tasks():
-        future = getattr(each, "_fut_waiter", None)
-        if type(future) is asyncio.Future and not future.done() and _is_awaited_by(each, main):
-            future.set_exception(error)
-    return True
 
 
 @_false_on_error
@@ -171,9 +160,3 @@ def has_anyio_call(variable: ContextVar[Any], value: object) -> bool:
                     return True
             callee, frame = module, frame.f_back
     return False
-
-
-def is_executor_thread() -> bool:
-    """Whether the current thread belongs to a `ThreadPoolExecutor`."""
-    target = getattr(threading.current_thread(), "_target", None)
-    return getattr(target, "__module__", None) == "concurrent.futures.thread"

@@ -6,13 +6,13 @@ import contextlib
 import re
 import sys
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any, TypeAlias, TypeVar
 
 from .errors import DeadLetter
-from .runtime import log
+from .runtime import executor_class, executor_with, log
 
 T = TypeVar("T")
 Scope: TypeAlias = Callable[[], AbstractContextManager[object]]
@@ -74,11 +74,11 @@ def refusing_uncommitted_writes(step: str) -> Iterator[None]:
         yield
 
 
-class _JobThread(ThreadPoolExecutor):
+class _JobThread:
     """Runs the `sync_to_async` calls of one job. Its thread starts with the first call."""
 
     def __init__(self) -> None:
-        super().__init__(1, "lanemq-orm")
+        self._pool = executor_class()(1, "lanemq-orm")
         self._scope = test_scope.get()
         self._is_used = False
 
@@ -88,7 +88,7 @@ class _JobThread(ThreadPoolExecutor):
                 return call(*args, **kwargs)
 
         self._is_used = True
-        return super().submit(run)
+        return self._pool.submit(run)
 
     def close(self) -> None:
         from django.db import connections
@@ -97,7 +97,7 @@ class _JobThread(ThreadPoolExecutor):
             # It raises while the interpreter shuts down.
             with contextlib.suppress(RuntimeError):
                 self.submit(connections.close_all)
-        self.shutdown(wait=False)
+        self._pool.shutdown(wait=False)
 
 
 def coroutine_scope() -> AbstractContextManager[object]:
@@ -111,7 +111,7 @@ def _own_thread() -> Iterator[None]:
 
     # `async with ThreadSensitiveContext()` could not close the thread's connections after a cancellation.
     context, thread = ThreadSensitiveContext(), _JobThread()
-    SyncToAsync.context_to_thread_executor[context] = thread
+    SyncToAsync.context_to_thread_executor[context] = executor_with(thread.submit)
     token = SyncToAsync.thread_sensitive_context.set(context)
     try:
         yield

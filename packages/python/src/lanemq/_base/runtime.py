@@ -28,7 +28,7 @@ class Runtime:
     def __init__(self) -> None:
         self.pid = os.getpid()
         self.loop = EventLoop()
-        self.loop.set_default_executor(DaemonThreads())
+        self.loop.set_default_executor(executor_with(in_daemon_thread))
         self.mailbox = Mailbox(self.loop)
         self._tasks: set[asyncio.Task[Any]] = set()
         self._thread = threading.Thread(target=self._run, name="lanemq-io", daemon=True)
@@ -57,25 +57,43 @@ class Runtime:
         return task
 
 
-class DaemonThreads(ThreadPoolExecutor):
+def new_future() -> Future[Any]:
+    """If gevent is installed, ddtrace has `concurrent.futures` imported anew. asyncio accepts only the new classes."""
+    from concurrent.futures import Future
+
+    return Future()
+
+
+def executor_class() -> type[ThreadPoolExecutor]:
+    """The current one, as in `new_future`."""
+    from concurrent.futures import ThreadPoolExecutor
+
+    return ThreadPoolExecutor
+
+
+def executor_with(submit: Callable[..., Future[Any]]) -> ThreadPoolExecutor:
+    executor = executor_class()()
+    executor.submit = submit  # type: ignore[method-assign]
+    return executor
+
+
+def in_daemon_thread(call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
     """Resolves host names and reads tokens. The standard pool refuses work once the main thread has ended."""
+    future: Future[T] = new_future()
+    future.set_running_or_notify_cancel()
 
-    def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        future: Future[T] = Future()
-        future.set_running_or_notify_cancel()
-
-        def run() -> None:
-            try:
-                future.set_result(call(*args, **kwargs))
-            except BaseException as error:
-                future.set_exception(error)
-
+    def run() -> None:
         try:
-            threading.Thread(target=run, name="lanemq-lookup", daemon=True).start()
-        except RuntimeError:
-            # Some versions of Python start no thread during `atexit`.
-            run()
-        return future
+            future.set_result(call(*args, **kwargs))
+        except BaseException as error:
+            future.set_exception(error)
+
+    try:
+        threading.Thread(target=run, name="lanemq-lookup", daemon=True).start()
+    except RuntimeError:
+        # Some versions of Python start no thread during `atexit`.
+        run()
+    return future
 
 
 class Mailbox:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+import functools
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
@@ -38,8 +39,17 @@ def _span(
     return _recording_errors(name, kind, common | attributes, links)
 
 
-def step_span(name: str) -> AbstractContextManager[trace.Span]:
-    return _recording_errors(f"step {name}", trace.SpanKind.INTERNAL, {"lanemq.step": name}, [])
+@contextmanager
+def step_span(name: str) -> Iterator[Callable[[BaseException], None]]:
+    """Yields a function that records an error which the step does not raise."""
+    with _recording_errors(f"step {name}", trace.SpanKind.INTERNAL, {"lanemq.step": name}, []) as span:
+        yield functools.partial(_record, span)
+
+
+def _record(span: trace.Span, error: BaseException) -> None:
+    span.record_exception(error)
+    span.set_attribute("error.type", class_name(error))
+    span.set_status(trace.StatusCode.ERROR)
 
 
 @contextmanager
@@ -53,9 +63,7 @@ def _recording_errors(
             yield span
         except BaseException as error:
             if not all(isinstance(each, RetryLater | Suspended | asyncio.CancelledError) for each in leaves(error)):
-                span.record_exception(error)
-                span.set_attribute("error.type", class_name(error))
-                span.set_status(trace.StatusCode.ERROR)
+                _record(span, error)
             raise
 
 

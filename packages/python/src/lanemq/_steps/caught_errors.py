@@ -1,7 +1,4 @@
-"""Decides which failed calls the next run repeats.
-
-A retry keeps an error that a step or gather has followed, unless the run fails with it.
-"""
+"""Stores the errors that a task has caught, and decides which of those calls a retry repeats."""
 
 from __future__ import annotations
 
@@ -9,20 +6,24 @@ import asyncio
 import dis
 import json
 import threading
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
+from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, RetryLater
 from .._client.message import leaves
 from .._values.conversion import well_formed
-from .endings import POLL_SECONDS, Call, Endings
+from .endings import POLL_SECONDS, Call, Endings, kept_failures
 from .job_log import JobLog
+from .loop_items import Work, failed_items
+from .restored_error import Restorer
 from .stored_error import stored_error
 
 _CAUSES_MAX = 10
 _DAY_SECONDS = 86_400
+_OPT_OUT = "To repeat every failed step, declare caught_errors='repeat', or set LANEMQ_CAUGHT_ERRORS=repeat."
 
 
 def _polls_max(delay: float) -> float:
@@ -50,8 +51,17 @@ def _with_causes(error: BaseException | None, depth: int) -> list[BaseException]
     return [error, *(each for cause in causes for each in _with_causes(cause, depth - 1))]
 
 
+def _is_withdrawn(call: Call, error: BaseException) -> bool:
+    """It has lost a race, or a TaskGroup has cancelled it because of the failure before it."""
+    return isinstance(error, asyncio.CancelledError) and call.has_raced
+
+
 class CaughtErrors:
-    def __init__(self, log: JobLog, endings: Endings) -> None:
+    def __init__(self, log: JobLog, endings: Endings, *, repeats_all: bool) -> None:
+        self._repeats_all = self._must_forget = repeats_all
+        self._works: dict[Call, Work] = {}
+        """In the order of their beginnings."""
+        self._unchecked: list[tuple[str, Restorer]] = []
         self._log = log
         self._endings = endings
         self._began_at = monotonic()
@@ -62,7 +72,37 @@ class CaughtErrors:
         """Those of calls that cannot be repeated, such as the timeout of a wait."""
         self._storing = threading.Lock()
 
+    async def load(self) -> None:
+        """A task that now repeats every failed step may have kept errors before."""
+        if self._must_forget:
+            await self._repeat(kept_failures(self._log))
+            self._must_forget = False
+
+    def restore(self, name: str, stored: dict[str, Any], fail: Callable[[str], Exception]) -> Exception:
+        """The copy of an earlier run's error. Where it cannot act as the original, it raises what `fail` returns."""
+        cure = f"Catch the error inside the step, and return what the task needs. {_OPT_OUT}"
+        restorer = Restorer(lambda field: fail(f"the stored copy of the error of {name} lacks {field}. {cure}"))
+        error = restorer.error(stored)
+        self._unchecked.append((name, restorer))
+        return error
+
+    def late_class(self) -> Exception | None:
+        """A library may create a class only when an `except` names it. The copy has then missed that branch."""
+        unchecked, self._unchecked = self._unchecked, []
+        for name, restorer in unchecked:
+            if kind := restorer.late_class():
+                fault = f"the error of {name} was replayed before its class {kind} existed"
+                return RuntimeError(f"{fault}: use that class before the step. {_OPT_OUT}")
+        return None
+
+    def add_work(self, call: Call, site: int | None = None) -> None:
+        """For each step and gather, also if it is stored."""
+        if not call.is_in_step:
+            self._works[call] = Work(call.name, site)
+
     def add(self, call: Call, error: BaseException) -> None:
+        if self._repeats_all:
+            return
         failure = {"name": call.name, **self._endings.number(call)}
         if isinstance(error, asyncio.CancelledError) and not call.is_replayed:
             self._unstored.append(failure | {"error": {"cancelledMs": round((monotonic() - self._began_at) * 1000)}})
@@ -72,6 +112,9 @@ class CaughtErrors:
             self._final_errors.append(error)
             return
         self._errors[call.seq] = (call, error)
+        if (work := self._works.get(call)) and work.site is not None:
+            work.begun_at_error = len(self._works)
+            work.has_failed = not (call.has_returned or isinstance(error, RetryLater) or _is_withdrawn(call, error))
 
     async def store(self, *, acts: bool = False) -> None:
         """To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far."""
@@ -82,12 +125,12 @@ class CaughtErrors:
                 continue
             try:
                 for failure in self._unstored[:1]:
-                    await self._log.put(f"failed:{failure['seq']}", json.dumps(well_formed(failure)).encode())
+                    await self._log.put(Prefix.FAILED.of(failure["seq"]), json.dumps(well_formed(failure)).encode())
                     del self._unstored[0]
             finally:
                 self._storing.release()
         if acts and seq:
-            await self._log.put(f"acted:{seq}", b"%d" % seq)
+            await self._log.put(Prefix.ACTED.of(seq), b"%d" % seq)
 
     async def allow_retry(self, thrown: BaseException, place: int, attempt: int) -> DeadLetter | None:
         """For a run that has failed with `thrown`, after `place` calls. Notes a kept error on `thrown`.
@@ -95,42 +138,64 @@ class CaughtErrors:
         Returns the error that ends a job which has polled for too long.
         """
         causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
-        acted_seq = max((value for key, value in self._log.checkpoints() if key.startswith("acted:")), default=0)
-        repeated: list[int] = []
-        kept: dict[int, str] = {}
-        for seq, (call, error) in sorted(self._errors.items()):
-            # It has lost a race, or a TaskGroup has cancelled it because of the failure before it.
-            is_withdrawn = isinstance(error, asyncio.CancelledError) and call.has_raced
-            if seq > acted_seq or id(error) in causes or (is_withdrawn and repeated[-1:] == [seq - 1]):
-                repeated.append(seq)
-            elif not is_withdrawn and not self._log.get(f"step:{call.name}"):
-                kept[seq] = call.name
+        repeated = self._repeated(causes)
+        kept = {
+            seq: call.name
+            for seq, (call, error) in self._errors.items()
+            if not (seq in repeated or _is_withdrawn(call, error) or self._log.get(Prefix.STEP.of(call.name)))
+        }
         await self._repeat(repeated)
         if not kept or any(id(each) in causes for each in self._final_errors):
             return None
         note = f"The job keeps the caught error of {kept[max(kept)]}, because a step or gather has followed it."
         delays = [each.delay for each in leaves(thrown) if isinstance(each, RetryLater)]
         if len(delays) < len(leaves(thrown)):
-            thrown.add_note(f"{note} To repeat failed calls, raise from the error, or raise an ExceptionGroup of them.")
+            note += " To repeat failed calls, raise from the error, or raise an ExceptionGroup of them."
+            thrown.add_note(f"{note} {_OPT_OUT}")
             return None
         if any(id(self._errors[seq][1]) in causes for seq in repeated):
             return None
         note += " To repeat that call, raise RetryLater from the error."
-        note += " To poll without a limit, raise RetryLater inside a step."
+        note += f" To poll without a limit, raise RetryLater inside a step. {_OPT_OUT}"
         if await self._may_poll(place, attempt, max(delays)):
             thrown.add_note(note)
             return None
         return DeadLetter(f"RetryLater has made no progress. {note} Then redrive the job.")
 
+    def _repeated(self, causes: set[int]) -> set[int]:
+        """The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors."""
+        acted_seq = max(self._log.values(Prefix.ACTED), default=0)
+        failed_seq, stored_seq, last_stored = 0, 0, ""
+        for key, _ in self._log.checkpoints():
+            prefix, _, name = key.partition(":")
+            if prefix == Prefix.FAILED:
+                failed_seq = max(failed_seq, int(name))
+            elif prefix in (Prefix.STEP, Prefix.REJECTED, Prefix.GATHER):
+                stored_seq, last_stored = failed_seq, name
+        errors, works = sorted(self._errors.items()), list(self._works.values())
+        thrown = next((self._works.get(call) for _, (call, error) in reversed(errors) if id(error) in causes), None)
+        # A run that has failed earlier than the last one has not seen all that followed its errors.
+        items = set(failed_items(works, thrown) if any(each.name == last_stored for each in works) else ())
+        last_effect = max((index for index, each in enumerate(works) if not each.has_failed), default=-1)
+        repeated: set[int] = set()
+        for seq, (call, error) in errors:
+            work = self._works.get(call)
+            begun = work.begun_at_error if work and not _is_withdrawn(call, error) else -1
+            have_fallbacks_failed = seq > stored_seq and last_effect < begun < len(works)
+            follows_repeated = _is_withdrawn(call, error) and seq - 1 in repeated
+            if seq > acted_seq or id(error) in causes or have_fallbacks_failed or work in items or follows_repeated:
+                repeated.add(seq)
+        return repeated
+
     async def _repeat(self, failures: Iterable[int]) -> None:
-        if seqs := [seq for seq in failures if self._log.get(f"failed:{seq}")]:
-            await self._log.put(f"retried:{seqs[0]}", json.dumps(seqs).encode())
+        if seqs := [seq for seq in sorted(failures) if self._log.get(Prefix.FAILED.of(seq))]:
+            await self._log.put(Prefix.RETRIED.of(seqs[0]), json.dumps(seqs).encode())
 
     async def _may_poll(self, place: int, attempt: int, delay: float) -> bool:
         """Stores the attempt of the first poll in this place, and null after the last, so a redrive counts anew."""
-        marks = [value for key, value in self._log.checkpoints() if key.startswith(f"polling:{place}:")]
+        marks = self._log.values(Prefix.POLLING.of(place))
         is_first = not marks or marks[-1] is None or attempt < marks[-1]
         if not is_first and attempt - marks[-1] < _polls_max(delay):
             return True
-        await self._log.put(f"polling:{place}:{len(marks) + 1}", b"%d" % attempt if is_first else b"null")
+        await self._log.put(Prefix.POLLING.of(place, len(marks) + 1), b"%d" % attempt if is_first else b"null")
         return is_first

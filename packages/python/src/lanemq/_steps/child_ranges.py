@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from .._base.entry_names import Prefix
 from .._transport.resend import in_parts
 from .._values.encoding import to_json
 from .._values.job_format import JobAddress
@@ -28,7 +29,7 @@ async def store_child_ranges(log: JobLog, gather_id: str, addresses: Iterable[Jo
         previous = pattern
 
     async def put(part: list[list[Any]]) -> None:
-        await log.put(f"listed:{gather_id}:{part[0][0]}:{len(part)}", to_json(part))
+        await log.put(Prefix.LISTED.of(gather_id, part[0][0], len(part)), to_json(part))
 
     for start in range(0, len(ranges), _RANGES_PER_ENTRY):
         await in_parts(ranges[start : start + _RANGES_PER_ENTRY], put)

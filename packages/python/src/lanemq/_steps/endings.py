@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._base.drivers import BlockingDriver, driver, is_in_event_loop
+from .._base.entry_names import Prefix
 from .grace_clock import GraceClock
 from .job_log import JobLog
 
@@ -34,6 +35,8 @@ class Call:
     seq: int = 0
     is_stored: bool = False
     is_replayed: bool = False
+    has_returned: bool = False
+    """The step's function has returned, even if its value could not be stored."""
     error: dict[str, Any] | None = None
     """How it has failed in an earlier run."""
     ended_at: float = 0
@@ -55,6 +58,13 @@ async def settle(seconds: float = POLL_SECONDS) -> None:
         return
     for _ in range(_SETTLE_TURNS):
         await asyncio.sleep(0)
+
+
+def kept_failures(log: JobLog) -> dict[int, dict[str, Any]]:
+    """The stored failures whose calls no retry has repeated, by ascending `seq`."""
+    retried = {seq for seqs in log.values(Prefix.RETRIED) for seq in seqs}
+    failures = sorted(log.values(Prefix.FAILED), key=lambda each: each["seq"])
+    return {each["seq"]: each for each in failures if each["seq"] not in retried}
 
 
 class Endings:
@@ -108,21 +118,17 @@ class Endings:
             if self._is_loaded:
                 return
             self._is_loaded = True
-            failures: list[dict[str, Any]] = []
+            failures = kept_failures(self._log).values()
             for key, value in self._log.checkpoints():
                 kind, _, name = key.partition(":")
-                if kind == "retried":
-                    failures = [each for each in failures if each["seq"] not in value]
-                if kind not in ("step", "ended", "failed"):
+                if kind not in (Prefix.STEP, Prefix.ENDED, Prefix.FAILED):
                     continue
                 # Release 0.7 stored no numbers.
                 seq = value.get("seq", self._seq + 1)
                 self._seq = max(self._seq, seq)
-                if kind == "failed":
-                    failures.append(value)
-                else:
+                if kind != Prefix.FAILED:
                     self._stored[name] = {"name": name, "seq": seq, "raced": value.get("raced")}
-            for failure in sorted(failures, key=lambda each: each["seq"]):
+            for failure in failures:
                 self._failures.setdefault(failure["name"], []).append(failure)
             endings = [*failures, *self._stored.values()]
             self._expected = sorted(

@@ -16,6 +16,7 @@ from pydantic import BaseModel, RootModel
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
+from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, Wait
 from .._client.message import RESULT_ERROR, Message
 from .._client.push import EncodedJson, Push, push_all
@@ -44,6 +45,7 @@ from .parents import (
     has_given_up,
     lane_digest,
     name_of,
+    notice_name,
     read_log_end,
     read_statuses,
     sole_parent_of,
@@ -113,7 +115,7 @@ async def release_children(parent: Message, log: JobLog, gathers: Iterable[Gathe
     watches = []
     for key, value in log.checkpoints():
         kind, _, name = key.partition(":")
-        if kind in ("enqueued", "renewed") and not log.get(f"ended:{name}"):
+        if kind in (Prefix.ENQUEUED, Prefix.RENEWED) and not log.get(Prefix.ENDED.of(name)):
             watches += value.get("watches", ())
     left = [gather for gather in gathers if gather._id and gather._missing()]
     if (watches or left) and not parent._has_seen_stop:
@@ -150,7 +152,7 @@ class Gather:
     async def check(self, milliseconds: int, caught: list[Any] | None, *, return_outcomes: bool) -> Wait | Over:
         """`caught`: the failures after which an earlier run has gone on, so that a redrive must not repair them."""
         is_redriven = bool(self._parent._wire.get("redriven"))
-        entry = self._log.get(f"gather:{self._name}")
+        entry = self._log.get(Prefix.GATHER.of(self._name))
         # Only the plans of release 0.7 lack this field.
         if entry and "redriven" not in entry.value:
             self._jobs = [job._in_legacy_place() for job in self._jobs]
@@ -165,7 +167,7 @@ class Gather:
             plan["redriven"] = is_redriven
             # A worker of release 0.7 would refuse a digest that it computes differently.
             plan["py" if digest == self._digest(is_legacy=True) else "py2"] = digest
-            entry = await log.put(f"gather:{self._name}", to_json(plan))
+            entry = await log.put(Prefix.GATHER.of(self._name), to_json(plan))
         self._id, self._started_at, first_notifying = entry.value["id"], entry.time, count - entry.value["notifying"]
         self._prepared_ms = str(round(entry.time * 1e6) // 1000)
         # Counted before the statuses are read, so that a child which ends meanwhile still wakes the job.
@@ -173,7 +175,7 @@ class Gather:
         self._read_log()
         failures = {index: (outcome, error) for index, outcome, error in caught or () if outcome != "succeeded"}
         self._outcomes |= failures
-        is_decided = caught is not None or log.get(f"ended:{self._name}") is not None
+        is_decided = caught is not None or log.get(Prefix.ENDED.of(self._name)) is not None
         has_ended = is_decided or ("redriven" not in entry.value and not self._missing() and self._has_gone_on())
         is_same = entry.value.get("py", digest) == digest or entry.value["py"] == self._digest(is_legacy=True)
         if entry.value["count"] != count or not (has_ended or (is_same and entry.value.get("py2", digest) == digest)):
@@ -222,13 +224,15 @@ class Gather:
 
     def _over(self, ended: dict[int, tuple[str, Any]], *, return_outcomes: bool) -> Over:
         """The gather ended with its last child, as far as the notices tell."""
-        notices = (self._log.get(f"lanemq:{ended[index][0]}:{self._id}:{index}", "event") for index in ended)
+        notices = (
+            self._log.get(notice_name(ended[index][0] == "succeeded", self._id, index), "event") for index in ended
+        )
         ended_at = max((each.time if each else self._log.now() for each in notices), default=self._started_at)
         return Over(ended_at, lambda: self._results(ended, return_outcomes=return_outcomes))
 
     async def _repair(self, plan: dict[str, Any], milliseconds: int) -> None:
         """Starts the timeout again. If the gather had failed, the children that ran out of time get another run."""
-        has_failed = self._log.get(f"unmet:{self._id}:{self._round}") is not None
+        has_failed = self._log.get(Prefix.UNMET.of(self._id, self._round)) is not None
         if not has_failed and (plan.get("redriven") or self._round or not self._missing()):
             return
         late = [index for index, (outcome, _) in self._outcomes.items() if has_failed and outcome == "timed_out"]
@@ -238,7 +242,7 @@ class Gather:
             "renewed": renewed,
             "ms": max(plan["ms"], milliseconds),
         }
-        await self._log.put(f"round:{self._id}:{self._round + 1}", to_json(value))
+        await self._log.put(Prefix.ROUND.of(self._id, self._round + 1), to_json(value))
         self._read_log()
         await self._enqueue(plan["count"] - plan["notifying"], is_first_run=False)
 
@@ -277,10 +281,10 @@ class Gather:
 
     def _has_gone_on(self) -> bool:
         """Release 0.7 did not store that a gather had returned, but a later checkpoint shows it."""
-        return [key for key, _ in self._log.checkpoints() if self._id not in key][-1] != f"enqueued:{self._name}"
+        return [key for key, _ in self._log.checkpoints() if self._id not in key][-1] != Prefix.ENQUEUED.of(self._name)
 
     def _enqueued_name(self) -> str:
-        return f"renewed:{self._id}:{self._round}" if self._round else f"enqueued:{self._name}"
+        return Prefix.RENEWED.of(self._id, self._round) if self._round else Prefix.ENQUEUED.of(self._name)
 
     def _watches(self) -> list[tuple[str, str]] | None:
         """None if release 0.7 has enqueued the children."""
@@ -304,17 +308,17 @@ class Gather:
         return [index for index in range(len(self._jobs)) if index not in self._outcomes]
 
     def _read_log(self) -> None:
-        while entry := self._log.get(f"round:{self._id}:{self._round + 1}"):
+        while entry := self._log.get(Prefix.ROUND.of(self._id, self._round + 1)):
             self._round += 1
             self._started_at, self._voids, self._round_ms = entry.time, entry.value["voids"], entry.value["ms"]
             self._renewed |= dict.fromkeys(entry.value["renewed"], self._round)
             self._outcomes, self._checkpoints = {}, 0
-        while entry := self._log.get(f"children:{self._id}:{self._checkpoints}"):
+        while entry := self._log.get(Prefix.CHILDREN.of(self._id, self._checkpoints)):
             void = "timed_out" if self._checkpoints < self._voids else None
             self._outcomes |= {index: (outcome, value) for index, outcome, value in entry.value if outcome != void}
             self._checkpoints += 1
         for index in self._missing():
-            if event := self._log.get(f"lanemq:succeeded:{self._id}:{index}", "event"):
+            if event := self._log.get(Prefix.CHILD_SUCCEEDED.of(self._id, index), "event"):
                 self._outcomes[index] = ("succeeded", event.value)
 
     async def _enqueue(self, first_notifying: int, *, is_first_run: bool) -> None:
@@ -439,7 +443,7 @@ class Gather:
             row = to_json(well_formed([index, outcome, value]))
             # A result may fill an entry by itself.
             if outcome == "succeeded" and len(row) > _OUTCOMES_BYTES:
-                await self._log.put(f"lanemq:succeeded:{self._id}:{index}", to_json(well_formed(value)), "event")
+                await self._log.put(Prefix.CHILD_SUCCEEDED.of(self._id, index), to_json(well_formed(value)), "event")
                 continue
             if size + len(row) > _OUTCOMES_BYTES:
                 groups.append([])
@@ -450,7 +454,7 @@ class Gather:
 
         async def put(part: list[bytes]) -> None:
             nonlocal number
-            await self._log.put(f"children:{self._id}:{number}", b"[%s]" % b",".join(part))
+            await self._log.put(Prefix.CHILDREN.of(self._id, number), b"[%s]" % b",".join(part))
             number += 1
 
         for group in groups:
@@ -473,7 +477,7 @@ class Gather:
         if return_outcomes:
             return outcomes
         if failures := [each for each in outcomes if not each.succeeded]:
-            await self._log.put(f"unmet:{self._id}:{self._round}", b"null")
+            await self._log.put(Prefix.UNMET.of(self._id, self._round), b"null")
             detail = ": ".join([failures[0].outcome, *(failures[0].error or "").splitlines()[:1]])
             counts = f"{len(failures)} of {len(outcomes)}"
             summary = f"{counts} children of gather {self._name!r} did not succeed ({detail})"

@@ -182,6 +182,15 @@ class JobLog:
         """Their names and values, in the order of the log."""
         return [(name, entry.value) for (kind, name), entry in self._entries.copy().items() if kind == "checkpoint"]
 
+    def values(self, prefix: str) -> list[Any]:
+        """Those of the checkpoints whose names start with this prefix and a colon."""
+        start = f"{prefix}:"
+        return [value for name, value in self.checkpoints() if name.startswith(start)]
+
+    def stalled_seconds(self) -> float:
+        """The time since the job last stored a checkpoint."""
+        return max(0, self.now() - self._entries["checkpoint", self.checkpoints()[-1][0]].time)
+
     def forget(self) -> None:
         """Frees the cached entries of a job that will not run again."""
         if self._job._wire.get("hasLog"):

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 from uuid import uuid4
 
+from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, LaneError
 from .._base.runtime import log as logger
 from .._client.client import Client
@@ -27,7 +28,7 @@ async def store_result_zones(job: Message, log: JobLog, result: WithZones) -> No
     value: dict[str, Any] = {"step": None, "chunks": [], "of": result.entry_name(""), "types": result.hint}
     parent, place = parent_of(job.headers), job.headers.get(EVENT_HEADER)
     try:
-        await log.append([encode_entry("output", f"lanemq:zones:{uuid4()}", to_json(value))])
+        await log.append([encode_entry("output", Prefix.VALUE_ZONES.of(uuid4()), to_json(value))])
         if parent and place:
             entries = [{"name": result.entry_name(place), "value": result.hint}]
             await log.client.arequest("POST", log_route(*parent), {"entries": entries})
@@ -77,7 +78,7 @@ def copied_zones(log: JobLog, gather: str) -> dict[int, Any]:
 
 
 def _copy_names(gather: str) -> Iterator[str]:
-    return (f"zones:{gather}:{number}" for number in itertools.count())
+    return (Prefix.ZONES.of(gather, number) for number in itertools.count())
 
 
 def event_entries(name: str, text: bytes) -> bytes:

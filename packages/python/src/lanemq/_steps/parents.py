@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, Literal, TypeAlias
 
+from .._base.entry_names import Prefix
 from .._base.errors import LaneError
 from .._base.runtime import log, runtime
 from .._client.client import Client
@@ -28,7 +29,7 @@ LOG_HEADER = "lanemq-parent-log"
 """The ID of the parent's log, which a seek back replaces. Only in a child that no other parent can share."""
 WATCHED_HEADER = "lanemq-parent-watched"
 """The child's own queue has its watch, so a missing one means that the parent has let it go."""
-CLAIM_PREFIX = "lanemq:parent:"
+CLAIM_PREFIX = Prefix.PARENT.of()
 """Begins the name of an event by which a further parent gives a child these headers."""
 ANCESTORS_MAX = 50
 _STATUSES_MAX = 1024
@@ -44,6 +45,10 @@ _ORPHAN_ERRORS = {
     "abandoned": "its parent has ended without success",
     "unknown": "its parent has been forgotten, and may have been cancelled: retry the job to run it anyway",
 }
+
+
+def notice_name(has_succeeded: bool, *child: object) -> str:
+    return (Prefix.CHILD_SUCCEEDED if has_succeeded else Prefix.CHILD_FAILED).of(*child)
 
 
 def has_given_up(outcome: str | None) -> bool:
@@ -276,7 +281,7 @@ class Parents:
                     result = returned if status["state"] == "leased" else None
                     parent, place = parent_of(job.headers), job.headers[EVENT_HEADER]
                     if parent is not None and re.fullmatch("[0-9a-f]{16}:[0-9]{1,9}", place):
-                        name = f"lanemq:{'failed' if result is None else 'succeeded'}:{place}"
+                        name = notice_name(result is not None, place)
                         entries.setdefault(parent, []).append(encode_entry("event", name, result or b"null"))
                 await asyncio.gather(*(self._send(*each) for each in entries.items()))
 

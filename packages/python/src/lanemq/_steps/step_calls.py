@@ -6,20 +6,21 @@ import asyncio
 import hashlib
 import math
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
 from typing import Any, Literal, ParamSpec, TypeAlias, TypeVar, overload
 
 from .._base.drivers import is_in_event_loop, run_blocking
 from .._base.durations import Duration, seconds, timing
+from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, Wait
 from .._client.message import Message
 from .._values.conversion import converter_for
-from . import step_threads
 from .gather import ChildJob, ChildOutcome, Gather
 from .job_log import Appender, JobLog
+from .loop_items import site_of
 from .output_writer import OutputWriter, Writer
-from .step_runner import Steps, check_name
+from .step_runner import Rules, Steps, check_name
 from .waits import Over, check_event, check_sleep
 
 P = ParamSpec("P")
@@ -36,6 +37,8 @@ class StepCalls(Message):
 
     _appender: Appender
     _started_steps: Steps | None = None
+    _rules = Rules()
+    _warnings: Sequence[str] = ()
     _has_begun = False
     _main_task: asyncio.Task[Any] | None = None
 
@@ -52,12 +55,12 @@ class StepCalls(Message):
         A plain function runs in a thread. It runs again if the worker dies before the value is stored: see `step_key`.
         """
         self._check_awaitable("step")
-        return self._steps.step(name, function, args, kwargs)
+        return self._steps.expecting(name, self._steps.step(name, function, args, kwargs, site_of(function)))
 
     def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> Async[None]:
         """Suspends the job, which frees its slot but not its lane. The first run fixes the end."""
         self._check_awaitable("sleep")
-        return self._sleep(name, duration, until)
+        return self._steps.expecting(name, self._sleep(name, duration, until))
 
     @overload
     def wait_for(self, name: str, type: type[T], *, timeout: Duration) -> Async[T]: ...
@@ -67,7 +70,7 @@ class StepCalls(Message):
     def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Async[Any]:
         """Suspends the job until `ref.send(name, value)`, and returns the value or raises EventTimeout."""
         self._check_awaitable("wait_for")
-        return self._wait_for(name, type, timeout)
+        return self._steps.expecting(name, self._wait_for(name, type, timeout))
 
     @overload
     def gather(
@@ -96,7 +99,7 @@ class StepCalls(Message):
         If any did not succeed, it raises ChildrenFailed; with `return_outcomes` it returns every outcome instead.
         """
         self._check_awaitable("gather")
-        return self._gather(name, jobs, timeout, return_outcomes)
+        return self._steps.expecting(name, self._gather(name, jobs, timeout, return_outcomes))
 
     @property
     def sync(self) -> SyncSteps:
@@ -118,7 +121,7 @@ class StepCalls(Message):
         if self._started_steps is None:
             with _creating:
                 self._started_steps = self._started_steps or Steps(
-                    self, self._appender, self._create_writer, lambda: self._main_task
+                    self, self._appender, self._create_writer, lambda: self._main_task, self._rules
                 )
         return self._started_steps
 
@@ -167,7 +170,7 @@ class StepCalls(Message):
             raise self._steps.misused(f"gather {name!r} takes the jobs that `task.prepare(...)` returns")
 
         def check(failed: list[Any] | None) -> Awaitable[Wait | Over]:
-            plan = log.get(f"gather:{name}")
+            plan = log.get(Prefix.GATHER.of(name))
             milliseconds = self._milliseconds(name, timeout, plan.value["ms"] if plan else None)
             gather = self._steps.gathers[name] = Gather(self, log, name, jobs)
             return gather.check(milliseconds, failed, return_outcomes=return_outcomes)
@@ -177,7 +180,6 @@ class StepCalls(Message):
     def _run_to_end(self, call: Callable[[], Any]) -> Any:
         """Calls the task, and then ends its steps. For a coroutine, it returns one that does."""
         self._has_begun = True
-        step_threads.origin.set(None)
         try:
             # A hook may have swallowed the suspension of its own wait.
             if self._started_steps is not None:
@@ -208,6 +210,7 @@ class StepCalls(Message):
             # Even a run without a call makes the output of earlier runs void.
             if not self._has_ended and (self._started_steps is not None or self._wire.get("hasLog")):
                 await self._steps.end(error)
+                self._warnings = self._steps.warnings
         finally:
             self._has_ended = True
 
@@ -242,7 +245,7 @@ class SyncSteps:
 
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         self._job._check_form("step", is_async=False)
-        return run_blocking(self._job._steps.step(name, function, args, kwargs))
+        return run_blocking(self._job._steps.step(name, function, args, kwargs, site_of(function)))
 
     def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> None:
         self._job._check_form("sleep", is_async=False)

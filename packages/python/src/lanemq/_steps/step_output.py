@@ -11,6 +11,7 @@ import hashlib
 import threading
 from collections.abc import Callable
 
+from .._base.entry_names import Prefix
 from .job_log import JobLog
 from .output_writer import Writer
 
@@ -40,7 +41,7 @@ class StepOutput:
             await self._log.load()
             with self._lock:
                 if self._adopted is None:
-                    steps = (value for key, value in self._log.checkpoints() if key.startswith("step:"))
+                    steps = self._log.values(Prefix.STEP)
                     self._adopted = [each for value in steps for each in value.get("adopted", ())]
         finally:
             with self._lock:
@@ -77,9 +78,9 @@ class StepOutput:
     async def finish(self) -> None:
         """Voids what only earlier runs wrote: outside steps, or in a step that never ended."""
         await self._log.load()
-        failed = {value["name"] for key, value in self._log.checkpoints() if key.startswith("failed:")}
+        failed = {value["name"] for value in self._log.values(Prefix.FAILED)}
         for name, chunks in self._log.earlier_output.items():
-            if chunks and (name is None or not (name in failed or self._log.get(f"step:{name}"))):
+            if chunks and (name is None or not (name in failed or self._log.get(Prefix.STEP.of(name)))):
                 self._add(name, None)
 
     async def flush(self) -> None:

@@ -1,4 +1,7 @@
-"""One run of a job with steps: which calls are in progress, what they store, and when the job suspends."""
+"""One run of a job with steps: which calls are in progress, what they store, and when the job suspends.
+
+`_in_turn` has the stages of a call, and `end` those with which the run ends.
+"""
 
 from __future__ import annotations
 
@@ -7,26 +10,30 @@ import contextlib
 import contextvars
 import functools
 import inspect
+import math
 import os
 import threading
-import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from enum import Enum, auto
+from typing import Any, NamedTuple, TypeVar
 
 from pydantic import ValidationError
 
 from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
+from .._base.entry_names import Prefix
 from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, Suspended, Wait
-from .._base.internals import is_detached, may_signal, raise_in_task, raise_in_waiters
+from .._base.internals import is_awaited, is_detached, may_signal, raise_in_waiters
+from .._base.runtime import executor_class, log
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
-from .._values.parts import loaded
-from . import step_threads
+from .._values.hints import rows_in
+from .._values.libraries import changes_of
+from .._values.parts import is_json, loaded
 from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
 from .gather import Gather, release_children
@@ -34,7 +41,6 @@ from .grace_clock import GraceClock
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
 from .output_writer import CHUNK_BYTES_MAX, Writer
 from .step_output import StepOutput
-from .stored_error import restored_error
 from .waits import Over
 
 T = TypeVar("T")
@@ -47,8 +53,33 @@ _UNWIND_SECONDS = 1.0
 _WATCH_SECONDS = 0.5
 # A wait that nothing awaits checks at this interval whether that has changed.
 _DETACHED_SECONDS = 0.05
-# A wait in an untracked thread counts as inside a step that has kept it from suspending for this long.
-_UNTRACKED_SECONDS = 60.0
+# A step may itself be waiting for the thread of a wait that it holds up for this long.
+_HELD_UP_SECONDS = 60.0
+
+
+def _doubtful_run_seconds(stalled: float) -> float:
+    """It grows with the time for which the job has stored nothing, so that slow work ends at last."""
+    return max(GRACE_SECONDS, 4 * math.sqrt(stalled))
+
+
+def _doubtful_delay_seconds(stalled: float) -> float:
+    return max(5, 2 * stalled)
+
+
+class Rules(NamedTuple):
+    """What the runner needs of a task's options."""
+
+    caught_errors: str = "keep"
+    timeout: float | None = None
+
+
+class _State(Enum):
+    RUNNING = auto()
+    """Any call may start."""
+    SUSPENDED = auto()
+    """Every call raises Suspended."""
+    ENDING = auto()
+    """The task has returned or raised. Steps in progress finish, with the steps inside them."""
 
 
 def check_name(name: str, error: Callable[[str], Exception] = DeadLetter) -> None:
@@ -60,7 +91,7 @@ def check_name(name: str, error: Callable[[str], Exception] = DeadLetter) -> Non
     raise error(f"a name must be a string of 1 to {_NAME_BYTES_MAX} bytes, not starting with 'lanemq:': {name!r:.300}")
 
 
-@dataclass(slots=True, weakref_slot=True)
+@dataclass(slots=True)
 class _Step:
     steps: Steps
     name: str
@@ -84,7 +115,10 @@ class Steps:
         appender: Appender,
         create_writer: Callable[[JobLog], Writer],
         main_task: Callable[[], asyncio.Task[Any] | None],
+        rules: Rules,
     ) -> None:
+        self.warnings: list[str] = []
+        self._state = _State.RUNNING
         self._main_task = main_task
         self.log = JobLog(job, appender)
         self.gathers: dict[str, Gather] = {}
@@ -102,35 +136,39 @@ class Steps:
         """Those of the steps that have failed."""
         self._unwinding: set[asyncio.Task[Any]] = set()
         """The asyncio tasks whose last call was such a step."""
-        self._is_suspended = False
-        self._is_ending = False
+        self._unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
+        self._doubt_until: float | None = None
+        self._deadline = (job._began_at or monotonic()) + 0.9 * (rules.timeout or math.inf)
+        """Shortly before the run times out."""
+        self._cancelled_task: asyncio.Task[Any] | None = None
         self._output = StepOutput(self.log, create_writer)
         self._endings = Endings(self.log, main_task)
-        self._caught = CaughtErrors(self.log, self._endings)
+        self._caught = CaughtErrors(self.log, self._endings, repeats_all=rules.caught_errors == "repeat")
         self._branches: set[object] = set()
         """The asyncio tasks and threads that have made calls outside steps."""
-        self._misuse: DeadLetter | None = None
+        self._misuse: Exception | None = None
         self._refresh_at = monotonic() + _WATCH_SECONDS
 
     # Steps and output
 
-    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any) -> Any:
+    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any, site: int) -> Any:
         converter, call = converter_of(function), functools.partial(function, *args, **kwargs)
         step = _Step(self, name, self._running_step())
 
         async def run(ending: Call) -> LogEntry:
-            if entry := self.log.get(f"step:{name}"):
+            if entry := self.log.get(Prefix.STEP.of(name)):
                 return entry
             self._endings.reopen(ending)
             await self._caught.store(acts=not ending.is_in_step)
-            value = self._recovered(name, converter, call) or await self._run(step, call, converter)
+            value = self._recovered(name, converter, call) or await self._run(step, ending, call, converter)
             await self.flush()
             fields = self._endings.number(ending) | ({"adopted": step.adopted} if step.adopted else {})
-            entry = await self.log.put(f"step:{name}", b"%s,%s" % (value[:-1], to_json(fields)[1:]))
+            entry = await self.log.put(Prefix.STEP.of(name), b"%s,%s" % (value[:-1], to_json(fields)[1:]))
             ending.is_stored = True
             return entry
 
         ending = self._begin(name, step.outer, is_wait=False)
+        self._caught.add_work(ending, site)
         try:
             entry = await self._in_turn(ending, run)
         except BaseException as error:
@@ -156,30 +194,33 @@ class Steps:
 
     def _recovered(self, name: str, converter: Converter, call: functools.partial[Any]) -> bytes | None:
         """The checkpoint that an earlier run has rejected, if it fits the step's type by now."""
-        if name not in self._rejected and (entry := self.log.get(f"rejected:{name}")):
+        if name not in self._rejected and (entry := self.log.get(Prefix.REJECTED.of(name))):
             with contextlib.suppress(ValueError):
                 text = to_json(entry.value)
                 converter.decode(entry.value.get("value"), "step", entry.value.get("types"), call)
                 return text
         return None
 
-    async def _run(self, step: _Step, call: functools.partial[Any], converter: Converter) -> bytes:
+    async def _run(self, step: _Step, ending: Call, call: functools.partial[Any], converter: Converter) -> bytes:
         """Returns the value of the step's checkpoint."""
-        step_threads.track_threads()
         await self.log.confirm_lease()
         self._job._raise_if_stopped()
         self._output.start(step.name)
         token, began_at = _current_step.set(step), monotonic()
-        origin_token = step_threads.origin.set(weakref.ref(step))
         self._running[step.name] = step
         try:
-            with self.log.client._step_span(step.name):
-                value = await _call(step.name, call)
+            with self.log.client._step_span(step.name) as record_error:
+                try:
+                    value = await _call(step.name, call)
+                finally:
+                    # A timeout cancels a coroutine, and lets a thread return.
+                    if self._job._stop_reason == "timeout" and callable(record_error):
+                        record_error(TimeoutError("the job has timed out during the step"))
         finally:
             step.is_running, step.adopted = False, self._output.stop(step.name)
             self._running.pop(step.name, None)
             _current_step.reset(token)
-            step_threads.origin.reset(origin_token)
+        ending.has_returned = True
         milliseconds = round((monotonic() - began_at) * 1000)
         if step.is_misused:
             self.raise_if_misused()
@@ -196,42 +237,47 @@ class Steps:
             except ValueError as error:
                 raise UnfitValue(error) from None
 
+        rows: list[Any] = []
         try:
             value = loaded(value)
+            rows = [] if is_json(value) else list(rows_in(value, set()))
+            if any(changes_of(row) is None for row in rows):
+                raise UnfitValue("a row has an unsaved change to its key or its related rows")
             return encode(converter)
         except Exception as error:
             cure, reason = "Return up to 1 MiB of the type that its function declares", without_values(error)
+            if rows:
+                cure = "For an ORM row, return its ID, and load the row in the step that needs it"
             self._rejected.add(step.name)
             if isinstance(error, ValidationError):
                 with contextlib.suppress(ValueError, ConversionWarning):
-                    await self.log.put(f"rejected:{step.name}", encode(Converter(Any, is_exact=True)))
+                    await self.log.put(Prefix.REJECTED.of(step.name), encode(Converter(Any, is_exact=True)))
         raise DeadLetter(f"the value of step {step.name!r} cannot be stored. {cure}: {reason}")
 
     def write(self, chunk: Any) -> None:
         # A thread or asyncio task can outlive a step that has failed or was cancelled.
         origin = _current_step.get()
-        if self._is_suspended or (origin is not None and origin.has_failed and origin.steps is self):
+        if self._state is _State.SUSPENDED or (origin is not None and origin.has_failed and origin.steps is self):
             return
         try:
             text = within(to_json(loaded(chunk)), CHUNK_BYTES_MAX)
         except ValueError as error:
             raise DeadLetter(f"a chunk of output must be JSON of under 1 MiB: {error}") from error
         step = self._running_step()
-        is_stray = step is None and current_branch() not in self._branches and self._is_detached(default=True)
+        is_stray = step is None and current_branch() not in self._branches and not self._is_awaited(in_thread=False)
         self._output.write(None if step is None else step.name, text, is_stray=is_stray)
 
     async def flush(self) -> None:
         await self._output.flush()
 
-    def _is_detached(self, *, default: bool) -> bool:
+    def _is_awaited(self, *, in_thread: bool) -> bool:
+        """Whether the task is sure to wait for the current asyncio task."""
         task = current_task()
-        return default if task is None else is_detached(task, self._main_task())
+        return in_thread if task is None else is_awaited(task, self._main_task())
 
-    def _running_step(self, *, across_threads: bool = False) -> _Step | None:
+    def _running_step(self) -> _Step | None:
         """An asyncio task can outlive the step that created it."""
         step = _current_step.get()
-        if step is None and across_threads and (origin := step_threads.current_origin()):
-            step = origin()
         while step is not None and not (step.is_running and step.steps is self):
             step = step.outer
         return step
@@ -246,39 +292,34 @@ class Steps:
         async def run(call: Call) -> Any:
             while True:
                 if not call.is_stored:
-                    await self._caught.store(acts=is_gather and not self.log.get(f"gather:{name}"))
+                    await self._caught.store(acts=is_gather and not self.log.get(Prefix.GATHER.of(name)))
                 state = await check(call.error["children"] if call.error else None)
                 if isinstance(state, Over):
                     return await (state.value() if call.is_stored else self._end_wait(call, state))
                 self._endings.reopen(call)
-                await self._block(call, state, check_thread)
+                await self._block(call, state)
 
-        if step := self._running_step(across_threads=True):
+        if step := self._running_step():
             raise self.misused(f"the wait {name!r} is inside the step {step.name!r}: move it out of the step")
-        around = [] if step_threads.is_tracked() else list(self._running.copy().values())
-        check_thread = functools.partial(self._check_thread, name, around, monotonic() + _UNTRACKED_SECONDS)
         call = self._begin(name, None, is_wait=True)
+        if is_gather:
+            self._caught.add_work(call)
         try:
             return await self._in_turn(call, run)
         finally:
             self._leave()
 
-    def _check_thread(self, name: str, around: list[_Step], deadline: float) -> None:
-        """Ends a wait that would block its thread for good. Any step of `around` may be waiting for that thread."""
-        running = [step for step in around if step.is_running]
-        if step_threads.is_in_multiprocessing_pool():
+    def _check_thread(self, name: str) -> None:
+        """`Suspended` would end a thread of this pool, and the pool would wait for ever."""
+        if type(threading.current_thread()).__module__ == "multiprocessing.dummy":
+            for step in self._running.copy().values():
+                step.is_misused = True
             fault = "cannot suspend the job from a ThreadPool of multiprocessing"
-        elif running and monotonic() >= deadline:
-            fault = f"seems to be inside the step {running[-1].name!r}"
-        else:
-            return
-        for step in running:
-            step.is_misused = True
-        raise self.misused(f"the wait {name!r} {fault}: wait outside steps, in the task or in a ThreadPoolExecutor")
+            raise self.misused(f"the wait {name!r} {fault}: wait outside steps, in the task or in a ThreadPoolExecutor")
 
     async def _end_wait(self, call: Call, over: Over) -> Any:
         async def store() -> None:
-            await self.log.put(f"ended:{call.name}", to_json(self._endings.number(call)))
+            await self.log.put(Prefix.ENDED.of(call.name), to_json(self._endings.number(call)))
             call.is_stored = True
 
         await self._endings.number_wait(call, over.ended_at)
@@ -291,58 +332,84 @@ class Steps:
         await store()
         return value
 
-    async def _block(self, call: Call, wait: Wait, check_thread: Callable[[], None]) -> None:
+    async def _block(self, call: Call, wait: Wait) -> None:
+        self._check_thread(call.name)
         self._waits[call] = wait
         self._endings.set_checking(call, is_checking=False)
         self._leave()
         try:
-            await self._suspend_or_resume(wait, check_thread)
+            await self._suspend_or_resume(wait)
         finally:
             with self._lock:
                 self._busy += 1
-                if not self._is_suspended:
+                if self._state is not _State.SUSPENDED:
                     del self._waits[call]
         self._check_running(None)
         self._endings.set_checking(call, is_checking=True)
 
-    async def _suspend_or_resume(self, wait: Wait, check_thread: Callable[[], None]) -> None:
-        """Returns if the wait may have ended while the job is running, since the job may need it to finish."""
-        last_finished, look_at = -1, 0.0
+    async def _suspend_or_resume(self, wait: Wait) -> None:
+        """Returns if the wait may have ended while the job is running, since the job may need it to finish.
+
+        A wait that the task is sure to await suspends the job until its end. In doubt, the job goes on for a while, and
+        is then suspended briefly.
+        """
+        task, look_at, warn_at = current_task(), 0.0, monotonic() + _HELD_UP_SECONDS
         while True:
-            finished, is_needed = self._finished, False
-            if finished != last_finished:
-                last_finished, look_at = finished, monotonic() + GRACE_SECONDS
-            elif monotonic() >= look_at and self._busy == 0 and (task := current_task()):
-                is_needed, look_at = may_signal(task, self._main_task()), monotonic() + GRACE_SECONDS
-            if isinstance(driver(), BlockingDriver):
-                check_thread()
-                # It polls, so that an interruption ends it even if a running step waits for this thread.
-                await settle()
-            elif (not is_needed and self._is_detached(default=False)) or self._endings.expects_call():
-                finished = -1
-                await driver().sleep(_DETACHED_SECONDS)
-            elif await self._is_idle_within(min(_WATCH_SECONDS, wait.wake_at - monotonic())):
-                finished = self._finished
-                if unwinding := set(self._unwinding):
-                    await asyncio.wait(unwinding, timeout=_UNWIND_SECONDS)
-                    self._unwinding -= unwinding
-                await settle()
+            was_awaited = self._is_awaited(in_thread=True)
+            finished = await self._let_branches_run(wait, is_awaited=was_awaited)
             with self._lock:
                 self._check_running(None)
-                is_idle = self._busy == 0 and self._finished == finished
-                if is_idle and (is_needed or not self._is_detached(default=False)) and not self._endings.expects_call():
-                    self._is_suspended = True
-                    for call, each in self._waits.copy().items():
-                        if isinstance(call.branch, asyncio.Task) and is_detached(call.branch, self._main_task()):
-                            self._waits[call] = each._replace(is_awaited=is_needed)
-                    if is_needed:
-                        raise_in_task(self._main_task(), Suspended(list(self._waits.values())))
-                    self.raise_if_suspended()
+                if self._busy == 0 and self._finished == finished and not self._endings.expects_call():
+                    if self._is_awaited(in_thread=True):
+                        if was_awaited:
+                            self._suspend(is_sure=True)
+                    elif task and monotonic() >= max(look_at, self._doubt_end()):
+                        look_at = monotonic() + GRACE_SECONDS
+                        if not is_detached(task, self._main_task()) or may_signal(task, self._main_task()):
+                            self._suspend(is_sure=False)
+            if task is None and monotonic() >= warn_at:
+                warn_at = math.inf
+                log.warning("%s keeps its slot during the wait %r, because a step is running", self._job, wait.name)
             if wait.kind != "sleep" and monotonic() >= self._refresh_at:
                 self._refresh_at = monotonic() + _WATCH_SECONDS
                 await self.log.refresh()
             if monotonic() >= wait.wake_at or (wait.until_events is not None and self.log.events >= wait.until_events):
                 return
+
+    async def _let_branches_run(self, wait: Wait, *, is_awaited: bool) -> int:
+        """Returns how many calls had finished when the other branches got their time to start another."""
+        finished = self._finished
+        if isinstance(driver(), BlockingDriver):
+            # It polls, so that an interruption ends it even if a running step waits for this thread.
+            await settle()
+        elif not is_awaited:
+            await driver().sleep(_DETACHED_SECONDS)
+        elif self._endings.expects_call():
+            finished = -1
+            await driver().sleep(_DETACHED_SECONDS)
+        elif await self._is_idle_within(min(_WATCH_SECONDS, wait.wake_at - monotonic())):
+            finished = self._finished
+            if unwinding := set(self._unwinding):
+                await asyncio.wait(unwinding, timeout=_UNWIND_SECONDS)
+                self._unwinding -= unwinding
+            await settle()
+        return finished
+
+    def _doubt_end(self) -> float:
+        self._doubt_until = until = self._doubt_until or monotonic() + _doubtful_run_seconds(self.log.stalled_seconds())
+        return min(until, self._deadline)
+
+    def _suspend(self, *, is_sure: bool) -> None:
+        self._state, main = _State.SUSPENDED, self._main_task()
+        wake_at = math.inf if is_sure else monotonic() + _doubtful_delay_seconds(self.log.stalled_seconds())
+        for call, wait in self._waits.copy().items():
+            is_loser = is_sure and isinstance(call.branch, asyncio.Task) and not is_awaited(call.branch, main)
+            self._waits[call] = wait._replace(wake_at=min(wait.wake_at, wake_at), is_awaited=not is_loser)
+        # No chain of awaits is known to carry Suspended to the task.
+        if not is_sure and main is not None and main.get_loop() is asyncio.get_running_loop():
+            self._cancelled_task = main
+            main.cancel("the job is suspended")
+        self.raise_if_suspended()
 
     async def _is_idle_within(self, seconds: float) -> bool:
         with contextlib.suppress(TimeoutError):
@@ -353,9 +420,16 @@ class Steps:
 
     # The calls in progress
 
+    def expecting(self, name: str, call: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+        """A coroutine does nothing until it is awaited, so the end of the run looks for those that were not."""
+        self._unstarted[f"{name}"] = call
+        return call
+
     def _begin(self, name: str, outer: _Step | None, *, is_wait: bool) -> Call:
         check_name(name, self.misused)
+        self._unstarted.pop(name, None)
         with self._lock:
+            self._misuse = self._misuse or self._caught.late_class()
             self._check_running(outer)
             if name in self._names:
                 raise self.misused(f"the name {name!r} is used twice in one run: in a loop, add the index to it")
@@ -373,13 +447,14 @@ class Steps:
         is_loaded = False
         try:
             await self._output.load()
+            await self._caught.load()
             self._endings.index()
             is_loaded = True
             try:
                 if call.error and "cancelledMs" in call.error:
                     await self._await_cancellation(call, call.error["cancelledMs"] / 1000)
                 if call.error and "children" not in call.error:
-                    raise restored_error(call.error)
+                    raise self._caught.restore(call.name, call.error, self.misused)
                 value = await run(call)
             except Exception:
                 await self._endings.turn(call)
@@ -391,13 +466,14 @@ class Steps:
                 raise_in_waiters(task, self._main_task(), error)
             raise
         except (Exception, asyncio.CancelledError) as error:
-            is_over = self._is_suspended or self._is_ending or self._misuse or self._job._stop_reason
+            is_over = self._state is not _State.RUNNING or self._misuse or self._job._stop_reason
             # A step that runs again starts afresh, so it does not get the errors of its inner steps again.
             if is_loaded and not is_over and not call.is_in_step:
                 self._caught.add(call, error)
             raise
         finally:
             self._endings.leave(call)
+            self._doubt_until = None
 
     async def _await_cancellation(self, call: Call, seconds: float) -> None:
         """An earlier run has cancelled the call, as `asyncio.timeout` does. Returns if this run does not."""
@@ -410,7 +486,7 @@ class Steps:
 
     def misused(self, message: str) -> DeadLetter:
         """Catching the error must not hide that a call was skipped, so it also fails the run."""
-        error, step = DeadLetter(message), self._running_step(across_threads=True)
+        error, step = DeadLetter(message), self._running_step()
         self._misuse = self._misuse or error
         while step is not None:
             step.is_misused, step = True, step.outer
@@ -421,7 +497,7 @@ class Steps:
             raise self._misuse
 
     def raise_if_suspended(self) -> None:
-        if self._is_suspended:
+        if self._state is _State.SUSPENDED:
             raise Suspended(list(self._waits.values())) from None
 
     def _check_running(self, outer: _Step | None) -> None:
@@ -432,7 +508,7 @@ class Steps:
         if self._job._has_ended and isinstance(driver(), BlockingDriver):
             raise DeadLetter("a step or wait cannot start after the task has ended")
         # A step that is running may finish, with the steps inside it.
-        if self._job._has_ended or (self._is_ending and outer is None):
+        if self._job._has_ended or (self._state is _State.ENDING and outer is None):
             raise asyncio.CancelledError("the job's run has ended")
 
     def _leave(self) -> None:
@@ -452,29 +528,55 @@ class Steps:
 
     async def end(self, error: BaseException | None) -> None:
         """Stores the running steps and the output. Raises Suspended even if the task has swallowed it."""
-        self._is_ending, place = True, self._endings.calls_outside_steps
-        self._endings.stop_expecting()
-        if self._job._stop_reason is None:
-            await self._until_idle()
-        self._job._has_ended = True
+        place = self._endings.calls_outside_steps
+        self._misuse = self._misuse or self._caught.late_class()
+        await self._finish_calls()
         causes = [] if error is None else [error, *leaves(error)]
         # A failed step is retried now, and not after a wait that may depend on it.
-        suspends = self._is_suspended and not any(each is failed for each in causes for failed in self._errors)
+        suspends = self._state is _State.SUSPENDED and not any(
+            each is failed for each in causes for failed in self._errors
+        )
         # If the task has failed, an error of the log must not replace the task's.
         with contextlib.suppress(Exception) if causes and not suspends else contextlib.nullcontext():
             if suspends:
                 await self._caught.store()
             elif error is None:
-                await self._output.finish()
-                if self._misuse is None:
-                    await release_children(self._job, self.log, self.gathers.values())
-                self.log.forget()
+                await self._store_success()
             elif self._job._stop_reason is None and self._misuse is None:
                 self._misuse = await self._caught.allow_retry(error, place, self._job.attempt)
             await self.flush()
         self.raise_if_misused()
         if suspends:
             self.raise_if_suspended()
+
+    async def _finish_calls(self) -> None:
+        with self._lock:
+            if self._state is _State.RUNNING:
+                self._state = _State.ENDING
+        if self._cancelled_task is not None:
+            self._cancelled_task.uncancel()
+        self._endings.stop_expecting()
+        if self._job._stop_reason is None:
+            await self._until_idle()
+        self._job._has_ended = True
+
+    async def _store_success(self) -> None:
+        await self._output.finish()
+        if self._misuse is None:
+            await release_children(self._job, self.log, self.gathers.values())
+            await self._warn_of_unused()
+        self.log.forget()
+
+    async def _warn_of_unused(self) -> None:
+        if self._unstarted:
+            # An asyncio task that was just created starts its coroutine now.
+            await settle()
+        for name, call in self._unstarted.copy().items():
+            if inspect.getcoroutinestate(call) == inspect.CORO_CREATED:
+                self.warnings.append(f"{name} was never awaited, so the job did not wait for it")
+                if not self._job._is_acked_by_handler:
+                    with contextlib.suppress(Exception):
+                        await self.log.put(Prefix.UNUSED.of(name), b"null")
 
 
 async def _call(name: str, call: functools.partial[Any]) -> Any:
@@ -518,4 +620,4 @@ def _in_thread(call: Callable[[], T]) -> Awaitable[T]:
 @functools.cache
 def _pool(pid: int) -> ThreadPoolExecutor:
     """The loop's default pool has a few threads per core, which would limit the worker's concurrency."""
-    return ThreadPoolExecutor(_THREADS_MAX, "lanemq-step")
+    return executor_class()(_THREADS_MAX, "lanemq-step")

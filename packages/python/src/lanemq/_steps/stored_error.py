@@ -1,25 +1,21 @@
-"""Stores an error that a task has caught, so that the `except` of a later run decides as the first did.
-
-Unlike unpickling, restoring it imports nothing and calls no constructor, since the log is data.
-"""
+"""Stores an error that a task has caught, so that the `except` of a later run decides as the first did."""
 
 from __future__ import annotations
 
 import contextlib
-import json
 import math
 import re
-import sys
 from collections.abc import Iterable, Iterator, Mapping
+from contextvars import ContextVar
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from email.message import Message
 from enum import Enum
-from types import MemberDescriptorType, SimpleNamespace
-from typing import Any, cast
+from types import MemberDescriptorType
+from typing import Any
 from uuid import UUID
 
-from pydantic_core import PydanticCustomError, ValidationError
+from pydantic_core import ValidationError
 
 from .gather import ChildrenFailed
 
@@ -52,10 +48,13 @@ _RESPONSE_FIELDS = (
     "is_server_error",
     "reason_phrase",
 )
-_FROM_TEXT: dict[type, Any] = {Decimal: Decimal, UUID: UUID, datetime: datetime.fromisoformat, date: date.fromisoformat}
+FROM_TEXT: dict[type, Any] = {Decimal: Decimal, UUID: UUID, datetime: datetime.fromisoformat, date: date.fromisoformat}
+
+is_copying: ContextVar[bool] = ContextVar("lanemq_is_copying", default=False)
+"""True while an error is being stored. If its cause is a copy, what that lacks is then no fault."""
 
 
-def _name(kind: type) -> str:
+def name_of(kind: type) -> str:
     return f"{kind.__module__}:{kind.__qualname__}"
 
 
@@ -64,7 +63,31 @@ def stored_error(error: BaseException) -> dict[str, Any]:
         failed = [(index, child) for index, child in enumerate(error.outcomes) if not child.succeeded]
         length = _CHILD_ERRORS_LENGTH_MAX // max(1, len(failed))
         return {"children": [[index, child.outcome, str(child.error)[:length]] for index, child in failed]}
-    return _Encoder().error(error, 0)
+    token = is_copying.set(True)
+    try:
+        return _Encoder().error(error, 0)
+    finally:
+        is_copying.reset(token)
+
+
+def _attributes(owner: object) -> dict[str, Any]:
+    """An error may say how it is copied. That of psycopg then has its diagnostics in place of a handle."""
+    attributes: dict[str, Any] = getattr(owner, "__dict__", {})
+    if isinstance(owner, BaseException):
+        with contextlib.suppress(Exception):
+            state: Any = owner.__reduce__()[2]
+            return attributes | {name: state[name] for name in attributes if state.get(name) is not None}
+    return attributes
+
+
+def _omitted(owner: object, stored: dict[str, Any]) -> list[str]:
+    """What the original has and its copy lacks. An error gets its methods and properties from its class."""
+    attributes = getattr(owner, "__dict__", {})
+    lost = [name for name, value in attributes.items() if value is not None and stored.get(name) is None]
+    if isinstance(owner, BaseException):
+        return [name for name in lost if not name.startswith("__")]
+    names = {*lost, *(name for name in dir(owner) if name not in stored)}
+    return sorted(name for name in names if not name.startswith("_"))[:_ITEMS_MAX]
 
 
 def _slots(owner: object) -> list[str]:
@@ -74,22 +97,23 @@ def _slots(owner: object) -> list[str]:
     return [name for name in names if name not in ("obj", "exceptions") and not name.startswith("_")]
 
 
-def _request_line(request: Any) -> SimpleNamespace:
+def _request_line(request: Any) -> dict[str, Any]:
     """What errors print of their request. `real_url` is aiohttp's name."""
     url = _URL_CREDENTIALS.sub("", str(request.url))
-    return SimpleNamespace(method=getattr(request, "method", None), url=url, real_url=url)
+    return {"method": getattr(request, "method", None), "url": url, "real_url": url}
 
 
 class _Encoder:
     """Makes a copy of limited size, in which each JSON object says what it stands for."""
 
-    _length = 0
+    _length = _omitted_length = 0
 
     def error(self, error: BaseException, depth: int) -> dict[str, Any]:
-        stored: dict[str, Any] = {"types": [_name(kind) for kind in type(error).__mro__[:-3] or [Exception]]}
+        stored: dict[str, Any] = {"types": [name_of(kind) for kind in type(error).__mro__[:-3] or [Exception]]}
         with contextlib.suppress(Exception):
             stored["args"] = [self._value(each, depth) for each in error.args[:_ITEMS_MAX]]
             stored["fields"] = self._fields(error, depth)
+            stored["omitted"] = _omitted(error, stored["fields"])
             if isinstance(error, BaseExceptionGroup):
                 stored["args"] = [error.message, [self.error(each, depth) for each in error.exceptions[:_ITEMS_MAX]]]
             elif isinstance(error, ValidationError):
@@ -103,7 +127,7 @@ class _Encoder:
         if not isinstance(owner, OSError):
             # An OSError prints a slot that is set to None.
             fields |= {name: getattr(owner, name) for name in _slots(owner) if hasattr(owner, name)}
-        attributes = getattr(owner, "__dict__", {})
+        attributes = _attributes(owner)
         if isinstance(attributes.get("_data"), dict):
             # Stripe's objects keep their fields there.
             fields |= attributes["_data"]
@@ -113,12 +137,15 @@ class _Encoder:
         return self._items(fields, depth)
 
     def _items(self, items: Mapping[Any, Any], depth: int) -> dict[str, Any]:
-        stored = {}
+        stored: dict[str, Any] = {}
         for key, value in self._while_fitting(items.items()):
             name = str(key)[:100]
-            if _REQUEST.fullmatch(name):
+            if value is None:
+                self._length += len(name) + 20
+                stored[name] = None
+            elif _REQUEST.fullmatch(name):
                 if hasattr(value, "url"):
-                    stored[name] = self._value(_request_line(value), depth)
+                    stored[name] = self._copy("object", value, self._items(_request_line(value), depth))
             elif not (_SKIPPED.fullmatch(name) or (isinstance(value, str | bytes) and _SECRET.search(str(key)))):
                 self._length += len(name)
                 stored[name] = self._value(value, depth)
@@ -133,7 +160,7 @@ class _Encoder:
     def _value(self, value: Any, depth: int) -> Any:
         self._length += 20
         if isinstance(value, Enum):
-            return {"enum": _name(type(value)), "value": self._value(value.value, depth)}
+            return {"enum": name_of(type(value)), "value": self._value(value.value, depth)}
         if isinstance(value, int | None) or (isinstance(value, float) and math.isfinite(value)):
             return value
         if isinstance(value, str):
@@ -142,8 +169,8 @@ class _Encoder:
             text = value if len(value) <= 2 * half else f"{value[:half]}...{value[-half:]}"
             self._length += len(text)
             return text
-        if type(value) in _FROM_TEXT:
-            return {"text": str(value), "of": _name(type(value))}
+        if type(value) in FROM_TEXT:
+            return {"text": str(value), "of": name_of(type(value))}
         if isinstance(value, timedelta):
             return {"timedelta": [value.days, value.seconds, value.microseconds]}
         if depth >= _DEPTH_MAX or self._length > _LENGTH_MAX or callable(value):
@@ -165,7 +192,7 @@ class _Encoder:
         items = self._items(value, depth)
         if swapped in value and swapped not in list(value):
             return {"headers": items}
-        keys = (key for key in value if isinstance(key, (int, Enum, *_FROM_TEXT)) and str(key) in items)
+        keys = (key for key in value if isinstance(key, (int, Enum, *FROM_TEXT)) and str(key) in items)
         return {"dict": items, "keys": {str(key): self._value(key, depth) for key in keys}}
 
     def _instance(self, value: Any, depth: int) -> dict[str, Any]:
@@ -174,119 +201,18 @@ class _Encoder:
         if isinstance(value, Message):
             return {"headers": self._items(dict(value.items()), depth)}
         if not (hasattr(value, "status_code") and hasattr(value, "raise_for_status")):
-            return {"object": self._fields(value, depth)}
+            return self._copy("object", value, self._fields(value, depth))
         fields = {name: getattr(value, name) for name in _RESPONSE_FIELDS if hasattr(value, name)}
         # The property `content` would read a streamed body.
         if isinstance(content := getattr(value, "_content", None), bytes):
             fields["content"] = content
-        return {"response": self._fields(value, depth) | self._items(fields, depth)}
-
-
-class _Headers(Mapping[str, Any]):
-    """Stands for a mapping that ignores the case of its keys."""
-
-    def __init__(self, items: dict[str, Any]) -> None:
-        self._names = list(items)
-        self._values = {name.lower(): value for name, value in items.items()}
-
-    def __getitem__(self, name: str) -> Any:
-        return self._values[name.lower()]
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self._names)
-
-    def __len__(self) -> int:
-        return len(self._names)
-
-
-class _Response(SimpleNamespace):
-    """Stands for a response of httpx or Requests."""
-
-    @property
-    def text(self) -> str:
-        return str(self.content, getattr(self, "encoding", None) or "utf-8", "replace")
-
-    def json(self, **options: Any) -> Any:
-        return json.loads(self.content, **options)
-
-    def __bool__(self) -> bool:
-        return getattr(self, "ok", True)
-
-
-def _find_class(name: str, base: type) -> Any:
-    module, _, qualified = name.partition(":")
-    found: Any = sys.modules.get(module)
-    for part in qualified.split("."):
-        found = getattr(found, "__dict__", {}).get(part)
-    if isinstance(found, type) and issubclass(found, base):
-        return found
-    # A class that a function has defined, or generated as botocore does. The newest is that of this run.
-    kinds = [base]
-    for kind in kinds:
-        kinds += type.__subclasses__(kind)
-    return next((kind for kind in reversed(kinds) if _name(kind) == name), None)
-
-
-def _restored(value: Any) -> Any:
-    match value:
-        case [*items]:
-            return [_restored(each) for each in items]
-        case {"tuple": items}:
-            return tuple(_restored(items))
-        case {"set": items}:
-            with contextlib.suppress(TypeError):
-                return set(_restored(items))
-            return _restored(items)
-        case {"timedelta": parts}:
-            return timedelta(*parts)
-        case {"dict": fields, "keys": keys}:
-            return {_restored(keys.get(key, key)): _restored(each) for key, each in fields.items()}
-        case {"response": fields}:
-            return _Response(**_restored({"dict": fields}))
-        case {"dict": fields}:
-            return {key: _restored(each) for key, each in fields.items()}
-        case {"headers": fields}:
-            return _Headers(_restored({"dict": fields}))
-        case {"object": fields}:
-            return SimpleNamespace(**_restored({"dict": fields}))
-        case {"bytes": text}:
-            return text.encode("latin-1")
-        case {"text": text, "of": name}:
-            return next((parse(text) for kind, parse in _FROM_TEXT.items() if _name(kind) == name), text)
-        case {"enum": name, "value": member}:
-            with contextlib.suppress(TypeError, ValueError):
-                return _find_class(name, Enum)(_restored(member))
-            return member
-        case {"types": _}:
-            return restored_error(value)
-    return value
-
-
-def _create(kind: Any, args: list[Any]) -> Any:
-    if kind is ValidationError:
-        lines: Any = [
-            {"type": PydanticCustomError(code, text), "loc": (*loc,), "input": None} for code, text, loc in args[1]
-        ]
-        return ValidationError.from_exception_data(args[0], lines)
-    base = kind
-    while base.__module__ != "builtins":
-        base = base.__base__
-    error = base.__new__(kind, *args)
-    error.args = tuple(args)
-    return error
-
-
-def restored_error(stored: dict[str, Any]) -> Exception:
-    """An instance of the error's class, or of its nearest base class that still exists."""
-    args = _restored(stored.get("args", []))
-    error = Exception(*args)
-    for name in stored.get("types", ()):
-        with contextlib.suppress(TypeError, AttributeError):
-            error = cast(Exception, _create(_find_class(name, Exception), args))
-            break
-    fields = stored.get("fields")
-    for name, value in fields.items() if isinstance(fields, dict) else ():
+        # httpx has these as properties, which raise if there is no request.
         with contextlib.suppress(Exception):
-            object.__setattr__(error, name, _restored(value))
-    object.__setattr__(error, "__cause__", _restored(stored.get("cause")))
-    return error
+            fields |= {"request": value.request, "url": _request_line(value)["url"]}
+        fields["encoding"] = getattr(value, "encoding", None)
+        return self._copy("response", value, self._items(fields, depth) | self._fields(value, depth))
+
+    def _copy(self, kind: str, original: object, fields: dict[str, Any]) -> dict[str, Any]:
+        omitted = _omitted(original, fields) if self._omitted_length < _LENGTH_MAX else []
+        self._omitted_length += sum(map(len, omitted))
+        return {kind: fields, "omitted": omitted}

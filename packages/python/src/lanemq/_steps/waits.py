@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple, TypeAlias
 
 from .._base.clock import monotonic
+from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, EventTimeout, Wait
 from .._values.conversion import Converter, without_values
 from .._values.encoding import to_json
@@ -25,7 +26,7 @@ class Over(NamedTuple):
 async def check_sleep(log: JobLog, name: str, length: Length) -> Wait | Over:
     async def nothing() -> None: ...
 
-    ends_at = await _end_of(log, f"sleep:{name}", length)
+    ends_at = await _end_of(log, Prefix.SLEEP.of(name), length)
     return _unless_over(log, "sleep", name, ends_at, None) or Over(ends_at, nothing)
 
 
@@ -36,7 +37,7 @@ async def check_event(log: JobLog, name: str, length: Length, converter: Convert
     events = log.events
     event = log.get(name, "event")
     if event is None or not event.is_outside:
-        ends_at = await _end_of(log, f"wait:{name}", length)
+        ends_at = await _end_of(log, Prefix.WAIT.of(name), length)
         if event is None and (wait := _unless_over(log, "event", name, ends_at, events + 1)):
             return wait
         # The first entry of a name wins, so the broker decides between the timeout and a late event.
@@ -48,13 +49,13 @@ async def check_event(log: JobLog, name: str, length: Length, converter: Convert
 
 async def _event_value(log: JobLog, name: str, sent: Any, converter: Converter, number: int) -> Any:
     """An event that does not fit reopens its name, so that a corrected one can replace it."""
-    reopened = f"lanemq:reopened:{number}:{name}"
+    reopened = Prefix.REOPENED.of(number, name)
     corrected = log.get(reopened, "event")
     if corrected is None or not corrected.is_outside:
         try:
             value = with_event_zones(log, name, sent, converter.decode(sent))
         except ValueError as error:
-            if not log.get(f"ended:{name}"):
+            if not log.get(Prefix.ENDED.of(name)):
                 await log.put(reopened, b"null")
             reason = without_values(error)
             raise DeadLetter(f"the event {name!r} does not fit the type that wait_for names: {reason}") from None
@@ -71,6 +72,6 @@ async def _end_of(log: JobLog, key: str, length: Length) -> float:
 
 def _unless_over(log: JobLog, kind: str, name: str, ends_at: float, until_events: int | None) -> Wait | None:
     left = ends_at - log.now()
-    if left <= 0 or log.get(f"ended:{name}") or log.get(f"skipped:{name}"):
+    if left <= 0 or log.get(Prefix.ENDED.of(name)) or log.get(Prefix.SKIPPED.of(name)):
         return None
     return Wait(kind, name, ends_at, monotonic() + left, until_events)

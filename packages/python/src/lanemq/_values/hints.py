@@ -12,7 +12,7 @@ import functools
 import sys
 import warnings
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, TypeAlias
@@ -25,7 +25,7 @@ from pydantic import BaseModel, PydanticUserError, RootModel
 from .._base.errors import ConversionWarning
 from .differences import differences, zone_of
 from .encoding import UnfitValue
-from .libraries import as_builtin, build_row, database_of, is_api_model, is_row, origin_of
+from .libraries import as_builtin, build_row, changes_of, database_of, is_api_model, is_row, origin_of
 from .parts import SCALARS, field_keys, has_fields, loaded, located, parts, with_parts
 from .schemas import adapter_of_class, decode_json
 
@@ -90,6 +90,8 @@ def describe(sent: Any, received: Any, data: Any, classes: Classes | None, *, is
                     hint["utf8"] = True
                 if is_row(kind):
                     hint["database"] = database_of(sent)
+                    if changed := changes_of(sent):
+                        hint["changed"] = changed
                 built, _ = _build(kind, data, hint)
                 if parts(sent) or (type(received) is not kind and is_exact) or not _needs_class(sent, built, False):
                     received, is_exact = built, True
@@ -160,7 +162,7 @@ def restore(value: Any, data: Any, hint: Any, classes: Classes | None, *, is_tru
         if isinstance(value, BaseModel):
             value.model_fields_set.update(changes)
     if kind and is_row(kind):
-        return build_row(kind, value, hint.get("database"))
+        return build_row(kind, value, hint.get("database"), hint.get("changed", ()))
     if classes and not (is_valid and is_trusted) and has_fields(type(value)) and not is_api_model(type(value)):
         extra = getattr(value, "model_extra", None) or {}
         fields = value.root if isinstance(value, RootModel) else {**parts(value), **extra}
@@ -177,6 +179,15 @@ def _in_zone(value: datetime, name: Any) -> datetime:
         warnings.warn("a datetime arrives without its unknown zone: install tzdata", ConversionWarning, stacklevel=1)
         return value
     return next((each for each in candidates if each.utcoffset() == value.utcoffset()), value)
+
+
+def rows_in(value: Any, seen: set[int]) -> Iterator[Any]:
+    if is_row(type(value)):
+        yield value
+    elif type(value) not in SCALARS and id(value) not in seen:
+        seen.add(id(value))
+        for part in parts(value).values():
+            yield from rows_in(part, seen)
 
 
 def has_class(hint: Any) -> bool:

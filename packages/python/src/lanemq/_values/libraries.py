@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -41,30 +42,73 @@ def is_row(kind: type) -> bool:
 def columns_of(row: Any) -> dict[str, Any]:
     """Leaves out related rows and deferred columns. Django's annotations count as columns."""
     if hasattr(row, "__mapper__"):
-        columns = row.__mapper__.column_attrs
-        return {each.key: getattr(row, each.key) for each in columns if not each.deferred or each.key in vars(row)}
+        return _mapped_columns(row)
+    fields = {field.attname for field in row._meta.concrete_fields}
     return {
         name: value.name if _is_django(type(value), "FieldFile", "django.db.models.fields.files") else value
         for name, value in vars(row).items()
-        if not name.startswith("_")
+        if name in fields or not name.startswith("_")
     }
+
+
+def _state_of(row: Any) -> Any:
+    return sys.modules["sqlalchemy"].inspect(row)
+
+
+def _key_of(state: Any) -> dict[str, Any]:
+    """The primary key in the database, which even an expired row knows. A new row has none."""
+    names = (state.mapper.get_property_by_column(column).key for column in state.mapper.primary_key)
+    return dict(zip(names, state.identity or (), strict=False))
+
+
+def _mapped_columns(row: Any) -> dict[str, Any]:
+    """A column that is not set or cannot be loaded stays so. It then gets its default, or a later session loads it."""
+    state = _state_of(row)
+    if state.persistent and state.async_session is None:
+        # A flush would make the row's changes look saved.
+        with state.session.no_autoflush:
+            for each in state.mapper.column_attrs:
+                with contextlib.suppress(sys.modules["sqlalchemy.exc"].InvalidRequestError):
+                    if not each.deferred:
+                        getattr(row, each.key)
+    known = _key_of(state) | state.dict
+    return {each.key: known[each.key] for each in state.mapper.column_attrs if each.key in known}
+
+
+def changes_of(row: Any) -> list[str] | None:
+    """The columns that SQLAlchemy has yet to update; Django saves all. None if columns cannot express the changes."""
+    if not hasattr(row, "__mapper__"):
+        return []
+    state = _state_of(row)
+    changed = {each.key: history for each in state.attrs if (history := each.history).has_changes()}
+    links = [history for name, history in changed.items() if name in state.mapper.relationships]
+    if not state.has_identity:
+        return None if any(each is not None for history in links for each in history.added) else []
+    columns = [name for name in changed if name in state.mapper.column_attrs]
+    return None if links or any(name in _key_of(state) or name not in state.dict for name in columns) else columns
 
 
 def database_of(row: Any) -> str | None:
     """The alias of its database, or None if it is not saved."""
     if hasattr(row, "__mapper__"):
-        return "default" if sys.modules["sqlalchemy"].inspect(row).has_identity else None
+        return "default" if _state_of(row).has_identity else None
     return None if row._state.adding else row._state.db
 
 
-def build_row(kind: Any, columns: dict[str, Any], database: str | None) -> Any:
+def build_row(kind: Any, columns: dict[str, Any], database: str | None, changed: Sequence[str]) -> Any:
     """Saving the row updates it if it has a database, and inserts it otherwise."""
     if hasattr(kind, "__mapper__"):
         kind.__mapper__.registry.configure()
         row = kind.__mapper__.class_manager.new_instance()
         vars(row).update(columns)
         if database:
-            sys.modules["sqlalchemy.orm"].make_transient_to_detached(row)
+            orm = sys.modules["sqlalchemy.orm"]
+            orm.make_transient_to_detached(row)
+            # SQLAlchemy's way to take a row from a cache. It sends no query, and makes mutable columns track changes.
+            with orm.Session() as session:
+                row = session.merge(row, load=False)
+            for name in changed:
+                orm.attributes.flag_modified(row, name)
         return row
     names = [field.attname for field in kind._meta.concrete_fields if field.attname in columns]
     row = kind.from_db(database, names, [columns[name] for name in names])

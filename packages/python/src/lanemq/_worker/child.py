@@ -20,10 +20,12 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from .._base.runtime import log
 from .._client.consumer import flush_output, handling_signals
 from .._client.message import Ack, Handler, Message, StopReason
 from .._steps.job_log import Appender, JobLog
 from .._steps.output_writer import Writer
+from .._steps.step_runner import Rules
 from .._tasks.job import Job
 from .._tasks.task import TaskHandler
 from .child_output import ChildOutput
@@ -152,12 +154,16 @@ def _serve(connection: socket.socket, log_level: int) -> None:
             send("not_loaded", Ack.of(error).error)
             continue
         logging.basicConfig(level=log_level, format=LOG_FORMAT)
+        log.disabled = False
         send("began")
         running = ProcessJob(request["queue"], request["message"], report_progress)
         running._lease_end = functools.partial(float, request["until"])
         assert isinstance(handler, TaskHandler)
         running._appender = appender_of(handler.task.queue.app.client)
+        running._rules = Rules(handler.caught_errors, handler.timeout_of(running))
         ack = handler.run(running, runner)
+        if running._warnings:
+            send("warnings", running._warnings)
         with lock:
             running = None
         flush_output()

@@ -14,6 +14,7 @@ import operator
 import os
 import signal
 import socket
+import subprocess
 import sys
 import threading
 from collections.abc import Callable
@@ -83,7 +84,7 @@ def import_path(handler: Handler) -> dict[str, Any]:
 class _Child:
     def __init__(
         self,
-        process: asyncio.subprocess.Process,
+        process: subprocess.Popen[bytes],
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
         lifeline: int,
@@ -108,12 +109,15 @@ class _Child:
         _starting.acquire()
         try:
             settings = {"socket": theirs.fileno(), "lifeline": watched, "logLevel": logging.getLogger().level}
-            process = await asyncio.create_subprocess_exec(
-                sys.executable,
-                "-c",
-                f"import sys; sys.path[:], sys.argv[:] = {[str(each) for each in sys.path]!r}, {sys.argv!r}\n"
-                f"from lanemq._worker.child import main; main({settings!r})",
-                stdin=asyncio.subprocess.DEVNULL,
+            # Before Python 3.14, asyncio's processes need the child watcher of the loop policy, which uvloop's lacks.
+            process = subprocess.Popen(
+                [
+                    sys.executable,
+                    "-c",
+                    f"import sys; sys.path[:], sys.argv[:] = {[str(each) for each in sys.path]!r}, {sys.argv!r}\n"
+                    f"from lanemq._worker.child import main; main({settings!r})",
+                ],
+                stdin=subprocess.DEVNULL,
                 pass_fds=(theirs.fileno(), watched),
                 start_new_session=True,
             )
@@ -144,7 +148,7 @@ class _Child:
         self.kill()
 
     async def _reap(self) -> int:
-        code = await self.process.wait()
+        code = await asyncio.to_thread(self.process.wait)
         self.kill()
         self.writer.close()
         os.close(self._lifeline)
@@ -240,7 +244,7 @@ class ProcessExecutor:
         runtime().spawn(child.retire())
 
     async def _converse(
-        self, child: _Child, handler: Handler, message: Message, output: OutputRelay
+        self, child: _Child, handler: Handler, message: Job, output: OutputRelay
     ) -> Ack | Exception | None:
         """None: the child has ended."""
         lease_end = message._lease_end() if message._lease_end else 0
@@ -263,6 +267,8 @@ class ProcessExecutor:
                         message._on_progress(message, value.encode())
                     case ["output", step, chunk]:
                         output.add(step, chunk)
+                    case ["warnings", texts]:
+                        message._warnings = texts
                     case ["flush"]:
                         runtime().spawn(output.flush())
                     case ["stop", reason]:

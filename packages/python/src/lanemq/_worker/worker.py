@@ -24,6 +24,7 @@ from .._client.pools import Slots
 from .._client.push import require_options
 from .._steps.job_log import Appender
 from .._steps.parents import PARENT_HEADER, Parents
+from .._steps.step_runner import Rules
 from .._tasks.app import App
 from .._tasks.job import Job
 from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
@@ -98,6 +99,8 @@ class Worker(Consumer):
     ) -> None:
         wanted = None if queues is None else [queues] if isinstance(queues, str) else list(dict.fromkeys(queues))
         app._before_worker(wanted or ())
+        # By default, `logging.config` disables every logger that exists, and the worker would fail without a word.
+        log.disabled = False
         served = [name for name, queue in app.queues.items() if _handled_tasks(queue)]
         names = served if wanted is None else wanted
         if not names:
@@ -207,6 +210,7 @@ class Worker(Consumer):
             queue_limit = self._heartbeat.retry_limits.get(message.queue)
             message._wire["retryLimit"] = task._handler.retry_policy.limit_of(message, queue_limit)
             message._appender = self._appender
+            message._rules = Rules(task._handler.caught_errors, task._handler.timeout_of(message))
             self._late_jobs.set_deadline(message)
             return task._handler
         self._metrics.unknown_jobs[message.queue] += 1
@@ -242,6 +246,9 @@ class Worker(Consumer):
         await self._parents.before_acks(acks)
 
     def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
+        assert isinstance(message, Job)
+        for warning in message._warnings:
+            log.warning("%s: %s", message, warning)
         if ack.is_unhandled:
             self._late_jobs.note_return(message)
         outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.effect]

@@ -1,0 +1,94 @@
+/** Rebuilds a stored error. The copy acts as the original did, or else fails the run. */
+import { type Copied, conversions, isCopying, type StoredError, typesOf } from './stored-error.ts';
+
+/** Fails the run, and returns the error to throw. */
+type Fail = (fault: string) => Error;
+type Class = { readonly name: string; readonly prototype: object };
+
+/** Decides `instanceof` for an error whose prototypes lack the class. */
+const classTestKey = Symbol.for('lanemq.errorClassTest');
+
+/**
+ * JavaScript cannot find a class by its name, but `instanceof` names it, and every error class inherits this method.
+ * It changes the result only for restored errors, which get their class at that moment.
+ */
+function hasInstance(this: Class, value: unknown): boolean {
+  if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+  return Object.getOwnPropertyDescriptor(Object(value), classTestKey)?.value(this) === true;
+}
+
+/** `test` gets the classes that have the name of one of `types`, and also the names of all its base classes. */
+function onInstanceOf(error: object, types: readonly string[], test: (type: Class) => boolean): void {
+  if (!Object.hasOwn(Error, Symbol.hasInstance)) hide(Error, Symbol.hasInstance, hasInstance);
+  hide(error, classTestKey, (type: Class) => `,${types}`.endsWith(`,${typesOf(type.prototype)}`) && test(type));
+}
+
+const hide = (owner: object, key: PropertyKey, value: unknown): boolean =>
+  Reflect.defineProperty(owner, key, { value, configurable: true, writable: true });
+
+function builtInPrototype(types: readonly string[]): object | undefined {
+  const prototype = Reflect.get(globalThis, types[0])?.prototype;
+  return String(typesOf(prototype)) === String(types) ? prototype : undefined;
+}
+
+/** Two libraries may each have a `TimeoutError extends Error`. Only the original shows that it is not of the other's. */
+export function watchForNamesakes(original: unknown, onNamesake: () => void): void {
+  const types = typesOf(original);
+  if (!(original instanceof Error) || builtInPrototype(types) || Object.hasOwn(original, classTestKey)) return;
+  onInstanceOf(original, types, () => {
+    onNamesake();
+    return false;
+  });
+}
+
+function assignFields(copy: object, stored: Copied, fail: Fail): object {
+  const { _types, _marks = [], _omitted = [], _methods = [], ...fields } = stored;
+  const lacks = (key: string): never => {
+    throw isCopying ? new TypeError(`${key} was not stored`) : fail(`lacks ${key}`);
+  };
+  for (const [key, field] of Object.entries(fields)) Reflect.set(copy, key, restoredValue(field, fail));
+  for (const mark of _marks) Reflect.set(copy, Symbol.for(mark), true);
+  for (const key of _omitted) {
+    const set = (value: unknown): boolean => hide(copy, key, value);
+    Object.defineProperty(copy, key, { get: () => lacks(key), set, configurable: true });
+  }
+  for (const [name, depth, response] of _methods) {
+    hide(copy, name, (...args: unknown[]) => {
+      if (response !== undefined && args.length === 0) return response;
+      const prototype = Object.getPrototypeOf(copy);
+      // `instanceof` may have supplied only a base class, whose method the original has overridden.
+      const hasClass = depth !== null && typesOf(prototype).length >= depth && name in prototype;
+      return hasClass ? prototype[name].apply(copy, args) : lacks(`${name}()`);
+    });
+  }
+  return copy;
+}
+
+function restoredValue(value: unknown, fail: Fail): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map((each) => restoredValue(each, fail));
+  const { _types: types = [] } = value as Copied;
+  if (types.includes('Error')) return restoredError({ types, fields: value }, fail, false);
+  const fields = assignFields({}, value, fail);
+  return conversions.get(types[0])?.[1](Object(fields)) ?? fields;
+}
+
+/** @param isAmbiguous the task has tested the original against a namesake of its class */
+export function restoredError({ types, marks, fields }: StoredError, fail: Fail, isAmbiguous: boolean): unknown {
+  if (types === undefined) return restoredValue(fields, fail);
+  const error = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, fail);
+  const builtIn = builtInPrototype(types);
+  if (builtIn !== undefined) return Object.setPrototypeOf(error, builtIn);
+  let known: object = Error.prototype;
+  onInstanceOf(error, types, ({ name, prototype }) => {
+    if (isAmbiguous || !Object.prototype.isPrototypeOf.call(known, prototype))
+      throw fail(`cannot tell two classes named ${name} apart`);
+    known = prototype;
+    return Reflect.setPrototypeOf(error, prototype);
+  });
+  // For `error.constructor.name`, until `instanceof` supplies the class.
+  return Object.setPrototypeOf(
+    error,
+    Object.defineProperty(class extends Error {}, 'name', { value: types[0] }).prototype,
+  );
+}
