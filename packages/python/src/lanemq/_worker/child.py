@@ -20,6 +20,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from .._base.clock import monotonic
 from .._base.runtime import log
 from .._client.consumer import flush_output, handling_signals
 from .._client.message import Ack, Handler, Message, StopReason
@@ -125,6 +126,12 @@ def _serve(connection: socket.socket, log_level: int) -> None:
             if self is running:
                 output = writer
             return writer
+
+        def _may_start(self) -> bool:
+            if monotonic() < request["startBy"]:
+                return True
+            send("confirm")
+            return inbox.get() == b"[true]\n"
 
         def _stop(self, reason: StopReason) -> None:
             # The worker kills this process, unless the job's own ack has ended the lease.

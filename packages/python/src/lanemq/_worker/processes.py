@@ -249,6 +249,7 @@ class ProcessExecutor:
         """None: the child has ended."""
         lease_end = message._lease_end() if message._lease_end else 0
         request = {"task": import_path(handler), "queue": message.queue, "message": message._wire, "until": lease_end}
+        request["startBy"] = message._start_by()
         try:
             line = json.dumps(request).encode()
         except (TypeError, RecursionError):
@@ -260,6 +261,8 @@ class ProcessExecutor:
                 match json.loads(line):
                     case ["received"]:
                         child.has_received = True
+                    case ["confirm"]:
+                        child.send(await message._confirm_start())
                     case ["began"]:
                         message._began_at = monotonic()
                         child.jobs += 1

@@ -79,6 +79,7 @@ class Worker(Consumer):
     """
 
     _message_type = Job
+    _confirms_starts = True
     _is_in_child = False
     _has_checked_broker = False
 
