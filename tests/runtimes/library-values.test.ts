@@ -19,17 +19,19 @@ before(async () => {
     '@anthropic-ai/sdk': '1.25.0',
     '@types/node': '20.19.43',
     ai: '6.0.347',
+    axios: '1.23.0',
     'decimal.js': '10.6.0',
     'drizzle-orm': '0.45.4',
     openai: '6.49.0',
     pg: '8.23.1',
     sequelize: '6.37.8',
+    stripe: '23.4.0',
     typeorm: '1.1.4',
     typescript: '5.9.3',
     zod: '4.6.7',
   });
   project = await mkdtemp(join(cache, 'project-'));
-  for (const name of [program, 'model-responses.json'])
+  for (const name of [program, 'library-errors.mts', 'model-responses.json'])
     await cp(join(checkout, 'tests/runtimes', name), join(project, name));
   // As in the published package, the dependencies are bundled, so the project's declarations cannot name them.
   const tasks = join(project, 'node_modules/@lanemq/tasks');
@@ -55,4 +57,11 @@ test('values arrive whole in each place of a job', { skip: withoutPostgres(['pos
   await build({ absWorkingDir: project, entryPoints: [program], outfile: 'main.mjs' });
   const output = await run(project, [process.execPath, '--test-reporter=tap', 'main.mjs', postgres.url()], quiet);
   assert.match(output, /^# pass 4$/m);
+});
+
+test('the copy of an error takes the same branch', { skip: withoutPostgres(['postgres']) }, async (t) => {
+  const postgres = await Postgres.start();
+  t.after(() => postgres.dispose());
+  await build({ absWorkingDir: project, entryPoints: ['library-errors.mts'], outfile: 'errors.mjs' });
+  assert.match(await run(project, [process.execPath, 'errors.mjs', postgres.url()], quiet), /^9 errors$/m);
 });

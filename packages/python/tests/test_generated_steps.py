@@ -146,9 +146,10 @@ class World:
         return "\n".join(lines)
 
 
+@pytest.mark.parametrize("agent", ["none", "tracer"])
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("language", ["python", "typescript"])
-def test_no_run_contradicts_an_earlier_one(language, seed, tmp_path):
+def test_no_run_contradicts_an_earlier_one(language, seed, agent, tmp_path):
     world = World(seed, tmp_path)
     command = [sys.executable, "-m", "lanemq", "worker", "generated:app"]
     if language == "typescript":
@@ -158,7 +159,7 @@ def test_no_run_contradicts_an_earlier_one(language, seed, tmp_path):
             task, cancelled_before = world.connect(url), set(world.cancelled)
             if day == 1:
                 world.unfinished = {job: task.enqueue(program).id for job, program in enumerate(world.programs)}
-            env = {"LANEMQ_URL": url, "FOLDER": str(tmp_path)}
+            env = {"LANEMQ_URL": url, "FOLDER": str(tmp_path), "AGENT": agent}
             # Each day ends with a crash of the worker.
             with contextlib.closing(Process([*command, "--concurrency", 100], env, cwd=PROGRAMS)) as worker:
                 until(world.trace.read_text, worker.output)

@@ -8,6 +8,18 @@ export const app = new App();
 const folder = process.env.FOLDER;
 const trace = (...line) => appendFileSync(`${folder}/trace`, `${JSON.stringify(line)}\n`);
 
+const end = () => {};
+const wrappers = [
+  (promise) => promise.finally(end),
+  async (promise) => await promise,
+  (promise) => [promise, promise.then(end, end)][0],
+  (promise) => new Promise((resolve, reject) => void promise.then((value) => resolve(value), reject)),
+];
+
+/** Does to a promise what a monitoring agent might. */
+const traced = (name, promise) =>
+  process.env.AGENT === 'tracer' ? wrappers[name.split('.')[1] % wrappers.length](promise) : promise;
+
 class Declined extends Error {}
 
 function failOnce(name, error) {
@@ -20,12 +32,15 @@ const run = app.queue('programs').task({ name: 'run', retries: 2, backoff: 10 },
   const written = [];
 
   async function step({ name, ms = 0, fails, decision }) {
-    await job.step(name, async () => {
-      trace('step', name, decision);
-      job.write(name);
-      await sleep(ms);
-      if (fails) failOnce(name, Object.assign(new Declined(), { code: name }));
-    });
+    await traced(
+      name,
+      job.step(name, async () => {
+        trace('step', name, decision);
+        job.write(name);
+        await sleep(ms);
+        if (fails) failOnce(name, Object.assign(new Declined(), { code: name }));
+      }),
+    );
     trace('stored', name, null);
     written.push(name);
   }
@@ -35,7 +50,7 @@ const run = app.queue('programs').task({ name: 'run', retries: 2, backoff: 10 },
     return step({ name: `${name}.act`, decision });
   }
 
-  const evaluate = (node, options) => kinds[node.kind](node, options);
+  const evaluate = (node, options) => traced(node.name, kinds[node.kind](node, options));
   const kinds = {
     step,
     throw: ({ name, variant }) => step({ name }).then(() => failOnce(name, new (variant ? DeadLetter : Error)(name))),
@@ -72,5 +87,6 @@ const run = app.queue('programs').task({ name: 'run', retries: 2, backoff: 10 },
   };
 
   await evaluate(program, {});
-  return [...written];
+  // A loser must not suspend the job during work outside steps.
+  return await sleep(20, [...written]);
 });

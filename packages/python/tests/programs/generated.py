@@ -29,9 +29,22 @@ def fail_once(name: str, error: Exception) -> None:
         raise error
 
 
+def traced_task(loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> asyncio.Task[Any]:
+    """Does to a task what a monitoring agent might."""
+
+    async def wrapper() -> Any:
+        return await work
+
+    task = asyncio.Task(wrapper(), loop=loop, **options)
+    task.add_done_callback(lambda _: None)
+    return task
+
+
 @app.queue("programs").task(retries=2, backoff=0.01)
 async def run(job: Job, program: dict[str, Any]) -> list[str]:
     written = []
+    if os.environ["AGENT"] == "tracer":
+        asyncio.get_running_loop().set_task_factory(traced_task)
 
     async def step(name: str, ms: int = 0, fails: bool = False, decision: Any = None) -> None:
         async def work() -> None:
@@ -100,4 +113,5 @@ async def run(job: Job, program: dict[str, Any]) -> list[str]:
                 await decide(name, outcome)
 
     await evaluate(program)
-    return list(written)
+    # A loser must not suspend the job during work outside steps.
+    return await asyncio.sleep(0.02, list(written))

@@ -126,7 +126,8 @@ function responseOf(owner: object, name: string, method: () => unknown): [boolea
 
 /** Lists what the copy lacks, so that code which needs it fails, and does not take it for absent. Returns their length. */
 function listOmissions(original: object, copy: Copied): number {
-  const seen = new Set([...Object.keys(copy), 'stack']);
+  // The worker itself reads these from any error.
+  const seen = new Set([...Object.keys(copy), 'stack', 'name', 'message', 'cause', 'errors']);
   const [omitted, methods]: [string[], Copied['_methods']] = [[], []];
   for (let owner = original; owner === original || Object.getPrototypeOf(owner ?? Object.prototype); ) {
     const depth = owner === original ? null : typesOf(owner).length;
@@ -148,7 +149,7 @@ const isSecret = (key: string, value: unknown): boolean =>
 
 const isCopied = (value: object, depth: number): boolean =>
   !ArrayBuffer.isView(value) &&
-  depth < (Array.isArray(value) || typesOf(value).length <= 1 ? depthMax : instanceDepthMax);
+  depth < (Array.isArray(value) || value instanceof Error || typesOf(value).length <= 1 ? depthMax : instanceDepthMax);
 
 /** A copy of limited size. The short fields at the top, such as `code`, come first. */
 function fieldsOf(thrown: unknown): unknown {

@@ -9,6 +9,7 @@ import contextlib
 import functools
 import json
 import sys
+from collections import namedtuple
 from collections.abc import Callable, Collection, Iterator, Mapping
 from datetime import timedelta
 from enum import Enum
@@ -157,6 +158,8 @@ class Restorer:
         match value:
             case [*items]:
                 return [self._value(each) for each in items]
+            case {"tuple": items, "names": names}:
+                return cast(Any, namedtuple)("Stored", names, rename=True)(*self._value(items))
             case {"tuple": items}:
                 return tuple(self._value(items))
             case {"set": items}:

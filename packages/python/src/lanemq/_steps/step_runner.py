@@ -573,6 +573,7 @@ class Steps:
             await settle()
         for name, call in self._unstarted.copy().items():
             if inspect.getcoroutinestate(call) == inspect.CORO_CREATED:
+                call.close()
                 self.warnings.append(f"{name} was never awaited, so the job did not wait for it")
                 if not self._job._is_acked_by_handler:
                     with contextlib.suppress(Exception):

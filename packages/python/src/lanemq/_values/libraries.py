@@ -82,6 +82,14 @@ def changes_of(row: Any) -> list[str] | None:
     state = _state_of(row)
     changed = {each.key: history for each in state.attrs if (history := each.history).has_changes()}
     links = [history for name, history in changed.items() if name in state.mapper.relationships]
+    # Saving the row would also save the related rows that it has loaded.
+    related = (each for _, _, each, _ in state.mapper.cascade_iterator("save-update", state))
+    if any(
+        each.modified and any(attr.history.has_changes() for attr in each.attrs)
+        for each in related
+        if each is not state
+    ):
+        return None
     if not state.has_identity:
         return None if any(each is not None for history in links for each in history.added) else []
     columns = [name for name in changed if name in state.mapper.column_attrs]

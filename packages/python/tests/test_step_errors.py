@@ -1,0 +1,135 @@
+"""An `except` reads the same from the errors of real clients and from their copies, or the job fails clearly."""
+
+import contextlib
+import socket
+from collections.abc import Callable, Iterator
+from types import SimpleNamespace
+from typing import Any
+
+import aiohttp
+import anthropic
+import asyncpg
+import httpx
+import openai
+import psycopg
+import pytest
+import requests
+import sqlalchemy
+import stripe
+from servers import responding
+
+from lanemq import App, Job
+from lanemq._steps.job_log import log_route
+from lanemq.testing import LaneMQ
+
+KEY = "hunter2"
+DUPLICATE = "do $$ begin raise unique_violation using constraint = 'one_mail'; end $$"
+
+
+@pytest.fixture
+def url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    monkeypatch.setattr(stripe, "enable_telemetry", False)
+    with responding(429, {"error": {"type": "card_error", "code": "declined", "message": "no"}}) as url:
+        yield url
+
+
+def test_real_errors(lanemq: LaneMQ, app: App, url: str, database: str) -> None:
+    options = {"base_url": url, "api_key": KEY, "max_retries": 0}
+    engine = sqlalchemy.create_engine("postgresql+psycopg://", creator=lambda: psycopg.connect(database))
+
+    def of_http(error: Any) -> Any:
+        response = error.response
+        return response.json(), response.text, response.headers["Retry-After"], str(response.url), error.request.method
+
+    def with_psycopg() -> None:
+        with psycopg.connect(database) as connection:
+            connection.execute(DUPLICATE)
+
+    def with_sqlalchemy() -> None:
+        with engine.connect() as connection:
+            connection.exec_driver_sql(DUPLICATE)
+
+    async def with_asyncpg() -> None:
+        async with asyncpg.create_pool(database, min_size=1) as pool:
+            await pool.execute(DUPLICATE)
+
+    async def refused() -> None:
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            async with aiohttp.ClientSession() as session:
+                await session.get(f"http://127.0.0.1:{closed.getsockname()[1]}")
+
+    payments = stripe.StripeClient(KEY, base_addresses={"api": url}, max_network_retries=0)
+    cases = {
+        lambda: openai.OpenAI(**options).models.list(): of_http,
+        lambda: anthropic.Anthropic(**options).models.list(): of_http,
+        lambda: httpx.get(url, headers={"authorization": KEY}).raise_for_status(): of_http,
+        lambda: requests.get(url, headers={"authorization": KEY}).raise_for_status(): of_http,
+        lambda: payments.v1.charges.list(): lambda error: (error.http_status, error.error.code, error.user_message),
+        refused: lambda error: (error.host, error.os_error.errno),
+        with_psycopg: lambda error: (error.sqlstate, error.diag.constraint_name.upper()),
+        with_sqlalchemy: lambda error: (type(error.orig), error.orig.diag.constraint_name),
+        with_asyncpg: lambda error: error.constraint_name,
+    }
+    seen = []
+
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job) -> None:
+        for index, (fail, read) in enumerate(cases.items()):
+            try:
+                await job.step(str(index), fail)
+            except Exception as error:
+                seen.append((type(error), str(error), read(error)))
+        await job.sleep("nap", "1d")
+
+    ref = work.enqueue()
+    assert lanemq.drain(app, skip_sleeps=True, timeout="2m").errors == []
+    engine.dispose()
+    assert seen[: len(cases)] == seen[len(cases) :] != []
+    assert KEY not in str(app.client.request("GET", log_route(*ref._address[:3])))
+
+
+@pytest.mark.parametrize("read", [lambda error: bool(error.config), lambda error: getattr(error.call, "config", None)])
+def test_a_field_that_was_not_stored_fails_the_job(lanemq: LaneMQ, app: App, read: Callable[[Any], object]) -> None:
+    def fail() -> None:
+        error = ConnectionError()
+        error.config, error.call = {"key": KEY}, SimpleNamespace(config={"key": KEY})
+        raise error
+
+    @app.queue("jobs").task
+    def work(job: Job) -> None:
+        with pytest.raises(ConnectionError) as caught:
+            job.sync.step("call", fail)
+        with contextlib.suppress(Exception):
+            read(caught.value)
+        job.sync.sleep("nap", "1d")
+
+    work.enqueue()
+    assert "the error of call lacks config" in lanemq.drain(app, skip_sleeps=True).errors[0]
+
+
+def test_a_class_that_is_created_on_first_use_costs_a_retry(lanemq: LaneMQ, app: App) -> None:
+    classes = []
+
+    def no_such_key() -> type[Exception]:
+        classes[:] = classes or [type("NoSuchKey", (Exception,), {})]
+        return classes[0]
+
+    def fail() -> None:
+        raise no_such_key()
+
+    @app.queue("jobs").task
+    def work(job: Job) -> str:
+        try:
+            job.sync.step("get", fail)
+        except no_such_key():
+            job.sync.sleep("nap", "1d")
+            return "missing"
+        except Exception:
+            return job.sync.step("alarm", str, "broken")
+
+    ref = work.enqueue()
+    lanemq.drain(app)
+    # As in a new process.
+    classes.pop().__qualname__ = "Gone"
+    assert (lanemq.drain(app, skip_sleeps=True).retried, ref.result(0)) == (1, "missing")

@@ -1,0 +1,153 @@
+"""Where the worker has to guess what a task means, a wrong guess costs only time, as in `step-guesses.test.ts`."""
+
+import asyncio
+import contextlib
+import re
+import time
+from collections.abc import Awaitable
+from datetime import datetime
+from typing import Any
+
+import pytest
+from servers import beside
+
+from lanemq import App, Job, Worker
+from lanemq._steps.job_log import log_route
+from lanemq.testing import LaneMQ
+
+
+class Flaky:
+    """Steps through one wrapper, of which those that match fail once."""
+
+    def __init__(self, failing: str) -> None:
+        self.failing, self.ran, self.repeated = failing, set(), []
+
+    async def work(self, name: str) -> None:
+        if name in self.ran:
+            return self.repeated.append(name)
+        self.ran.add(name)
+        if re.search(self.failing, name):
+            raise ConnectionError("503")
+
+    async def attempt(self, job: Job, name: str) -> Exception | None:
+        try:
+            return await job.step(name, self.work, name)
+        except ConnectionError as error:
+            return error
+
+
+@pytest.mark.parametrize("is_async", [True, False])
+@pytest.mark.parametrize(
+    ("names", "failing", "repeated"),
+    [
+        ("mail-1 mail-2 mail-3 mail-4 mail-5", "1", "mail-1"),
+        ("mail-1 mail-2 mail-3 mail-4 mail-5", "2|4", "mail-2 mail-4"),
+        ("ann@a.org bob@b.org cy@b.org", "bob", "bob@b.org"),
+        ("primary fallback", ".", "primary fallback"),
+        ("pay-card pay-bank pay-invoice", "card|bank", ""),
+        ("send-1-ses send-2-ses send-2-smtp send-3-ses", "2-ses", ""),
+        ("reserve charge refund notify", "charge", ""),
+    ],
+)
+def test_a_retry_after_a_loop(
+    lanemq: LaneMQ, app: App, names: str, failing: str, repeated: str, is_async: bool
+) -> None:
+    flaky = Flaky(failing)
+
+    async def in_loop(job: Job) -> None:
+        assert not [name for name in names.split() if await flaky.attempt(job, name)]
+
+    def in_thread(job: Job) -> None:
+        sent = []
+        for name in names.split():
+            with contextlib.suppress(ConnectionError):
+                sent.append(job.sync.step(name, flaky.work, name))
+        assert len(sent) == len(names.split())
+
+    app.queue("jobs").task(retries=1)(in_loop if is_async else in_thread).enqueue()
+    assert (lanemq.drain(app).completed, flaky.repeated) == (bool(repeated), repeated.split())
+
+
+@pytest.mark.parametrize(("cleanup", "count"), [("cleanup", 30), ("fallback-7", 29)])
+def test_one_error_of_parallel_steps_repeats_all(lanemq: LaneMQ, app: App, cleanup: str, count: int) -> None:
+    flaky = Flaky("part")
+
+    @app.queue("jobs").task(retries=1)
+    async def work(job: Job) -> None:
+        error, *_ = await asyncio.gather(*(flaky.attempt(job, f"part-{n}") for n in range(30)))
+        await flaky.attempt(job, cleanup)
+        if error:
+            raise error
+
+    work.enqueue()
+    assert (lanemq.drain(app).completed, len(flaky.repeated)) == (1, count)
+
+
+@pytest.mark.parametrize("options", [{"caught_errors": "repeat"}, {}])
+def test_caught_errors_repeat(lanemq: LaneMQ, monkeypatch: pytest.MonkeyPatch, options: dict[str, str]) -> None:
+    flaky = Flaky("charge")
+
+    async def work(job: Job) -> None:
+        await flaky.attempt(job, "7:reserve")
+        if await flaky.attempt(job, "7:charge"):
+            await flaky.attempt(job, "7:refund")
+            raise RuntimeError("unrelated")
+        await job.sleep("nap", "1d")
+
+    def deploy(**options: Any) -> App:
+        return App().queue("jobs").task(retries=1, **options)(work).queue.app
+
+    ref = deploy().queue("jobs").tasks["work"].enqueue()
+    assert "caught_errors='repeat', or set LANEMQ_CAUGHT_ERRORS=repeat" in lanemq.drain(deploy()).errors[0]
+    monkeypatch.setenv("LANEMQ_CAUGHT_ERRORS", "keep" if options else "repeat")
+    ref.retry()
+    lanemq.drain(deploy(**options))
+    assert (lanemq.drain(deploy(caught_errors="keep"), skip_sleeps=True).completed, flaky.repeated) == (1, ["7:charge"])
+    with pytest.raises(ValueError, match="'keep' or 'repeat'"):
+        deploy(caught_errors="again")
+
+
+def traced(call: Awaitable[Any]) -> asyncio.Future[Any]:
+    task = asyncio.ensure_future(call)
+    task.add_done_callback(lambda _: None)
+    return task
+
+
+def test_no_loser_holds_a_job_however_slow_the_rest_is(app: App) -> None:
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job, seconds: float) -> str:
+        await next(asyncio.as_completed([traced(job.sleep("loser", "30d")), traced(job.step("winner", int))]))
+        return await asyncio.sleep(seconds, "done")
+
+    refs = [work.enqueue(0.1), work.enqueue(3)]
+    assert beside([Worker(app)], lambda: [ref.result(120) for ref in refs]) == ["done"] * 2
+
+
+def test_an_awaited_wait_suspends_until_its_end_and_a_doubtful_one_briefly(lanemq: LaneMQ, app: App) -> None:
+    async def sure(job: Job) -> None:
+        await asyncio.gather(traced(asyncio.wait_for(job.sleep("nap", "30d"), 600)), job.step("a", int))
+
+    def in_own_loop(job: Job) -> None:
+        asyncio.run(sure(job))
+
+    async def doubtful(job: Job) -> None:
+        await next(asyncio.as_completed([job.sleep("nap", "30d")]))
+
+    refs = [app.queue("jobs").task(timeout=2)(work).enqueue() for work in (sure, in_own_loop, doubtful)]
+    assert lanemq.drain(app).dead == 0
+    statuses = [app.client.request("GET", log_route(*ref._address[:3]).replace("/log", "/status")) for ref in refs]
+    ends = [datetime.fromisoformat(each.get("nextDeliveryAt") or "2000-01-01").timestamp() for each in statuses]
+    assert [end > time.time() + 86_400 for end in ends] == [True, True, False]
+
+
+def test_a_wait_that_nothing_has_touched_is_named(lanemq: LaneMQ, app: App, caplog: pytest.LogCaptureFixture) -> None:
+    @app.queue("jobs").task
+    async def work(job: Job) -> str:
+        traced(job.sleep("started", "1d"))
+        traced(job.sleep("withdrawn", "1d")).cancel()
+        return "approved" if job.wait_for("approval", timeout="1d") else "declined"
+
+    ref, drained = work.enqueue(), lanemq.drain(app)
+    assert (drained.completed, drained.warnings) == (1, ["approval was never awaited, so the job did not wait for it"])
+    assert drained.warnings[0] in caplog.text
+    assert app.client.request("GET", log_route(*ref._address[:3]))["entries"][-1]["name"] == "unused:approval"

@@ -1,0 +1,109 @@
+"""A SQLAlchemy row that one step returns and the next one saves loses no write, or is refused."""
+
+import enum
+from collections.abc import Callable
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+import sqlalchemy as sa
+from sqlalchemy import orm
+from sqlalchemy.ext.mutable import MutableDict
+
+from lanemq import App, Job
+from lanemq.testing import LaneMQ
+
+
+class Base(orm.DeclarativeBase): ...
+
+
+class Size(enum.Enum):
+    SMALL = 1
+
+
+class Item(Base):
+    __tablename__ = "items"
+    id = sa.Column(sa.Integer, primary_key=True)
+    order_id = sa.Column(sa.ForeignKey("orders.id"))
+
+
+class Order(Base):
+    __tablename__ = "orders"
+    id = sa.Column(sa.Integer, primary_key=True)
+    state = sa.Column(sa.String, default="new")
+    tags = sa.Column(MutableDict.as_mutable(sa.JSON), default={"a": 1})
+    size = sa.Column(sa.Enum(Size), default=Size.SMALL)
+    delay = sa.Column(sa.Interval, default=timedelta(1))
+    pickled = sa.Column(sa.PickleType)
+    items = orm.relationship(Item)
+
+
+def changed(order: Order, **columns: Any) -> Order:
+    for name, value in columns.items():
+        setattr(order, name, value)
+    return order
+
+
+def expired(session: orm.Session) -> Order:
+    order = session.get(Order, 1)
+    session.commit()
+    return order
+
+
+NEW, APPROVED = ("new", {"a": 1, "b": 2}), ("approved", {"a": 1, "b": 2})
+CASES = {
+    "clean": (lambda session: session.get(Order, 1), NEW),
+    "changed": (lambda session: changed(session.get(Order, 1), state="approved"), APPROVED),
+    "changed JSON": (lambda session: changed(session.get(Order, 1), tags={"c": 3}), ("new", {"c": 3, "b": 2})),
+    "new": (lambda _: Order(state="approved"), APPROVED),
+    "empty": (lambda _: Order(), NEW),
+    "expired": (expired, NEW),
+    "expired and changed": (lambda session: changed(expired(session), state="approved"), APPROVED),
+    "partly loaded": (lambda session: session.get(Order, 1, options=[orm.load_only(Order.state, raiseload=True)]), NEW),
+    "new with related rows": (lambda _: Order(items=[Item()]), None),
+    "related rows": (lambda session: changed(session.get(Order, 1), items=[Item()]), None),
+    "changed related row": (lambda session: (order := session.get(Order, 1), changed(order.items[0], id=5))[0], None),
+    "key": (lambda session: changed(session.get(Order, 1), id=2), None),
+    "expression": (lambda session: changed(session.get(Order, 1), state=Order.state + "!"), None),
+    "object": (lambda _: Order(pickled=object()), None),
+}
+
+
+@pytest.mark.parametrize("is_closed", [True, False])
+@pytest.mark.parametrize(("load", "expected"), CASES.values(), ids=CASES)
+def test_row(
+    lanemq: LaneMQ, app: App, tmp_path: Path, load: Callable[..., Order], expected: Any, is_closed: bool
+) -> None:
+    engine, saved = sa.create_engine(f"sqlite:///{tmp_path}/db", poolclass=sa.NullPool), []
+    Base.metadata.create_all(engine)
+    with orm.Session(engine) as session, session.begin():
+        session.add(Order(items=[Item()]))
+
+    def first(session: orm.Session) -> Order:
+        order = load(session)
+        if is_closed:
+            session.close()
+        return order
+
+    def second(order: Order) -> None:
+        with orm.Session(engine) as session:
+            session.add(order)
+            session.flush()
+            order.tags["b"] = 2
+            session.commit()
+            saved.append((order.state, order.tags))
+
+    @app.queue("jobs").task(retries=0)
+    def work(job: Job) -> None:
+        with orm.Session(engine) as session:
+            order = job.sync.step("first", first, session)
+        job.sync.sleep("nap", "1d")
+        job.sync.step("second", second, order)
+
+    work.enqueue()
+    errors = lanemq.drain(app, skip_sleeps=True).errors
+    if expected is None:
+        assert "return its ID" in errors[0]
+    else:
+        assert (errors, saved) == ([], [expected])
