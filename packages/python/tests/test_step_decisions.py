@@ -200,6 +200,8 @@ def test_what_a_thread_or_another_task_writes_during_a_step_appears_once_after_a
         async def branch() -> None:
             job.write("branch")
 
+        # With the log read, a stored step returns before the branch has run.
+        await job.step("load", int)
         beside = asyncio.create_task(branch())
         await job.step("a", asyncio.sleep, 0.01)
         await beside

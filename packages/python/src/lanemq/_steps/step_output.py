@@ -29,7 +29,7 @@ class StepOutput:
         """Each running step, with the hashes of the chunks that it has adopted."""
         self._adopted: list[str] | None = None
         """Those of stored steps. A background task that wrote one may write it again."""
-        self._held: list[tuple[str | None, bytes, bool]] | None = None
+        self._held: list[tuple[str | None, bytes, bool, bool]] | None = None
         """What is written while the log is being read."""
 
     async def load(self) -> None:
@@ -46,8 +46,8 @@ class StepOutput:
         finally:
             with self._lock:
                 held, self._held = self._held or [], None
-                for step, text, is_stray in held:
-                    self.write(step, text, is_stray=is_stray)
+                for step, text, is_aside, is_stray in held:
+                    self.write(step, text, is_aside=is_aside, is_stray=is_stray)
 
     def start(self, step: str) -> None:
         """Voids the output of an earlier attempt at the step."""
@@ -60,16 +60,17 @@ class StepOutput:
         with self._lock:
             return self._running.pop(step)
 
-    def write(self, step: str | None, text: bytes, *, is_stray: bool) -> None:
+    def write(self, step: str | None, text: bytes, *, is_aside: bool, is_stray: bool) -> None:
+        """`is_aside`: the writer has made no call. `is_stray`: nor is it awaited, which a faster replay may change."""
         with self._lock:
-            if self._held is not None and (is_stray or self._held):
-                self._held.append((step, text, is_stray))
+            if self._held is not None and (is_aside or self._held):
+                self._held.append((step, text, is_aside, is_stray))
                 return
             if is_stray and self._running:
                 step, hashes = next(reversed(self._running.items()))
                 if len(hashes) < _HASHES_MAX:
                     hashes.append(_hash(text))
-            elif is_stray and self._adopted and self._adopted[0] == _hash(text):
+            elif is_aside and self._adopted and self._adopted[0] == _hash(text):
                 del self._adopted[0]
                 return
             self._steps_with_output.add(step)

@@ -264,8 +264,10 @@ class Steps:
         except ValueError as error:
             raise DeadLetter(f"a chunk of output must be JSON of under 1 MiB: {error}") from error
         step = self._running_step()
-        is_stray = step is None and current_branch() not in self._branches and not self._is_awaited(in_thread=False)
-        self._output.write(None if step is None else step.name, text, is_stray=is_stray)
+        branch = current_branch()
+        is_aside = step is None and branch not in self._branches and branch is not self._main_task()
+        is_stray = is_aside and not self._is_awaited(in_thread=False)
+        self._output.write(None if step is None else step.name, text, is_aside=is_aside, is_stray=is_stray)
 
     async def flush(self) -> None:
         await self._output.flush()
