@@ -7,6 +7,7 @@ import json
 from datetime import datetime
 from typing import Any
 
+from .._base.entry_names import Prefix
 from . import hints
 from .parts import parts
 from .unset import without_result_keys
@@ -30,7 +31,7 @@ class WithZones(bytes):
 def entry_name(owner: str, data: Any) -> str:
     """It depends on the value, since another attempt or a refused event may have left an entry too."""
     text = json.dumps([owner, without_result_keys(data)], sort_keys=True)
-    return f"lanemq:zones:{hashlib.sha256(text.encode()).hexdigest()[:32]}"
+    return Prefix.VALUE_ZONES.of(hashlib.sha256(text.encode()).hexdigest()[:32])
 
 
 def may_lack_zone(value: Any) -> bool:
