@@ -79,6 +79,7 @@ describe('a job in the dashboard', { skip: withoutBrowser }, () => {
       await append(
         { name: 'wait:payment', value: { ms: 1 } },
         { kind: 'event', name: 'payment', value: null },
+        { name: 'unused:approval', value: null },
         // Not as an SDK would write them.
         { name: 'sleep:odd', value: { until: 'never' } },
         { name: `children:${gatherId}:1`, value: 7 },
@@ -87,6 +88,7 @@ describe('a job in the dashboard', { skip: withoutBrowser }, () => {
       );
       await rows.filter({ hasText: /^review.*Event received\{"approved":true\}/ }).waitFor();
       await rows.filter({ hasText: /^payment.*Timed out/ }).waitFor();
+      await rows.filter({ hasText: /^approval.*never awaited/ }).waitFor();
       await rows.filter({ hasText: /^odd/ }).waitFor();
       await until(async () => positions.length > 0, 'the log is polled');
       assert.ok(Math.min(...positions) > 10_000, String(positions));

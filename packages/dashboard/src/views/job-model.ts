@@ -1,6 +1,6 @@
 /** The steps and output of a job, built from the entries that the SDKs write to its log. Any client can append others. */
 import type { OperatorClient } from '@lanemq/client/operator';
-import type { LogEntry } from '@lanemq/protocol';
+import { entryName, type LogEntry, splitEntryName } from '@lanemq/protocol';
 import type { LogFacts } from './message-log.tsx';
 
 const valueLengthMax = 10_000;
@@ -12,7 +12,7 @@ export const isAddress = (value: unknown): value is Address =>
   Array.isArray(value) && value.length === 3 && value.every((part) => typeof part === 'string' && part !== '');
 
 export interface Step {
-  /** `step`, `sleep`, `wait` or `gather`; `event` or `timeout` once a wait is over. */
+  /** `step`, `sleep`, `wait` or `gather`; `event` or `timeout` once a wait is over; `unused` for a warning. */
   readonly kind: string;
   readonly name: string;
   readonly at: string;
@@ -58,7 +58,7 @@ function cutJson(value: unknown): string | undefined {
 }
 
 function addCheckpoint(job: Job, entry: LogEntry): void {
-  const [, kind, name] = /^(\w+):(.+)/s.exec(entry.name) ?? [];
+  const [kind, name] = splitEntryName(entry.name);
   const { at } = entry;
   const { value, ms, until, id, count, children, voids, renewed } = Object(entry.value);
   const add = (fields: Partial<Gather>): void => {
@@ -69,6 +69,7 @@ function addCheckpoint(job: Job, entry: LogEntry): void {
   const end = new Date(until ?? Date.parse(at) + ms).toJSON();
   if (kind === 'step') add({ ms: Number(ms) || 0, value: cutJson(value) });
   else if (kind === 'sleep' || kind === 'wait') add({ until: end });
+  else if (kind === 'unused') add({});
   else if (kind === 'gather') {
     add({
       until: end,
@@ -82,10 +83,10 @@ function addCheckpoint(job: Job, entry: LogEntry): void {
     });
     job.gathers.set(id, job.rows.get(entry.name) as Gather);
   } else if (kind === 'enqueued') {
-    const gather = job.rows.get(`gather:${name}`) as Gather | undefined;
+    const gather = job.rows.get(entryName('gather', name)) as Gather | undefined;
     if (gather !== undefined) Object.assign(gather.children, listOf(children).filter(isAddress));
   }
-  const gather = job.gathers.get(name?.split(':')[0]);
+  const gather = job.gathers.get(name.split(':')[0]);
   if (gather === undefined) return;
   if (kind === 'children') {
     for (const [index, outcome] of listOf(entry.value).map(listOf)) gather.outcomes.set(Number(index), String(outcome));
@@ -122,14 +123,16 @@ function clearTimeouts({ outcomes, succeeded }: Gather): void {
 }
 
 function addEvent(job: Job, { name, at, outside, value }: LogEntry): void {
-  const [, outcome, id, index] = /^lanemq:(succeeded|failed):(\w+):(\d+)$/.exec(name) ?? [];
-  if (outcome === undefined) {
-    const [, corrected] = /^lanemq:reopened:\d+:(.+)/s.exec(name) ?? [];
+  const [prefix, rest] = splitEntryName(name);
+  if (prefix !== 'lanemq:succeeded' && prefix !== 'lanemq:failed') {
+    const corrected = prefix === 'lanemq:reopened' ? rest.slice(rest.indexOf(':') + 1) : undefined;
     if (corrected !== undefined && !outside) return;
     const fields = outside ? { kind: 'event', value: cutJson(value) } : { kind: 'timeout' };
-    job.rows.set(`wait:${corrected ?? name}`, { name: corrected ?? name, at, ...fields });
+    job.rows.set(entryName('wait', corrected ?? name), { name: corrected ?? name, at, ...fields });
     return;
   }
+  const [, outcome, id, index] = name.split(':');
+  if (!/^\d+$/.test(index)) return;
   const { outcomes, succeeded } = job.gathers.get(id) ?? {};
   if (outcome === 'succeeded') succeeded?.add(Number(index));
   // A child that has failed can still succeed, after a redrive.
