@@ -176,3 +176,12 @@ it('an old job in a long lane is found before the first worker has configured it
   assert.equal((await machine.record('child')).phase, 'queued');
   assert.equal((await machine.record('other')).state, 'unknown');
 });
+
+it('a read of a group skips no lane when an earlier one is deleted meanwhile', async (t) => {
+  const machine = await RecordsMachine.with(t, 1);
+  await machine.enqueue(...jobs(3000, (n) => ({ partition: `p${n}` })));
+  await machine.pop('q', { consumerGroup: 'g', batch: '1' });
+  const read = machine.begin<{ q: { partitions: [] } }>('GET', 'consumer-groups/g?limit=5000');
+  await machine.call('DELETE', 'resources/queues/q/partitions/p1');
+  assert.equal((await machine.scheduler.runUntil(read)).body.q.partitions.length, 3000);
+});
