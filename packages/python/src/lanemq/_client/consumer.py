@@ -18,7 +18,7 @@ from concurrent.futures import Future
 from typing import Self
 
 from .._base.durations import Duration, seconds
-from .._base.runtime import log, runtime, until
+from .._base.runtime import log, new_future, runtime, until
 from .._transport.transport import Transport
 from .executors import Executor, LoopExecutor, ThreadExecutor
 from .message import Ack, Handler, Message, RunIn
@@ -102,7 +102,7 @@ class Consumer(Scheduler):
         self._io = runtime()
         self._loop_executor = LoopExecutor(self._handler_ended)
         self._executors = self._create_executors()
-        self._ended = Future()
+        self._ended = new_future()
         self._ended.set_running_or_notify_cancel()
         self._io.loop.call_soon_threadsafe(self._io.spawn, self._serve(self._ended))
         return self._ended
