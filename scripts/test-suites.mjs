@@ -161,6 +161,7 @@ const soakOnly = [
   'tests/hostile/connections-over-tls',
   'tests/install/git',
   'tests/install/tarball',
+  'tests/model/planted-bugs',
   'tests/tier/cluster.',
   'packages/broker/tests/simulation/network/network-bugs',
 ];

@@ -1,7 +1,9 @@
 /** Runs a broker on the skipping clock. */
+import { register } from 'node:module';
 import { bundledModule } from '../e2e/broker-module.ts';
 import { offsetMs } from './skipping-clock.ts';
 
+if (process.env['MODEL_PLANTED_BUG']) register('./plant-bug.js', import.meta.url);
 const { hostSources } = await bundledModule('system-clock.js');
 const { SystemScheduler } = await bundledModule('system-scheduler.js');
 

@@ -11,6 +11,7 @@ const source = (name: string) => fileURLToPath(new URL(`../../../tests/model/${n
 /** An error starts with the rule that is broken. */
 const ruleOf = (error: Error) => error.message.split(/[:\n]/)[0];
 
+export const scenarios = JSON.parse(readFileSync(source('scenarios.json'), 'utf8'));
 export const typescript = () => [
   process.execPath,
   ...lazyV8,
@@ -41,7 +42,7 @@ export function testSeeds(command: () => readonly string[], from: number, to: nu
 
 /** Plays the shortened histories that have shown a fault. */
 export function testScenarios(command: () => readonly string[]): void {
-  for (const { name, ...history } of MODEL_SEEDS ? [] : JSON.parse(readFileSync(source('scenarios.json'), 'utf8'))) {
+  for (const { name, ...history } of MODEL_SEEDS ? [] : scenarios) {
     it(name, () => play(history, { command: command(), timeoutMs: Number(MODEL_TIMEOUT_MS) }));
   }
 }

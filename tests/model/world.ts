@@ -20,6 +20,8 @@ export interface Setup {
   readonly command: readonly string[];
   /** The real time after which something that must happen counts as never happening. */
   readonly timeoutMs: number;
+  /** A text in the broker's code, and its replacement. */
+  readonly plantedBug?: readonly string[];
 }
 
 export async function play(history: History, setup: Setup): Promise<void> {
@@ -66,7 +68,12 @@ class World {
     this.#client = this.#spawn();
     this.#broker = await BrokerProcess.start({
       nodeArgs: ['--import', new URL('./broker-preload.js', import.meta.url).href],
-      env: { MODEL_DIRECTORY: this.#directory, LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32), LANEMQ_SEGMENT_BYTES: '4MiB' },
+      env: {
+        MODEL_DIRECTORY: this.#directory,
+        MODEL_PLANTED_BUG: JSON.stringify(this.#setup.plantedBug),
+        LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32),
+        LANEMQ_SEGMENT_BYTES: '4MiB',
+      },
     });
     const options = { maxSize: backlog, encryptionEnabled: isEncrypted, accountSeparator: ':' };
     await this.#request('POST', 'configure', { queue: 'jobs', options });
