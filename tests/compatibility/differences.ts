@@ -88,10 +88,6 @@ const of07: Readonly<Record<string, Entries>> = {
     test_waits_end_by_the_brokers_clock_and_hold_only_their_lane: {
       privateDetail: 'The number of checkpoints in a log',
     },
-    test_a_timeout_ends_a_wait_in_a_thread_that_a_step_waits_for: {
-      documented: 'waits inside a step and catches the error or uses a Python thread',
-      error: /assert 'TimeoutError' in .*DeadLetter: the wait \S+ is inside the step/,
-    },
   },
   'packages/python/tests/test_tasks.py': {
     test_an_unusable_result_does_not_look_like_none: {
@@ -124,8 +120,54 @@ const of07: Readonly<Record<string, Entries>> = {
   },
 };
 
+const failedFallback = 'A retry now repeats a caught step if every step after it has failed too';
+const keptBranch = 'retries and a redrive do not leave the branch of a caught error that a step has followed';
+const waitInThread = {
+  documented: 'keeps its slot until the wait ends, as on 0.7',
+  error: /is inside the step 'outer'" in .*(TimeoutError|ThreadPool of multiprocessing)/,
+};
+const untrackedThreads = { privateDetail: 'step_runner._UNTRACKED_SECONDS' };
+
+const of08: Readonly<Record<string, Entries>> = {
+  'tests/tasks/scenarios.test.ts': { [keptBranch]: { documented: failedFallback, error: /0 !== 1/ } },
+  'tests/tasks/step-decisions.test.ts': {
+    'a job polls behind a caught error without filling its log, and repeats a throttled step': {
+      documented: failedFallback,
+      error: /^\+ +4,\n(- +1,| +1,\n- +1)/m,
+    },
+    'a job that throws the first of many errors is told how to repeat them all': {
+      documented: failedFallback,
+      error: /did not match the regular expression \/throw new AggregateError/,
+    },
+  },
+  'packages/python/tests/test_task_scenarios.py': {
+    [`test_scenario[${keptBranch}]`]: { documented: failedFallback, error: /assert 0 == 1/ },
+  },
+  'packages/python/tests/test_step_decisions.py': {
+    test_caught_errors_come_back_with_their_classes_and_fields: {
+      documented: 'Reads a property that the copy of a caught error lacks',
+      error: /the stored copy of the error of 0 lacks request/,
+    },
+    test_a_job_polls_for_days_behind_a_caught_error_and_repeats_a_throttled_step: {
+      documented: failedFallback,
+      error: /assert \(13, \[1, 1, /,
+    },
+    test_a_job_that_raises_the_first_of_many_errors_is_told_how_to_repeat_them_all: {
+      documented: failedFallback,
+      error: /assert 'raise an ExceptionGroup' in 'ZeroDivisionError/,
+    },
+    test_a_wait_that_a_step_hands_to_an_older_thread_is_refused: untrackedThreads,
+    test_the_task_and_its_executor_may_wait_beside_a_long_step: untrackedThreads,
+  },
+  'packages/python/tests/test_steps.py': {
+    'test_a_wait_in_a_thread_of_a_step_is_inside_that_step[own pool]': waitInThread,
+    'test_a_wait_in_a_thread_of_a_step_is_inside_that_step[shared pool]': waitInThread,
+    'test_a_wait_in_a_thread_of_a_step_is_inside_that_step[threads]': waitInThread,
+  },
+};
+
 /** The tests of each of these releases are run. */
 export const differences: Readonly<Record<string, Readonly<Record<string, Entries>>>> = {
-  [release08]: {},
+  [release08]: of08,
   [release07]: of07,
 };
