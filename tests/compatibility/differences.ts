@@ -22,6 +22,13 @@ const retryLimit = "Workers of 0.7 raised the queue's `retryLimit`";
 const storedByWorker = { documented: largeResult, error: /At index 1 diff: \('completed', 'x+/ };
 const readByOtherSdk = { documented: largeResult, error: /assert \('JobFailed' in 'x+/ };
 
+const negativeDelay = {
+  test_bad_arguments_are_refused_at_the_call: {
+    documented: 'A negative delay now counts as 0',
+    error: /DID NOT RAISE/,
+  },
+};
+
 const of07: Readonly<Record<string, Entries>> = {
   'tests/tasks/step-faults.test.ts': {
     'an event from Python loses the names of its unset fields': {
@@ -90,6 +97,7 @@ const of07: Readonly<Record<string, Entries>> = {
     },
   },
   'packages/python/tests/test_tasks.py': {
+    ...negativeDelay,
     test_an_unusable_result_does_not_look_like_none: {
       documented: largeResult,
       error: /match="result was not stored".*DID NOT RAISE/s,
@@ -140,6 +148,7 @@ const of08: Readonly<Record<string, Entries>> = {
       error: /did not match the regular expression \/throw new AggregateError/,
     },
   },
+  'packages/python/tests/test_tasks.py': negativeDelay,
   'packages/python/tests/test_task_scenarios.py': {
     [`test_scenario[${keptBranch}]`]: { documented: failedFallback, error: /assert 0 == 1/ },
   },
