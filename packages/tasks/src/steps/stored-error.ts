@@ -164,7 +164,8 @@ function fieldsOf(thrown: unknown): unknown {
     if (isObject ? !isCopied(value, depth) : /^(function|symbol)$/.test(typeof value)) continue;
     const isRequest = requestField.test(key);
     if (isSecret(key, original)) continue;
-    if (isRequest && value != null && !(isObject && ('url' in value || 'method' in value))) continue;
+    const hasRequestLine = isObject && (key.startsWith('req') || 'url' in value || 'method' in value);
+    if (isRequest && value != null && !hasRequestLine) continue;
     const types = type ? [type] : depth > 0 && value instanceof Error && typesOf(value);
     const empty = Array.isArray(value) ? [] : { ...(types && { _types: types, _marks: marksOf(value) }) };
     // A long text leaves space for the fields after it.
