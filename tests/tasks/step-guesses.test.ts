@@ -165,6 +165,11 @@ test('no loser of a race holds a job, however it is wrapped and however slow the
   for (const ref of refs) assert.equal(await ref.result({ timeout: '2m' }), 'done');
 });
 
+test('a wait that has lost to a plain promise does not hold the job', async () => {
+  await enqueue([(job) => Promise.race([job.sleep('loser', '30d'), Promise.resolve()]).then(() => sleep(200))]);
+  assert.equal((await broker.drain()).completed, 1);
+});
+
 test('a wait beside a step suspends the job until its end, and a doubtful one briefly, before the timeout', async () => {
   const handlers = wrappers.map(
     (wrap) => (job: Job) => Promise.all([wrap(job.sleep('nap', '30d')), job.step('a', () => {})]),

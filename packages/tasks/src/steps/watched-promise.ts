@@ -14,7 +14,11 @@ const called = new WeakSet<object>();
 
 export class WatchedPromise<T> extends Promise<T> {
   readonly #onUse: () => void;
-  readonly #followers: { readonly callbacks: readonly unknown[]; readonly next: WatchedPromise<unknown> }[] = [];
+  readonly #followers: {
+    readonly callbacks: readonly unknown[];
+    readonly isCombinator: boolean;
+    readonly next: WatchedPromise<unknown>;
+  }[] = [];
   #awaits = 0;
   /** Once it has settled: which of a follower's two callbacks is called. */
   #outcome: 0 | 1 | undefined;
@@ -54,8 +58,10 @@ export class WatchedPromise<T> extends Promise<T> {
 
   get interest(): number {
     if (this.#awaits > 0) return Interest.awaited;
-    return this.#followers.reduce((most: number, { callbacks, next }) => {
+    return this.#followers.reduce((most: number, { callbacks, isCombinator, next }) => {
       if (callbacks.some((callback) => called.has(callback as object))) return most;
+      // A promise of another kind may have won that race unseen.
+      if (isCombinator) return Math.max(most, Interest.unclear);
       if (isBuiltIn(callbacks[0])) return Interest.awaited;
       const isFollowed = next.#followers.some((follower) => follower.callbacks[0]);
       return Math.max(most, next.interest, callbacks[0] && !isFollowed ? Interest.unclear : Interest.none);
@@ -65,9 +71,10 @@ export class WatchedPromise<T> extends Promise<T> {
   // biome-ignore lint/suspicious/noThenProperty: It is a promise.
   override then<A = T, B = never>(onValue?: Callback<T, A>, onError?: Callback<unknown, B>): Promise<A | B> {
     // A combinator's read of the constructor is no `await`.
-    this.#awaits = Math.max(0, this.#awaits - Number(isBuiltIn(onValue)));
+    const isCombinator = this.#awaits > 0 && isBuiltIn(onValue);
+    if (isCombinator) this.#awaits -= 1;
     const next = new WatchedPromise(this.#plainThen(onValue, onError), this.#onUse);
-    this.#followers.push({ callbacks: [onValue, onError], next });
+    this.#followers.push({ callbacks: [onValue, onError], isCombinator, next });
     if (this.#outcome !== undefined) this.#settle(this.#outcome);
     return next;
   }
