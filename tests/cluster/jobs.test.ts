@@ -1,6 +1,7 @@
 /** Outcomes, logs and suspension through a rolling upgrade from 0.6, and through failovers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { limits } from '@lanemq/protocol';
 import { brokerMain } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { EventReader } from '../e2e/event-reader.ts';
@@ -71,4 +72,18 @@ test('jobs are refused during an upgrade, and survive a failover after it', sett
   assert.equal((await moved.sendEvent('go', 2)).status, 200);
   assert.deepEqual((await moved.append(await woken, { name: 'x', value: 3 })).stored, [false]);
   assert.deepEqual(await moved.values(), [1, 2]);
+});
+
+test("a pause waits for the start window of the previous leader's leases", settings, async (t) => {
+  const cluster = await BrokerCluster.start({ brokers: 2, shards: 1 });
+  t.after(() => cluster.dispose());
+  const leader = await cluster.owner(cluster.brokers, 0);
+  const next = 1 - cluster.brokers.indexOf(leader);
+  await new JobCalls(leader, 'q').call('POST', 'push', { items: [{ queue: 'q', payload: 1 }] });
+  const poppedAtMs = performance.now();
+  await leader.client.request('GET', '/api/v1/pop/queue/q', { headers: { 'LaneMQ-Confirm': '1' } });
+  const json = { shard: 0, to: `b${next + 1}` };
+  assert.equal((await leader.operator.request('POST', '/api/v1/raft/hand-over', { json })).status, 200);
+  await new JobCalls(cluster.brokers[next], 'q').call('POST', 'resources/queues/q/pause');
+  assert.ok(performance.now() - poppedAtMs >= limits.startWindowMs);
 });

@@ -8,7 +8,7 @@ import type { Queue } from '../../core/mod.ts';
 import type { Operation } from './operations.ts';
 import type { ShardHost } from './shard-host.ts';
 
-type Host = Pick<ShardHost, 'clock' | 'scheduler'>;
+type Host = Pick<ShardHost, 'clock' | 'scheduler' | 'hasFollowers'>;
 
 export class StartWindow {
   readonly #host: Host;
@@ -20,6 +20,8 @@ export class StartWindow {
 
   constructor(host: Host) {
     this.#host = host;
+    // The previous leader may have delivered a lease a moment ago.
+    if (host.hasFollowers) this.open();
   }
 
   /** The current decision delivers or confirms a lease to a task worker. */
