@@ -5,7 +5,7 @@
  * that every queue has room, and gives each new item its place. `emit` writes one append per group. Scratch memory is
  * reused between calls.
  */
-import { accountEnd, counted, followsHeader, limits } from '@lanemq/protocol';
+import { accountEnd, counted, followsHeader, jobIdHeader, limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { type IdParts, idIndexMax, idText, parseId, resemblesId } from '../ids.ts';
 import { PushOptions, readPushOptions } from '../job-options/push-options.ts';
@@ -397,7 +397,10 @@ export class PushDecider {
       if (!this.#outlastsRetries(this.#groupQueue[group])) this.isDeduplicated = false;
       // A duplicate is possible only when the partition was written inside the window.
       const mayKnow = slot >= 0 && windowUs > 0 && partitions.lastStampUs[slot] >= context.nowUs - windowUs;
-      const holdsKeys = slot >= 0 && windowUs > 0 && this.#groupQueue[group]?.isJobQueue;
+      const isJobQueue = this.#groupQueue[group]?.isJobQueue;
+      // Until its first worker has configured it, only the header of a keyed job shows that a queue is one of tasks.
+      const holdsKeys =
+        slot >= 0 && windowUs > 0 && (isJobQueue || this.#groupQueue[group]?.subscriptions.length === 0);
       const single = this.#groupCount[group] === 1;
       const mask = tableSize(this.#groupCount[group]) - 1;
       if (!single) this.#idTable.fill(0, 0, mask + 1);
@@ -417,7 +420,7 @@ export class PushDecider {
           }
           let known: number = idLookup.absent;
           if (mayKnow) known = this.#findStored(context, items, item, slot, pid, context.nowUs - windowUs, outcome);
-          if (holdsKeys && known === idLookup.absent)
+          if (holdsKeys && known === idLookup.absent && (isJobQueue || isKeyedJob(items, item)))
             known = this.#findUnfinished(context, items, item, slot, windowUs, overlay);
           if (known === idLookup.missing) complete = false;
           if (known !== idLookup.absent) continue;
@@ -786,4 +789,10 @@ function sameSlice(items: PushItems, a: number, b: number, field: number): boole
 
 function sameNames(items: PushItems, a: number, b: number): boolean {
   return sameSlice(items, a, b, pushSlice.partitionStart) && sameSlice(items, a, b, pushSlice.queueStart);
+}
+
+function isKeyedJob({ bytes, slices }: PushItems, item: number): boolean {
+  const row = item * pushSlice.stride;
+  const [start, end] = [slices[row + pushSlice.headersStart], slices[row + pushSlice.headersEnd]];
+  return end > start && textDecoder.decode(bytes.subarray(start, end)).includes(`"${jobIdHeader}":`);
 }

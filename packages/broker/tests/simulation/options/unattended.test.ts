@@ -1,7 +1,7 @@
 /** What jobs and schedules do while workers are busy or absent, or the broker is down. */
 import assert from 'node:assert/strict';
 import { it, type TestContext } from 'node:test';
-import { jobHeaders, limits } from '@lanemq/protocol';
+import { jobHeaders, jobIdHeader, limits } from '@lanemq/protocol';
 import { messagePath } from '../partitions/job-machine.ts';
 import { RecordsMachine } from '../records/records-machine.ts';
 
@@ -175,6 +175,19 @@ it('an old job in a long lane is found before the first worker has configured it
   await outage(machine, 3 * 3600);
   assert.equal((await machine.record('child')).phase, 'queued');
   assert.equal((await machine.record('other')).state, 'unknown');
+});
+
+it('an unfinished job keeps its key before the first worker has configured its queue', async (t) => {
+  const machine = await withoutOptions(t);
+  const items = [{ transactionId: 'job', headers: { [jobIdHeader]: 'message' } }, { transactionId: 'plain' }];
+  await machine.enqueue(...items);
+  await outage(machine, 3 * 3600);
+  const preparedMs = Math.floor(machine.nowUs / 1000);
+  assert.deepEqual(
+    (await machine.enqueue(...items)).map(({ status }) => status),
+    ['duplicate', 'queued'],
+  );
+  assert.equal((await machine.record(`job@lanemq:${preparedMs}`)).phase, 'queued');
 });
 
 it('a read of a group skips no lane when an earlier one is deleted meanwhile', async (t) => {
