@@ -194,6 +194,8 @@ export interface LaneStanding extends FilteredGroup {
 export interface Why {
   /** The partition's account; absent if the queue has no accounts. */
   readonly account?: string;
+  /** The name that was given to a task's `enqueue`, if `account` is its escaped form. */
+  readonly enqueuedAs?: string;
   /** The partition's rate limit, in messages per second for each group; absent if it has none and no override. */
   readonly rate?: { readonly maxPerSecond: number; readonly overridden: boolean };
   /** Filtered groups that have no match in this partition; absent if there are none. */

@@ -1,6 +1,13 @@
 export { shardOfPartition } from '@lanemq/protocol';
 export { accountRules } from './accounts/account-settings.ts';
-export { hasEscapedAccounts, isEscaped, isTaskQueue } from './accounts/escaped-names.ts';
+export {
+  enqueuedName,
+  hasConsumer,
+  hasEscapedAccounts,
+  hasTaskWorker,
+  isEscaped,
+  isTaskQueue,
+} from './accounts/escaped-names.ts';
 export { assert, InvariantBroken } from './assert.ts';
 export { accountRecord, accountRefusal, decideAccountSettings } from './decisions/accounts.ts';
 export { AckDecider } from './decisions/ack.ts';

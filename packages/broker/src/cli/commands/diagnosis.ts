@@ -24,6 +24,7 @@ export const why = callCommand({
       unmatched = [],
       rate,
       account,
+      enqueuedAs,
     } = await client.admin.why(given.required('queue'), given.required('lane'), given.text('--group'));
     if (groups.length + unmatched.length === 0) printer.say(`no group reads ${queue}`);
     if (printer.isForPeople) for (const standing of groups) sayStanding(standing, (text) => printer.say(text));
@@ -34,6 +35,7 @@ export const why = callCommand({
           partition,
           ...(rate && { rate }),
           ...(account && { account }),
+          ...(enqueuedAs && { enqueuedAs }),
           ...row,
         })),
         {},
@@ -41,7 +43,7 @@ export const why = callCommand({
     for (const { group, where, catchingUp } of unmatched) {
       printer.say(`${group}: no message of this lane has matched ${where}${catchingUp ? backfilling : ''}`);
     }
-    if (account !== undefined) printer.say(`the lane belongs to the account ${account}`);
+    if (account !== undefined) printer.say(`the lane belongs to the account ${enqueuedAs ?? account}`);
     if (rate !== undefined) printer.say(`the lane has ${rateText(rate)}`);
     return given.has('--check') && groups.some(({ verdict }) => verdict === 'stuck') ? exitCode.failed : exitCode.done;
   },

@@ -10,6 +10,7 @@ import {
   type QueueOptions,
 } from '@lanemq/protocol';
 import { accountRules } from '../accounts/account-settings.ts';
+import { enqueuedName } from '../accounts/escaped-names.ts';
 import type { AccountRecord } from '../record-kinds.ts';
 import type { Queue } from '../state/queue.ts';
 import { type DecisionContext, nameRefusal } from './decision.ts';
@@ -120,12 +121,14 @@ export function accountFullRefusal(
   const lag = slowestLag(context, queue, account, overlay);
   if (lag + fresh <= maxSize) return null;
   queue.counters.refused++;
+  // Clients read the stored spelling from the start of the message.
+  const customer = enqueuedName(context.state, queue, account);
   return {
     ok: false,
     code: 'queue_full',
     message:
       `account ${account} of queue ${queue.name} holds ${counted(lag, 'unfinished message')}, its maxSize ` +
-      `is ${maxSize}: ${fresh} more would not fit, nothing was stored`,
+      `is ${maxSize}: ${fresh} more would not fit, nothing was stored${customer ? ` (the account is enqueued as ${customer})` : ''}`,
     retryAfterSeconds: 1,
     fullAccount: { name: account, queue: queue.name, separator: queue.accountSeparator },
   };

@@ -51,6 +51,8 @@ export class Queue {
   /** A job has had a priority, or a deadline, since the state was loaded. Other queues skip the lookups. */
   hasPriorities = false;
   hasExpiringJobs = false;
+  /** A task worker has named the queue in a heartbeat. Not stored, and known only in the tenant's home shard. */
+  isAnnounced = false;
   readonly number: number;
   /** Number of the tenant whose it is. */
   readonly tenant: number;

@@ -1,13 +1,12 @@
 /** Reads of one account, and of the accounts of a queue. */
-import { type AccountGroup, type AccountSettingName, type AccountSort, jobAccountOf, limits } from '@lanemq/protocol';
+import { type AccountGroup, type AccountSettingName, type AccountSort, limits } from '@lanemq/protocol';
 import {
   accountRecord,
   accountRefusal,
   accountRules,
   type DecisionContext,
+  enqueuedName,
   findQueue,
-  hasEscapedAccounts,
-  isEscaped,
   type Queue,
   type Refusal,
   type Subscription,
@@ -77,11 +76,11 @@ export function viewAccount(
   const record = accountRecord(queue, account);
   const { isPaused, ...settings } = accountRules(queue.options, record);
   const table = context.schedule.accounts.tableOf(queue);
-  const enqueuedAs = isEscaped(account) && hasEscapedAccounts(context.state, queue) ? jobAccountOf(account) : null;
+  const enqueuedAs = enqueuedName(context.state, queue, account);
   return {
     queue: queue.name,
     account,
-    ...(enqueuedAs !== null && enqueuedAs !== account && { enqueuedAs }),
+    ...(enqueuedAs && { enqueuedAs }),
     partitions: table?.partitions[table.named(account)] ?? 0,
     settings,
     overridden: Object.keys(record.settings) as AccountSettingName[],

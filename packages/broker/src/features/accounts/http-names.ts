@@ -1,13 +1,14 @@
 /** Makes an endpoint take an account by its customer's name, as well as by its stored spelling. See names.ts. */
 import { escapeAccount } from '@lanemq/protocol';
-import { isEscaped } from '../../core/mod.ts';
+import { isEscaped, type Refusal } from '../../core/mod.ts';
 import type { Handler } from '../../http/call.ts';
 import { type Endpoint, endpoint } from '../../http/endpoint.ts';
 import { comparesAccounts } from '../../http/forwarding/targets.ts';
 import { type AskedShards, Refused } from '../../routing/merge/asked-shards.ts';
 import type { Operation } from '../operation.ts';
-import { type NameRules, storedName, useOf } from './names.ts';
+import { checkedUseOf, type NameRules, otherSpelling, storedName } from './names.ts';
 import { use } from './operations.ts';
+import type { AccountUse } from './views.ts';
 
 interface Named<In> {
   readonly request: In;
@@ -17,7 +18,7 @@ interface Named<In> {
 }
 
 export function accountEndpoint<
-  In extends { readonly queue: string; readonly account: string | null },
+  In extends { readonly queue: string; readonly account: string | null; readonly also?: string },
   Out extends object,
   Body = undefined,
 >({
@@ -28,6 +29,14 @@ export function accountEndpoint<
   readonly operation: Operation<In, Out>;
   readonly names?: (request: NoInfer<In>) => NameRules;
 }): Handler {
+  function withStoredName(request: In, name: string, uses: readonly (AccountUse | null)[]): In | Refusal {
+    const rules = rulesOf(request);
+    const account = storedName(name, uses, rules);
+    if (typeof account !== 'string') return account;
+    const also = rules.coversBoth && otherSpelling(name, uses, account);
+    return { ...request, account, ...(also && { also }) };
+  }
+
   /** The two spellings of a name may belong to different shards. */
   async function resolve(shards: AskedShards, { request, name }: Named<In>): Promise<In> {
     if (name === null) return request;
@@ -36,11 +45,11 @@ export function accountEndpoint<
       // Jobs are also listed on a queue without a separator, where an account is in every shard.
       const asked = operation.merge ? shards.of(queue) : [shards.ofPartition(queue, account)];
       const parts = await shards.askAll(asked, use, { queue, account });
-      return parts.find((part) => part?.hasData) ?? parts[0];
+      return parts.find((part) => part?.hasData) ?? (parts.includes(null) ? null : parts[0]);
     });
-    const account = storedName(name, await Promise.all(uses), rulesOf(request));
-    if (typeof account !== 'string') throw new Refused(account);
-    return { ...request, account };
+    const resolved = withStoredName(request, name, await Promise.all(uses));
+    if ('ok' in resolved) throw new Refused(resolved);
+    return resolved;
   }
 
   const resolving: Operation<Named<In>, Out> = {
@@ -49,11 +58,13 @@ export function accountEndpoint<
       // A request about a spread queue only gets here unresolved in a rolling upgrade.
       if (name === null || (session.state.queues.get(tenant, queue)?.spread ?? 0) > 1)
         return operation.run(session, request, reply);
-      const uses = [name, escapeAccount(name)].map((account) => useOf(session, tenant, { queue, account }));
-      const account = storedName(name, uses, rulesOf(request));
-      return typeof account === 'string'
-        ? operation.run(session, { ...request, account }, reply)
-        : session.decide(() => account, reply);
+      const uses = [name, escapeAccount(name)].map((account) => checkedUseOf(session, tenant, { queue, account }));
+      void Promise.all(uses).then((found) => {
+        const resolved = withStoredName(request, name, found);
+        if ('ok' in resolved) session.decide(() => resolved, reply);
+        else operation.run(session, resolved, reply);
+      });
+      return undefined;
     },
     merge(shards, named, reply) {
       if (!named.comparesShards)
@@ -62,8 +73,15 @@ export function accountEndpoint<
         );
       return resolve(shards, named).then(async (request) => {
         if (operation.merge) return (await operation.merge(shards, request, reply)) as Out;
-        const shard = shards.ofPartition(request.queue, request.account ?? '');
-        return (await shards.change([shard], operation, request))[0];
+        const changeAccount = (account: string): Promise<Out[]> =>
+          shards.change([shards.ofPartition(request.queue, account)], operation, {
+            ...request,
+            account,
+            also: undefined,
+          });
+        const [outcome] = await changeAccount(request.account ?? '');
+        if (request.also !== undefined) await changeAccount(request.also);
+        return outcome;
       });
     },
   };

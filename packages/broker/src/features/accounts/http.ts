@@ -100,7 +100,7 @@ export const configureAccount = accountEndpoint({
   body: { name: 'bad account body', schema: settingsBody },
   input: ({ names, body }) => ({ ...accountName(names), changes: body as AccountChanges }),
   operation: operations.configure,
-  names: () => ({ trustsEscapes: true }),
+  names: () => ({ trustsEscapes: true, coversBoth: true }),
   respond,
 });
 
@@ -110,6 +110,7 @@ export const pauseAccount = accountEndpoint({
   body: { name: 'bad account body', schema: v.optional(pauseBody, {}) },
   input: ({ names, body, times }) => ({ ...accountName(names), change: pauseTerms(body, times) }),
   operation: operations.pause,
+  names: () => ({ coversBoth: true }),
   respond,
 });
 
@@ -118,7 +119,7 @@ export const resumeAccount = accountEndpoint({
   query: 'reject',
   input: ({ names }) => ({ ...accountName(names), change: null }),
   operation: operations.pause,
-  names: () => ({ removes: 'isPaused' }),
+  names: () => ({ removes: 'isPaused', coversBoth: true }),
   respond,
 });
 

@@ -2,16 +2,28 @@
  * The task SDKs escape a customer's name in partition names: `50%` is stored as `50%25`. Requests may have either
  * spelling, and other producers escape nothing, so the queue's contents decide which account a name means.
  */
-import { escapeAccount, jobAccountOf } from '@lanemq/protocol';
-import { hasEscapedAccounts, isEscaped, isTaskQueue, type Queue, type Refusal } from '../../core/mod.ts';
+import { escapeAccount, jobAccountOf, taskOf } from '@lanemq/protocol';
+import {
+  hasConsumer,
+  hasEscapedAccounts,
+  hasTaskWorker,
+  isEscaped,
+  isTaskQueue,
+  type Queue,
+  type Refusal,
+} from '../../core/mod.ts';
+import { slotOfName } from '../../runtime/changes/names.ts';
 import type { Session } from '../../runtime/loop/session.ts';
-import { utf8 } from '../../runtime/loop/text.ts';
+import { utf8, utf8Text } from '../../runtime/loop/text.ts';
+import { viewRecord } from '../../runtime/reads/record-view.ts';
 import type { AccountName, AccountUse } from './views.ts';
 
 export interface NameRules {
   /** The SDKs send escaped names here, so those must never reach another account. */
   readonly trustsEscapes?: boolean;
   readonly isDestructive?: boolean;
+  /** The call also applies to the `otherSpelling`. */
+  readonly coversBoth?: boolean;
   /** The call removes a pause or settings, so it also finds those that an earlier release stored under the unescaped name. */
   readonly removes?: 'isPaused' | 'hasOverrides' | undefined;
 }
@@ -35,7 +47,32 @@ export function useOf(session: Session, tenant: number, { queue: name, account }
     hasOverrides: record !== undefined,
     isPaused: Boolean(record?.pausedAtUs),
     isTaskQueue: isTaskQueue(state, queue),
+    hasTaskWorker: hasTaskWorker(state, queue),
+    isPartition: account.includes(':', 1) && slotOfName(session, queue, account) >= 0,
   };
+}
+
+/** A queue of plain consumers can have the options of a task queue. So this is also null if a message of an escaped account is not a job. */
+export async function checkedUseOf(session: Session, tenant: number, name: AccountName): Promise<AccountUse | null> {
+  const { state, schedule, access, host } = session;
+  const [use, queue] = [useOf(session, tenant, name), state.queues.get(tenant, name.queue)];
+  if (!queue || !use?.hasData || use.hasTaskWorker || !hasConsumer(queue) || !isEscaped(name.account)) return use;
+  const account = schedule.accounts.tableOf(queue)?.named(name.account);
+  if (account === undefined) return use;
+  const { pid, logStart, nextOffset } = state.partitions;
+  const slot = queue.slots
+    .subarray(0, queue.slotCount)
+    .find((each) => schedule.accounts.accountOf(each) === account && nextOffset[each] > logStart[each]);
+  if (slot === undefined) return use;
+  const offset = nextOffset[slot] - 1;
+  try {
+    const block = await access.readBlockIfKept(state, slot, pid[slot], offset);
+    const payload = block && viewRecord(state.identity, host.cipher, block, offset - block.firstOffset).payload;
+    return payload?.length && taskOf(JSON.parse(utf8Text(payload))) === null ? null : use;
+  } catch {
+    // A damaged message must not prevent the pause or deletion of its account.
+    return use;
+  }
 }
 
 function hasPartitions({ schedule, state: { partitions } }: Session, queue: Queue, account: string): boolean {
@@ -63,8 +100,8 @@ export function storedName(
   const other = escapeAccount(name);
   if (escaped === null) return name;
   if (isEscaped(name)) {
-    if (!exists(escaped)) return name;
-    if (!isDestructive) return asGiven !== null && exists(asGiven) ? name : other;
+    if (asGiven === null || !exists(escaped)) return name;
+    if (!isDestructive) return exists(asGiven) ? name : other;
     const customer = jobAccountOf(name);
     return ambiguous(name, customer === null ? 'the jobs without an account' : `the customer ${customer}`, 'add force');
   }
@@ -74,7 +111,24 @@ export function storedName(
   }
   const isLeftOver = removes !== undefined && asGiven?.[removes] && !escaped[removes];
   if (isLeftOver && !(isDestructive && escaped.hasData)) return name;
-  return exists(escaped) || escaped.isTaskQueue ? other : name;
+  const needsEscaping = name.includes(':', 1) && !asGiven?.isPartition;
+  return exists(escaped) || escaped.isTaskQueue || needsEscaping ? other : name;
+}
+
+/**
+ * Without a worker or a message of the account, nothing tells whether its producer will escape the name. A pause or
+ * settings then go to both spellings, and later changes keep the unused one in step.
+ */
+export function otherSpelling(
+  name: string,
+  [asGiven, escaped]: readonly (AccountUse | null)[],
+  stored: string,
+): string | undefined {
+  if (asGiven === null || escaped === null || isEscaped(name) || name.includes(':', 1)) return undefined;
+  const [own, other] = stored === name ? [asGiven, escaped] : [escaped, asGiven];
+  const isUndecided = !own.hasData && !own.hasTaskWorker && !other.hasTaskWorker;
+  if (other.hasData || !(isUndecided || other.hasOverrides)) return undefined;
+  return stored === name ? escapeAccount(name) : name;
 }
 
 function ambiguous(name: string, second: string, remedy: string): Refusal {

@@ -7,12 +7,13 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { idempotent, type Operation, once, read } from '../operation.ts';
 import { byMeasure, listAccounts, queueWithAccounts, readAccount, viewAccount } from './account-reads.ts';
 import { Deletion } from './deletion.ts';
-import { useOf } from './names.ts';
+import { checkedUseOf } from './names.ts';
 import type {
   AccountName,
   AccountRequest,
   AccountUse,
   AccountView,
+  ChangedAccount,
   DeletionRequest,
   ListRequest,
   ListView,
@@ -36,7 +37,8 @@ export const list: Operation<ListRequest, ListView> = {
 
 export const use: Operation<AccountName, AccountUse | null> = {
   peer: read('accountUse'),
-  run: (session, name, reply) => session.decide(() => useOf(session, session.context.tenant, name), reply),
+  run: (session, name, reply) =>
+    void checkedUseOf(session, reply.caller.tenant, name).then((found) => session.decide(() => found, reply)),
 };
 
 export const show: Operation<AccountRequest, AccountView> = {
@@ -47,15 +49,15 @@ export const show: Operation<AccountRequest, AccountView> = {
 export const configure: Operation<SettingsRequest, AccountView> = {
   peer: idempotent('configureAccount'),
   run: (session, { changes, ...name }, reply) =>
-    change(session, name, reply, (queue) => decideAccountSettings(session.context, queue, name.account, changes)),
+    change(session, name, reply, (queue, account) => decideAccountSettings(session.context, queue, account, changes)),
 };
 
 export const pause: Operation<PauseRequest, AccountView> = {
   peer: idempotent('pauseAccount'),
   run: (session, request, reply) =>
-    change(session, request, reply, (queue) => {
+    change(session, request, reply, (queue, account) => {
       if (request.change !== null) session.turns.startWindow.revokeIn(queue);
-      return decidePauseAccount(session.context, queue, request.account, request.change);
+      return decidePauseAccount(session.context, queue, account, request.change);
     }),
 };
 
@@ -67,12 +69,14 @@ export const deleteAccount: Operation<DeletionRequest, AccountDeletion> = {
 
 function change(
   session: Session,
-  { queue: name, account }: AccountName,
+  { queue: name, account, also }: ChangedAccount,
   reply: Reply<AccountView>,
-  decide: (queue: Queue) => Refusal | null,
+  decide: (queue: Queue, account: string) => Refusal | null,
 ): void {
   session.decide(() => {
     const queue = queueWithAccounts(session.context, name, account);
-    return 'ok' in queue ? queue : (decide(queue) ?? viewAccount(session.context, queue, account, null));
+    if ('ok' in queue) return queue;
+    const refusal = decide(queue, account) ?? (also === undefined ? null : decide(queue, also));
+    return refusal ?? viewAccount(session.context, queue, account, null);
   }, reply);
 }

@@ -15,6 +15,9 @@ export interface AccountUse {
   readonly hasOverrides: boolean;
   readonly isPaused: boolean;
   readonly isTaskQueue: boolean;
+  readonly hasTaskWorker: boolean;
+  /** The name has a separator, and a partition has that name. */
+  readonly isPartition: boolean;
 }
 
 export interface AccountRequest extends AccountName {
@@ -22,11 +25,16 @@ export interface AccountRequest extends AccountName {
   readonly group: string | null;
 }
 
-export interface SettingsRequest extends AccountName {
+export interface ChangedAccount extends AccountName {
+  /** A second account of the same shard that gets the change. See `otherSpelling`. */
+  readonly also?: string;
+}
+
+export interface SettingsRequest extends ChangedAccount {
   readonly changes: AccountChanges;
 }
 
-export interface PauseRequest extends AccountName {
+export interface PauseRequest extends ChangedAccount {
   readonly change: PauseChange;
 }
 

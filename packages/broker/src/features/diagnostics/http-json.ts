@@ -28,6 +28,7 @@ export function whyJson(view: WhyView, times: Times): Json.Why {
     nextOffset: view.nextOffset,
     groups: view.groups.map((standing) => standingJson(view, standing, times)),
     ...(view.account && { account: view.account }),
+    ...(view.enqueuedAs && { enqueuedAs: view.enqueuedAs }),
     ...(view.rate && { rate: view.rate }),
     ...(view.unmatched && { unmatched: view.unmatched }),
   };

@@ -3,6 +3,7 @@
 import { accountOf, limits } from '@lanemq/protocol';
 import {
   type BrokerState,
+  enqueuedName,
   findQueue,
   firstInLine,
   idLookup,
@@ -89,10 +90,13 @@ export class LaneReads {
     const { logStart, nextOffset } = state.partitions;
     const overridden = ownRate(state, queue, slot) !== undefined;
     const maxPerSecond = partitionRate(state, queue, slot);
+    const account = queue.accountSeparator && accountOf(partition, queue.accountSeparator);
+    const enqueuedAs = enqueuedName(state, queue, account);
     return {
       ...placeOf(state, slot),
       ...((overridden || maxPerSecond > 0) && { rate: { maxPerSecond, overridden } }),
-      ...(queue.accountSeparator && { account: accountOf(partition, queue.accountSeparator) }),
+      ...(account && { account }),
+      ...(enqueuedAs && { enqueuedAs }),
       logStart: logStart[slot],
       nextOffset: nextOffset[slot],
       groups: groups.sort(byTrouble),

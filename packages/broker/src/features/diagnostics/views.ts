@@ -42,6 +42,7 @@ export interface WhyRequest {
 export interface WhyView extends LanePlace {
   readonly rate?: Why['rate'];
   readonly account?: string;
+  readonly enqueuedAs?: string;
   readonly unmatched?: Why['unmatched'];
   readonly logStart: number;
   readonly nextOffset: number;

@@ -13,7 +13,9 @@ const registryOf = perSession(() => new Registry());
 const full: Refusal = { ok: false, code: 'quota_exceeded', message: "the tenant's list of workers is full" };
 
 function addTaskQueue({ context }: Session, name: string): null {
-  if (!findQueue(context, name)?.isJobQueue) context.state.jobs.taskQueues.add({ tenant: context.tenant, name });
+  const queue = findQueue(context, name);
+  if (queue?.isJobQueue) queue.isAnnounced = true;
+  else context.state.jobs.taskQueues.add({ tenant: context.tenant, name });
   return null;
 }
 

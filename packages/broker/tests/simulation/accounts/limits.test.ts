@@ -225,6 +225,7 @@ it('the separator can change on a queue in use, and live leases then count', asy
 it('bad names and settings are refused', async (t) => {
   const machine = await AccountsMachine.with(t);
   assert.match(await refusal(machine, 'GET', path('a', 'none')), /^404 /);
+  await machine.call('POST', 'push', { items: [{ queue: 'q', partition: 'a:1', payload: 1 }] });
   assert.match(await refusal(machine, 'DELETE', path('a:1')), /^400 .*names a partition of the account a$/);
   assert.match(await refusal(machine, 'DELETE', `${path('a')}?group=g`), /^400 /);
   for (const body of [

@@ -61,6 +61,48 @@ for (const shards of [1, 3]) {
     for (const account of ['50%', 'org:42', '7%']) assert.deepEqual(await machine.counts({ account }), { queued: 1 });
   });
 
+  it(`a pause holds for jobs that come later, whoever sends them, with ${shards} shards`, async (t) => {
+    for (const [forgetAfterSeconds, name, stored] of [
+      [0, 'org:42', 'org%3A42'],
+      [0, '50%', '50%25'],
+      [0, '50%', '50%'],
+      [20, '50%', '50%'],
+    ] as const) {
+      const machine = await withAccounts(t, ['org'], { forgetAfterSeconds });
+      await machine.call('POST', `${pathOf(name)}/pause`, {});
+      await machine.enqueue({ partition: `${stored}:1` });
+      assert.equal((await machine.call<Account>('GET', pathOf(name))).paused, true, stored);
+      await machine.call('POST', `${pathOf(name)}/resume`);
+      const { total } = await machine.call<{ total: number }>('GET', 'resources/queues/q/accounts?overridden=true');
+      assert.equal(total, 0);
+      assert.equal(
+        (await machine.send('POST', `${pathOf('org:42:lane')}/pause`, {})).status,
+        forgetAfterSeconds ? 200 : 400,
+      );
+    }
+  });
+
+  it(`messages that are no jobs keep their own account, with ${shards} shards`, async (t) => {
+    const machine = await withAccounts(t, []);
+    await machine.enqueue({ partition: '50%25:1', payload: { order: 1 } });
+    await machine.pop('q');
+    assert.equal((await machine.call<AccountDeletion>('DELETE', pathOf('50%'))).existed, false);
+    assert.equal((await machine.call<Account>('POST', `${pathOf('50%')}/pause`, {})).account, '50%');
+    assert.equal((await machine.call<Account>('GET', pathOf('50%25'))).paused, false);
+  });
+
+  it(`why and a full backlog name the customer, with ${shards} shards`, async (t) => {
+    const machine = await withAccounts(t, ['org%3A42'], { maxSizePerAccount: 1 });
+    const partition = 'org%3A42:42:lane';
+    const { body } = await machine.send('POST', 'push', { items: [{ queue: 'q', partition, payload: 1 }] });
+    assert.match(String(body.error), /account org%3A42 of .*enqueued as org:42/);
+    const why = await machine.call<Account>(
+      'GET',
+      `why?queue=q&partition=${encodeURIComponent(partition)}`,
+    );
+    assert.deepEqual([why.account, why.enqueuedAs], ['org%3A42', 'org:42']);
+  });
+
   it(`other queues escape nothing, with ${shards} shards`, async (t) => {
     const machine = await withAccounts(t, ['50%25']);
     await machine.pop('q', { consumerGroup: 'g' });
