@@ -242,6 +242,49 @@ it("a token for a customer's name reads its jobs, and no other customer's", asyn
   }
 });
 
+it('on a queue without tasks, a token covers only the spelling that it names', async () => {
+  const operator = new JobCalls(broker, 'literal', admin);
+  const { token } = await operator.call('POST', 'tokens', {
+    grants: ['read:literal*', 'push:literal*'],
+    partition: '50%:*',
+  });
+  const holder = new JobCalls(broker, 'literal', token);
+  for (const spread of [false, true]) {
+    const queue = `literal-${spread}`;
+    await operator.call('POST', 'configure', { queue, options: { spread } });
+    for (const account of ['50%25', '50%']) {
+      const partition = `${account}:1`;
+      const items = [{ queue, partition, transactionId: 'a', payload: 1 }];
+      await operator.call('POST', 'push', { items });
+      const responses = [
+        await holder.send('POST', 'push', { items }),
+        await holder.send('POST', 'fetch', { entries: [{ queue, partition, offset: 0 }] }),
+        await holder.send('POST', 'messages/status', { entries: [{ queue, partition, id: 'a' }] }),
+        await holder.send('POST', 'ephemeral/push', { queue, partition, messages: [{ payload: 1 }] }),
+        await holder.send(
+          'GET',
+          `resources/queues/${queue}/partitions/${encodeURIComponent(partition)}/messages/a/status`,
+        ),
+        await holder.send('GET', `resources/queues/${queue}/jobs?account=${encodeURIComponent(account)}`),
+      ];
+      assert.deepEqual(
+        responses.map(({ status }) => status < 300 || status),
+        responses.map(() => account === '50%' || 403),
+      );
+    }
+    const lane = `resources/queues/${queue}/partitions/50%2525:1`;
+    for (const path of [
+      `${lane}/events`,
+      `${lane}/messages/a/log/events?kind=output`,
+      `ephemeral/queues/${queue}/events?partition=50%2525:1`,
+    ]) {
+      const response = await fetch(`${broker.url}/api/v1/${path}`, { headers: { authorization: `Bearer ${token}` } });
+      await response.body?.cancel();
+      assert.equal(response.status, 403, path);
+    }
+  }
+});
+
 it('a log belongs to its tenant, and counts towards its quotas', async () => {
   const operator = new JobCalls(broker, 'own', admin);
   const jobs = new JobCalls(broker, 'own', await tokenFor('admin', 'acme'));

@@ -1,6 +1,7 @@
 /** The grants of a scoped token, and the part of a tenant's queues that they show to one request. */
 import { escapeAccount, type GrantAction, matchesPattern, parseGrant } from '@lanemq/protocol';
-import { isEscaped } from './accounts/escaped-names.ts';
+import { isEscaped, isTaskQueue } from './accounts/escaped-names.ts';
+import type { Refusal } from './decisions/outcomes.ts';
 import type { BrokerState } from './state/broker-state.ts';
 import type { Queue } from './state/queue.ts';
 
@@ -9,6 +10,8 @@ export interface GrantList {
   readonly list: readonly string[];
   /** Pattern of the only partitions that they apply to; null = all. */
   readonly partition: string | null;
+  /** In the copy for one request: collects the queues in which only the pattern's escaped spelling has matched. */
+  readonly escapedIn?: string[];
 }
 
 class Patterns {
@@ -35,7 +38,7 @@ class Patterns {
 /** Longest name that a refusal repeats. */
 const shownLengthMax = 200;
 
-/** The task SDKs store the customer `50%` as `50%25`. No other customer's partitions start with `50%:`, so that pattern covers both. */
+/** The task SDKs store the customer `50%` as `50%25`. On a task queue, the pattern `50%:*` therefore covers both. */
 function spellingsOf(pattern: string): string[] {
   const account = pattern.slice(0, Math.max(0, pattern.indexOf(':')));
   return account === '' || isEscaped(account)
@@ -69,6 +72,9 @@ export class Grants {
     const only = this.partitions;
     if (only !== null && (partition === undefined || !only.some((each) => matchesPattern(each, partition))))
       return false;
+    const { escapedIn } = this.plain;
+    if (escapedIn && only && !matchesPattern(only[0], partition ?? '') && !escapedIn.includes(name))
+      escapedIn.push(name);
     return this.#patterns.get(action)?.has(name) === true;
   }
 
@@ -105,6 +111,21 @@ export interface GrantScope {
   readonly action: GrantAction;
   /** Set when an ID belonged to a queue out of reach, for the audit log. */
   missed: string | null;
+}
+
+export const notTaskQueue: Refusal = {
+  ok: false,
+  code: 'scope_denied',
+  message: "the token's partition covers its escaped spelling only on a queue that a task worker has set up",
+};
+
+/** Names are authorised before a request reaches its shard, but only the shard knows which queues escape them. */
+export function escapeRefusal(state: BrokerState, { tenant, scope }: Viewer): Refusal | null {
+  const isRefused = scope?.grants.plain.escapedIn?.some((name) => {
+    const queue = state.queues.get(tenant, name);
+    return queue === undefined || !isTaskQueue(state, queue);
+  });
+  return isRefused ? notTaskQueue : null;
 }
 
 export interface Viewer {

@@ -318,6 +318,7 @@ export {
 export { type JsonNode, readJsonNode } from './edges/json-node.ts';
 export { type KeyedRow, KeyedRows, type KeyRange } from './edges/keyed-rows.ts';
 export {
+  escapeRefusal,
   type GrantList,
   type GrantScope,
   Grants,
@@ -325,6 +326,7 @@ export {
   isListed,
   isReachable,
   isVisible,
+  notTaskQueue,
   type Viewer,
   visibleQueues,
 } from './grants.ts';

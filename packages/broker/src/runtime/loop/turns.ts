@@ -10,6 +10,7 @@
 
 import {
   defaultTenant,
+  escapeRefusal,
   type GrantScope,
   type Refusal,
   stalePlacement,
@@ -257,9 +258,11 @@ export class Turns {
     const { tenant, audit } = caller;
     const isGone = tenant !== defaultTenant && tenant !== unknownTenant && !state.tenants.isOpen(tenant);
     const isFenced = caller.epoch !== undefined && caller.isAdmitted !== true;
-    if (isGone || (isFenced && placements.isStale(caller))) {
+    let refusal = isGone ? tenantGone : null;
+    refusal ??= isFenced && placements.isStale(caller) ? stalePlacement : escapeRefusal(state, caller);
+    if (refusal !== null) {
       loader.decided(operation);
-      operation.release(isGone ? tenantGone : stalePlacement);
+      operation.release(refusal);
       access.end(operation.facts);
       return;
     }

@@ -96,10 +96,7 @@ for (const shards of [1, 3]) {
     const partition = 'org%3A42:42:lane';
     const { body } = await machine.send('POST', 'push', { items: [{ queue: 'q', partition, payload: 1 }] });
     assert.match(String(body.error), /account org%3A42 of .*enqueued as org:42/);
-    const why = await machine.call<Account>(
-      'GET',
-      `why?queue=q&partition=${encodeURIComponent(partition)}`,
-    );
+    const why = await machine.call<Account>('GET', `why?queue=q&partition=${encodeURIComponent(partition)}`);
     assert.deepEqual([why.account, why.enqueuedAs], ['org%3A42', 'org:42']);
   });
 
