@@ -73,14 +73,14 @@ export function accountEndpoint<
         );
       return resolve(shards, named).then(async (request) => {
         if (operation.merge) return (await operation.merge(shards, request, reply)) as Out;
-        const changeAccount = (account: string): Promise<Out[]> =>
-          shards.change([shards.ofPartition(request.queue, account)], operation, {
-            ...request,
-            account,
-            also: undefined,
-          });
-        const [outcome] = await changeAccount(request.account ?? '');
-        if (request.also !== undefined) await changeAccount(request.also);
+        const { queue, account, also } = request;
+        const alone = { ...request, also: undefined };
+        const [outcome] = await shards.change([shards.ofPartition(queue, account ?? '')], operation, alone);
+        if (also !== undefined) {
+          // A deletion must not remove the data of the other spelling, so that stays in `also`.
+          const second = rulesOf(request).isDestructive ? request : { ...alone, account: also };
+          await shards.change([shards.ofPartition(queue, also)], operation, second);
+        }
         return outcome;
       });
     },

@@ -128,6 +128,6 @@ export const deleteAccount = accountEndpoint({
   query: 'reject',
   input: ({ names, query }) => ({ ...accountName(names), dryRun: query.flag('dryRun'), force: query.flag('force') }),
   operation: operations.deleteAccount,
-  names: ({ force }) => ({ isDestructive: true, removes: 'hasOverrides', trustsEscapes: force }),
+  names: ({ force }) => ({ isDestructive: true, removes: 'hasOverrides', trustsEscapes: force, coversBoth: true }),
   respond: (deletion) => ok(deletion),
 });

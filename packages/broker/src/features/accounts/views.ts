@@ -26,7 +26,7 @@ export interface AccountRequest extends AccountName {
 }
 
 export interface ChangedAccount extends AccountName {
-  /** A second account of the same shard that gets the change. See `otherSpelling`. */
+  /** A second account of the same shard that gets the change; a deletion removes only its settings and pause. See `otherSpelling`. */
   readonly also?: string;
 }
 
@@ -38,7 +38,7 @@ export interface PauseRequest extends ChangedAccount {
   readonly change: PauseChange;
 }
 
-export interface DeletionRequest extends AccountName {
+export interface DeletionRequest extends ChangedAccount {
   readonly dryRun: boolean;
   readonly force: boolean;
 }

@@ -82,6 +82,18 @@ for (const shards of [1, 3]) {
     }
   });
 
+  it(`a deletion removes a pause under both spellings, with ${shards} shards`, async (t) => {
+    const machine = await withAccounts(t, []);
+    for (const name of ['50%', '7%', 'a%']) {
+      await machine.call('POST', `${pathOf(name)}/pause`, {});
+      await machine.call('DELETE', pathOf(name));
+    }
+    assert.equal(
+      (await machine.call<{ total: number }>('GET', 'resources/queues/q/accounts?overridden=true')).total,
+      0,
+    );
+  });
+
   it(`messages that are no jobs keep their own account, with ${shards} shards`, async (t) => {
     const machine = await withAccounts(t, []);
     await machine.enqueue({ partition: '50%25:1', payload: { order: 1 } });

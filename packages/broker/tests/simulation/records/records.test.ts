@@ -432,7 +432,6 @@ describe('many jobs', () => {
     await machine.push('a');
     for (const body of [
       { account: null },
-      { account: 'a:b' },
       { task: '' },
       { acount: 'a' },
       { phase: 'succeeded' },
@@ -440,6 +439,7 @@ describe('many jobs', () => {
       { dryRun: 1 },
     ])
       assert.equal((await machine.send('POST', `${jobsPath}/cancel`, body)).status, 400, JSON.stringify(body));
+    assert.equal(await machine.change('cancel', { account: 'p:b' }), 0, 'a customer of that name');
     assert.equal((await machine.send('POST', `${jobsPath}/cancel?account=b`, {})).status, 400);
     for (const query of ['?account=', '?lane=p', '?phase=dead', '/counts?task=t'])
       assert.equal((await machine.send('GET', jobsPath + query)).status, 400, query);
