@@ -12,7 +12,7 @@ import { anyOf, reference, type Schema, type Schemas } from './schema.ts';
 
 /** Numbers are 64-bit integers, except in fields with these names. */
 const fractionalFields =
-  /^(avg.*|.*Avg|(?!max).+PerSecond|maxPerSecond(PerPartition|PerAccount)?|workerSeconds|share|median|lag_hours|heartbeatAgeMs|push|pop|ack|delta|min|max|last|value|where|seconds|ripe_at_or_before)$/;
+  /^(avg.*|.*Avg|(?!max).+PerSecond|maxPerSecond(PerPartition|PerAccount)?|perSecond|workerSeconds|share|median|lag_hours|heartbeatAgeMs|push|pop|ack|delta|min|max|last|value|where|seconds|ripe_at_or_before)$/;
 
 /** Rates whose names are those of integers elsewhere, by the name of their type or of its field. */
 const fractionalMembers = /^(Throttled|Limit)Reason\.limit$/;

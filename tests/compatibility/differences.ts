@@ -29,7 +29,15 @@ const negativeDelay = {
   },
 };
 
+const negativeAckDelay = {
+  'an invalid delay is refused, and one without effect is reported': {
+    documented: 'A negative delay now counts as 0',
+    error: /Missing expected rejection/,
+  },
+};
+
 const of07: Readonly<Record<string, Entries>> = {
+  'tests/client/retry-later.test.ts': negativeAckDelay,
   'tests/tasks/step-faults.test.ts': {
     'an event from Python loses the names of its unset fields': {
       documented: reservedKey,
@@ -136,7 +144,19 @@ const waitInThread = {
 };
 const untrackedThreads = { privateDetail: 'step_runner._UNTRACKED_SECONDS' };
 
+const reservedHeader = 'Reserved headers of a call are now left out';
+
 const of08: Readonly<Record<string, Entries>> = {
+  'tests/client/retry-later.test.ts': negativeAckDelay,
+  'tests/tasks/job-options.test.ts': {
+    'a bad value or combination is refused with its reason': {
+      documented: reservedHeader,
+      error: /Missing expected rejection.*reserved/s,
+    },
+  },
+  'packages/python/tests/test_job_options.py': {
+    test_a_bad_value_or_combination_is_refused: { documented: reservedHeader, error: /DID NOT RAISE/ },
+  },
   'tests/tasks/scenarios.test.ts': { [keptBranch]: { documented: failedFallback, error: /0 !== 1/ } },
   'tests/tasks/step-decisions.test.ts': {
     'a job polls behind a caught error without filling its log, and repeats a throttled step': {

@@ -18,9 +18,18 @@ function signatureOf({ operationId, parameters = [], requestBody }) {
   };
 }
 
-it('keeps the name and the arguments of every operation of the latest release', async () => {
-  const released = JSON.parse(await run(checkout, ['git', 'show', `${latestRelease}:${file}`]));
-  const current = JSON.parse(readFileSync(join(checkout, file), 'utf8'));
+const released = JSON.parse(await run(checkout, ['git', 'show', `${latestRelease}:${file}`]));
+const current = JSON.parse(readFileSync(join(checkout, file), 'utf8'));
+
+it('keeps the Go type of every numeric field of the latest release', () => {
+  const typeOf = (field) => field?.['x-go-type'] ?? field?.format;
+  for (const [name, { properties = {} }] of Object.entries<{ properties?: object }>(released.components.schemas)) {
+    for (const [key, field] of Object.entries(properties))
+      assert.equal(typeOf(current.components.schemas[name].properties[key]), typeOf(field), `${name}.${key}`);
+  }
+});
+
+it('keeps the name and the arguments of every operation of the latest release', () => {
   const signaturesIn = ({ paths }) =>
     Object.entries(released.paths).flatMap(([path, methods]) =>
       Object.keys(methods).map((method) => signatureOf(paths[path]?.[method] ?? {})),

@@ -385,7 +385,7 @@ describe('timers', () => {
       [[{ ...good, timerKey: 'k'.repeat(513) }], 413, 'timers_key_too_large'],
       [[{ ...good, txn: 'k'.repeat(1025) }], 413, 'timers_txn_too_large'],
       [[withoutDelay], 400, 'timers_delay_required'],
-      [[{ ...good, delayMs: 1.5 }], 400, 'timers_bad_time'],
+      [[{ ...good, delayMs: '1' }], 400, 'timers_bad_time'],
       [[{ ...good, delayMs: '10' }], 400, 'timers_bad_time'],
       [[{ ...good, dueAt: 1 }], 400, 'timers_bad_time'],
       [[{ ...withoutDelay, dueAt: 'tomorrow' }], 400, 'timers_bad_time'],

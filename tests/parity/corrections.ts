@@ -27,7 +27,7 @@ export const spreadCorrections: readonly Correction[] = [
 export const corrections: readonly Correction[] = [
   {
     reason: 'A rate and a delay need not be whole numbers, so their errors no longer say so',
-    request: /\[mistyped \S*\/(maxPerSecond|delayMs)\]/,
+    request: /\[mistyped \S*\/(maxPerSecond|perSecond|delayMs)\]/,
     accepts: /^\/body\/error: was .*(integer|whole number).*, now .* a number/,
   },
   {

@@ -21,6 +21,12 @@ const work = queue.task({ name: 'work' }, ({ n }: { n: unknown }, job) => {
   ran.lane.push(n);
   return handle(job) ?? n;
 });
+const flow = queue.task({ name: 'flow', retries: 0 }, (_, job) =>
+  job.gather(
+    'parts',
+    [1, 2].map((n) => work.prepare({ n }, { retries: 0 })),
+  ),
+);
 const tasks: Record<string, typeof work> = { work };
 
 async function forward(job: Bull.Job, token?: string): Promise<void> {
@@ -235,6 +241,63 @@ describe('BullMQ and LaneMQ', { skip: without('redis-server') }, () => {
     for (const [n, delay] of [-5, hourMs, 0].entries()) await addToBoth(n, { delay }, { delay, lane: 'a' });
     await drain();
     assert.deepEqual([ran.bull.sort(), ran.lane], [[0, 2], [0]]);
+  });
+
+  test('a failed child leaves its parent waiting only in BullMQ', async (t) => {
+    const flows = new Bull.FlowProducer(options());
+    t.after(() => flows.close());
+    const node = (n: number) => ({ name: 'work', queueName: bull.name, data: { n } });
+    const start = () => Promise.all([flows.add({ ...node(0), children: [1, 2].map(node) }), flow.enqueue()]);
+    const [{ job }, ref] = await start();
+    await drain();
+    assert.deepEqual([ran.bull, Object.values(await job.getChildrenValues()).sort()], [[1, 2, 0], await ref.result()]);
+    const [theirs, ours] = await start();
+    handle = down;
+    await drain(down);
+    assert.equal(await theirs.job.getState(), 'waiting-children');
+    await assert.rejects(ours.result(), /down/);
+  });
+
+  test('only BullMQ starts the jobs of a limiter at once', async () => {
+    await app.client.queue(queue.name).configure({ maxPerSecond: 2 / 3600 });
+    for (const n of [1, 2, 3]) await addToBoth(n, {}, {});
+    const limiter = { max: 2, duration: hourMs };
+    const theirs = new Bull.Worker(bull.name, async ({ data }) => ran.bull.push(data.n), { ...options(), limiter });
+    const ours = new Worker(app);
+    await ours.start();
+    try {
+      await until(() => ran.bull.length > 1 && ran.lane.length > 0, 'both are limited');
+    } finally {
+      await Promise.all([theirs.close(), ours.stop()]);
+    }
+    assert.deepEqual([ran.bull.length, ran.lane.length], [2, 1]);
+  });
+
+  test('the failed event and a hook see each failure, and only LaneMQ keeps the stack in the error', async (t) => {
+    const seen = { event: 0, strategy: 0, hook: 0, onFailure: 0 };
+    const task = app.queue('failures').task({ name: 'fail', retries: 2 }, down);
+    task.onFailure(() => seen.onFailure++);
+    t.after(app.hook((_, next) => next().catch(() => void seen.hook++)));
+    const job = await bull.add('work', {}, { attempts: 3, backoff: { type: 'custom' } });
+    const worker = new Bull.Worker(bull.name, down, {
+      ...options(),
+      settings: { backoffStrategy: () => ++seen.strategy },
+    });
+    worker.on('failed', () => seen.event++);
+    await until(() => job.isFailed(), 'it has failed').finally(() => worker.close());
+    const ref = await task.enqueue();
+    await broker.drain();
+    assert.deepEqual(seen, { event: 3, strategy: 2, hook: 3, onFailure: 1 });
+    assert.equal((await bull.getJob(String(job.id)))?.failedReason, 'down');
+    assert.match(String((await ref.status()).error), /down\n +at /);
+  });
+
+  test('only LaneMQ removes a running job', async () => {
+    const [job, ref] = await addToBoth(1, {}, {});
+    handle = ({ signal }) => ref.cancel().then(() => until(() => signal.aborted, 'it is interrupted'));
+    await drain(() => assert.rejects(job.remove(), /locked/));
+    assert.equal(await job.getState(), 'completed');
+    await assert.rejects(ref.result(), /cancelled/);
   });
 
   test('three attempts are two retries', async () => {

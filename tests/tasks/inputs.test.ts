@@ -45,12 +45,16 @@ test('durations', () => {
   }
 });
 
+test('a timestamp is no delay', () => {
+  for (const kind of [Retry, RetryLater]) assert.throws(() => new kind(Date.now() + 5000), /subtract Date.now/);
+});
+
 for (const { cron = '0 8 1 7 *', zone = 'UTC', utc, error, warning } of table.schedules) {
   test(`${cron} in ${zone}`, async (t) => {
     const { queue, warnings } = open(t);
     const next = queue.declare({ name: 'report' }).schedule('a', undefined, { cron, timeZone: zone });
     if (error) return await assert.rejects(next, new RegExp(error));
-    assert.equal((await next).toISOString().slice(11, 16), utc);
+    assert.equal((await next).toISOString().slice(16 - utc.length, 16), utc);
     assertWarned(warnings, warning);
   });
 }
@@ -99,8 +103,10 @@ for (const { jobs, error, warning, ...row } of table.calls) {
 test("a declared key and a schedule's ID are no templates either, and a form is no object", async (t) => {
   const { queue } = open(t);
   const keyed = queue.declare<object>({ name: 'keyed', unique: { key: '{doc.id}' } });
+  await keyed.enqueue({ doc: { id: 6 } });
   await assert.rejects(keyed.enqueue({ doc: { id: 7 } }), /not filled in/);
   const task = queue.declare<object>({ name: 'plain' });
+  await task.schedule('{doc}', { doc: 6 }, { every: '1h' });
   await assert.rejects(task.schedule('{doc}', { doc: 7 }, { every: '1h' }), /not filled in/);
   await assert.rejects(task.enqueue({ form: new URLSearchParams('a=1') }), /URLSearchParams/);
 });
@@ -112,6 +118,22 @@ test('a push takes a delay that has passed, or has a fraction', async (t) => {
     .pushMany([-5, -0.5, 3_600_000.5].map((delayMs) => ({ value: 1, partition: `${delayMs}`, delayMs })));
   const { queued, delayed } = await queue.counts();
   assert.deepEqual([queued, delayed], [2, 1]);
+});
+
+test('an ack, a timer and a redrive take computed numbers', async (t) => {
+  const { app, queue, warnings } = open(t);
+  const messages = app.client.queue(queue.name);
+  const next = async () => (await messages.pop())[0];
+  await app.client.timers.schedule(messages, 'a', 1, { delayMs: 0.5 });
+  await until(async () => (await queue.counts()).queued === 1, 'the timer has fired');
+  await app.client.ack(await next(), 'retry', { delayMs: -5 });
+  const { transactionId, partitionId, leaseId } = await next();
+  const body = JSON.stringify({ transactionId, partitionId, leaseId, status: 'retry', delayMs: -1 });
+  assert.equal((await fetch(`${broker.url}/api/v1/ack`, { method: 'POST', body })).status, 200);
+  await app.client.ack(await next(), 'dlq');
+  assert.doesNotMatch(errorOf('redrive', queue.name, '--per-second', '50.5', '--url', broker.url), /must be/);
+  assert.equal((await queue.counts()).queued, 1);
+  assertWarned(warnings);
 });
 
 test('a rate can be a fraction', async (t) => {
@@ -135,6 +157,8 @@ test('a job passes on its headers, but not its options', async (t) => {
   await start();
   const ref = await parent.enqueue(undefined, { key: 'k', priority: 1, timeout: '1h', headers: { a: '1' } });
   assert.deepEqual(await ref.result(), { a: '1', b: '2' });
+  const headers = await (await child.enqueue(undefined, { priority: 1, headers: { a: '1' } })).result();
+  assert.deepEqual(await (await child.enqueue(undefined, { headers })).result(), { a: '1' });
 });
 
 test('a stopped worker does not pretend to start', async (t) => {
@@ -150,6 +174,8 @@ test('a stopped worker does not pretend to start', async (t) => {
   );
   await assert.rejects(used.start(), /create a new Worker/);
   await assert.rejects(used.run(), /create a new Worker/);
+  const ending = await start();
+  await Promise.all([ending.stop(), ending.run()]);
 });
 
 test('result() says that no worker has the task', async (t) => {

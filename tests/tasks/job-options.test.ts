@@ -202,7 +202,6 @@ test('a bad value or combination is refused with its reason', async () => {
     [{ timeout: 0 }, /above 0/],
     [{ headers: { a: 1 } }, /must be a string/],
     [{ headers: new Map() }, /plain object/],
-    [{ headers: { 'lanemq-priority': '1' } }, /reserved/],
   ];
   for (const [options, reason] of cases) await assert.rejects(work.enqueue({ n: 1 }, options), reason);
   assert.throws(() => queue.declare({ name: 'bad', priority: 0.5 }), /whole number/);

@@ -94,7 +94,7 @@ export interface RedriveBody {
   readonly to?: string | null;
   /** Maximum messages to replay, at least 1. */
   readonly max?: number | null;
-  /** Messages per second, at least 1. Default: unlimited. */
+  /** Messages per second, at least 0.001. Default: unlimited. */
   readonly perSecond?: number | null;
   /** Default: the queue and partition of each message. */
   readonly destination?: { readonly queue?: string | null; readonly partition?: string | null } | null;

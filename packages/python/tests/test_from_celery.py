@@ -6,14 +6,14 @@ from decimal import Decimal
 from uuid import UUID
 
 import pytest
-from celery import Celery, chord
+from celery import Celery, beat, chord, signals
 from celery.contrib.testing.worker import start_worker
-from celery.exceptions import TaskRevokedError
+from celery.exceptions import MaxRetriesExceededError, TaskRevokedError
 from celery.schedules import crontab
 from django.utils.datastructures import MultiValueDict
 from servers import beside, until
 
-from lanemq import App, ConversionWarning, Job, JobFailed, LaneError, Retry, Worker
+from lanemq import App, ConversionWarning, Cron, Every, Job, JobFailed, LaneError, Limits, Retry, Worker
 
 CALLS = []
 ORDER = [datetime(2030, 1, 2, tzinfo=UTC), UUID(int=1), Decimal("1.50")]
@@ -64,6 +64,13 @@ def celery():
         raise self.retry(eta=datetime.fromisoformat(self.request.expires) + timedelta(seconds=0.1))
 
     app.task(name="insist", autoretry_for=(ConnectionError,), default_retry_delay=0)(fail)
+
+    app.task(name="limited", rate_limit="1/h")(fail)
+    app.task(name="linger", autoretry_for=(ConnectionError,), default_retry_delay=3600)(fail)
+
+    @app.task(name="errback")
+    def errback(request, error, trace):
+        CALLS.append(type(error))
 
     @app.task(name="echo")
     def echo(value):
@@ -231,8 +238,12 @@ def test_the_defaults_of_celery_that_the_guide_names(celery, queue):
 
 
 def test_a_form_has_one_value_for_each_key(celery, queue, run):
+    @queue.task
+    def echo(form: dict):
+        return form
+
     form = MultiValueDict({"a": ["1"]})
-    assert get(celery.tasks["echo"].delay(form)) == run(queue.task(lambda form: form).enqueue(form)) == {"a": "1"}
+    assert get(celery.tasks["echo"].delay(form)) == run(echo.enqueue(form)) == {"a": "1"}
 
 
 def test_only_lanemq_fails_for_an_unknown_job(celery, queue):
@@ -240,3 +251,66 @@ def test_only_lanemq_fails_for_an_unknown_job(celery, queue):
     queue.pause()
     with pytest.raises(JobFailed, match="unknown"):
         queue.job("_:unknown", "unknown").result()
+
+
+def test_celery_raises_once_its_retries_are_used_up(celery, queue):
+    assert isinstance(get(celery.tasks["poll"].delay()), MaxRetriesExceededError)
+
+
+def test_a_failure_handler_runs_once_after_the_retries(celery, lanemq, app, queue):
+    celery.tasks["fetch"].apply_async(["network"], link_error=celery.tasks["errback"].s())
+    until(lambda: len(CALLS) == 4)
+    task = queue.task(retries=2)(fail)
+    task.on_failure(lambda failure: CALLS.append(type(failure.error)))
+    task.enqueue("network")
+    lanemq.drain(app)
+    assert [*["network"] * 3, ConnectionError, *["network"] * 3, str] == CALLS
+
+
+def test_a_hook_sees_each_failure_but_the_signal_only_the_last(celery, lanemq, app, queue):
+    @signals.task_failure.connect
+    def on_failure(**_):
+        CALLS.append("signal")
+
+    @app.hook
+    def hook(job):
+        try:
+            yield
+        except ConnectionError:
+            CALLS.append("hook")
+            raise
+
+    get(celery.tasks["fetch"].delay("network"))
+    until(lambda: "signal" in CALLS)
+    signals.task_failure.disconnect(on_failure)
+    queue.task(retries=2)(fail).enqueue("network")
+    lanemq.drain(app)
+    assert (CALLS.count("signal"), CALLS.count("hook")) == (1, 3)
+
+
+def test_both_space_limited_jobs_evenly(celery, app, queue):
+    task = app.queue("limited", limits=Limits(per_second=1 / 3600)).task(lambda: CALLS.append("lanemq"))
+    for _ in range(2):
+        celery.tasks["limited"].delay("bug")
+        task.enqueue()
+    beside([Worker(app)], lambda: until(lambda: len(CALLS) > 1))
+    assert sorted(CALLS) == ["bug", "lanemq"]
+
+
+def test_only_beat_starts_a_run_while_another_is_in_backoff(celery, app, queue):
+    scheduler = beat.Scheduler(celery, lazy=True)
+    scheduler.add(name="a", task="linger", schedule=0.05, args=["network"])
+    until(lambda: scheduler.tick() is not None and len(CALLS) > 1)
+    get(celery.tasks["now"].delay())
+    queue.task(backoff="1h", max_backoff="1h")(fail).schedule("a", Every(1, coalesce=False), "bug")
+    beside([Worker(app)], lambda: until(lambda: (counts := queue.counts())["retrying"] and counts["queued"]))
+    assert CALLS.count("bug") == 1
+
+
+def test_only_celery_needs_both_day_fields_to_match(celery, double):
+    now = datetime.now(UTC)
+    theirs = now + crontab(0, 8, 5, 13, app=celery).remaining_estimate(now)
+    assert (theirs.day, theirs.isoweekday()) == (13, 5)
+    assert double.schedule("a", Cron("0 8 13 * 5"), 1) == min(
+        double.schedule("a", Cron(each), 1) for each in ("0 8 13 * *", "0 8 * * 5")
+    )

@@ -204,7 +204,6 @@ def test_a_bad_value_or_combination_is_refused(echo):
         "takes no delay": {"debounce": debounce, "delay": 1},
         "above the delay": {"delay": 2, "expires": 1},
         "whole number from 0": {"retries": True},
-        "reserved": {"headers": {"lanemq-priority": "1"}},
     }.items():
         with pytest.raises((TypeError, ValueError), match=reason):
             echo.using(**options).enqueue(1)

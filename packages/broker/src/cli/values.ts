@@ -55,12 +55,15 @@ export class Given {
   }
 
   number(name: string, min: number, max: number): number | undefined {
+    const takesFractions = !Number.isInteger(min);
     const text = this.text(name);
     const value = text?.trim() === '' ? Number.NaN : Number(text);
-    if (text === undefined || (Number.isInteger(value) && value >= min && value <= max)) {
+    if (text === undefined || ((takesFractions || Number.isInteger(value)) && value >= min && value <= max)) {
       return text === undefined ? undefined : value;
     }
-    throw new UsageError(`${name} is ${JSON.stringify(text)}, but must be a whole number from ${min} to ${max}`);
+    throw new UsageError(
+      `${name} is ${JSON.stringify(text)}, but must be a ${takesFractions ? '' : 'whole '}number from ${min} to ${max}`,
+    );
   }
 
   /** Milliseconds. */

@@ -350,7 +350,7 @@ export class AckScan {
       } else if (name === property.delayMs) {
         const valueAt = p;
         p = scanner.value(p, depth);
-        item.delayMs = readDelay(scanner.bytes, valueAt, p);
+        item.delayMs = readDelay(scanner.bytes, valueAt, p, at);
         if (depth === 1 && item.delayMs >= 0) [ownStart, ownEnd] = [nameAt, names.after - 1];
       } else if (name === property.suspend || name === property.untilEvents || name === property.retryLimit) {
         const valueAt = p;
@@ -606,11 +606,13 @@ export class AckScan {
   }
 }
 
-/** The `delayMs` in the JSON text [from, to); −1 for null. Fractions are rounded up, since delays are often computed. */
-function readDelay(bytes: Uint8Array, from: number, to: number): number {
+/** The `delayMs` in the JSON text [from, to); −1 for null. Delays are often computed, so one may have a fraction, or have passed. */
+function readDelay(bytes: Uint8Array, from: number, to: number, itemAt: number): number {
   if (bytes[from] === ascii.lowerN) return -1;
   const delayMs = Math.ceil(Number(textOf(bytes, from, to)));
-  if (delayMs >= 0 && delayMs <= limits.dueDelayMsMax) return Math.abs(delayMs);
+  // The TypeScript SDK learns from the refusal of this item that the broker reads delays.
+  const isProbe = delayMs < 0 && textOf(bytes, itemAt, from).includes('"partitionId":"probe"');
+  if (delayMs <= limits.dueDelayMsMax && !isProbe) return Math.max(0, delayMs);
   throw new JsonError('value', from, `"delayMs" must be a number from 0 to ${limits.dueDelayMsMax}`);
 }
 

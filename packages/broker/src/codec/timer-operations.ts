@@ -260,7 +260,9 @@ class FieldReader {
 
   #integer(name: keyof TimerOperationBody): number | null {
     const value = this.#fields.get(name) ?? null;
-    if (value === null || (typeof value === 'number' && Number.isSafeInteger(value))) return value;
+    // A delay is often computed, so it may have a fraction.
+    const whole = name === 'delayMs' && typeof value === 'number' ? Math.ceil(value) : value;
+    if (whole === null || (typeof whole === 'number' && Number.isSafeInteger(whole))) return whole;
     throw new Fault('timers_bad_time', `${name} must be a whole number of milliseconds`);
   }
 }

@@ -52,7 +52,7 @@ export interface RedriveOptions {
   readonly to?: string;
   /** Most messages to move, from 1 to `Infinity`. */
   readonly max?: number;
-  /** Messages per second, from 1 to `Infinity`. Default: as fast as it goes. */
+  /** Messages per second, from 0.001 to `Infinity`. Default: as fast as it goes. */
   readonly perSecond?: number;
   /** Default: each message's own queue and partition. */
   readonly destination?: Pick<ReplayTarget, 'queue' | 'partition'>;

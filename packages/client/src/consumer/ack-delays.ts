@@ -4,9 +4,9 @@ import { LaneError } from '../errors.ts';
 import { badArgument, shown } from '../transport/answers.ts';
 import type { Transport } from '../transport/transport.ts';
 
-/** Rounds up. @throws LaneError `bad_argument` */
+/** Rounds up, to at least 0. @throws LaneError `bad_argument` */
 export function wholeDelay(delayMs: unknown): number {
-  if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= limits.dueDelayMsMax) return Math.ceil(delayMs);
+  if (typeof delayMs === 'number' && delayMs <= limits.dueDelayMsMax) return Math.max(0, Math.ceil(delayMs));
   throw badArgument(`delayMs must be a number from 0 to ${limits.dueDelayMsMax} (366 days), got ${shown(delayMs)}`);
 }
 

@@ -29,7 +29,7 @@ export class RetryLater extends Error {
    * comes from another service
    * @param reason shown as the last error by `status()` and `why`
    * @param options in a task, the caught error of a step as `cause` makes the next run repeat that step
-   * @throws LaneError `bad_argument` when `delayMs` is neither.
+   * @throws LaneError `bad_argument` when `delayMs` is neither, or is a timestamp.
    */
   constructor(
     delayMs: number | string,
@@ -41,6 +41,8 @@ export class RetryLater extends Error {
     if (typeof ms !== 'number' || Number.isNaN(ms)) {
       throw badArgument(`RetryLater needs a number of milliseconds or a duration such as '30s', got ${shown(delayMs)}`);
     }
+    if (Math.abs(ms - Date.now()) < limits.dueDelayMsMax && ms > limits.dueDelayMsMax)
+      throw badArgument(`the delay ${ms} is a timestamp: subtract Date.now()`);
     this.delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(ms)));
     Object.defineProperty(this, brand, { value: true });
   }

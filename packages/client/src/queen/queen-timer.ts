@@ -65,8 +65,8 @@ abstract class TimerFactsBuilder<Self> {
    * const timer = client.timer('reminders').delayMs(1500);
    */
   delayMs(delayMs: number): Self {
-    if (!Number.isSafeInteger(delayMs)) throw badArgument(`delayMs must be a whole number, got ${delayMs}`);
-    return this.with({ delayMs });
+    if (!Number.isFinite(delayMs)) throw badArgument(`delayMs must be a number, got ${delayMs}`);
+    return this.with({ delayMs: Math.ceil(delayMs) });
   }
 
   /**

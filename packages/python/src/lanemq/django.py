@@ -65,7 +65,7 @@ from ._tasks.task import (
     TaskOptions,
     check_failure_handler,
 )
-from ._tasks.templates import check_placeholders, format_template, has_placeholder, template_fields, warn_of_constants
+from ._tasks.templates import format_template, template_fields, warn_of_constants
 from ._transport.transport import Request
 from ._values.encoding import check_options, path, to_json
 from ._values.job_format import SEPARATOR, JobAddress, address_of, escape_account
@@ -437,9 +437,6 @@ class Backend(BaseTaskBackend):
         given = getattr(task, "_job_options", {})
         options = with_defaults(_defaults_of(task), given, lambda key: _format(task, [key], args, kwargs)[0])
         if lane is None and (keyed := options.get("unique") or options.get("debounce")):
-            # The lane that follows is a hash, which could pass for one that tells the jobs apart.
-            if has_placeholder(keyed.key):
-                check_placeholders(task.module_path, [keyed.key], [account], _bind(task, args, kwargs))
             lane = _lane_of_unique(task, keyed.key)
         # Without USE_TZ it is in local time.
         run_after = task.run_after and task.run_after.astimezone()

@@ -18,7 +18,7 @@ export class Retry extends Error {
 
   constructor(delay: Duration, reason = 'the task asked for a retry', options?: ErrorOptions) {
     super(reason, options);
-    this.delayMs = millisLeft('the delay of Retry', delay);
+    this.delayMs = new RetryLater(millisLeft('the delay of Retry', delay)).delayMs;
   }
 }
 shareClass(Retry, 'Retry');

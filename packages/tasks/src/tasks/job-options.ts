@@ -82,18 +82,22 @@ export function keyText(subject: string, key: unknown): string {
 /** The name is escaped, so that task `sync` with key `user:7` differs from task `sync:user` with key `7`. */
 export const uniqueKeyOf = (task: string, key: string): string => escapeAccount(task) + separator + key;
 
-/** Checks the headers that an application gives. If it passes on `job.headers`, that job's own options are left out. */
-export function ownHeaders(given: unknown = {}): Record<string, string> {
+/**
+ * Checks the headers that an application gives. Those of a call may be another job's, so with `warn`, reserved ones
+ * are left out instead of refused.
+ */
+export function ownHeaders(given: unknown = {}, warn?: (text: string) => void): Record<string, string> {
   if (Object.prototype.toString.call(given) !== '[object Object]')
     throw new TypeError(`headers must be a plain object of strings, got ${String(given)}`);
-  const entries = Object.entries(given as object).filter(
-    ([name, value]) => value !== undefined && !(name.startsWith('lanemq-') && value === currentHeader(name)),
-  );
-  for (const [name, value] of entries) {
+  const entries = Object.entries(given as object).filter(([name, value]) => {
+    if (value === undefined) return false;
     if (typeof value !== 'string') throw new TypeError(`the header ${name} must be a string`);
-    if (name.startsWith('lanemq-'))
-      throw new TypeError(`the header ${name} has the reserved prefix lanemq-: leave it out`);
-  }
+    if (!name.startsWith('lanemq-')) return true;
+    const text = `the header ${name} has the reserved prefix lanemq-`;
+    if (warn === undefined) throw new TypeError(`${text}: leave it out`);
+    if (value !== currentHeader(name)) warn(`${text}, so it is left out`);
+    return false;
+  });
   return Object.fromEntries(entries);
 }
 
@@ -135,13 +139,13 @@ export class EncodedOptions {
   readonly key: AnyKey | undefined;
 
   /** @param isSentLater the job waits in the outbox, which counts towards its expiry */
-  constructor(task: JobDefaults<AnyKey>, job: JobOptions<AnyKey>, isSentLater = false) {
+  constructor(task: JobDefaults<AnyKey>, job: JobOptions<AnyKey>, isSentLater = false, warn?: (text: string) => void) {
     const { priority = task.priority, expires = task.expires, retries, backoff, timeout } = job;
     const { unique = !job.debounce && task.unique, debounce = !job.unique && task.debounce } = job;
     if (unique && debounce) throw new TypeError('give unique or debounce, not both: a debounced job is unique already');
     if (debounce && job.delay !== undefined) throw new TypeError('a debounced job takes no delay: its period is one');
     const headers = task.headers === undefined ? {} : ownHeaders(task.headers);
-    if (job.headers !== undefined) Object.assign(headers, ownHeaders(job.headers));
+    if (job.headers !== undefined) Object.assign(headers, ownHeaders(job.headers, warn));
     if (unique !== undefined && unique !== false) Object.assign(headers, uniqueHeaders(unique));
     if (debounce !== undefined && debounce !== false) Object.assign(headers, debounceHeaders(debounce));
     this.timing = timingOf('delay', debounce ? debounce.period : job.delay);

@@ -9,26 +9,40 @@ interface Job {
 }
 
 const placeholder = /\{(\w+(?:\.\w+)*)\}/g;
+const valuesMax = 1000;
 
-/** Throws if different jobs would share one of the `keys`, and so be dropped. In doubt, and for `names`, it warns. */
-export function checkPlaceholders(
-  task: string,
-  keys: readonly unknown[],
-  names: readonly unknown[],
-  { args, json, place }: Job,
-  warn: (text: string) => void,
-): void {
-  for (const text of [...keys, ...names]) {
-    if (typeof text !== 'string' || !text.includes('{')) continue;
-    for (const [found, path] of text.matchAll(placeholder)) {
-      const value = path
-        .split('.')
-        .reduce((at, name) => (Object.hasOwn(Object(at), name) ? Object(at)[name] : undefined), args);
-      if (value === undefined || json.includes(found)) continue;
-      const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
-      const isDistinct = `${place} ${text}`.replace(placeholder, '').includes(String(value));
-      if (keys.includes(text) && !isDistinct) throw new TypeError(message);
-      warn(message);
+export class Placeholders {
+  /** The value that each recent key was first used for. */
+  readonly #values = new Map<string, string>();
+
+  /** Warns of each. Throws once jobs with different values share one of the `keys`, since one would be dropped. */
+  check(
+    task: string,
+    keys: readonly unknown[],
+    names: readonly unknown[],
+    { args, json, place }: Job,
+    warn: (text: string) => void,
+  ): void {
+    for (const text of [...keys, ...names]) {
+      if (typeof text !== 'string' || !text.includes('{')) continue;
+      for (const [found, path] of text.matchAll(placeholder)) {
+        const value = path
+          .split('.')
+          .reduce((at, name) => (Object.hasOwn(Object(at), name) ? Object(at)[name] : undefined), args);
+        if (value === undefined || json.includes(found)) continue;
+        const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
+        const shown = JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? String(part) : part));
+        if (keys.includes(text) && this.#firstValue(`${place} ${found} ${text}`, shown) !== shown)
+          throw new TypeError(message);
+        warn(message);
+      }
     }
+  }
+
+  #firstValue(key: string, value: string): string {
+    const first = this.#values.get(key) ?? value;
+    if (this.#values.size >= valuesMax) this.#values.clear();
+    this.#values.set(key, first);
+    return first;
   }
 }

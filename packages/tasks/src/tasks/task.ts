@@ -40,7 +40,7 @@ import {
 } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
-import { checkPlaceholders } from './placeholders.ts';
+import { Placeholders } from './placeholders.ts';
 import type { Queue } from './queue.ts';
 import {
   headersOfRuns,
@@ -231,6 +231,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   failureHandler: ((failure: Failure) => unknown) | null = null;
   /** @internal */
   declaration: Declaration;
+  readonly #placeholders = new Placeholders();
 
   /** @internal */
   constructor(queue: Queue, options: Declaration) {
@@ -361,7 +362,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   /** Jobs that may share a lane keep the order of their calls. */
   #check(input: Input, options: EnqueueOptions, route: Route): CheckedJob | PromiseLike<CheckedJob> {
     checkOptions('a job', options, jobOptionNames);
-    const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil));
+    const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil), this.queue.app.warnOnce);
     const hasLane = encoded.isUnique || (options.lane ?? this.declaration.lane) !== undefined;
     const job = this.#build(input, options, route, encoded, hasLane);
     return hasLane ? this.queue.callOrder.keep(job) : job;
@@ -390,7 +391,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
       const place = `${ownAccount ?? ''} ${ownLane ?? ''}`;
-      checkPlaceholders(
+      this.#placeholders.check(
         this.name,
         [given, options.key, timerKey],
         [account, lane],
@@ -421,7 +422,10 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     for (const hook of this.queue.app.enqueueHooks)
       Object.assign(
         headers,
-        ownHeaders(hook({ queue: this.queue.name, task: this.name, account: accountOf(prefix), args })),
+        ownHeaders(
+          hook({ queue: this.queue.name, task: this.name, account: accountOf(prefix), args }),
+          this.queue.app.warnOnce,
+        ),
       );
     return headers;
   }

@@ -166,7 +166,8 @@ export class Worker {
    * after a second signal, or if a job cannot be stopped.
    */
   async run(): Promise<void> {
-    this.#refuseRestart();
+    // While the worker is still stopping, this call waits for its end.
+    if (this.#state === 'stopped') this.#refuseRestart();
     const onSignal = (signal: (typeof signals)[number]): void => {
       if (this.#stopping.signal.aborted) void this.#exit(128 + constants.signals[signal]);
       else this.#log('info', `${signal}: the worker stops within ${this.#graceMs / 1000} s`);

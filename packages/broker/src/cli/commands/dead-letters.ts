@@ -102,7 +102,7 @@ function redriveText({ id, state, moved, duplicates, failed, lastError }: Redriv
 
 async function startRedrive(call: Call): Promise<void> {
   const { given, printer } = call;
-  const [max, perSecond] = [given.number('--max', 1, 1e9), given.number('--per-second', 1, 1e6)];
+  const [max, perSecond] = [given.number('--max', 1, 1e9), given.number('--per-second', 0.001, 1e6)];
   const options = { ...(max === undefined ? {} : { max }), ...(perSecond === undefined ? {} : { perSecond }) };
   if (given.has('--dry-run')) {
     const matched = await selected(call).countRedrive(options);

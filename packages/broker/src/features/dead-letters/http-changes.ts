@@ -144,6 +144,7 @@ const toTime = field.convert(
 );
 const optionalTime = v.nullish(v.pipe(field.string, toTime), null);
 const optionalCount = v.nullish(field.range('{name} must be a whole number of at least 1', 1), null);
+const notARate = '{name} must be a number of at least 0.001';
 
 const redriveOptions = { name: 'bad redrive body', errors: changeErrors };
 const redriveBody = field.object(
@@ -157,7 +158,10 @@ const redriveBody = field.object(
     from: optionalTime,
     to: optionalTime,
     max: optionalCount,
-    perSecond: optionalCount,
+    perSecond: v.nullish(
+      v.pipe(v.number(notARate), v.minValue(0.001, notARate), v.maxValue(Number.MAX_SAFE_INTEGER, notARate)),
+      null,
+    ),
     toAllGroups: v.nullish(field.boolean),
   } satisfies field.Entries<RedriveBody>,
   // A misspelt filter would move more messages than intended.

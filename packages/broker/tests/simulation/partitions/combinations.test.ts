@@ -255,7 +255,7 @@ it('bad input is refused with its cause', async (t) => {
   const { machine } = await started(t, 1);
   const cases: [string, string, object | undefined, RegExp][] = [
     ['POST', 'ack', { transactionId: '1', partitionId: '1', status: 'retry', delayMs: '5' }, /delayMs/],
-    ['POST', 'ack', { transactionId: '1', partitionId: '1', status: 'retry', delayMs: -1 }, /delayMs/],
+    ['POST', 'ack', { transactionId: '1', partitionId: '1', status: 'retry', delayMs: '1' }, /delayMs/],
     ['POST', 'configure', { queue: 'q', options: { retrySchedule: [1, -1] } }, /retrySchedule/],
     ['POST', 'configure', { queue: 'q', options: { retryPolicy: 'never' } }, /immediate or backoff/],
     ['POST', `${lane('a')}/rate`, { maxPerSecond: -1 }, /maxPerSecond must/],

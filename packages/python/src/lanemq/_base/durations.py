@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import time
 from datetime import datetime, timedelta
 from typing import TypeAlias
 
@@ -18,6 +19,7 @@ _UNITS = {
     "d|days?": 86_400,
     "w|weeks?": 604_800,
 }
+_YEAR = 366 * 86_400
 _NOT_A_DURATION = "is not a duration: use seconds, a timedelta, or a string such as '1h30m'"
 _PART = r"(\d+(?:\.\d+)?)\s*([a-zA-Z]+)\s*"
 
@@ -43,6 +45,14 @@ def seconds(duration: Duration, *, clamp: bool = False) -> float:
     if not math.isfinite(value) or (value < 0 and not clamp):
         raise ValueError(f"{duration!r} {_NOT_A_DURATION}")
     return max(0.0, value)
+
+
+def retry_seconds(delay: Duration) -> float:
+    """The delay often comes from another service's clock, so a time in the past is no error."""
+    value = seconds(delay, clamp=True)
+    if value > _YEAR and any(abs(value / unit - time.time()) < _YEAR for unit in (1, 1000)):
+        raise ValueError(f"the delay {delay!r} is a timestamp: give the seconds until then")
+    return value
 
 
 def whole_seconds(duration: Duration) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from .durations import Duration, seconds
+from .durations import Duration, retry_seconds
 
 # The 5xx codes that promise that the request had no effect.
 NOT_APPLIED = frozenset(
@@ -57,8 +57,7 @@ class RetryLater(PicklableError):
 
     def __init__(self, delay: Duration, reason: str = "the task asked for a delay") -> None:
         super().__init__(reason)
-        # The delay often comes from another service's clock, so a time in the past is no error.
-        self.delay = seconds(delay, clamp=True)
+        self.delay = retry_seconds(delay)
 
 
 class Retry(PicklableError):
@@ -66,7 +65,7 @@ class Retry(PicklableError):
 
     def __init__(self, delay: Duration, reason: str = "the task asked for a retry") -> None:
         super().__init__(reason)
-        self.delay = seconds(delay, clamp=True)
+        self.delay = retry_seconds(delay)
 
 
 class DeadLetter(PicklableError):

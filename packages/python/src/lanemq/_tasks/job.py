@@ -11,6 +11,7 @@ from .._steps.step_calls import StepCalls
 from .._values.job_format import JobAddress, account_of, address_of
 from .._values.job_options import Headers
 from .._values.zones import WithZones
+from .templates import warn_once
 
 current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 
@@ -56,8 +57,13 @@ class Job(StepCalls):
 
 
 def without_own_options(headers: Headers | None) -> Headers | None:
-    """A task may pass on `job.headers`, whose reserved ones describe only the running job."""
-    if not isinstance(headers, Mapping) or (job := current_job.get()) is None:
+    """A call may pass on `job.headers`, whose reserved ones describe only that job."""
+    if not isinstance(headers, Mapping):
         return headers
-    own = [item for item in job.headers.items() if item[0].startswith("lanemq-")]
-    return dict(item for item in headers.items() if item not in own)
+    job, kept = current_job.get(), {}
+    for name, value in headers.items():
+        if not str(name).startswith("lanemq-"):
+            kept[name] = value
+        elif value is not None and (job is None or job.headers.get(name) != value):
+            warn_once(f"the header {name!r} has the reserved prefix lanemq-, so it is left out")
+    return kept

@@ -31,17 +31,17 @@ TimerRow: TypeAlias = dict[str, Any]
 _ASSUMED_OFFSETS = {"CST": -6, "IST": 5.5, "PST": -8}
 
 
-def _zone_name(zone: tzinfo) -> str:
+async def _check_local_zone(client: Client, queue: str, key: str, zone: timezone) -> None:
     """`astimezone().tzinfo` is no zone, but today's offset with an abbreviation."""
-    name = str(zone)
-    if isinstance(zone, timezone):
-        text = f"the time zone {name} is ambiguous: use a full name, such as ZoneInfo('Europe/London')"
-        hours = zone.utcoffset(None) / timedelta(hours=1)
-        if _ASSUMED_OFFSETS.get(name, hours) != hours:
+    name, hours = str(zone), zone.utcoffset(None) / timedelta(hours=1)
+    text = f"the time zone {name} is ambiguous: use a full name, such as ZoneInfo('Europe/London')"
+    if is_misread := _ASSUMED_OFFSETS.get(name, hours) != hours:
+        # A worker declares its stored cron jobs again at each start, which a refusal would prevent.
+        rows, _ = await timer_page(client, queue, "", key)
+        if not any((row["timerKey"], row.get("timeZone")) == (key, name) for row in rows):
             raise ValueError(text)
-        if time.daylight and name in time.tzname:
-            warn_once(text)
-    return name
+    if is_misread or (time.daylight and name in time.tzname):
+        warn_once(text)
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ class Cron:
     """At most one run waits, so a night without workers leaves one job."""
 
     def _fields(self) -> dict[str, Any]:
-        return {"cron": self.expression, "timeZone": _zone_name(self.tz) if isinstance(self.tz, tzinfo) else self.tz}
+        return {"cron": self.expression, "timeZone": str(self.tz) if isinstance(self.tz, tzinfo) else self.tz}
 
 
 @dataclass(frozen=True)
@@ -132,6 +132,8 @@ async def _partitions_of(client: Client, queue: str, key: str) -> list[str]:
 
 async def put_timer(client: Client, key: str, job: Push, when: Cron | Every, *, is_spread: bool) -> datetime:
     """Returns the next run, which an unchanged time keeps."""
+    if isinstance(when, Cron) and isinstance(when.tz, timezone):
+        await _check_local_zone(client, job.queue, key, when.tz)
     await require_options(client._transport, [job.headers])
     timer = {"op": "schedule", "queue": job.queue, "timerKey": key, "txn": key, "partition": job.partition}
     content = {"payload": base64.b64encode(job._payload).decode(), "headers": job.headers}

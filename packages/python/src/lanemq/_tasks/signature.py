@@ -15,8 +15,7 @@ from typing_extensions import TypedDict
 from .._client.message import RESULT_BYTES_MAX
 from .._values import unset as _unset
 from .._values.annotations import real_date_classes, signature_of, type_hints
-from .._values.coercion import without_forms
-from .._values.conversion import DIGITS_MAX, Converter, report, without_values
+from .._values.conversion import DIGITS_MAX, Converter, report, report_form, without_values
 from .._values.encoding import JSON_CONFIG, to_json
 from .._values.parts import loaded
 from .job import Job
@@ -89,7 +88,8 @@ class Signature:
                 return named
             except ValidationError:
                 pass  # The slower path converts more.
-        return without_forms(self._arguments.validate_input(given), f"task {self._name!r}")
+        converted: dict[str, Any] = self._arguments.validate_input(given)
+        return converted
 
     def encode_job(self, named: dict[str, Any]) -> bytes:
         """Decodes the arguments as a worker would, to refuse what it would reject or receive changed."""
@@ -97,6 +97,7 @@ class Signature:
             return self._job_start + text + b"}"
         encoded = self._arguments.encode(named, "input", "")
         report(f"task {self._name!r}", encoded.found, "input")
+        report_form(f"task {self._name!r}", named)
         beside = {b"unset": {located.pointer: names for located, names in encoded.unset}, b"types": encoded.hint}
         members = [b',"%s":%s' % (key, to_json(value)) for key, value in beside.items() if value]
         return b"".join([self._job_start, encoded.text, *members, b"}"])

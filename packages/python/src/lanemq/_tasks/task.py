@@ -421,7 +421,9 @@ class Enqueuer(Generic[P, R]):
         keys = (self._key, keyed and keyed.key, timer_key)
         if any(map(has_placeholder, (*keys, self._account, self._lane))):
             lane = task._format("lane", named) if self._lane is None else name_text(self._lane)
-            check_placeholders(task.name, keys, [self._account_of(named), lane], task._arguments_by_name(named))
+            check_placeholders(
+                task.queue, task.name, keys, [self._account_of(named), lane], task._arguments_by_name(named)
+            )
 
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:
         task = self._task

@@ -53,12 +53,18 @@ def has_placeholder(text: object) -> bool:
     return isinstance(text, str) and "{" in text
 
 
+@functools.lru_cache(maxsize=1000)
+def _first_values(_scope: tuple[object, ...]) -> dict[str, str]:
+    """The values that the placeholders of a recent key were first used for."""
+    return {}
+
+
 def check_placeholders(
-    task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
+    queue: object, task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
 ) -> None:
     """The keys of a call, and the `names` of its account and lane, are never filled in: they can be a user's text.
 
-    Raises if different jobs would share a key, and so be dropped. In doubt, and for names, it warns.
+    Warns of each. Raises once jobs with different values share a key, since one would be dropped.
     """
     for text in map(str, filter(has_placeholder, [*keys, *names])):
         for found in _PLACEHOLDER.finditer(text):
@@ -71,7 +77,6 @@ def check_placeholders(
                 f"task {task!r}: {found[0]} in a key, account or lane is not filled in outside the task's declaration: "
                 f'pass the value itself, as in f"{found[0]}"'
             )
-            place = " ".join(str(each) for each in (text, *names) if each is not None)
-            if text in keys and value not in _PLACEHOLDER.sub("", place):
+            if text in keys and _first_values((queue, task, text, *names)).setdefault(found[0], value) != value:
                 raise ValueError(message)
             warn_once(message)

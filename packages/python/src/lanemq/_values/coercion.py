@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import copy
 import sys
 from collections.abc import Mapping, Sequence
@@ -15,9 +14,8 @@ from uuid import UUID
 
 from pydantic import AnyUrl, ValidationError
 
-from .parts import is_json, mapped, parts, with_parts
+from .parts import is_json, parts, with_parts
 
-FORM_ADVICE = "Pass dict(form.lists()) for all values, or dict(form.items()) for one of each key."
 _TEXT_TYPES = (UUID, int, Decimal, PurePath, date, AnyUrl, IPv4Address, IPv6Address)
 
 
@@ -62,25 +60,9 @@ def _with_texts(value: Any, wanted: Sequence[tuple[tuple[Any, ...], Any]]) -> An
     return with_parts(copy.copy(value), changes) if changes else value
 
 
-def flattened(value: Any, forms: list[Any], outer: tuple[int, ...] = ()) -> Any:
-    """Replaces each QueryDict by what `form[key]` gives, since Pydantic writes its inner lists. Adds it to `forms`."""
+def has_form(value: Any) -> bool:
+    """Pydantic writes the inner lists of a QueryDict. Once validated, a value has one only where the type is `Any`."""
     # Werkzeug's MultiDict has these methods too.
     if isinstance(value, dict) and hasattr(type(value), "getlist") and hasattr(type(value), "lists"):
-        forms.append(value)
-        return dict(value.items())
-    # The encoder reports a circular value.
-    if id(value) in outer or not isinstance(value, dict | list | tuple):
-        return value
-    return mapped(value, lambda part: flattened(part, forms, (*outer, id(value))))
-
-
-def without_forms(value: dict[str, Any], owner: str) -> dict[str, Any]:
-    """Takes validated arguments, which have a QueryDict only where the type is `Any`."""
-    with contextlib.suppress(RecursionError):
-        if is_json(value):
-            return value
-    forms: list[Any] = []
-    flat: dict[str, Any] = flattened(value, forms)
-    if any(len(values) > 1 for form in forms for _, values in form.lists()):
-        raise ValueError(f"{owner}: a {type(forms[0]).__name__} has several values for one key. {FORM_ADVICE}")
-    return flat
+        return True
+    return isinstance(value, dict | list | tuple) and not is_json(value) and any(map(has_form, parts(value).values()))

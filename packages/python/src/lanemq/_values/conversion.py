@@ -23,7 +23,7 @@ from .._base.errors import ConversionWarning, DeadLetter
 from . import hints
 from . import unset as _unset
 from .annotations import evaluate_in, real_date_classes, return_annotation
-from .coercion import FORM_ADVICE, flattened, with_texts
+from .coercion import has_form, with_texts
 from .differences import LOSES_ZONE, Difference, differences, dropped_keys
 from .encoding import JSON_CONFIG, UnfitValue, to_json
 from .libraries import is_row
@@ -342,11 +342,17 @@ def _converter_with_classes(kind: Any, function: Callable[..., Any] | None) -> C
         raise
 
 
+def report_form(owner: str, value: Any) -> None:
+    """Takes a value that was encoded, and so is not circular."""
+    if has_form(value):
+        advice = "Pass dict(form.lists()) for all values, or dict(form.items()) for one of each key."
+        report(owner, [Difference("converted", "a form", f"arrives with lists as values. {advice}")], "input")
+
+
 def encode_event(name: str, value: Any) -> bytes:
     """The sender does not know the type that the job expects, so each model is checked by its own."""
     data = json.loads(text := to_json(value := loaded(value)))
-    if flattened(value, []) is not value:
-        report(f"event {name!r}", [Difference("converted", "value", f"arrives with lists. {FORM_ADVICE}")], "input")
+    report_form(f"event {name!r}", value)
     needed: list[type] = []
     for record in _outermost_records(value):
         # Only the receiver may know the type of a generic dataclass, or of one with fields of other classes.
