@@ -3,7 +3,7 @@ import { register } from 'node:module';
 import { bundledModule } from '../e2e/broker-module.ts';
 import { offsetMs } from './skipping-clock.ts';
 
-if (process.env['MODEL_PLANTED_BUG']) register('./plant-bug.js', import.meta.url);
+if (process.env['MODEL_PLANTED_BUG']) register(new URL('./plant-bug.js', import.meta.url));
 const { hostSources } = await bundledModule('system-clock.js');
 const { SystemScheduler } = await bundledModule('system-scheduler.js');
 

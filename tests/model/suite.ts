@@ -23,7 +23,7 @@ export const inPython = (interpreter: string) => [interpreter, source('applicati
 export function testSeeds(command: () => readonly string[], from: number, to: number): void {
   const [first, end] = MODEL_SEEDS?.split(':').map(Number) ?? [from, to].map((n) => n + Number(LANEMQ_TEST_SEED));
   for (let seed = first; seed < end; seed++) {
-    it(`keeps its promises in the history of seed ${seed}`, async () => {
+    it(`jobs keep their promises in the history of seed ${seed}`, async () => {
       const history = generate(seed);
       try {
         await play(history, { command: command(), timeoutMs: Number(MODEL_TIMEOUT_MS) });

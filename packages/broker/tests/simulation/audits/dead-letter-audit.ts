@@ -3,6 +3,7 @@
 import { type BrokerState, itemStatus, parseId } from '../../../src/core/mod.ts';
 import type { ReplayOutcome, ReplayTarget } from '../../../src/engine/mod.ts';
 import type { DeadLetterPage, DeadLetterView } from '../../../src/features/dead-letters/views.ts';
+import { encryptedErrors } from '../../../src/runtime/jobs/encrypted-errors.ts';
 import { firstLeft } from '../expected/expected-again.ts';
 import { deadLetterKey, type ExpectedBroker } from '../expected/expected-broker.ts';
 import { type FiledRow, givenUp, isGivenUp } from '../expected/expected-limits.ts';
@@ -14,6 +15,7 @@ import {
   inOrder,
   startUnregistered,
 } from '../expected/expected-state.ts';
+import { SimulatedCipher } from '../host/simulated-cipher.ts';
 import type { Begin, Moment } from './moment.ts';
 import type { Positions } from './positions.ts';
 import type { PushAudit } from './push-audit.ts';
@@ -246,13 +248,15 @@ export class DeadLetterAudit {
   /** Compares the dead letters of the state with the expected ones, field by field. */
   compare(state: BrokerState): void {
     const { deadLetters } = this.#host.expected;
+    // A state that was just recovered has no session yet, which would give it the key.
+    const { toClear } = encryptedErrors({ cipher: new SimulatedCipher() });
     const rows = [...state.deadLetters.all()];
     ensure(rows.length === deadLetters.size, `${deadLetters.size} dead letters exist, not ${rows.length}`);
     for (const { pid, group, offset, error, stampUs, retryCount } of rows) {
       const expected = deadLetters.get(deadLetterKey(pid, group, offset));
       ensure(
         expected !== undefined &&
-          expected.error === error &&
+          expected.error === toClear(error) &&
           expected.stampUs === stampUs &&
           expected.retryCount === retryCount,
         `the dead letter of pid ${pid} at ${offset} for ${group} is as it was filed`,
