@@ -272,3 +272,20 @@ def test_a_cron_job_stops_only_for_a_later_version_of_its_app(lanemq, monkeypatc
         lambda: until(lambda: "was stopped" in caplog.text and caplog.text.count("no worker has") >= 2),
     )
     assert timers() == ["live", "of-other-app"]
+
+
+def test_a_worker_waits_before_it_repeats_a_failed_confirmation(app, echo, monkeypatch):
+    send, asked_at = Transport.send, []
+
+    async def failing_once(self, request):
+        if request.method == "POST" and "lanemq-confirm" in (request.headers or {}):
+            asked_at.append(time.monotonic())
+            if len(asked_at) == 1:
+                raise LaneError("a proxy is overloaded", status=503)
+        return await send(self, request)
+
+    monkeypatch.setattr(Transport, "send", failing_once)
+    app.queue("docs", lease="3s")
+    ref = echo.using(expires="1h").enqueue(1)
+    assert beside([Worker(app)], ref.result)[0] == 1
+    assert asked_at[1] - asked_at[0] >= 0.29

@@ -113,6 +113,8 @@ class Lease:
             if self._confirmation is None or self._confirmation.done():
                 self._confirmation = runtime().spawn(self._renew(confirms=True))
             if not await asyncio.shield(self._confirmation):
+                # The job is returned. If only extensions fail, the worker would fetch it again in a busy loop.
+                await asyncio.sleep(min(1, self._length / 10))
                 break
         return False
 
