@@ -398,9 +398,8 @@ export class PushDecider {
       // A duplicate is possible only when the partition was written inside the window.
       const mayKnow = slot >= 0 && windowUs > 0 && partitions.lastStampUs[slot] >= context.nowUs - windowUs;
       const isJobQueue = this.#groupQueue[group]?.isJobQueue;
-      // Until its first worker has configured it, only the header of a keyed job shows that a queue is one of tasks.
-      const holdsKeys =
-        slot >= 0 && windowUs > 0 && (isJobQueue || this.#groupQueue[group]?.subscriptions.length === 0);
+      // Without `forgetAfterSeconds`, only the header of a keyed job shows that a queue is one of tasks.
+      const holdsKeys = slot >= 0 && windowUs > 0 && this.#groupQueue[group]?.mayHaveJobs;
       const single = this.#groupCount[group] === 1;
       const mask = tableSize(this.#groupCount[group]) - 1;
       if (!single) this.#idTable.fill(0, 0, mask + 1);

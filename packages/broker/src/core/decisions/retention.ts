@@ -95,7 +95,11 @@ export function completedRule(
   }
   // Records that no group or reader ever consumed are kept.
   rule.completedThrough = isConsumed || isRead(queue, partitions.lastStampUs[slot]) ? lowest : -1;
-  if (queue.unconsumedForgetUs > 0) {
+  // A fetch still reads cancelled messages. Unless the queue's options say otherwise, only partitions of jobs forget them.
+  if (
+    queue.unconsumedForgetUs > 0 &&
+    (queue.forgetUs > 0 || state.jobs.options.rowFrom(partitions.pid[slot], 0) >= 0)
+  ) {
     const kept = state.due.firstKept(partitions.pid[slot], partitions.logStart[slot], Number.POSITIVE_INFINITY);
     rule.completedThrough = kept - 1;
   }

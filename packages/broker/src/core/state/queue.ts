@@ -249,6 +249,11 @@ export class Queue {
     return this.forgetUs > 0 && this.origins.length === 0;
   }
 
+  /** False when only named groups consume the queue. Task workers use the default group. */
+  get mayHaveJobs(): boolean {
+    return this.isJobQueue || this.subscriptions.length === 0 || this.subscription(defaultGroup) !== undefined;
+  }
+
   /**
    * Until a queue has a consumer, no cursor passes the jobs that expire or are cancelled, and no worker has applied its
    * options. They are forgotten after this time anyway; 0 = the queue has a consumer, or keeps them.

@@ -190,6 +190,29 @@ it('an unfinished job keeps its key before the first worker has configured its q
   assert.equal((await machine.record(`job@lanemq:${preparedMs}`)).phase, 'queued');
 });
 
+it('an unfinished job keeps its key in a queue with another retention', async (t) => {
+  const machine = await withoutOptions(t);
+  await machine.configure('q', { retentionEnabled: true, completedRetentionSeconds: 86_400 });
+  const items = ['done', 'job'].map((transactionId) => ({ transactionId, headers: { [jobIdHeader]: 'message' } }));
+  await machine.enqueue(...items, { transactionId: 'plain' });
+  await machine.pop('q', { batch: '1', autoAck: 'true' });
+  await outage(machine, 3 * 3600);
+  const preparedMs = Math.floor(machine.nowUs / 1000);
+  assert.deepEqual(
+    (await machine.enqueue(...items, { transactionId: 'plain' })).map(({ status }) => status),
+    ['queued', 'duplicate', 'queued'],
+  );
+  assert.equal((await machine.record(`job@lanemq:${preparedMs}`)).phase, 'queued');
+});
+
+it("an expiring job does not make a queue forget another partition's cancelled message", async (t) => {
+  const machine = await withoutOptions(t);
+  await machine.enqueue(expiring('own', 1000), { partition: 'c', transactionId: 'c', payload: 1 });
+  await machine.call('DELETE', messagePath('c', 'c'));
+  for (let times = 0; times < 3; times++) await outage(machine, 4000);
+  assert.deepEqual(await machine.counts(), { cancelled: 1 });
+});
+
 it('a read of a group skips no lane when an earlier one is deleted meanwhile', async (t) => {
   const machine = await RecordsMachine.with(t, 1);
   await machine.enqueue(...jobs(3000, (n) => ({ partition: `p${n}` })));
