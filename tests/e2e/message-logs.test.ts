@@ -219,7 +219,12 @@ it("a token for a customer's name reads its jobs, and no other customer's", asyn
     options: { accountSeparator: ':', forgetAfterSeconds: 60 },
   });
   const partitions = ['50%25:1', '50%2525:1', 'org%3A42:1', 'org:42:1'];
-  const items = partitions.map((partition) => ({ queue: 'named', partition, transactionId: 'a', payload: 1 }));
+  const items = partitions.map((partition) => ({
+    queue: 'named',
+    partition,
+    transactionId: 'a',
+    payload: { task: 't' },
+  }));
   await operator.call('POST', 'push', { items });
   for (const [partition, own, customer] of [
     ['50%:*', '50%25:1', '50%'],
@@ -251,7 +256,7 @@ it('on a queue without tasks, a token covers only the spelling that it names', a
   const holder = new JobCalls(broker, 'literal', token);
   for (const spread of [false, true]) {
     const queue = `literal-${spread}`;
-    await operator.call('POST', 'configure', { queue, options: { spread } });
+    await operator.call('POST', 'configure', { queue, options: { spread, forgetAfterSeconds: 60 } });
     for (const account of ['50%25', '50%']) {
       const partition = `${account}:1`;
       const items = [{ queue, partition, transactionId: 'a', payload: 1 }];

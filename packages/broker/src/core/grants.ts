@@ -1,6 +1,6 @@
 /** The grants of a scoped token, and the part of a tenant's queues that they show to one request. */
 import { escapeAccount, type GrantAction, matchesPattern, parseGrant } from '@lanemq/protocol';
-import { isEscaped, isTaskQueue } from './accounts/escaped-names.ts';
+import { grantsEscapedNames, isEscaped } from './accounts/escaped-names.ts';
 import type { Refusal } from './decisions/outcomes.ts';
 import type { BrokerState } from './state/broker-state.ts';
 import type { Queue } from './state/queue.ts';
@@ -123,7 +123,7 @@ export const notTaskQueue: Refusal = {
 export function escapeRefusal(state: BrokerState, { tenant, scope }: Viewer): Refusal | null {
   const isRefused = scope?.grants.plain.escapedIn?.some((name) => {
     const queue = state.queues.get(tenant, name);
-    return queue === undefined || !isTaskQueue(state, queue);
+    return queue === undefined || !grantsEscapedNames(state, queue);
   });
   return isRefused ? notTaskQueue : null;
 }

@@ -2,7 +2,7 @@ export { shardOfPartition } from '@lanemq/protocol';
 export { accountRules } from './accounts/account-settings.ts';
 export {
   enqueuedName,
-  hasConsumer,
+  grantsEscapedNames,
   hasEscapedAccounts,
   hasTaskWorker,
   isEscaped,

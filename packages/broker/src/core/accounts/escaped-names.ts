@@ -8,7 +8,7 @@ export function isEscaped(account: string): boolean {
   return !account.includes(':') && escapeAccount(jobAccountOf(account) ?? undefined) === account;
 }
 
-export const hasConsumer = ({ groups }: Queue): boolean => groups.some((group) => group.isConsumer);
+const hasConsumer = ({ groups }: Queue): boolean => groups.some((group) => group.isConsumer);
 
 /** True if a task worker is known to serve the queue. */
 export const hasTaskWorker = ({ jobs }: BrokerState, queue: Queue): boolean =>
@@ -19,6 +19,10 @@ export function isTaskQueue(state: BrokerState, queue: Queue): boolean {
   if (hasTaskWorker(state, queue)) return true;
   return queue.isJobQueue && (queue.subscription(defaultGroup) !== undefined || !hasConsumer(queue));
 }
+
+/** True if a token for `50%:*` also covers `50%25:*`. Without a known worker, the queue needs every option that one would set. */
+export const grantsEscapedNames = (state: BrokerState, queue: Queue): boolean =>
+  hasTaskWorker(state, queue) || (queue.accountSeparator === ':' && isTaskQueue(state, queue));
 
 /** The name that was given to `enqueue`, if it differs from the stored spelling. */
 export function enqueuedName(state: BrokerState, queue: Queue, account: string): string | undefined {

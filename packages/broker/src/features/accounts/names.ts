@@ -3,15 +3,7 @@
  * spelling, and other producers escape nothing, so the queue's contents decide which account a name means.
  */
 import { escapeAccount, jobAccountOf, taskOf } from '@lanemq/protocol';
-import {
-  hasConsumer,
-  hasEscapedAccounts,
-  hasTaskWorker,
-  isEscaped,
-  isTaskQueue,
-  type Queue,
-  type Refusal,
-} from '../../core/mod.ts';
+import { hasEscapedAccounts, hasTaskWorker, isEscaped, isTaskQueue, type Queue, type Refusal } from '../../core/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8, utf8Text } from '../../runtime/loop/text.ts';
@@ -52,17 +44,16 @@ export function useOf(session: Session, tenant: number, { queue: name, account }
   };
 }
 
-/** A queue of plain consumers can have the options of a task queue. So this is also null if a message of an escaped account is not a job. */
+/** A plain queue can look like a task queue. So this is also null if a message of an escaped account is not a job. */
 export async function checkedUseOf(session: Session, tenant: number, name: AccountName): Promise<AccountUse | null> {
-  const { state, schedule, access, host } = session;
+  const { state, access, host } = session;
   const [use, queue] = [useOf(session, tenant, name), state.queues.get(tenant, name.queue)];
-  if (!queue || !use?.hasData || use.hasTaskWorker || !hasConsumer(queue) || !isEscaped(name.account)) return use;
-  const account = schedule.accounts.tableOf(queue)?.named(name.account);
-  if (account === undefined) return use;
+  if (!queue || !use?.hasData || use.hasTaskWorker || !isEscaped(name.account)) return use;
   const { pid, logStart, nextOffset } = state.partitions;
+  const prefix = utf8(`${name.account}:`);
   const slot = queue.slots
     .subarray(0, queue.slotCount)
-    .find((each) => schedule.accounts.accountOf(each) === account && nextOffset[each] > logStart[each]);
+    .find((each) => nextOffset[each] > logStart[each] && isOfAccount(session, each, prefix));
   if (slot === undefined) return use;
   const offset = nextOffset[slot] - 1;
   try {
@@ -75,18 +66,21 @@ export async function checkedUseOf(session: Session, tenant: number, name: Accou
   }
 }
 
-function hasPartitions({ schedule, state: { partitions } }: Session, queue: Queue, account: string): boolean {
-  const table = schedule.accounts.tableOf(queue);
+function hasPartitions(session: Session, queue: Queue, account: string): boolean {
+  const table = session.schedule.accounts.tableOf(queue);
   if (table !== undefined) return table.partitions[table.named(account)] > 0;
   // Until a worker sets the separator, the queue has no table of accounts.
   const prefix = utf8(`${account}:`);
-  return queue.slots.subarray(0, queue.slotCount).some((slot) => {
-    const start = partitions.nameStart(slot);
-    return (
-      partitions.nameEnd(slot) - start >= prefix.length &&
-      prefix.every((byte, at) => partitions.names[start + at] === byte)
-    );
-  });
+  return queue.slots.subarray(0, queue.slotCount).some((slot) => isOfAccount(session, slot, prefix));
+}
+
+/** @param prefix the account and the separator. A partition's name may also end before the separator. */
+function isOfAccount({ state: { partitions } }: Session, slot: number, prefix: Uint8Array): boolean {
+  const start = partitions.nameStart(slot);
+  const length = partitions.nameEnd(slot) - start;
+  return (
+    length >= prefix.length - 1 && prefix.every((byte, at) => at === length || partitions.names[start + at] === byte)
+  );
 }
 
 const exists = ({ hasData, hasOverrides }: AccountUse): boolean => hasData || hasOverrides;

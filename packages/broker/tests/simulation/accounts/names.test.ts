@@ -59,6 +59,8 @@ for (const shards of [1, 3]) {
     await machine.configure('q');
     await machine.enqueue(...['50%25:1', 'org%3A42:2', '7%:3'].map((partition) => ({ partition })));
     for (const account of ['50%', 'org:42', '7%']) assert.deepEqual(await machine.counts({ account }), { queued: 1 });
+    await machine.enqueue({ partition: '9%25:1', payload: { order: 1 } });
+    assert.equal(await machine.change('cancel', { account: '9%' }), 0, 'that message is no job');
   });
 
   it(`a pause holds for jobs that come later, whoever sends them, with ${shards} shards`, async (t) => {
@@ -97,6 +99,7 @@ for (const shards of [1, 3]) {
   it(`messages that are no jobs keep their own account, with ${shards} shards`, async (t) => {
     const machine = await withAccounts(t, []);
     await machine.enqueue({ partition: '50%25:1', payload: { order: 1 } });
+    assert.equal((await machine.call<AccountDeletion>('DELETE', pathOf('50%'))).existed, false, 'without a consumer');
     await machine.pop('q');
     assert.equal((await machine.call<AccountDeletion>('DELETE', pathOf('50%'))).existed, false);
     assert.equal((await machine.call<Account>('POST', `${pathOf('50%')}/pause`, {})).account, '50%');
