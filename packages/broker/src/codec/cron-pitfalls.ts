@@ -40,10 +40,6 @@ function ofExpression(cron: string): CronPitfall[] {
   const hasAwsDays = fields.filter((field) => field === '?').length === 1 && [hour, month].includes('?');
   // AWS would read these as the hour, the day and the month. Ranges and lists prove nothing: they may have been rewritten.
   const fitsAws = !(Number(minute?.replace('*/', '')) > 24 || Number(hour) === 0 || Number(day) > 12);
-  if (fields.join(' ') === '0 0 ? * * *') {
-    const text = 'the cron expression runs every hour here, but once a day in AWS: write 0 * * * * or 0 0 * * *';
-    return [{ text, refuses: false }];
-  }
   if (fields.length === 6 && hasAwsDays && fitsAws && /^(\*|\d{4})/.test(weekday)) {
     const text =
       'the cron expression has the format of AWS, but six fields start with seconds here: give only its first five, ' +
