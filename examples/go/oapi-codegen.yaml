@@ -5,5 +5,7 @@ generate:
   client: true
 output-options:
   include-tags: [messages]
+  overlay:
+    path: fractional-rates.yaml
 compatibility:
   always-prefix-enum-values: true

@@ -1,7 +1,7 @@
 /** Runs the commands of docs/guides/openapi.md on a copy of examples/go. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it } from 'node:test';
@@ -38,4 +38,11 @@ it('a generated Go client pushes, pops and acks', { skip: without('go') }, async
   const [{ name, totalLag }] = (await client.request<GroupRow[]>('GET', '/api/v1/consumer-groups')).body;
   assert.deepEqual([name, totalLag], ['billing', 0]);
   assert.deepEqual(await go('run', '.'), ['duplicate 9137-created', 'duplicate 9137-paid', 'no messages']);
+
+  const config = join(options.cwd, 'oapi-codegen.yaml');
+  await writeFile(config, (await readFile(config, 'utf8')).replace(/.*include-tags.*/, ''));
+  await go('generate');
+  const generated = await readFile(join(options.cwd, 'lanemq/client.go'), 'utf8');
+  const rateTypes = [...generated.matchAll(/^\t(?:Max)?PerSecond +\*?(\w+)/gm)].map(([, type]) => type);
+  assert.deepEqual(new Set(rateTypes), new Set(['float64']));
 });
