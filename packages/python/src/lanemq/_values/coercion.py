@@ -3,30 +3,37 @@
 from __future__ import annotations
 
 import copy
+import math
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import KeysView, Mapping, ValuesView
 from datetime import date, datetime
 from decimal import Decimal
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import PurePath
-from typing import Any
+from typing import Any, TypeAlias
 from uuid import UUID
 
 from pydantic import AnyUrl, ValidationError
+from pydantic_core import ErrorDetails
 
 from .parts import is_json, parts, with_parts
 
 _TEXT_TYPES = (UUID, int, Decimal, PurePath, date, AnyUrl, IPv4Address, IPv6Address)
+_ITERABLES = (set, frozenset, range, KeysView, ValuesView)
+_BOUND_ERRORS = ("greater_than", "less_than", "multiple_of")
+
+_Errors: TypeAlias = list[tuple[tuple[Any, ...], ErrorDetails]]
+"""Each with its location relative to a value."""
 
 
 def with_texts(value: Any, error: ValidationError) -> Any:
     """Has a string wherever the error asks for one in place of a UUID or the like. Otherwise it is `value` itself."""
-    wanted = [
-        (each["loc"], each["input"])
-        for each in error.errors()
-        if each["type"] == "string_type" and _has_text(each["input"])
-    ]
-    return _with_texts(value, wanted) if wanted else value
+    errors = [(each["loc"], each) for each in error.errors()]
+    return _with_texts(value, errors)[0] if any(_wants_text(each) for _, each in errors) else value
+
+
+def _wants_text(error: ErrorDetails) -> bool:
+    return error["type"] == "string_type" and _has_text(error["input"])
 
 
 def _has_text(value: Any) -> bool:
@@ -36,28 +43,47 @@ def _has_text(value: Any) -> bool:
     return isinstance(value, _TEXT_TYPES) and not isinstance(value, bool | datetime)
 
 
-def _with_texts(value: Any, wanted: Sequence[tuple[tuple[Any, ...], Any]]) -> Any:
-    refused = {id(part) for _, part in wanted}
-    if id(value) in refused:
-        return str(value)
-    if isinstance(value, set | frozenset):
-        return {str(item) if id(item) in refused else item for item in value}
-    found = parts(value)
-    # A location has the `repr` of most keys, and also names the members of unions.
+def _with_texts(value: Any, errors: _Errors) -> tuple[Any, float]:
+    """Also returns the number of conversions, which is infinite if an error remains."""
+    if _has_text(value):
+        own = [each for _, each in errors if type(each["input"]) is type(value) and str(each["input"]) == str(value)]
+        # For `PositiveInt | str`, -1 is a bad number, not a string.
+        if any(map(_wants_text, own)) and not any(each["type"].startswith(_BOUND_ERRORS) for each in own):
+            return str(value), 1
+        return value, math.inf
+    steps: dict[Any, _Errors] = {}
+    for place, each in errors:
+        if not place:
+            return value, math.inf
+        steps.setdefault(place[0], []).append((place[1:], each))
+    found = dict(enumerate(value)) if isinstance(value, _ITERABLES) else parts(value)
+    # A location has the `repr` of most keys.
     names = {name if isinstance(name, str | int) else repr(name): name for name in found}
-    inner: dict[Any, list[tuple[tuple[Any, ...], Any]]] = {}
-    keys = {}
-    for place, part in wanted:
-        if (at := next((at for at, step in enumerate(place) if step in names), None)) is None:
-            continue
-        if place[at + 1 : at + 2] != ("[key]",):
-            inner.setdefault(names[place[at]], []).append((place[at + 1 :], part))
-        elif str(part) not in found:
-            keys[part] = str(part)
-    changes = {name: _with_texts(found[name], rest) for name, rest in inner.items()}
+    converted, count = _with_text_parts(value, found, {names[step]: steps[step] for step in steps if step in names})
+    are_parts = steps.keys() <= names.keys()
+    if are_parts and (len(steps) > 1 or count < math.inf):
+        return converted, count
+    # A location also names the members of a union. Only the member that needs the fewest conversions gets them.
+    members = (_with_texts(value, rest) for rest in steps.values())
+    return min([(converted, math.inf), *members], key=lambda each: each[1])
+
+
+def _with_text_parts(value: Any, found: Mapping[Any, Any], errors: dict[Any, _Errors]) -> tuple[Any, float]:
+    keys: dict[Any, Any] = {}
+    changes: dict[Any, Any] = {}
+    total = 0.0
+    for name, inner in errors.items():
+        for target, part in ((keys, name), (changes, found[name])):
+            if own := [(place, each) for place, each in inner if (place[:1] == ("[key]",)) == (target is keys)]:
+                target[name], count = _with_texts(part, own)
+                total += count
     if isinstance(value, Mapping):
-        return {keys.get(name, name): changes.get(name, part) for name, part in value.items()}
-    return with_parts(copy.copy(value), changes) if changes else value
+        renamed = {keys.get(name, name): changes.get(name, part) for name, part in value.items()}
+        return (renamed, total) if len(renamed) == len(value) else (value, math.inf)
+    if isinstance(value, _ITERABLES):
+        items = [changes.get(index, item) for index, item in found.items()]
+        return set(items) if isinstance(value, set | frozenset) else items, total
+    return with_parts(copy.copy(value), changes) if changes else value, total
 
 
 def has_form(value: Any) -> bool:
