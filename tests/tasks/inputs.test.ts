@@ -49,6 +49,20 @@ test('a timestamp is no delay', () => {
   for (const kind of [Retry, RetryLater]) assert.throws(() => new kind(Date.now() + 5000), /subtract Date.now/);
 });
 
+test('a timestamp for another duration gets a warning', async (t) => {
+  const { queue, start, warnings } = open(t);
+  const task = queue.task({ name: 'remind' }, (_, job) => job.sleep('due', Date.now() + 5000));
+  for (const option of ['expires', 'timeout']) {
+    await task.enqueue(undefined, { [option]: 300 * 86_400_000 });
+    assertWarned(warnings);
+    for (const ms of [5000, 6000]) await task.enqueue(undefined, { [option]: Date.now() + ms });
+    assertWarned(warnings.splice(0), `${option} looks like a timestamp`);
+  }
+  t.mock.method(process, 'emitWarning', (text: string) => void warnings.push(text));
+  await start();
+  await until(() => String(warnings).includes('due looks like a timestamp'), 'the worker warns');
+});
+
 for (const { cron = '0 8 1 7 *', zone = 'UTC', utc, error, warning } of table.schedules) {
   test(`${cron} in ${zone}`, async (t) => {
     const { queue, warnings } = open(t);

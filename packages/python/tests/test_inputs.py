@@ -7,13 +7,14 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any, Literal
 from uuid import UUID, uuid4
 
 import django
 import pytest
 from django.utils.datastructures import MultiValueDict
 from django.utils.functional import lazystr
+from pydantic import BaseModel, Field, PositiveInt
 from servers import ROOT, Broker, Process, beside, free_port, until
 
 from lanemq import (
@@ -31,7 +32,7 @@ from lanemq import (
     Worker,
 )
 from lanemq.__main__ import main
-from lanemq._tasks.templates import warn_once
+from lanemq._base.warn import warn_once
 
 TABLE = json.loads((ROOT / "tests/tasks/inputs.json").read_text())
 ID = UUID(int=1)
@@ -62,6 +63,17 @@ def test_durations(text, ms):
 def test_a_timestamp_is_no_delay(kind, unit):
     with pytest.raises(ValueError, match="is a timestamp"):
         kind(datetime.now(UTC).timestamp() * unit + 5)
+
+
+@pytest.mark.parametrize("option", ["expires", "timeout"])
+def test_a_timestamp_for_another_duration_gets_a_warning(queue, caplog, option):
+    warn_once.cache_clear()
+    task = queue.task(lambda: None)
+    task.using(**{option: 300 * 86_400}).enqueue()
+    assert_warned(caplog, None)
+    for later in (60, 61):
+        task.using(**{option: datetime.now(UTC).timestamp() + later}).enqueue()
+    assert_warned(caplog, "looks like a timestamp")
 
 
 @pytest.mark.parametrize("row", TABLE["schedules"], ids=str)
@@ -123,6 +135,18 @@ def test_the_id_of_a_schedule_is_no_template(queue):
         task.schedule("{doc[id]}", Every("1h"), {"id": 7})
 
 
+class Card(BaseModel):
+    kind: Literal["card"]
+    id: str
+    card: Any = None
+
+
+class Cash(BaseModel):
+    kind: Literal["cash"]
+    id: int | str
+    till: str
+
+
 def echo(queue, kind):
     @queue.task
     def show(value: kind):
@@ -142,6 +166,19 @@ def echo(queue, kind):
         (set[str], {ID}, {str(ID)}),
         (dict[str, str], {ID: ID}, {str(ID): str(ID)}),
         (tuple[str, UUID, str | int], (ID, ID, 7), (str(ID), ID, 7)),
+        (list[str], {ID: 1}.keys(), [str(ID)]),
+        (list[str], range(1000, 1002), ["1000", "1001"]),
+        (dict[str, str] | dict[str, str | int], {"a": 1, "b": ID}, {"a": 1, "b": str(ID)}),
+        (
+            list[Card | Cash],
+            [{"kind": "cash", "id": 1, "till": 2}, {"kind": "card", "id": 1}],
+            [Cash(kind="cash", id=1, till="2"), Card(kind="card", id="1")],
+        ),
+        (
+            Annotated[Card | Cash, Field(discriminator="kind")],
+            {"kind": "card", "id": 1, "card": {"id": 2}},
+            Card(kind="card", id="1", card={"id": 2}),
+        ),
         (dict[str, str], FORM, {"a": "1"}),
         (dict, CHOICES, {"a": "2"}),
         (Any, dict(CHOICES.lists()), {"a": ["1", "2"]}),
@@ -157,6 +194,12 @@ def test_a_value_gets_its_obvious_form(lanemq, queue, kind, given, received):
 def test_other_values_are_no_strings(queue, given):
     with pytest.raises(ValueError, match="valid string"):
         echo(queue, str).enqueue(given)
+
+
+@pytest.mark.parametrize(("kind", "given"), [(PositiveInt | str, -1), (dict[str, int], {1: 1, Path("1"): 2})])
+def test_a_string_evades_no_bound_and_merges_no_keys(queue, kind, given):
+    with pytest.raises(ValueError, match="valid string"):
+        echo(queue, kind).enqueue(given)
 
 
 @pytest.mark.filterwarnings("ignore:.*would arrive as")

@@ -14,6 +14,14 @@ export function millis(name: string, duration: Duration): number {
 export const millisLeft = (name: string, duration: Duration): number =>
   millis(name, typeof duration === 'number' ? Math.max(0, duration) : duration);
 
+const yearMs = 366 * 86_400_000;
+
+/** A timestamp is not refused, since a program may work well with a limit that it never reaches. */
+export function warnOfTimestamp(name: string, duration: unknown, warn?: (text: string) => void): void {
+  if (typeof duration === 'number' && duration > yearMs && Math.abs(duration - Date.now()) < 10 * yearMs)
+    warn?.(`${name} looks like a timestamp, but is read as a duration of decades: subtract Date.now()`);
+}
+
 /** `setTimeout` fires at once when its delay overflows 32 bits. */
 export const startTimer = (work: () => void, delayMs: number): ReturnType<typeof setTimeout> =>
   setTimeout(work, Math.min(delayMs, 2 ** 31 - 1));

@@ -8,6 +8,8 @@ import time
 from datetime import datetime, timedelta
 from typing import TypeAlias
 
+from .warn import warn_once
+
 Duration: TypeAlias = float | str | timedelta
 """Seconds, a `timedelta`, or a string such as `250ms`, `1h30m` or `2 hours`."""
 _UNITS = {
@@ -28,6 +30,11 @@ def _unit_seconds(unit: str) -> float:
     return next((length for names, length in _UNITS.items() if re.fullmatch(names, unit, re.IGNORECASE)), math.nan)
 
 
+def _is_timestamp(value: float, years: int) -> bool:
+    """In seconds or milliseconds, and within so many years from now."""
+    return value > _YEAR and any(abs(value / unit - time.time()) < years * _YEAR for unit in (1, 1000))
+
+
 def seconds(duration: Duration, *, clamp: bool = False) -> float:
     """With `clamp`, a negative duration counts as zero."""
     if isinstance(duration, timedelta):
@@ -37,6 +44,9 @@ def seconds(duration: Duration, *, clamp: bool = False) -> float:
             value = float(duration)
         except TypeError:
             raise TypeError(f"{duration!r} {_NOT_A_DURATION}") from None
+        # It is not refused, since a program may work well with a limit that it never reaches.
+        if _is_timestamp(value, years=10):
+            warn_once("a duration looks like a timestamp, but is read as decades: give the seconds until then")
     elif re.fullmatch(f"(?:{_PART})+", duration.strip()):
         # In floating point, 1.1h is slightly more than 3,960 s.
         value = round(sum(float(count) * _unit_seconds(unit) for count, unit in re.findall(_PART, duration)), 9)
@@ -50,7 +60,7 @@ def seconds(duration: Duration, *, clamp: bool = False) -> float:
 def retry_seconds(delay: Duration) -> float:
     """The delay often comes from another service's clock, so a time in the past is no error."""
     value = seconds(delay, clamp=True)
-    if value > _YEAR and any(abs(value / unit - time.time()) < _YEAR for unit in (1, 1000)):
+    if _is_timestamp(value, years=1):
         raise ValueError(f"the delay {delay!r} is a timestamp: give the seconds until then")
     return value
 

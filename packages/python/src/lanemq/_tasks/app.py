@@ -11,6 +11,7 @@ from typing import Any, TypeVar, Unpack
 from .._base.drivers import blocking, run_blocking
 from .._base.durations import Duration, whole_seconds
 from .._base.runtime import warn_unused
+from .._base.warn import warn_once
 from .._client.client import Client, ClientOptions
 from .._client.message import Hook
 from .._values.job_format import SEPARATOR, JobAddress
@@ -18,7 +19,6 @@ from .job import Job
 from .job_ref import JobRef
 from .queue import Limits, Queue
 from .task import EnqueueHook, PreparedJob, push_jobs
-from .templates import warn_once
 
 R = TypeVar("R")
 

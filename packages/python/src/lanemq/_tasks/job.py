@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextvars import ContextVar
 
+from .._base.warn import warn_once
 from .._steps.job_log import JobLog
 from .._steps.logged_zones import store_result_zones
 from .._steps.step_calls import StepCalls
 from .._values.job_format import JobAddress, account_of, address_of
 from .._values.job_options import Headers
 from .._values.zones import WithZones
-from .templates import warn_once
 
 current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 

@@ -8,9 +8,9 @@ from weakref import WeakKeyDictionary
 
 from .._base.clock import monotonic
 from .._base.errors import LaneError
+from .._base.warn import warn_once
 from .._client.client import Client
 from .._transport.transport import Request
-from .templates import warn_once
 
 # Limits the request, and for this long all waiting jobs share its response.
 _LOOKUP_SECONDS = 1.0

@@ -14,13 +14,13 @@ from urllib.parse import quote, unquote, urlencode
 from .._base.drivers import run_blocking
 from .._base.durations import Duration
 from .._base.errors import LaneError
+from .._base.warn import warn_once
 from .._client.client import Client
 from .._client.push import Push, require_options
 from .._transport.transport import Request
 from .._values.encoding import path, to_json
 from .._values.job_format import ID_HEADER, SEPARATOR, account_of, escape_account
 from .._values.job_options import MAX_WAIT_HEADER, MODE_HEADER, UNIQUE_HEADER, Key, key_text, positive_millis
-from .templates import warn_once
 
 SCHEDULE_PREFIX = f"schedule{SEPARATOR}"
 

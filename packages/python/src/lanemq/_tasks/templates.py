@@ -10,14 +10,9 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import Any
 
-from .._base.runtime import log
+from .._base.warn import warn_once
 
 _PLACEHOLDER = re.compile(r"\{(\w+)(?:\.[a-zA-Z]\w*|\[\w+\])*\}")
-
-
-@functools.lru_cache(maxsize=1000)
-def warn_once(text: str) -> None:
-    log.warning("%s", text)
 
 
 @functools.cache
