@@ -264,6 +264,7 @@ def test_a_wrong_url_or_option_names_the_remedy(own, tmp_path):
     ("command", "remedy"),
     [
         ("serve --port 1", "`lanemq serve`"),
+        ("shop:app", "lanemq worker shop:app"),
         ("worker shop/jobs.py", "worker shop.jobs:app"),
         ("worker src/jobs.ts", "lanemq-worker src/jobs.ts"),
     ],

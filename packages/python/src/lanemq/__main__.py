@@ -110,6 +110,8 @@ def _run_reloading(parser: argparse.ArgumentParser, options: dict[str, Any]) -> 
 def main() -> None:
     parser = _parser()
     if len(sys.argv) > 1 and not sys.argv[1].startswith(("-", "work")):
+        if re.search("[:.]", sys.argv[1]):
+            parser.error(f"the command is missing: run `python -m lanemq worker {sys.argv[1]}`")
         parser.error(
             f"this command only has `worker`. The broker has the others: run `lanemq {sys.argv[1]}`, "
             "from the package lanemq-server"
