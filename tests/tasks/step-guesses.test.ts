@@ -48,6 +48,11 @@ const loops: [names: string, failing: RegExp, repeated: string][] = [
   ['pay-card pay-bank pay-invoice', /card|bank/, ''],
   ['send-1-ses send-2-ses send-2-smtp send-3-ses', /2-ses/, ''],
   ['reserve charge refund notify', /charge/, ''],
+  ['7:reserve 7:charge 7:refund', /charge/, ''],
+  ['1-reserve 2-charge 3-refund', /charge/, ''],
+  ['order-reserve order-charge order-refund', /charge/, ''],
+  ['hold_a@b.org charge_a@b.org refund_a@b.org', /charge/, ''],
+  ['pay-1-try-1 pay-2-try-1 pay-2-try-2', /2-try-1/, ''],
 ];
 for (const [names, failing, expected] of loops) {
   test(`after a loop over ${names}, a retry repeats ${expected || 'nothing'}`, async () => {
@@ -102,6 +107,13 @@ for (const way of ['option', 'variable']) {
 test('the copy of an error acts as the original, or fails the job although that is caught', async () => {
   class APIError extends Error {
     config = { url: 'https://user:secret@a.test/b?key=secret', data: 'secret' };
+    // Axios has such a getter in its errors.
+    headers = Object.defineProperty({}, 'toJSON', { get: () => () => ({}) });
+    response = new Response();
+    options = { key: 'secret' };
+    toJSON() {
+      return { options: this.options, url: this.config.url };
+    }
     isRetryable() {
       return false;
     }
@@ -125,6 +137,10 @@ test('the copy of an error acts as the original, or fails the job although that 
     [(error) => JSON.stringify(error.config), /^{"url":"https:..a.test.b"}$/],
     [(error, job) => job.step(`log-${job.attempt}`, () => error.config).then(() => 'stored'), /^stored$/],
     [(error) => error instanceof APIError && error.delay(), /error of call lacks delay\(\)/],
+    [(error) => JSON.stringify(error, Object.getOwnPropertyNames(error)), /"stack"/],
+    [(error) => error instanceof APIError && JSON.stringify(error), /^{"url"/],
+    [(error) => error instanceof Ours && error.options, /lacks options/],
+    [(error) => JSON.stringify([error.headers, error.response.url]), /^.{},"".$/],
     [(error) => error.config.data, /lacks data/],
     [(error) => error instanceof Theirs, /two classes named Busy/],
   ];
@@ -143,7 +159,7 @@ test('the copy of an error acts as the original, or fails the job although that 
 
 const wrappers: ((wait: Promise<unknown>) => Promise<unknown>)[] = [
   (wait) => wait.finally(() => {}),
-  async (wait) => await wait,
+  (wait) => Array.from({ length: 20 }).reduce<Promise<unknown>>(async (inner) => await inner, wait),
   (wait) => [wait, wait.finally(() => {})][0],
   (wait) => new Promise((resolve) => void wait.then((value) => resolve(value))),
 ];
@@ -166,8 +182,11 @@ test('no loser of a race holds a job, however it is wrapped and however slow the
 });
 
 test('a wait that has lost to a plain promise does not hold the job', async () => {
-  await enqueue([(job) => Promise.race([job.sleep('loser', '30d'), Promise.resolve()]).then(() => sleep(200))]);
-  assert.equal((await broker.drain()).completed, 1);
+  const handlers = [(wait: Promise<unknown>) => wait, ...wrappers].map(
+    (wrap) => (job: Job) => Promise.race([wrap(job.sleep('loser', '30d')), Promise.resolve()]).then(() => sleep(200)),
+  );
+  await enqueue(handlers);
+  assert.equal((await broker.drain()).completed, handlers.length);
 });
 
 test('a wait beside a step suspends the job until its end, and a doubtful one briefly, before the timeout', async () => {
@@ -202,7 +221,7 @@ test('a step that throws and was not awaited fails only its run', async () => {
     import { startTestBroker } from 'lanemq/tasks/testing';
     const app = new App({ logger: null });
     const broker = await startTestBroker(app);
-    const ways = [(step) => step, (step) => step.then(() => {}), async (step) => await step];
+    const ways = [(step) => step, (step) => step.then(() => {}), (step) => step.finally(() => {})];
     const task = app.queue('q').task({ name: 'job' }, ({ n }, job) => {
       ways[n](job.step('a', () => job.attempt > 1 || Promise.reject(new Error('503'))));
     });

@@ -47,6 +47,11 @@ class Flaky:
         ("pay-card pay-bank pay-invoice", "card|bank", ""),
         ("send-1-ses send-2-ses send-2-smtp send-3-ses", "2-ses", ""),
         ("reserve charge refund notify", "charge", ""),
+        ("7:reserve 7:charge 7:refund", "charge", ""),
+        ("1-reserve 2-charge 3-refund", "charge", ""),
+        ("order-reserve order-charge order-refund", "charge", ""),
+        ("hold_a@b.org charge_a@b.org refund_a@b.org", "charge", ""),
+        ("pay-1-try-1 pay-2-try-1 pay-2-try-2", "2-try-1", ""),
     ],
 )
 def test_a_retry_after_a_loop(

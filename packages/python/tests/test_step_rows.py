@@ -39,6 +39,11 @@ class Order(Base):
     items = orm.relationship(Item)
 
 
+class Note(orm.MappedAsDataclass, Base):
+    __tablename__ = "notes"
+    id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+
+
 def changed(order: Order, **columns: Any) -> Order:
     for name, value in columns.items():
         setattr(order, name, value)
@@ -66,6 +71,7 @@ CASES = {
     "changed related row": (lambda session: (order := session.get(Order, 1), changed(order.items[0], id=5))[0], None),
     "key": (lambda session: changed(session.get(Order, 1), id=2), None),
     "expression": (lambda session: changed(session.get(Order, 1), state=Order.state + "!"), None),
+    "dataclass": (lambda _: Note(id=1), None),
     "object": (lambda _: Order(pickled=object()), None),
 }
 

@@ -2,6 +2,7 @@
  * An `async` function that has lost a race still awaits its wait. An async stack trace tells it from the handler: the trace
  * lists the functions that wait for a promise, and ends at a race that is decided. It can also end early, so it only confirms.
  */
+import { runInNewContext } from 'node:vm';
 
 const frameName = 'awaitLaneMqHandler';
 const framesMax = 200;
@@ -13,12 +14,15 @@ export const awaitHandler = {
   },
 }[frameName];
 
+let newTrace: (() => Error) | undefined;
+
 function hasHandlerInStack(): boolean {
-  const limit = Error.stackTraceLimit;
-  Reflect.set(Error, 'stackTraceLimit', framesMax);
-  const trace = new Error();
-  Reflect.set(Error, 'stackTraceLimit', limit);
-  return String(trace.stack).includes(frameName);
+  // The application's traces end after ten frames, and may have any format. Another context has settings of its own.
+  newTrace ??= runInNewContext(`
+    Error.stackTraceLimit = ${framesMax};
+    Error.prepareStackTrace = (_, frames) => frames.map((frame) => frame.getFunctionName()).join();
+    () => new Error()`) as () => Error;
+  return String(newTrace().stack).includes(frameName);
 }
 
 type Reply = (isAwaited: boolean) => void;

@@ -9,7 +9,7 @@ import { type Endings, setImmediate } from './endings.ts';
 import { GraceClock, graceMs } from './grace-clock.ts';
 import type { JobLog } from './job-log.ts';
 import { listWaits, type Wait } from './waits.ts';
-import { Interest, type WatchedPromise } from './watched-promise.ts';
+import type { WatchedPromise } from './watched-promise.ts';
 
 export interface Suspension {
   readonly waits: readonly Wait[];
@@ -95,7 +95,9 @@ export class BlockedWaits {
   async #check(): Promise<void> {
     this.#isCheckScheduled = false;
     const maySuspend = this.#clock.now() >= this.#cleanupUntilMs && this.#run.isIdle();
-    const used = maySuspend ? [...this.#waits.keys()].filter((wait) => this.#interestIn(wait) > Interest.none) : [];
+    const used = maySuspend
+      ? [...this.#waits.keys()].filter(({ name }) => this.calls.get(name)?.promise.mayBeAwaited)
+      : [];
     if (used.length > 0 && !this.#endings.expectsCall()) {
       if (await this.#isAwaited(used)) return this.#suspend(used, Infinity);
       if (this.#hasDoubtExpired()) return this.#suspend(used, doubtfulDelayMs(this.#log.stalledMs));
@@ -108,12 +110,7 @@ export class BlockedWaits {
     );
   }
 
-  #interestIn({ name }: Wait): number {
-    return this.calls.get(name)?.promise.interest ?? Interest.awaited;
-  }
-
   async #isAwaited(waits: readonly Wait[]): Promise<boolean> {
-    if (!this.#endings.mayHaveLosers && waits.some((wait) => this.#interestIn(wait) === Interest.awaited)) return true;
     for (const { name } of waits) if (await this.calls.get(name)?.probe.reachesHandler()) return true;
     return false;
   }

@@ -89,8 +89,6 @@ export class Endings {
   lastSeq = 0;
   /** How many this run has begun. */
   callsOutsideSteps = 0;
-  /** A call that overlapped with another has ended, so some branch may have lost a race. */
-  mayHaveLosers = false;
   readonly #log: JobLog;
   readonly #clock = new GraceClock();
   readonly #stored = new Map<string, Ending>();
@@ -192,7 +190,6 @@ export class Endings {
   }
 
   leave(call: Call): void {
-    this.mayHaveLosers ||= call.hasRaced || call.ending?.raced === true;
     if (!call.isInStep) this.#pendingOutsideSteps -= 1;
     this.#pending.delete(call);
     this.#checking.delete(call);

@@ -19,7 +19,12 @@ export interface Work {
   begunAtError?: number;
 }
 
-export function siteOf(work: unknown, callee: CallableFunction): Site {
+/** A UUID, a hash, a mail address or a number. `charge.ann@a.org` starts with an action, so a dot needs a prefix. */
+const id = /[\da-f]{8}-[\da-f-]{27}|\b[\da-f]{12,}\b|(?:(?<=[-: /])[a-z\d.+]+|[a-z\d]+)@[a-z\d]+\.[a-z]+|\d+/gi;
+const idsOf = (name: string): string[] => name.match(id) ?? [];
+
+export function siteOf(name: string, work: unknown, callee: CallableFunction): Site {
+  if (idsOf(String(name)).length === 0) return { source: '' };
   const site = { source: typeof work === 'function' ? String(work) : '' };
   Error.captureStackTrace(site, callee);
   return site;
@@ -32,16 +37,14 @@ const framesOf = (site: Site | undefined): { isAsync: boolean; place: string }[]
 
 /** After a function's first `await`, its callers have other positions, so the comparison ends there. */
 function isSameSite(a: Work, b: Work): boolean {
+  // A state machine or a wrapper calls `7:charge` and `7:refund` from one place too.
+  if (a.name.replace(id, '0') !== b.name.replace(id, '0')) return false;
   const [ours, theirs] = [framesOf(a.site), framesOf(b.site)];
   const end = ours.findIndex(({ isAsync }, index) => isAsync !== theirs[index]?.isAsync);
   const shared = end < 0 ? ours : ours.slice(0, end);
   const isSameStack = shared.length > 0 && shared.every(({ place }, index) => place === theirs[index].place);
   return isSameStack && a.site?.source === b.site?.source;
 }
-
-/** A UUID or a mail address is one word. */
-const wordsOf = ({ name }: Work): string[] =>
-  name.match(/[\da-f]{8}-[\da-f-]{27}|[\w.+]+@[\w.]+|[\p{L}\p{N}]+/gu) ?? [];
 
 /** The failed items of the loop whose error the run has `thrown`, or else of the loop with which it has ended. */
 export function failedItems(all: readonly Work[], thrown: Work | undefined): Work[] {
@@ -55,19 +58,11 @@ export function failedItems(all: readonly Work[], thrown: Work | undefined): Wor
   if (thrown === undefined && items.slice(0, -1).every(({ hasFailed }) => hasFailed)) return [];
   // Another step has begun before that error, so it may be the fallback for an earlier one.
   if ((thrown?.begunAtError ?? 0) > end) return [];
-  const common = items.map(wordsOf).reduce((shared, words) => shared.filter((word) => words.includes(word)));
-  const isParallel = items.every(({ begunAtError = end }) => begunAtError >= end);
-  // A state machine calls `charge` and `refund` from one place too.
-  if (!isParallel && common.length === 0 && !items.every(({ name }) => /[\d@]/.test(name))) return [];
+  const ids = items.map(({ name }) => idsOf(name));
+  const counts = ids[0].map((_, place) => new Set(ids.map((each) => each[place])).size);
+  // Steps that share an ID, as `pay-2-try-1` and `pay-2-try-2` do, are attempts at one item.
+  if (!counts.includes(items.length) || counts.some((count) => count > 1 && count < items.length)) return [];
   // A later step that names the item, as `sms-7` does after `mail-7`, is its fallback.
-  const laterWords = new Set(all.slice(end).flatMap((each) => (each.hasFailed ? [] : wordsOf(each))));
-  const failed: Work[] = [];
-  let nextWords: string[] = [];
-  for (const item of items.reverse()) {
-    const words = wordsOf(item);
-    if (!item.hasFailed) nextWords = words;
-    else if (words.every((word) => common.includes(word) || !(laterWords.has(word) || nextWords.includes(word))))
-      failed.push(item);
-  }
-  return failed;
+  const later = new Set(all.slice(end).flatMap(({ name, hasFailed }) => (hasFailed ? [] : idsOf(name))));
+  return items.filter(({ hasFailed }, n) => hasFailed && !ids[n].some((each, at) => counts[at] > 1 && later.has(each)));
 }

@@ -41,16 +41,31 @@ export function watchForNamesakes(original: unknown, onNamesake: () => void): vo
   });
 }
 
+let isPrinting = false;
+
+function printing(print: () => unknown): unknown {
+  const before = isPrinting;
+  isPrinting = true;
+  try {
+    return print();
+  } finally {
+    isPrinting = before;
+  }
+}
+
 function assignFields(copy: object, stored: Copied, fail: Fail): object {
   const { _types, _marks = [], _omitted = [], _methods = [], ...fields } = stored;
-  const lacks = (key: string): never => {
-    throw isCopying ? new TypeError(`${key} was not stored`) : fail(`lacks ${key}`);
+  const lacks = (key: string): undefined => {
+    if (!isPrinting) throw isCopying ? new TypeError(`${key} was not stored`) : fail(`lacks ${key}`);
   };
   for (const [key, field] of Object.entries(fields)) Reflect.set(copy, key, restoredValue(field, fail));
   for (const mark of _marks) Reflect.set(copy, Symbol.for(mark), true);
+  // Loggers read all own properties of an error, so it inherits these.
+  const owner = copy instanceof Error && _omitted.length > 0 ? Object.create(Error.prototype) : copy;
+  if (owner !== copy) Object.setPrototypeOf(copy, owner);
   for (const key of _omitted) {
     const set = (value: unknown): boolean => hide(copy, key, value);
-    Object.defineProperty(copy, key, { get: () => lacks(key), set, configurable: true });
+    Object.defineProperty(owner, key, { get: () => lacks(key), set, configurable: true });
   }
   for (const [name, depth, response] of _methods) {
     hide(copy, name, (...args: unknown[]) => {
@@ -77,18 +92,21 @@ function restoredValue(value: unknown, fail: Fail): unknown {
 export function restoredError({ types, marks, fields }: StoredError, fail: Fail, isAmbiguous: boolean): unknown {
   if (types === undefined) return restoredValue(fields, fail);
   const error = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, fail);
+  const heir = Object.getPrototypeOf(error) === Error.prototype ? error : Object.getPrototypeOf(error);
   const builtIn = builtInPrototype(types);
-  if (builtIn !== undefined) return Object.setPrototypeOf(error, builtIn);
+  // For `error.constructor.name`, until `instanceof` supplies the class.
+  const standIn = Object.defineProperty(class extends Error {}, 'name', { value: types[0] });
+  Object.setPrototypeOf(heir, builtIn ?? standIn.prototype);
+  if (builtIn !== undefined) return error;
   let known: object = Error.prototype;
   onInstanceOf(error, types, ({ name, prototype }) => {
     if (isAmbiguous || !Object.prototype.isPrototypeOf.call(known, prototype))
       throw fail(`cannot tell two classes named ${name} apart`);
     known = prototype;
-    return Reflect.setPrototypeOf(error, prototype);
+    // Loggers call it, and it may list a field that was not stored.
+    const { toJSON } = Object(prototype);
+    if (toJSON) hide(error, 'toJSON', (...args: unknown[]) => printing(() => toJSON.apply(error, args)));
+    return Reflect.setPrototypeOf(heir, prototype);
   });
-  // For `error.constructor.name`, until `instanceof` supplies the class.
-  return Object.setPrototypeOf(
-    error,
-    Object.defineProperty(class extends Error {}, 'name', { value: types[0] }).prototype,
-  );
+  return error;
 }

@@ -22,7 +22,6 @@ import { siteOf } from './loop-items.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
 import { StepOutput } from './step-output.ts';
 import { decoded, storable } from './stored-values.ts';
-import { watchForStray } from './stray-errors.ts';
 import { checkEvent, checkSleep, type Over, type Wait } from './waits.ts';
 import { WatchedPromise } from './watched-promise.ts';
 
@@ -86,8 +85,7 @@ export class StepRunner {
   /** What the run has failed with, and after how many calls. */
   #failure: { readonly error: unknown; readonly place: number } | null = null;
   /** The errors of calls that the handler may never have seen. */
-  readonly #strays: { readonly error: unknown; readonly promise?: WatchedPromise<unknown> }[] = [];
-  #strayWatch: Promise<void> | undefined;
+  readonly #strays: { readonly error: unknown; readonly promise: WatchedPromise<unknown> }[] = [];
   #loaded: Promise<void> | undefined;
   readonly #sink: OutputSink | undefined;
   #output: OutputSink | null = null;
@@ -115,7 +113,7 @@ export class StepRunner {
 
   step(name: string, work: () => unknown, options: { readonly schema?: StandardSchema } = {}): Promise<unknown> {
     const steps = [name, ...this.#steps()];
-    const site = siteOf(work, this.step);
+    const site = siteOf(name, work, this.step);
     return this.#call(name, false, async (call) => {
       this.#caught.addWork(call, site);
       if (call.failure) throw this.#restored(call.failure);
@@ -204,7 +202,7 @@ export class StepRunner {
   /** Hooks may write output later, so it is called again after them. */
   async end(hasReturned: boolean): Promise<void> {
     await this.#finishCalls();
-    const stray = hasReturned ? this.#strays.find(({ promise }) => !promise?.isTouched) : undefined;
+    const stray = hasReturned ? this.#strays.find(({ promise }) => !promise.isCaught) : undefined;
     if (stray !== undefined) this.noteFailure(stray.error);
     if (this.suspension !== null) await this.#caught.store();
     else if (hasReturned && stray === undefined) await this.#storeSuccess();
@@ -221,7 +219,6 @@ export class StepRunner {
     if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     this.#state = 'ended';
     this.#waits.close();
-    await this.#strayWatch;
   }
 
   async #storeSuccess(): Promise<void> {
@@ -299,7 +296,7 @@ export class StepRunner {
     const promise: WatchedPromise<unknown> = new WatchedPromise(
       probe?.result ?? running,
       () => this.#waits.scheduleCheck(),
-      true,
+      () => true,
     );
     if (probe !== undefined && !this.#waits.calls.has(name)) this.#waits.calls.set(name, { promise, probe });
     return promise;
@@ -325,9 +322,6 @@ export class StepRunner {
       throw outcome.reason;
     } catch (error) {
       if (call !== undefined && !isWait) onStepError(error);
-      this.#strayWatch = watchForStray(error, () => {
-        if (!call?.signal?.aborted) this.#strays.push({ error });
-      });
       throw error;
     } finally {
       if (call !== undefined) this.#release(call);

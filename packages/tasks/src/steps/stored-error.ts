@@ -29,7 +29,7 @@ const tokenField = /(^|access|auth|api|refresh|session|security)[-_]?token$/i;
 /** Like a getter, such a method without parameters is called once, and its response is stored. */
 const predicate = /^(is|has|can|should)[A-Z]/;
 /** Loggers call these if they exist. */
-const optionalMethod = /^(_|(constructor|toJSON|toString|valueOf|inspect|then)$)/;
+const optionalMethod = /^(constructor|toJSON|toString|valueOf|inspect|then)$/;
 
 /** What a copied object has beside its fields. */
 export interface Copied {
@@ -104,7 +104,7 @@ const shortened = (text: string, max: number): string =>
 function keysOf(value: object, isRequest: boolean): string[] {
   // These are often getters, or not enumerable.
   const keys = ['name', 'message', 'code', 'status', 'cause', 'errors', 'issues', ...Object.keys(value)];
-  if (typesOf(value).includes('Response')) keys.push('ok', 'statusText', 'headers');
+  if (typesOf(value).includes('Response')) keys.push('ok', 'statusText', 'headers', 'url');
   if (isRequest) keys.push('method', 'url');
   for (let each = value; each instanceof Error; each = Object.getPrototypeOf(each)) {
     for (const [key, { get }] of Object.entries(Object.getOwnPropertyDescriptors(each))) if (get) keys.push(key);
@@ -132,9 +132,9 @@ function listOmissions(original: object, copy: Copied): number {
   for (let owner = original; owner === original || Object.getPrototypeOf(owner ?? Object.prototype); ) {
     const depth = owner === original ? null : typesOf(owner).length;
     for (const [key, { value, get }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
-      if (seen.has(key) || seen.add(key).size > keysMax) continue;
+      if (optionalMethod.test(key) || seen.has(key) || seen.add(key).size > keysMax) continue;
       if (typeof value === 'function') {
-        if (!optionalMethod.test(key)) methods.push([key, depth, ...responseOf(original, key, value)]);
+        if (!key.startsWith('_')) methods.push([key, depth, ...responseOf(original, key, value)]);
       } else if (value != null || get !== undefined) omitted.push(key);
     }
     owner = Object.getPrototypeOf(owner);
@@ -184,7 +184,11 @@ function fieldsOf(thrown: unknown): unknown {
         const field = Reflect.get(value, each);
         // A getter may have started it, and an unhandled rejection would end the worker.
         if (field instanceof Promise) field.catch(() => {});
-        else if (isRequest && field && typeof field !== 'number')
+        else if (
+          (isRequest || (each === 'url' && typesOf(value).includes('Response'))) &&
+          field &&
+          typeof field !== 'number'
+        )
           todo.push([empty, each, String(field).replace(urlCredentials, ''), depth + 1]);
         else todo.push([empty, each, field, depth + 1]);
       } catch {

@@ -1,8 +1,5 @@
 /** The promise of a call, which knows whether anything still waits for it. */
 
-/** `unclear`: it has only a callback, which may or may not resolve something that the handler awaits. */
-export const Interest = { none: 0, unclear: 1, awaited: 2 } as const;
-
 type Callback<Value, Result> = ((value: Value) => Result | PromiseLike<Result>) | null | undefined;
 
 /** Such as the functions that resolve another promise. */
@@ -11,12 +8,15 @@ const isBuiltIn = (callback: unknown): callback is object =>
 
 /** `Promise.race`, `any` and `all` give one function to all their members. Once it is called, the others have lost. */
 const called = new WeakSet<object>();
+/** The callbacks of `finally`, which pass the error on. */
+const rethrowing = new WeakSet<object>();
 
 export class WatchedPromise<T> extends Promise<T> {
   readonly #onUse: () => void;
+  readonly #isHandled: () => boolean;
   readonly #followers: {
     readonly callbacks: readonly unknown[];
-    readonly isCombinator: boolean;
+    readonly catches: boolean;
     readonly next: WatchedPromise<unknown>;
   }[] = [];
   #awaits = 0;
@@ -36,8 +36,8 @@ export class WatchedPromise<T> extends Promise<T> {
     });
   }
 
-  /** With `isHandled`, a rejection that nothing awaits does not end the process. */
-  constructor(source: Promise<T>, onUse: () => void, isHandled = false) {
+  /** If `isHandled`, a rejection that nothing awaits does not end the process. */
+  constructor(source: Promise<T>, onUse: () => void, isHandled: () => boolean) {
     const onValue = (value: T): T => {
       this.#settle(0);
       return value;
@@ -45,36 +45,42 @@ export class WatchedPromise<T> extends Promise<T> {
     const onError = (error: unknown): never => {
       this.#settle(1);
       // Not earlier, since `AwaitProbe` cannot see past a promise that has two callbacks.
-      if (isHandled) void this.#plainThen(undefined, () => {});
+      if (isHandled()) void this.#plainThen(undefined, () => {});
       throw error;
     };
     super((resolve, reject) => void source.then(onValue, onError).then(resolve, reject));
     this.#onUse = onUse;
+    this.#isHandled = isHandled;
   }
 
   get isTouched(): boolean {
     return this.#awaits > 0 || this.#followers.length > 0;
   }
 
-  get interest(): number {
-    if (this.#awaits > 0) return Interest.awaited;
-    return this.#followers.reduce((most: number, { callbacks, isCombinator, next }) => {
-      if (callbacks.some((callback) => called.has(callback as object))) return most;
-      // A promise of another kind may have won that race unseen.
-      if (isCombinator) return Math.max(most, Interest.unclear);
-      if (isBuiltIn(callbacks[0])) return Interest.awaited;
+  /** Its error reaches an `await` or a callback. */
+  get isCaught(): boolean {
+    return this.#awaits > 0 || this.#followers.some(({ catches, next }) => catches || next.isCaught);
+  }
+
+  /** A callback may or may not resolve something that the handler awaits. */
+  get mayBeAwaited(): boolean {
+    if (this.#awaits > 0) return true;
+    return this.#followers.some(({ callbacks, next }) => {
+      if (callbacks.some((callback) => called.has(callback as object))) return false;
       const isFollowed = next.#followers.some((follower) => follower.callbacks[0]);
-      return Math.max(most, next.interest, callbacks[0] && !isFollowed ? Interest.unclear : Interest.none);
-    }, Interest.none);
+      return next.mayBeAwaited || (callbacks[0] && !isFollowed);
+    });
   }
 
   // biome-ignore lint/suspicious/noThenProperty: It is a promise.
   override then<A = T, B = never>(onValue?: Callback<T, A>, onError?: Callback<unknown, B>): Promise<A | B> {
     // A combinator's read of the constructor is no `await`.
-    const isCombinator = this.#awaits > 0 && isBuiltIn(onValue);
-    if (isCombinator) this.#awaits -= 1;
-    const next = new WatchedPromise(this.#plainThen(onValue, onError), this.#onUse);
-    this.#followers.push({ callbacks: [onValue, onError], isCombinator, next });
+    if (this.#awaits > 0 && isBuiltIn(onValue)) this.#awaits -= 1;
+    const catches = typeof onError === 'function' && !rethrowing.has(onError);
+    // The runner reports the error of a call, but not one that a callback throws.
+    const isHandled = (): boolean => !catches && this.#outcome === 1 && this.#isHandled();
+    const next = new WatchedPromise(this.#plainThen(onValue, onError), this.#onUse, isHandled);
+    this.#followers.push({ callbacks: [onValue, onError], catches, next });
     if (this.#outcome !== undefined) this.#settle(this.#outcome);
     return next;
   }
@@ -82,10 +88,9 @@ export class WatchedPromise<T> extends Promise<T> {
   /** The inherited method passes built-in functions to `then`, as a combinator does. */
   override finally(onEnd?: (() => unknown) | null): Promise<T> {
     const end = async (): Promise<unknown> => onEnd?.();
-    return this.then(
-      (value) => end().then(() => value),
-      (error) => end().then(() => Promise.reject(error)),
-    );
+    const onError = (error: unknown): Promise<never> => end().then(() => Promise.reject(error));
+    rethrowing.add(onError);
+    return this.then((value) => end().then(() => value), onError);
   }
 
   /** `then` itself reads the constructor too. */

@@ -13,8 +13,10 @@ import traceback
 from dataclasses import dataclass
 
 _FRAMES_MAX = 12
-# A UUID or a mail address is one word.
-_WORD = re.compile(r"[\da-f]{8}-[\da-f-]{27}|[\w.+]+@[\w.]+|[^\W_]+")
+# A UUID, a hash, a mail address or a number. `charge.ann@a.org` starts with an action, so a dot needs a prefix.
+_ID = re.compile(
+    r"[\da-f]{8}-[\da-f-]{27}|\b[\da-f]{12,}\b|(?:(?<=[-: /])[a-z\d.+]+|[a-z\d]+)@[a-z\d]+\.[a-z]+|\d+", re.I | re.A
+)
 
 
 @dataclass(slots=True, eq=False)
@@ -28,17 +30,17 @@ class Work:
     begun_at_error: int = 0
     """If it has ended with an error: how many had begun by then."""
 
-    @property
-    def words(self) -> set[str]:
-        return set(_WORD.findall(self.name))
 
-
-def site_of(function: object) -> int:
-    """Stands for where a step is called, and with which function."""
+def site_of(name: str, function: object) -> int:
+    """Stands for where a step is called, with which function, and under which name apart from its IDs."""
+    # A state machine or a wrapper calls `7:charge` and `7:refund` from one place too.
+    pattern, ids = _ID.subn("0", str(name))
+    if not ids:
+        return hash(pattern)
     frames = itertools.islice(traceback.walk_stack(inspect.currentframe()), _FRAMES_MAX)
     function = getattr(function, "func", function)
     code = getattr(function, "__code__", type(function))
-    return hash((id(code), *[(id(frame.f_code), line) for frame, line in frames]))
+    return hash((pattern, id(code), *[(id(frame.f_code), line) for frame, line in frames]))
 
 
 def failed_items(works: list[Work], thrown: Work | None) -> list[Work]:
@@ -56,18 +58,16 @@ def failed_items(works: list[Work], thrown: Work | None) -> list[Work]:
     # Another step has begun before that error, so it may be the fallback for an earlier one.
     if thrown is not None and thrown.begun_at_error > end:
         return []
-    common = set.intersection(*(item.words for item in items))
-    is_parallel = all((item.begun_at_error or end) >= end for item in items)
-    # A state machine calls `charge` and `refund` from one place too.
-    if not (is_parallel or common or all(re.search(r"[\d@]", item.name) for item in items)):
+    ids = [_ID.findall(item.name) for item in items]
+    counts = [len(set(place)) for place in zip(*ids, strict=False)]
+    # Steps that share an ID, as `pay-2-try-1` and `pay-2-try-2` do, are attempts at one item.
+    if set(counts) - {1} != {len(items)}:
         return []
     # A later step that names the item, as `sms-7` does after `mail-7`, is its fallback.
-    later_words = {word for each in works[end:] if not each.has_failed for word in each.words}
-    failed, next_words = [], set()
-    for item in reversed(items):
-        own_words = item.words - common
-        if not item.has_failed:
-            next_words = own_words
-        elif own_words.isdisjoint(later_words) and own_words.isdisjoint(next_words):
-            failed.append(item)
-    return failed
+    later = {each for work in works[end:] if not work.has_failed for each in _ID.findall(work.name)}
+    varying = [count > 1 for count in counts]
+    return [
+        item
+        for item, own in zip(items, ids, strict=True)
+        if item.has_failed and later.isdisjoint(itertools.compress(own, varying))
+    ]

@@ -25,14 +25,14 @@ from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
 from .._base.entry_names import Prefix
-from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, Suspended, Wait
+from .._base.errors import DeadLetter, EventTimeout, Suspended, Wait
 from .._base.internals import is_awaited, is_detached, may_signal, raise_in_waiters
 from .._base.runtime import executor_class, log
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.hints import rows_in
-from .._values.libraries import changes_of
+from .._values.libraries import changes_of, is_row
 from .._values.parts import is_json, loaded
 from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
@@ -241,7 +241,7 @@ class Steps:
         try:
             value = loaded(value)
             rows = [] if is_json(value) else list(rows_in(value, set()))
-            if any(changes_of(row) is None for row in rows):
+            if any(is_row(type(row)) and changes_of(row) is None for row in rows):
                 raise UnfitValue("a row has an unsaved change to its key or its related rows")
             return encode(converter)
         except Exception as error:
@@ -250,8 +250,11 @@ class Steps:
                 cure = "For an ORM row, return its ID, and load the row in the step that needs it"
             self._rejected.add(step.name)
             if isinstance(error, ValidationError):
-                with contextlib.suppress(ValueError, ConversionWarning):
-                    await self.log.put(Prefix.REJECTED.of(step.name), encode(Converter(Any, is_exact=True)))
+                exact = None
+                with contextlib.suppress(Exception):
+                    exact = encode(Converter(Any, is_exact=True))
+                if exact is not None:
+                    await self.log.put(Prefix.REJECTED.of(step.name), exact)
         raise DeadLetter(f"the value of step {step.name!r} cannot be stored. {cure}: {reason}")
 
     def write(self, chunk: Any) -> None:

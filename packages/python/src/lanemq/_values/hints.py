@@ -182,7 +182,8 @@ def _in_zone(value: datetime, name: Any) -> datetime:
 
 
 def rows_in(value: Any, seen: set[int]) -> Iterator[Any]:
-    if is_row(type(value)):
+    """Also those that are dataclasses or Pydantic models."""
+    if is_row(type(value)) or hasattr(type(value), "__mapper__"):
         yield value
     elif type(value) not in SCALARS and id(value) not in seen:
         seen.add(id(value))
