@@ -37,6 +37,11 @@ interface GivenUpRow extends FiledRow {
   readonly stampUs: number;
 }
 
+// A state that was just recovered has no session yet, which would give it the key.
+const { toClear } = encryptedErrors({ cipher: new SimulatedCipher() });
+const lettersOf = (state: BrokerState) =>
+  [...state.deadLetters.all()].map((row) => ({ ...row, error: toClear(row.error) }));
+
 export class DeadLetterAudit {
   readonly #host: DeadLetterAuditHost;
   /** Dead letters that are gone: a page that was made before may still show them. */
@@ -81,12 +86,12 @@ export class DeadLetterAudit {
 
   /** Takes over records that pops gave up since the last decision: no answer tells of them. */
   takeOverGivenUp({ state, nowUs }: Moment): void {
-    for (const row of state.deadLetters.all()) if (isGivenUp(row)) this.#takeOver(row, nowUs);
+    for (const row of lettersOf(state)) if (isGivenUp(row)) this.#takeOver(row, nowUs);
   }
 
   /** The same, but it leaves those for later that the model cannot explain yet. */
   takeOverExplained({ state, nowUs }: Moment): void {
-    for (const row of state.deadLetters.all()) if (isGivenUp(row)) this.#takeOver(row, nowUs, true);
+    for (const row of lettersOf(state)) if (isGivenUp(row)) this.#takeOver(row, nowUs, true);
   }
 
   #takeOver(row: GivenUpRow, nowUs: number, mayWait = false): void {
@@ -248,15 +253,13 @@ export class DeadLetterAudit {
   /** Compares the dead letters of the state with the expected ones, field by field. */
   compare(state: BrokerState): void {
     const { deadLetters } = this.#host.expected;
-    // A state that was just recovered has no session yet, which would give it the key.
-    const { toClear } = encryptedErrors({ cipher: new SimulatedCipher() });
-    const rows = [...state.deadLetters.all()];
+    const rows = lettersOf(state);
     ensure(rows.length === deadLetters.size, `${deadLetters.size} dead letters exist, not ${rows.length}`);
     for (const { pid, group, offset, error, stampUs, retryCount } of rows) {
       const expected = deadLetters.get(deadLetterKey(pid, group, offset));
       ensure(
         expected !== undefined &&
-          expected.error === toClear(error) &&
+          expected.error === error &&
           expected.stampUs === stampUs &&
           expected.retryCount === retryCount,
         `the dead letter of pid ${pid} at ${offset} for ${group} is as it was filed`,
