@@ -95,12 +95,15 @@ export function completedRule(
   }
   // Records that no group or reader ever consumed are kept.
   rule.completedThrough = isConsumed || isRead(queue, partitions.lastStampUs[slot]) ? lowest : -1;
-  // A fetch still reads cancelled messages. Unless the queue's options say otherwise, only partitions of jobs forget them.
-  if (
-    queue.unconsumedForgetUs > 0 &&
-    (queue.forgetUs > 0 || state.jobs.options.rowFrom(partitions.pid[slot], 0) >= 0)
-  ) {
-    const kept = state.due.firstKept(partitions.pid[slot], partitions.logStart[slot], Number.POSITIVE_INFINITY);
+  if (queue.unconsumedForgetUs > 0) {
+    const [pid, start] = [partitions.pid[slot], partitions.logStart[slot]];
+    let kept = state.due.firstKept(pid, start, Number.POSITIVE_INFINITY);
+    // A fetch still reads cancelled messages. Unless the queue's options say otherwise, only jobs with options are forgotten.
+    if (queue.forgetUs === 0) {
+      state.due.cancelledIn(pid, start, kept - 1, (offset) => {
+        if (offset < kept && !state.jobs.options.hasOptions(pid, offset)) kept = offset;
+      });
+    }
     rule.completedThrough = kept - 1;
   }
   return rule;

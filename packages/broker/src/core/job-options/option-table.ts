@@ -153,6 +153,12 @@ export class OptionTable extends MessageRows {
     return undefined;
   }
 
+  /** A message without options can have a row too, if its lane has a negative priority. */
+  hasOptions(pid: number, offset: number): boolean {
+    const row = this.rowOf(pid, offset);
+    return row >= 0 && (this.priority[row] !== 0 || this.expiresUs[row] > 0 || this.key[row] !== 0);
+  }
+
   priorityAt(pid: number, offset: number): number {
     const row = this.rowOf(pid, offset);
     return row < 0 ? 0 : this.priority[row];

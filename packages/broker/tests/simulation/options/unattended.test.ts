@@ -205,12 +205,16 @@ it('an unfinished job keeps its key in a queue with another retention', async (t
   assert.equal((await machine.record(`job@lanemq:${preparedMs}`)).phase, 'queued');
 });
 
-it("an expiring job does not make a queue forget another partition's cancelled message", async (t) => {
+it('an expiring job does not make a queue forget a cancelled message without options', async (t) => {
   const machine = await withoutOptions(t);
-  await machine.enqueue(expiring('own', 1000), { partition: 'c', transactionId: 'c', payload: 1 });
-  await machine.call('DELETE', messagePath('c', 'c'));
+  await machine.enqueue(expiring('own', 1000), expiring('last', 1000));
+  for (const partition of ['alone', 'first', 'last']) {
+    await machine.enqueue({ partition, transactionId: 'c', payload: 1 });
+    await machine.call('DELETE', messagePath('c', partition));
+  }
+  await machine.enqueue(expiring('first', 1000));
   for (let times = 0; times < 3; times++) await outage(machine, 4000);
-  assert.deepEqual(await machine.counts(), { cancelled: 1 });
+  assert.deepEqual(await machine.counts(), { cancelled: 3, expired: 1 });
 });
 
 it('a read of a group skips no lane when an earlier one is deleted meanwhile', async (t) => {
