@@ -216,8 +216,10 @@ it("a token for a customer's name reads its jobs, and no other customer's", asyn
   const operator = new JobCalls(broker, 'named', admin);
   await operator.call('POST', 'configure', {
     queue: 'named',
-    options: { accountSeparator: ':', forgetAfterSeconds: 60 },
+    options: { accountSeparator: ':', forgetAfterSeconds: 60, spread: true },
   });
+  const queues = [{ queue: 'named', tasks: ['t'], running: 0 }];
+  await operator.call('POST', 'workers/heartbeat', { id: 'w', name: 'w', slots: 1, queues });
   const partitions = ['50%25:1', '50%2525:1', 'org%3A42:1', 'org:42:1'];
   const items = partitions.map((partition) => ({
     queue: 'named',
@@ -256,7 +258,10 @@ it('on a queue without tasks, a token covers only the spelling that it names', a
   const holder = new JobCalls(broker, 'literal', token);
   for (const spread of [false, true]) {
     const queue = `literal-${spread}`;
-    await operator.call('POST', 'configure', { queue, options: { spread, forgetAfterSeconds: 60 } });
+    await operator.call('POST', 'configure', {
+      queue,
+      options: { spread, forgetAfterSeconds: 60, accountSeparator: ':' },
+    });
     for (const account of ['50%25', '50%']) {
       const partition = `${account}:1`;
       const items = [{ queue, partition, transactionId: 'a', payload: 1 }];

@@ -2,7 +2,6 @@ export { shardOfPartition } from '@lanemq/protocol';
 export { accountRules } from './accounts/account-settings.ts';
 export {
   enqueuedName,
-  grantsEscapedNames,
   hasEscapedAccounts,
   hasTaskWorker,
   isEscaped,

@@ -20,10 +20,6 @@ export function isTaskQueue(state: BrokerState, queue: Queue): boolean {
   return queue.isJobQueue && (queue.subscription(defaultGroup) !== undefined || !hasConsumer(queue));
 }
 
-/** True if a token for `50%:*` also covers `50%25:*`. Without a known worker, the queue needs every option that one would set. */
-export const grantsEscapedNames = (state: BrokerState, queue: Queue): boolean =>
-  hasTaskWorker(state, queue) || (queue.accountSeparator === ':' && isTaskQueue(state, queue));
-
 /** The name that was given to `enqueue`, if it differs from the stored spelling. */
 export function enqueuedName(state: BrokerState, queue: Queue, account: string): string | undefined {
   const name = account.includes('%') && isEscaped(account) && hasEscapedAccounts(state, queue) && jobAccountOf(account);

@@ -51,7 +51,7 @@ export class Queue {
   /** A job has had a priority, or a deadline, since the state was loaded. Other queues skip the lookups. */
   hasPriorities = false;
   hasExpiringJobs = false;
-  /** A task worker has named the queue in a heartbeat. Not stored, and known only in the tenant's home shard. */
+  /** A task worker has named the queue in a heartbeat. Not stored. */
   isAnnounced = false;
   readonly number: number;
   /** Number of the tenant whose it is. */

@@ -5,6 +5,7 @@
 import { escapeAccount, jobAccountOf, taskOf } from '@lanemq/protocol';
 import { hasEscapedAccounts, hasTaskWorker, isEscaped, isTaskQueue, type Queue, type Refusal } from '../../core/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
+import { decrypted } from '../../runtime/changes/result-keys.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8, utf8Text } from '../../runtime/loop/text.ts';
 import { viewRecord } from '../../runtime/reads/record-view.ts';
@@ -25,14 +26,8 @@ export function useOf(session: Session, tenant: number, { queue: name, account }
   const { state } = session;
   const queue = state.queues.get(tenant, name);
   if (queue === undefined || !hasEscapedAccounts(state, queue)) return null;
-  let hasData = false;
-  if (!account.includes(':', 1)) {
-    hasData = hasPartitions(session, queue, account);
-    state.timers.forEachOfPrefix(tenant, name, `${account}:`, () => {
-      hasData = true;
-      return false;
-    });
-  }
+  const hasData =
+    !account.includes(':', 1) && (hasPartitions(session, queue, account) || firstTimer(session, queue, account) >= 0);
   const record = queue.accountOverrides.records.get(account);
   return {
     hasData,
@@ -44,26 +39,51 @@ export function useOf(session: Session, tenant: number, { queue: name, account }
   };
 }
 
-/** A plain queue can look like a task queue. So this is also null if a message of an escaped account is not a job. */
+/** A plain queue can look like a task queue. So this is also null if a message or timer of an escaped account is not a job. */
 export async function checkedUseOf(session: Session, tenant: number, name: AccountName): Promise<AccountUse | null> {
-  const { state, access, host } = session;
-  const [use, queue] = [useOf(session, tenant, name), state.queues.get(tenant, name.queue)];
+  const [use, queue] = [useOf(session, tenant, name), session.state.queues.get(tenant, name.queue)];
   if (!queue || !use?.hasData || use.hasTaskWorker || !isEscaped(name.account)) return use;
-  const { pid, logStart, nextOffset } = state.partitions;
-  const prefix = utf8(`${name.account}:`);
-  const slot = queue.slots
-    .subarray(0, queue.slotCount)
-    .find((each) => nextOffset[each] > logStart[each] && isOfAccount(session, each, prefix));
-  if (slot === undefined) return use;
-  const offset = nextOffset[slot] - 1;
   try {
-    const block = await access.readBlockIfKept(state, slot, pid[slot], offset);
-    const payload = block && viewRecord(state.identity, host.cipher, block, offset - block.firstOffset).payload;
+    const payload =
+      (await sampleMessage(session, queue, name.account)) ?? (await sampleTimer(session, queue, name.account));
     return payload?.length && taskOf(JSON.parse(utf8Text(payload))) === null ? null : use;
   } catch {
     // A damaged message must not prevent the pause or deletion of its account.
     return use;
   }
+}
+
+async function sampleMessage(session: Session, queue: Queue, account: string): Promise<Uint8Array | null> {
+  const { state, access, host } = session;
+  const { pid, logStart, nextOffset } = state.partitions;
+  const prefix = utf8(`${account}:`);
+  const slot = queue.slots
+    .subarray(0, queue.slotCount)
+    .find((each) => nextOffset[each] > logStart[each] && isOfAccount(session, each, prefix));
+  if (slot === undefined) return null;
+  const offset = nextOffset[slot] - 1;
+  const block = await access.readBlockIfKept(state, slot, pid[slot], offset);
+  return block && viewRecord(state.identity, host.cipher, block, offset - block.firstOffset).payload;
+}
+
+async function sampleTimer(session: Session, queue: Queue, account: string): Promise<Uint8Array | null> {
+  const { state, access, host } = session;
+  const row = firstTimer(session, queue, account);
+  if (row < 0) return null;
+  const [value, isEncrypted] = [state.timers.payloadOf(row), state.timers.isEncrypted(row)];
+  const bytes = new Uint8Array(value.length);
+  await access.readValues([{ ...value, at: 0 }], bytes);
+  return isEncrypted ? decrypted(host.cipher, bytes) : bytes;
+}
+
+/** −1 = the account has none. */
+function firstTimer({ state }: Session, { tenant, name }: Queue, account: string): number {
+  let first = -1;
+  state.timers.forEachOfPrefix(tenant, name, `${account}:`, (row) => {
+    first = row;
+    return false;
+  });
+  return first;
 }
 
 function hasPartitions(session: Session, queue: Queue, account: string): boolean {
@@ -106,6 +126,10 @@ export function storedName(
   const isLeftOver = removes !== undefined && asGiven?.[removes] && !escaped[removes];
   if (isLeftOver && !(isDestructive && escaped.hasData)) return name;
   const needsEscaping = name.includes(':', 1) && !asGiven?.isPartition;
+  // Settings alone do not show whether an SDK has escaped their name.
+  const isUnproven = escaped.hasOverrides && !escaped.hasData && !escaped.isTaskQueue && !asGiven?.hasOverrides;
+  if (isDestructive && removes && isUnproven && !needsEscaping)
+    return ambiguous(name, `the partitions that start with ${name}:`, 'there is nothing to delete');
   return exists(escaped) || escaped.isTaskQueue || needsEscaping ? other : name;
 }
 
@@ -121,7 +145,8 @@ export function otherSpelling(
   if (asGiven === null || escaped === null || isEscaped(name) || name.includes(':', 1)) return undefined;
   const [own, other] = stored === name ? [asGiven, escaped] : [escaped, asGiven];
   const isUndecided = !own.hasData && !own.hasTaskWorker && !other.hasTaskWorker;
-  if (other.hasData || !(isUndecided || other.hasOverrides)) return undefined;
+  const isCopy = other.hasOverrides && (own.hasOverrides || stored !== name);
+  if (other.hasData || !(isUndecided || isCopy)) return undefined;
   return stored === name ? escapeAccount(name) : name;
 }
 

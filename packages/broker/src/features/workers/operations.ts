@@ -29,13 +29,14 @@ export const heartbeat: Operation<Required<HeartbeatBody>, HeartbeatResult> = {
   peer: idempotent('workerHeartbeat'),
   async merge(shards, body) {
     const result = await shards.ask(shards.home, heartbeat, body);
-    const withoutForgetting = body.queues.filter(
-      ({ queue }, at) => shards.isSpread(queue) && result.queues[at].resultBytesMax === limits.resultBytesMax,
-    );
-    // A shard that is down hears of it from a later heartbeat.
-    await Promise.allSettled(
-      withoutForgetting.map(async ({ queue }) => shards.askAll(shards.of(queue), noteTaskQueue, queue)),
-    );
+    const notices = body.queues.map(async ({ queue }, at) => {
+      if (!shards.isSpread(queue)) return;
+      // A shard that is down hears of it from a later heartbeat.
+      const notice = Promise.allSettled([shards.askAll(shards.of(queue), noteTaskQueue, queue)]);
+      // Only a queue without `forgetAfterSeconds` must know before its jobs run.
+      if (result.queues[at].resultBytesMax === limits.resultBytesMax) await notice;
+    });
+    await Promise.allSettled(notices);
     return result;
   },
   run: (session, { runs, runsSequence, ...body }, reply) =>

@@ -106,6 +106,27 @@ for (const shards of [1, 3]) {
     assert.equal((await machine.call<Account>('GET', pathOf('50%25'))).paused, false);
   });
 
+  it(`a deletion spares the timers and settings of a plain account, with ${shards} shards`, async (t) => {
+    const machine = await withAccounts(t, ['8%'], { forgetAfterSeconds: 0 });
+    for (const [name, payload] of [
+      ['50%', { order: 1 }],
+      ['60%', { task: 't' }],
+    ] as const) {
+      const timer = { op: 'schedule', queue: 'q', partition: `${name}25:1`, timerKey: name, everyMs: 60_000 };
+      await machine.call('POST', 'timers', { operations: [{ ...timer, payload: btoa(JSON.stringify(payload)) }] });
+      const { account } = await machine.call<AccountDeletion>('DELETE', pathOf(name));
+      assert.equal(account, 'task' in payload ? `${name}25` : name);
+    }
+    for (const [name, status] of [
+      ['7%', 409],
+      ['8%', 200],
+    ] as const) {
+      await machine.call('POST', `${pathOf(`${name}25`)}/configure`, { weight: 3 });
+      assert.equal((await machine.send('DELETE', pathOf(name))).status, status);
+      assert.equal((await machine.call<Account>('GET', pathOf(`${name}25`))).settings.weight, 3);
+    }
+  });
+
   it(`why and a full backlog name the customer, with ${shards} shards`, async (t) => {
     const machine = await withAccounts(t, ['org%3A42'], { maxSizePerAccount: 1 });
     const partition = 'org%3A42:42:lane';
