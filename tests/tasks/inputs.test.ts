@@ -51,6 +51,9 @@ test('a timestamp is no delay', () => {
 
 test('a timestamp for another duration gets a warning', async (t) => {
   const { queue, start, warnings } = open(t);
+  t.mock.method(process, 'emitWarning', (text: string) => void warnings.push(text));
+  queue.task({ name: 'slow', maxBackoff: Date.now() }, () => {});
+  assertWarned(warnings.splice(0), 'maxBackoff looks like a timestamp');
   const task = queue.task({ name: 'remind' }, (_, job) => job.sleep('due', Date.now() + 5000));
   for (const option of ['expires', 'timeout']) {
     await task.enqueue(undefined, { [option]: 300 * 86_400_000 });
@@ -58,9 +61,8 @@ test('a timestamp for another duration gets a warning', async (t) => {
     for (const ms of [5000, 6000]) await task.enqueue(undefined, { [option]: Date.now() + ms });
     assertWarned(warnings.splice(0), `${option} looks like a timestamp`);
   }
-  t.mock.method(process, 'emitWarning', (text: string) => void warnings.push(text));
   await start();
-  await until(() => String(warnings).includes('due looks like a timestamp'), 'the worker warns');
+  await until(() => String(warnings).includes('a sleep looks like a timestamp'), 'the worker warns');
 });
 
 for (const { cron = '0 8 1 7 *', zone = 'UTC', utc, error, warning } of table.schedules) {

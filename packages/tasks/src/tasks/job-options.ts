@@ -3,7 +3,7 @@ import type { MessageHeaders } from '@lanemq/client';
 import { jobHeaders, jobPriorityMax, queueOptionTable } from '@lanemq/protocol';
 import { isObject } from '../values/hints.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
-import { type Duration, millis, millisLeft, warnOfTimestamp } from '../values/time.ts';
+import { type Duration, millis, millisLeft } from '../values/time.ts';
 import { currentHeader } from './current-job.ts';
 import { escapeAccount, idHeaders, separator } from './job-format.ts';
 
@@ -148,10 +148,6 @@ export class EncodedOptions {
     if (job.headers !== undefined) Object.assign(headers, ownHeaders(job.headers, warn));
     if (unique !== undefined && unique !== false) Object.assign(headers, uniqueHeaders(unique));
     if (debounce !== undefined && debounce !== false) Object.assign(headers, debounceHeaders(debounce));
-    warnOfTimestamp('delay', job.delay, warn);
-    warnOfTimestamp('expires', expires, warn);
-    warnOfTimestamp('timeout', timeout, warn);
-    warnOfTimestamp('backoff', backoff, warn);
     this.timing = timingOf('delay', debounce ? debounce.period : job.delay);
     if (priority !== undefined) {
       if (!Number.isInteger(priority) || Math.abs(priority) > jobPriorityMax)

@@ -5,6 +5,7 @@ import { parseDuration } from '@lanemq/protocol';
 export type Duration = number | string;
 
 export function millis(name: string, duration: Duration): number {
+  warnOfTimestamp(name, duration, warnOnce);
   const value = typeof duration === 'string' ? parseDuration(duration) : duration;
   if (value !== undefined && Number.isFinite(value) && value >= 0) return value;
   throw new TypeError(`${name} must be milliseconds or a duration such as '1h30m', got ${String(duration)}`);
@@ -15,11 +16,19 @@ export const millisLeft = (name: string, duration: Duration): number =>
   millis(name, typeof duration === 'number' ? Math.max(0, duration) : duration);
 
 const yearMs = 366 * 86_400_000;
+const warned = new Set<string>();
+const host = (globalThis as { process?: { emitWarning?(text: string): void } }).process;
+
+/** Some durations are read where no app, and so no logger, is known. */
+function warnOnce(text: string): void {
+  if (!warned.has(text)) host?.emitWarning?.(`lanemq: ${text}`);
+  warned.add(text);
+}
 
 /** A timestamp is not refused, since a program may work well with a limit that it never reaches. */
-export function warnOfTimestamp(name: string, duration: unknown, warn?: (text: string) => void): void {
+export function warnOfTimestamp(name: string, duration: unknown, warn: (text: string) => void): void {
   if (typeof duration === 'number' && duration > yearMs && Math.abs(duration - Date.now()) < 10 * yearMs)
-    warn?.(`${name} looks like a timestamp, but is read as a duration of decades: subtract Date.now()`);
+    warn(`${name} looks like a timestamp, but is read as a duration of decades: subtract Date.now()`);
 }
 
 /** `setTimeout` fires at once when its delay overflows 32 bits. */
