@@ -14,7 +14,7 @@ import django
 import pytest
 from django.utils.datastructures import MultiValueDict
 from django.utils.functional import lazystr
-from pydantic import BaseModel, Field, PositiveInt
+from pydantic import BaseModel, Field, PositiveInt, StrictStr
 from servers import ROOT, Broker, Process, beside, free_port, until
 
 from lanemq import (
@@ -147,6 +147,10 @@ class Cash(BaseModel):
     till: str
 
 
+class Exact(BaseModel, strict=True):
+    id: str
+
+
 def echo(queue, kind):
     @queue.task
     def show(value: kind):
@@ -167,6 +171,7 @@ def echo(queue, kind):
         (dict[str, str], {ID: ID}, {str(ID): str(ID)}),
         (tuple[str, UUID, str | int], (ID, ID, 7), (str(ID), ID, 7)),
         (list[str], {ID: 1}.keys(), [str(ID)]),
+        (tuple[StrictStr, str], ("7", 7), ("7", "7")),
         (list[str], range(1000, 1002), ["1000", "1001"]),
         (dict[str, str] | dict[str, str | int], {"a": 1, "b": ID}, {"a": 1, "b": str(ID)}),
         (
@@ -198,6 +203,15 @@ def test_other_values_are_no_strings(queue, given):
 
 @pytest.mark.parametrize(("kind", "given"), [(PositiveInt | str, -1), (dict[str, int], {1: 1, Path("1"): 2})])
 def test_a_string_evades_no_bound_and_merges_no_keys(queue, kind, given):
+    with pytest.raises(ValueError, match="valid string"):
+        echo(queue, kind).enqueue(given)
+
+
+@pytest.mark.parametrize(
+    ("kind", "given"),
+    [(StrictStr, 7), (list[StrictStr | None], [ID]), (dict[StrictStr, str], {7: 7}), (Exact, {"id": 7})],
+)
+def test_a_strict_string_takes_nothing_else(queue, kind, given):
     with pytest.raises(ValueError, match="valid string"):
         echo(queue, kind).enqueue(given)
 
@@ -296,7 +310,7 @@ def test_a_worker_finds_the_tasks_of_installed_apps(app, own, tmp_path):
 @pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
 def test_the_django_backend_reads_the_same_inputs(lanemq):
     program = """if True:
-        import django.conf, lanemq, lanemq.django, pytest
+        import django.conf, lanemq, lanemq.django, pytest, uuid
         from django.http import QueryDict
         from django.tasks import task
         django.conf.settings.configure(TASKS={"default": {"BACKEND": "lanemq.django.Backend"}})
@@ -314,6 +328,19 @@ def test_the_django_backend_reads_the_same_inputs(lanemq):
             with pytest.raises(ValueError, match="pass the value itself"):
                 index.using(debounce=lanemq.Debounce("{doc}", "5s")).enqueue(doc)
         assert index.enqueue(QueryDict("a=1")).args == [{"a": "1"}]
+
+        @task(takes_context=True)
+        def send(context, id: str, other: uuid.UUID = None, *more: "list[str]", bare=None, **rest: str | None): ...
+
+        django.setup()
+        id = uuid.uuid4()
+        sent = send.get_result(send.enqueue(id, "a", [7], [id], to=id, number=7).id)
+        assert (sent.args, sent.kwargs) == ([str(id), "a", [7], [str(id)]], {"to": str(id), "number": 7})
+        send.prepare(id=id)
+        send.schedule("hourly", lanemq.Every("1h"), id)
+        for name in ("other", "bare"):
+            with pytest.raises(TypeError, match="Unsupported type"):
+                send.enqueue("a", **{name: id})
         parent.enqueue("{doc}")
         worker = lanemq.Worker(lanemq.django.worker_app())
         worker.run()

@@ -38,12 +38,12 @@ from django.tasks.signals import task_enqueued, task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules
-from pydantic import AfterValidator
+from pydantic import AfterValidator, ValidationError
 
 from ._base.decorators import supplied_positions
 from ._base.drivers import run_blocking
 from ._base.durations import Duration
-from ._base.errors import LaneError, RetryLater, Suspended
+from ._base.errors import DeadLetter, LaneError, RetryLater, Suspended
 from ._base.runtime import log, warn_unused
 from ._client.client import ClientOptions
 from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
@@ -67,6 +67,7 @@ from ._tasks.task import (
 )
 from ._tasks.templates import format_template, template_fields, warn_of_constants
 from ._transport.transport import Request
+from ._values.conversion import converter_for
 from ._values.encoding import check_options, path, to_json
 from ._values.job_format import SEPARATOR, JobAddress, address_of, escape_account
 from ._values.job_options import (
@@ -169,7 +170,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
         """Runs the task repeatedly, in place of its schedule with this ID. It is no part of a database transaction."""
         if self.run_after or self._job_options.keys() & {"unique", "debounce"}:
             raise TypeError("a schedule takes no run_after, unique or debounce, which are for a single job")
-        given = _plain_json(args), _plain_json(kwargs)
+        given = _json_arguments(self, args, kwargs)
         enqueuer = self._backend()._enqueuer(self, None, *given)
         return await enqueuer._schedule(schedule_key(self.module_path, schedule_id), when, given, {})
 
@@ -201,7 +202,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
 
     def prepare(self, /, *args: Any, **kwargs: Any) -> PreparedJob[Any]:
         """Builds a child for `context.job.gather`."""
-        given = _plain_json(args), _plain_json(kwargs)
+        given = _json_arguments(self, args, kwargs)
         return self._backend()._enqueuer(self, None, *given).prepare(*given)
 
     def job(self, result_id: str) -> JobRef[Any]:
@@ -401,7 +402,7 @@ class Backend(BaseTaskBackend):
                 queue.tasks[name]._on_failure = _failure_handlers[name]
 
     def enqueue(self, task: tasks.Task[Any, Any], args: Any, kwargs: Any) -> TaskResult[Any, Any]:
-        args, kwargs = _plain_json(args), _plain_json(kwargs)
+        args, kwargs = _json_arguments(task, args, kwargs)
         database = self._database()
         enqueuer = self._enqueuer(task, database, args, kwargs)
         if database is None:
@@ -641,6 +642,40 @@ def _as_enqueued(task: tasks.Task[Any, Any], headers: Mapping[str, str]) -> task
         run_after = _time(headers[_RUN_AFTER_HEADER]) if _RUN_AFTER_HEADER in headers else None
         return replace(task, priority=int(headers.get(_PRIORITY_HEADER, declared.priority)), run_after=run_after)
     return task
+
+
+def _json_arguments(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> tuple[Any, Any]:
+    with contextlib.suppress(TypeError):
+        return _plain_json(args), _plain_json(kwargs)
+    parameters = parameters_of(task.func)
+    positional = [each for each in parameters.values() if each.kind <= each.VAR_POSITIONAL]
+    rest = next((each for each in parameters.values() if each.kind is each.VAR_KEYWORD), None)
+    indexes = [*[None] * task.takes_context, *range(len(args))]
+    for index in (supplied := supplied_positions(task.func)) or ():
+        indexes.insert(index, None)
+    # If a decorator may supply an argument, positional ones have no certain types.
+    if supplied is None and len(indexes) + len(kwargs) != len(parameters):
+        positional = []
+    by_index = dict(zip(indexes, positional + positional[-1:] * len(indexes), strict=False))
+    return (
+        [_json_argument(task, by_index.get(index), value) for index, value in enumerate(args)],
+        {name: _json_argument(task, parameters.get(name, rest), value) for name, value in kwargs.items()},
+    )
+
+
+def _json_argument(task: tasks.Task[Any, Any], parameter: inspect.Parameter | None, value: Any) -> Any:
+    """Django ignores annotations, so only a value that it refuses, such as a UUID, is converted for a `str`."""
+    with contextlib.suppress(TypeError):
+        return _plain_json(value)
+    if parameter and parameter.annotation is not parameter.empty:
+        # `converter_for` raises it for a type that Pydantic cannot handle.
+        with contextlib.suppress(DeadLetter):
+            converter = converter_for(parameter.annotation, task.func)
+            try:
+                converter.validate(value)
+            except ValidationError as error:
+                value = converter.with_texts(value, error)
+    return _plain_json(value)
 
 
 def _bind(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:

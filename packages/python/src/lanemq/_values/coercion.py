@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import math
 import sys
-from collections.abc import KeysView, Mapping, ValuesView
+from collections.abc import Callable, KeysView, Mapping, ValuesView
 from datetime import date, datetime
 from decimal import Decimal
 from ipaddress import IPv4Address, IPv6Address
@@ -24,12 +25,24 @@ _BOUND_ERRORS = ("greater_than", "less_than", "multiple_of")
 
 _Errors: TypeAlias = list[tuple[tuple[Any, ...], ErrorDetails]]
 """Each with its location relative to a value."""
+_ToText: TypeAlias = Callable[[Any], str | bytes]
 
 
-def with_texts(value: Any, error: ValidationError) -> Any:
+def with_texts(value: Any, error: ValidationError, to_text: _ToText = str) -> Any:
     """Has a string wherever the error asks for one in place of a UUID or the like. Otherwise it is `value` itself."""
     errors = [(each["loc"], each) for each in error.errors()]
-    return _with_texts(value, errors)[0] if any(_wants_text(each) for _, each in errors) else value
+    return _with_texts(value, errors, to_text)[0] if any(_wants_text(each) for _, each in errors) else value
+
+
+def wants_strict_text(value: Any, error: ValidationError, validate: Callable[[Any], Any]) -> bool:
+    """Pydantic gives the same error for `str` and `StrictStr`, but only the latter also refuses bytes."""
+    # The application's validators may raise anything.
+    with contextlib.suppress(Exception):
+        try:
+            validate(with_texts(value, error, lambda part: str(part).encode()))
+        except ValidationError as refusal:
+            return any(each["type"] == "string_type" and isinstance(each["input"], bytes) for each in refusal.errors())
+    return False
 
 
 def _wants_text(error: ErrorDetails) -> bool:
@@ -43,13 +56,13 @@ def _has_text(value: Any) -> bool:
     return isinstance(value, _TEXT_TYPES) and not isinstance(value, bool | datetime)
 
 
-def _with_texts(value: Any, errors: _Errors) -> tuple[Any, float]:
+def _with_texts(value: Any, errors: _Errors, to_text: _ToText) -> tuple[Any, float]:
     """Also returns the number of conversions, which is infinite if an error remains."""
     if _has_text(value):
         own = [each for _, each in errors if type(each["input"]) is type(value) and str(each["input"]) == str(value)]
         # For `PositiveInt | str`, -1 is a bad number, not a string.
         if any(map(_wants_text, own)) and not any(each["type"].startswith(_BOUND_ERRORS) for each in own):
-            return str(value), 1
+            return to_text(value), 1
         return value, math.inf
     steps: dict[Any, _Errors] = {}
     for place, each in errors:
@@ -59,23 +72,27 @@ def _with_texts(value: Any, errors: _Errors) -> tuple[Any, float]:
     found = dict(enumerate(value)) if isinstance(value, _ITERABLES) else parts(value)
     # A location has the `repr` of most keys.
     names = {name if isinstance(name, str | int) else repr(name): name for name in found}
-    converted, count = _with_text_parts(value, found, {names[step]: steps[step] for step in steps if step in names})
+    converted, count = _with_text_parts(
+        value, found, {names[step]: steps[step] for step in steps if step in names}, to_text
+    )
     are_parts = steps.keys() <= names.keys()
     if are_parts and (len(steps) > 1 or count < math.inf):
         return converted, count
     # A location also names the members of a union. Only the member that needs the fewest conversions gets them.
-    members = (_with_texts(value, rest) for rest in steps.values())
+    members = (_with_texts(value, rest, to_text) for rest in steps.values())
     return min([(converted, math.inf), *members], key=lambda each: each[1])
 
 
-def _with_text_parts(value: Any, found: Mapping[Any, Any], errors: dict[Any, _Errors]) -> tuple[Any, float]:
+def _with_text_parts(
+    value: Any, found: Mapping[Any, Any], errors: dict[Any, _Errors], to_text: _ToText
+) -> tuple[Any, float]:
     keys: dict[Any, Any] = {}
     changes: dict[Any, Any] = {}
     total = 0.0
     for name, inner in errors.items():
         for target, part in ((keys, name), (changes, found[name])):
             if own := [(place, each) for place, each in inner if (place[:1] == ("[key]",)) == (target is keys)]:
-                target[name], count = _with_texts(part, own)
+                target[name], count = _with_texts(part, own, to_text)
                 total += count
     if isinstance(value, Mapping):
         renamed = {keys.get(name, name): changes.get(name, part) for name, part in value.items()}

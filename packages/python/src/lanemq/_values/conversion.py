@@ -23,7 +23,7 @@ from .._base.errors import ConversionWarning, DeadLetter
 from . import hints
 from . import unset as _unset
 from .annotations import evaluate_in, real_date_classes, return_annotation
-from .coercion import has_form, with_texts
+from .coercion import has_form, wants_strict_text, with_texts
 from .differences import LOSES_ZONE, Difference, differences, dropped_keys
 from .encoding import JSON_CONFIG, UnfitValue, to_json
 from .libraries import is_row
@@ -86,6 +86,12 @@ class Converter:
         return {node["type"] for node in nodes(self.adapter.core_schema)}
 
     @functools.cached_property
+    def _has_strict_part(self) -> bool:
+        return any(
+            node.get("strict") or node.get("config", {}).get("strict") for node in nodes(self.adapter.core_schema)
+        )
+
+    @functools.cached_property
     def _has_serializer(self) -> bool:
         return has_serializer(self.adapter.core_schema)
 
@@ -131,9 +137,15 @@ class Converter:
         try:
             return self.validate(value)
         except ValidationError as error:
-            if (converted := with_texts(value, error)) is value:
+            if (converted := self.with_texts(value, error)) is value:
                 raise
         return self.validate(converted)
+
+    def with_texts(self, value: Any, error: ValidationError) -> Any:
+        """Converts nothing if a strict type has refused the value."""
+        if self._has_strict_part and wants_strict_text(value, error, self.validate):
+            return value
+        return with_texts(value, error)
 
     def encode(self, value: Any, use: Use, place: str, call: Any = None) -> Encoded:
         """Takes a validated value, and for a step the call that has returned it."""
