@@ -173,10 +173,6 @@ const of08: Readonly<Record<string, Entries>> = {
     [`test_scenario[${keptBranch}]`]: { documented: failedFallback, error: /assert 0 == 1/ },
   },
   'packages/python/tests/test_step_decisions.py': {
-    test_caught_errors_come_back_with_their_classes_and_fields: {
-      documented: 'Reads a property that the copy of a caught error lacks',
-      error: /the stored copy of the error of 0 lacks request/,
-    },
     test_a_job_polls_for_days_behind_a_caught_error_and_repeats_a_throttled_step: {
       documented: failedFallback,
       error: /assert \(13, \[1, 1, /,

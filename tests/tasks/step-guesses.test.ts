@@ -104,7 +104,7 @@ for (const way of ['option', 'variable']) {
   });
 }
 
-test('the copy of an error acts as the original, or fails the job although that is caught', async () => {
+test('the copy of an error acts as the original, or fails the job if that takes another branch', async () => {
   class APIError extends Error {
     config = { url: 'https://user:secret@a.test/b?key=secret', data: 'secret' };
     // Axios has such a getter in its errors.
@@ -142,12 +142,13 @@ test('the copy of an error acts as the original, or fails the job although that 
     [(error) => error instanceof Ours && error.options, /lacks options/],
     [(error) => JSON.stringify([error.headers, error.response.url]), /^.{},"".$/],
     [(error) => error.config.data, /lacks data/],
-    [(error) => error instanceof Theirs, /two classes named Busy/],
+    [(error) => String(error instanceof Theirs), /two classes named Busy/],
   ];
   const refs = await enqueue(
     cases.map(([read]) => async (job) => {
       const call = job.step('call', () => Promise.reject(new Ours()));
       const seen = await call.catch((error) => read(error, job)).catch(() => 'another branch');
+      if (!seen) return 'another branch';
       await job.sleep('nap', '1d');
       return seen;
     }),
@@ -155,6 +156,44 @@ test('the copy of an error acts as the original, or fails the job although that 
   await broker.drain({ skipSleeps: true });
   for (const [n, ref] of refs.entries())
     assert.match(await ref.result({ timeout: 0 }).then(String, String), cases[n][1]);
+});
+
+test('a field that the copy lacks may be logged, but not lead to another branch', async () => {
+  const config = { url: '/', data: 'a', headers: { id: 'b' }, agent: () => 'c' };
+  const failure = Object.assign(new Error('503'), { config, text: () => 'd' });
+  const failOnce = (job: Job) => assert.ok(job.attempt > 1);
+  const log = (e) => String([e.config?.data, e.config?.headers.id, e.config?.agent(), e.text?.().length]);
+  const ran: string[] = [];
+  const cases: [(error, job: Job) => Promise<unknown>, RegExp][] = [
+    [(_, job) => job.sleep('nap', '1d').then(() => job.step('new', () => {})), /^,,,$/],
+    [(_, job) => job.step('outer', () => job.step('inner', () => {}).then(() => failOnce(job))), /^,,,$/],
+    [
+      (_, job) =>
+        Promise.all([
+          job.step('a', () => sleep(300).then(() => failOnce(job))),
+          sleep(50).then(() => job.step('b', () => {})),
+        ]),
+      /^,,,$/,
+    ],
+    [
+      (e, job) => (e.config.data ? job.sleep('nap', '1d') : job.step('new', () => ran.push('new')).catch(() => {})),
+      /lacks.*reached nap/,
+    ],
+    [(e, job) => (e.config.data ? job.sleep('nap', '1d') : Promise.reject(e)), /lacks.*reached nap/],
+  ];
+  const refs = await enqueue(
+    cases.map(([next]) => async (job) => {
+      const error = await job.step('call', () => Promise.reject(failure)).catch((error) => error);
+      const line = log(error);
+      await job.step('fallback', () => {});
+      await next(error, job);
+      return line;
+    }),
+  );
+  const { warnings } = await broker.drain({ skipSleeps: true });
+  for (const [n, ref] of refs.entries())
+    assert.match(await ref.result({ timeout: 0 }).then(String, String), cases[n][1]);
+  assert.deepEqual([ran, warnings], [[], Array(3).fill('the stored copy of the error of call lacks data')]);
 });
 
 const wrappers: ((wait: Promise<unknown>) => Promise<unknown>)[] = [

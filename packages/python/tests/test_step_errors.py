@@ -1,8 +1,9 @@
 """An `except` reads the same from the errors of real clients and from their copies, or the job fails clearly."""
 
+import asyncio
 import contextlib
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from types import SimpleNamespace
 from typing import Any
 
@@ -89,23 +90,62 @@ def test_real_errors(lanemq: LaneMQ, app: App, url: str, database: str) -> None:
     assert KEY not in str(app.client.request("GET", log_route(*ref._address[:3])))
 
 
-@pytest.mark.parametrize("read", [lambda error: bool(error.config), lambda error: getattr(error.call, "config", None)])
-def test_a_field_that_was_not_stored_fails_the_job(lanemq: LaneMQ, app: App, read: Callable[[Any], object]) -> None:
+async def incomplete_error(job: Job) -> Any:
     def fail() -> None:
         error = ConnectionError()
-        error.config, error.call = {"key": KEY}, SimpleNamespace(config={"key": KEY})
+        error.config, error.hook, error.call = {"key": KEY}, print, SimpleNamespace(config={"key": KEY}, hook=print)
         raise error
 
+    with pytest.raises(ConnectionError) as caught:
+        await job.step("call", fail)
+    await job.step("fallback", int)
+    return caught.value
+
+
+@pytest.mark.parametrize("then", ["wait", "nested", "parallel"])
+def test_a_field_that_was_not_stored_may_be_logged(lanemq: LaneMQ, app: App, then: str) -> None:
+    @app.queue("jobs").task(retries=1)
+    async def work(job: Job) -> Any:
+        async def outer() -> None:
+            await job.step("inner", asyncio.sleep, 0.1)
+            assert job.attempt > 1
+
+        async def beside() -> None:
+            await asyncio.sleep(0.02)
+            await job.step("beside", int)
+
+        error = await incomplete_error(job)
+        line = [getattr(error, "config", "-"), error.hook, getattr(error.call, "config", "-"), error.call.hook]
+        if then == "wait":
+            await job.sleep("nap", "1d")
+        await asyncio.gather(job.step("outer", outer), *([beside()] if then == "parallel" else []))
+        return line
+
+    ref = work.enqueue()
+    assert lanemq.drain(app, skip_sleeps=True).warnings == ["the stored copy of the error of call lacks config"]
+    assert ref.result(0) == ["-", None, "-", None]
+
+
+@pytest.mark.parametrize("then", ["step", "return", "raise", "unwatched"])
+def test_another_branch_for_lack_of_a_field_is_reported(lanemq: LaneMQ, app: App, then: str) -> None:
+    ran = []
+
     @app.queue("jobs").task
-    def work(job: Job) -> None:
-        with pytest.raises(ConnectionError) as caught:
-            job.sync.step("call", fail)
-        with contextlib.suppress(Exception):
-            read(caught.value)
-        job.sync.sleep("nap", "1d")
+    async def work(job: Job) -> None:
+        error = await incomplete_error(job)
+        if hasattr(error if then == "unwatched" else error.call, "config"):
+            await job.sleep("nap", "1d")
+        elif then == "raise":
+            raise error
+        elif then == "step":
+            with contextlib.suppress(Exception):
+                await job.step("new", ran.append, 1)
 
     work.enqueue()
-    assert "the error of call lacks config" in lanemq.drain(app, skip_sleeps=True).errors[0]
+    drained = lanemq.drain(app, skip_sleeps=True)
+    [report] = drained.warnings if then == "unwatched" else drained.errors
+    assert "the error of call lacks config" in report
+    assert ran == []
 
 
 def test_a_class_that_is_created_on_first_use_costs_a_retry(lanemq: LaneMQ, app: App) -> None:

@@ -6,12 +6,14 @@ import { DeadLetter } from '../tasks/errors.ts';
 import { type Call, type Endings, type Failure, keptFailures } from './endings.ts';
 import type { JobLog } from './job-log.ts';
 import { failedItems, type Site, type Work } from './loop-items.ts';
+import { RecordedBranch } from './recorded-branch.ts';
 import { restoredError, watchForNamesakes } from './restored-error.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
 const dayMs = 86_400_000;
 const optOut = "To repeat every failed step, declare caughtErrors: 'repeat', or set LANEMQ_CAUGHT_ERRORS=repeat.";
+const cure = `Catch the error inside the step, and return what the task needs. ${optOut}`;
 
 interface Caught {
   readonly seq: number;
@@ -31,6 +33,9 @@ function withCauses(error: unknown, depth: number): unknown[] {
 }
 
 export class CaughtErrors {
+  readonly branch: RecordedBranch;
+  /** The `seq` of each error whose copy lacked something that the task has read. */
+  readonly #incomplete = new Set<number>();
   readonly #log: JobLog;
   readonly #endings: Endings;
   readonly #repeatsAll: boolean;
@@ -45,6 +50,7 @@ export class CaughtErrors {
   #actedSeq = 0;
 
   constructor(log: JobLog, endings: Endings, repeatsAll: boolean) {
+    this.branch = new RecordedBranch(endings);
     this.#log = log;
     this.#endings = endings;
     this.#repeatsAll = repeatsAll;
@@ -53,6 +59,16 @@ export class CaughtErrors {
   /** A task that now repeats every failed step may have kept errors before. */
   async load(): Promise<void> {
     if (this.#repeatsAll) await this.#repeat(keptFailures(this.#log));
+    this.branch.load(this.#log);
+  }
+
+  get isEmpty(): boolean {
+    return this.#errors.length === 0;
+  }
+
+  /** The error of a run that leaves the recorded branch now. */
+  get departure(): string | undefined {
+    return this.branch.fault && `${this.branch.fault}. ${cure}`;
   }
 
   /** For each step and gather, also if it is stored. */
@@ -78,15 +94,15 @@ export class CaughtErrors {
     watchForNamesakes(error, () => this.#unstored.push([entryName('ambiguous', ending.seq), null]));
   }
 
-  /** The copy of an earlier run's error. Where it cannot act as the original did, it throws what `fail` returns. */
+  /** The copy of an earlier run's error. Where it cannot tell its class, it throws what `fail` returns. */
   restore({ name, seq, error }: Failure, fail: (message: string) => Error): unknown {
-    const cure = `Catch the error inside the step, and return what the task needs. ${optOut}`;
+    const subject = `the stored copy of the error of ${name}`;
     const isAmbiguous = this.#log.get(entryName('ambiguous', seq)) !== undefined;
-    return restoredError(
-      error,
-      (fault) => fail(`the stored copy of the error of ${name} ${fault}. ${cure}`),
-      isAmbiguous,
-    );
+    const lacks = (key: string): void => {
+      this.#incomplete.add(seq);
+      this.branch.gaps.add(`${subject} lacks ${key}`);
+    };
+    return restoredError(error, { lacks, fail: (fault) => fail(`${subject} ${fault}. ${cure}`) }, isAmbiguous);
   }
 
   /** To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far. */
@@ -107,8 +123,12 @@ export class CaughtErrors {
    * for `thrown`, or the error that ends a job which has polled for too long.
    */
   async allowRetry(thrown: unknown, place: number, attempt: number): Promise<string | DeadLetter | undefined> {
-    if (this.#errors.length === 0) return;
+    if (this.isEmpty) return;
     const causes = new Set(withCauses(thrown, causesMax));
+    const { departure } = this;
+    // A retry would repeat the step, although an earlier run has taken its fallback.
+    if (departure && this.#errors.some(({ seq, error }) => this.#incomplete.has(seq) && causes.has(error)))
+      return new DeadLetter(departure, { cause: thrown });
     const repeated = this.#errors.filter(this.#repeatRule(causes));
     await this.#repeat(repeated);
     if (this.#finalErrors.some((error) => causes.has(error))) return;
@@ -118,6 +138,7 @@ export class CaughtErrors {
         !isRepeated.has(each) && !each.call.signal?.aborted && !this.#log.get(entryName('step', each.call.name)),
     );
     if (kept.length === 0) return;
+    if (departure && !isRetryLater(thrown)) return `A possible reason: ${departure}`;
     const note = `The job keeps the caught error of ${kept.at(-1)?.call.name}, because a step or gather has followed it.`;
     if (!isRetryLater(thrown))
       return `${note} To repeat failed calls, throw with { cause: error }, or throw new AggregateError(errors). ${optOut}`;

@@ -206,6 +206,10 @@ export class Endings {
     return this.#expected.length > 0;
   }
 
+  hasCalled(name: string): boolean {
+    return this.#called.has(name);
+  }
+
   stopExpecting(): void {
     this.#expected = [];
   }

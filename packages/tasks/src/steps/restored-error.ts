@@ -1,8 +1,11 @@
-/** Rebuilds a stored error. The copy acts as the original did, or else fails the run. */
-import { type Copied, conversions, isCopying, type StoredError, typesOf } from './stored-error.ts';
+/** Rebuilds a stored error. The copy reports where it cannot act as the original did. */
+import { type Copied, conversions, isCopying, requestField, type StoredError, typesOf } from './stored-error.ts';
 
-/** Fails the run, and returns the error to throw. */
-type Fail = (fault: string) => Error;
+interface Report {
+  lacks(key: string): void;
+  /** Fails the run, and returns the error to throw. */
+  fail(fault: string): Error;
+}
 type Class = { readonly name: string; readonly prototype: object };
 
 /** Decides `instanceof` for an error whose prototypes lack the class. */
@@ -53,45 +56,56 @@ function printing(print: () => unknown): unknown {
   }
 }
 
-function assignFields(copy: object, stored: Copied, fail: Fail): object {
+function assignFields(copy: object, stored: Copied, report: Report, isInRequest = false): object {
   const { _types, _marks = [], _omitted = [], _methods = [], ...fields } = stored;
-  const lacks = (key: string): undefined => {
-    if (!isPrinting) throw isCopying ? new TypeError(`${key} was not stored`) : fail(`lacks ${key}`);
+  const lacks = (key: string): void => {
+    if (isPrinting) return;
+    if (isCopying) throw new TypeError(`${key} was not stored`);
+    report.lacks(key);
   };
-  for (const [key, field] of Object.entries(fields)) Reflect.set(copy, key, restoredValue(field, fail));
+  const define = (target: object, key: string, get: () => unknown): object =>
+    Object.defineProperty(target, key, { get, set: (value) => hide(copy, key, value), configurable: true });
+  for (const [key, field] of Object.entries(fields))
+    Reflect.set(copy, key, restoredValue(field, report, isInRequest || requestField.test(key)));
   for (const mark of _marks) Reflect.set(copy, Symbol.for(mark), true);
   // Loggers read all own properties of an error, so it inherits these.
-  const owner = copy instanceof Error && _omitted.length > 0 ? Object.create(Error.prototype) : copy;
+  const owner = copy instanceof Error && _omitted.length + _methods.length > 0 ? Object.create(Error.prototype) : copy;
   if (owner !== copy) Object.setPrototypeOf(copy, owner);
   for (const key of _omitted) {
-    const set = (value: unknown): boolean => hide(copy, key, value);
-    Object.defineProperty(owner, key, { get: () => lacks(key), set, configurable: true });
+    define(owner, key, () => {
+      lacks(key);
+      return Reflect.get(Object.getPrototypeOf(owner), key, copy);
+    });
   }
   for (const [name, depth, response] of _methods) {
-    hide(copy, name, (...args: unknown[]) => {
-      if (response !== undefined && args.length === 0) return response;
-      const prototype = Object.getPrototypeOf(copy);
+    const method = () => {
+      const prototype = Object.getPrototypeOf(owner);
       // `instanceof` may have supplied only a base class, whose method the original has overridden.
-      const hasClass = depth !== null && typesOf(prototype).length >= depth && name in prototype;
-      return hasClass ? prototype[name].apply(copy, args) : lacks(`${name}()`);
-    });
+      if (depth === null || typesOf(prototype).length < depth || !(name in prototype)) lacks(`${name}()`);
+      return prototype[name];
+    };
+    const call = (...args: unknown[]): unknown =>
+      response !== undefined && args.length === 0 ? response : method()?.apply(copy, args);
+    // A task that guards only against a missing request, as in `error.request?.getHeader(name)`, must not throw.
+    if (response !== undefined || isInRequest) hide(copy, name, call);
+    else define(owner, name, method);
   }
   return copy;
 }
 
-function restoredValue(value: unknown, fail: Fail): unknown {
+function restoredValue(value: unknown, report: Report, isInRequest = false): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map((each) => restoredValue(each, fail));
+  if (Array.isArray(value)) return value.map((each) => restoredValue(each, report));
   const { _types: types = [] } = value as Copied;
-  if (types.includes('Error')) return restoredError({ types, fields: value }, fail, false);
-  const fields = assignFields({}, value, fail);
+  if (types.includes('Error')) return restoredError({ types, fields: value }, report, false);
+  const fields = assignFields({}, value, report, isInRequest);
   return conversions.get(types[0])?.[1](Object(fields)) ?? fields;
 }
 
 /** @param isAmbiguous the task has tested the original against a namesake of its class */
-export function restoredError({ types, marks, fields }: StoredError, fail: Fail, isAmbiguous: boolean): unknown {
-  if (types === undefined) return restoredValue(fields, fail);
-  const error = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, fail);
+export function restoredError({ types, marks, fields }: StoredError, report: Report, isAmbiguous: boolean): unknown {
+  if (types === undefined) return restoredValue(fields, report);
+  const error = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, report);
   const heir = Object.getPrototypeOf(error) === Error.prototype ? error : Object.getPrototypeOf(error);
   const builtIn = builtInPrototype(types);
   // For `error.constructor.name`, until `instanceof` supplies the class.
@@ -101,7 +115,7 @@ export function restoredError({ types, marks, fields }: StoredError, fail: Fail,
   let known: object = Error.prototype;
   onInstanceOf(error, types, ({ name, prototype }) => {
     if (isAmbiguous || !Object.prototype.isPrototypeOf.call(known, prototype))
-      throw fail(`cannot tell two classes named ${name} apart`);
+      throw report.fail(`cannot tell two classes named ${name} apart`);
     known = prototype;
     // Loggers call it, and it may list a field that was not stored.
     const { toJSON } = Object(prototype);

@@ -221,11 +221,18 @@ export class StepRunner {
     this.#waits.close();
   }
 
+  #checkBranch(): void {
+    if (this.#caught.departure && this.#job.interruption === null) this.#misused(this.#caught.departure);
+  }
+
   async #storeSuccess(): Promise<void> {
+    this.#checkBranch();
     if (this.#job.message.hasLog) await this.#writer().finish();
     await this.#output?.flush();
     if (this.#misuse === null && !this.#job.mayHaveStopped) {
       await releaseChildren(this.#log, this.#job.message, this.#gathers.values());
+      this.warnings.push(...[...this.#caught.branch.gaps].slice(0, 1));
+      this.#caught.branch.gaps.clear();
       await Promise.allSettled(
         [...this.#waits.calls].map(([name, { promise }]) => promise.isTouched || this.#warn(name)),
       );
@@ -315,6 +322,10 @@ export class StepRunner {
       call = this.#admit(name, isWait);
       this.#loaded ??= this.#load();
       await this.#loaded;
+      if (this.#caught.departure && (await this.#caught.branch.isLeftBy(call))) {
+        this.#checkBranch();
+        this.throwIfMisused();
+      }
       const [outcome] = await Promise.allSettled([Promise.resolve(call).then(work)]);
       await this.#endings.turn(call);
       if (outcome.status === 'fulfilled') return outcome.value;
@@ -404,7 +415,12 @@ export class StepRunner {
   }
 
   async #storeEnding(call: Call, kind: 'step' | 'ended', value: object): Promise<void> {
-    await this.#log.store(entryName(kind, call.name), { ...value, ...this.#endings.number(call) });
+    const inner = call.isInStep && !this.#caught.isEmpty;
+    await this.#log.store(entryName(kind, call.name), {
+      ...value,
+      ...(inner && { inner }),
+      ...this.#endings.number(call),
+    });
     call.isStored = true;
   }
 

@@ -19,7 +19,7 @@ const textMax = 16_000;
 const fieldsLengthMax = 48_000;
 const childErrorsLengthMax = 100_000;
 /** The errors of HTTP clients hold their requests, with the credentials. */
-const requestField = /^(req|request|config|options)$/;
+export const requestField = /^(req|request|config|options)$/;
 const requestLineField = /^(method|url|baseURL|host|path|timeout)$/;
 const urlCredentials = /(?<=\/\/)[^/]*@|\?.*/g;
 const skippedField =
@@ -124,7 +124,7 @@ function responseOf(owner: object, name: string, method: () => unknown): [boolea
   }
 }
 
-/** Lists what the copy lacks, so that code which needs it fails, and does not take it for absent. Returns their length. */
+/** Lists what the copy lacks, so that a read of it is noticed. Returns their length. */
 function listOmissions(original: object, copy: Copied): number {
   // The worker itself reads these from any error.
   const seen = new Set([...Object.keys(copy), 'stack', 'name', 'message', 'cause', 'errors']);
@@ -176,6 +176,9 @@ function fieldsOf(thrown: unknown): unknown {
     Reflect.set(target, key, copy);
     if (!isObject) continue;
     if (type === null && !Array.isArray(value)) copies.push([value, empty]);
+    // Tasks log `error.config?.headers.accept`, so a request has headers, though without their values.
+    const headers = isRequest && Object.getOwnPropertyDescriptor(value, 'headers')?.value;
+    if (headers instanceof Object) copies.push([headers, Object.assign(empty, { headers: {} }).headers]);
     // Zod's classes have their own `instanceof`, which reads this.
     if (value instanceof Error && '_zod' in value)
       todo.push([empty, '_zod', { traits: Object(value._zod).traits }, depth]);

@@ -6,7 +6,7 @@ import asyncio
 import dis
 import json
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Any
 
 from .._base.clock import monotonic
@@ -18,6 +18,7 @@ from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings, kept_failures
 from .job_log import JobLog
 from .loop_items import Work, failed_items
+from .recorded_branch import RecordedBranch
 from .restored_error import Restorer
 from .stored_error import stored_error
 
@@ -59,6 +60,9 @@ def _is_withdrawn(call: Call, error: BaseException) -> bool:
 class CaughtErrors:
     def __init__(self, log: JobLog, endings: Endings, *, repeats_all: bool) -> None:
         self._repeats_all = self._must_forget = repeats_all
+        self.branch = RecordedBranch(endings)
+        self._incomplete: set[int] = set()
+        """The `seq` of each error whose copy lacked something that the task has read."""
         self._works: dict[Call, Work] = {}
         """In the order of their beginnings."""
         self._unchecked: list[tuple[str, Restorer]] = []
@@ -77,13 +81,29 @@ class CaughtErrors:
         if self._must_forget:
             await self._repeat(kept_failures(self._log))
             self._must_forget = False
+        self.branch.load(self._log)
 
-    def restore(self, name: str, stored: dict[str, Any], fail: Callable[[str], Exception]) -> Exception:
-        """The copy of an earlier run's error. Where it cannot act as the original, it raises what `fail` returns."""
-        cure = f"Catch the error inside the step, and return what the task needs. {_OPT_OUT}"
-        restorer = Restorer(lambda field: fail(f"the stored copy of the error of {name} lacks {field}. {cure}"))
+    def is_empty(self) -> bool:
+        return not self._errors
+
+    def departure(self) -> str | None:
+        """The error of a run that leaves the recorded branch now."""
+        fault = self.branch.fault()
+        return fault and f"{fault}. Catch the error inside the step, and return what the task needs. {_OPT_OUT}"
+
+    def restore(self, call: Call, stored: dict[str, Any]) -> Exception:
+        """The copy of an earlier run's error."""
+        lacks = f"the stored copy of the error of {call.name} lacks"
+
+        def on_gap(field: str) -> None:
+            self._incomplete.add(call.seq)
+            self.branch.gaps[f"{lacks} {field}"] = None
+
+        restorer = Restorer(on_gap)
         error = restorer.error(stored)
-        self._unchecked.append((name, restorer))
+        if restorer.omitted:
+            self.branch.unwatched_gap = f"{lacks} {', '.join(restorer.omitted)}"
+        self._unchecked.append((call.name, restorer))
         return error
 
     def late_class(self) -> Exception | None:
@@ -138,6 +158,11 @@ class CaughtErrors:
         Returns the error that ends a job which has polled for too long.
         """
         causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
+        if departure := self.departure():
+            # A retry would repeat the step, although an earlier run has taken its fallback.
+            if any(seq in self._incomplete and id(error) in causes for seq, (_, error) in self._errors.items()):
+                return DeadLetter(departure)
+            thrown.add_note(f"A possible reason: {departure}")
         repeated = self._repeated(causes)
         kept = {
             seq: call.name

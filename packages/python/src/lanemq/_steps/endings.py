@@ -215,6 +215,9 @@ class Endings:
                 self.stop_expecting()
             return bool(self._expected)
 
+    def has_called(self, name: str) -> bool:
+        return name in self._called
+
     def stop_expecting(self) -> None:
         with self._lock:
             self._expected.clear()

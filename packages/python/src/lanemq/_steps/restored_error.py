@@ -1,4 +1,4 @@
-"""Rebuilds a stored error. The copy acts as the original did, or else fails the run.
+"""Rebuilds a stored error. The copy reports where it cannot act as the original did.
 
 Unlike unpickling, it imports nothing and calls no constructor, since the log is data.
 """
@@ -14,47 +14,28 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from datetime import timedelta
 from enum import Enum
 from types import SimpleNamespace
-from typing import Any, NoReturn, TypeAlias, cast
+from typing import Any, cast
 
 from pydantic_core import PydanticCustomError, ValidationError
 
 from .stored_error import FROM_TEXT, is_copying, name_of
 
-Fail: TypeAlias = Callable[[str], Exception]
-"""Fails the run for lack of a field, and returns the error to raise."""
-
-
-class _Omitted:
-    """Stands for a field of an error that was not stored. It can only be printed."""
-
-    def __init__(self, name: str, fail: Fail) -> None:
-        self._name, self._fail = name, fail
-
-    def _refuse(self, *_: object) -> NoReturn:
-        raise AttributeError(self._name) if is_copying.get() else self._fail(self._name)
-
-    __bool__ = __call__ = __eq__ = __getitem__ = __len__ = _refuse
-
-    def __getattr__(self, name: str) -> NoReturn:
-        if name.startswith("_"):
-            raise AttributeError(name)
-        self._refuse()
-
-    def __repr__(self) -> str:
-        return "<not stored>"
-
 
 class _Object(SimpleNamespace):
-    """Stands for an instance in an error. `getattr` with a default must not take what it lacks for absent."""
+    """Stands for an instance in an error. A field that it lacks is absent, or None if it was stored so."""
 
-    __slots__ = ("_fail", "_omitted")
+    __slots__ = ("_omitted", "_on_gap", "_stored")
 
-    def __init__(self, fields: Any = (), omitted: Collection[str] = (), fail: Fail = AttributeError) -> None:
-        vars(self).update((name, value) for name, value in dict(fields).items() if name not in omitted)
-        self._omitted, self._fail = omitted, fail
+    def __init__(self, fields: Any = (), omitted: Collection[str] = (), on_gap: Callable[[str], object] = str) -> None:
+        self._stored, self._omitted, self._on_gap = dict(fields), omitted, on_gap
+        vars(self).update((name, value) for name, value in self._stored.items() if name not in omitted)
 
-    def __getattr__(self, name: str) -> NoReturn:
-        raise self._fail(name) if name in self._omitted and not is_copying.get() else AttributeError(name)
+    def __getattr__(self, name: str) -> Any:
+        if name in self._omitted and not is_copying.get():
+            self._on_gap(name)
+            if name in self._stored:
+                return self._stored[name]
+        raise AttributeError(name)
 
 
 class _Headers(Mapping[str, Any]):
@@ -128,8 +109,10 @@ def _create(kind: Any, args: list[Any]) -> Any:
 
 
 class Restorer:
-    def __init__(self, fail: Fail) -> None:
-        self._fail = fail
+    def __init__(self, on_gap: Callable[[str], object]) -> None:
+        self.omitted: list[str] = []
+        """The attributes that the errors themselves lack."""
+        self._on_gap = on_gap
         self._absent: list[str] = []
 
     def late_class(self) -> str | None:
@@ -150,7 +133,7 @@ class Restorer:
         for name, value in fields.items() if isinstance(fields, dict) else ():
             with contextlib.suppress(Exception):
                 object.__setattr__(error, name, self._value(value))
-        vars(error).update({name: _Omitted(name, self._fail) for name in stored.get("omitted", ())})
+        self.omitted += stored.get("omitted", ())
         object.__setattr__(error, "__cause__", self._value(stored.get("cause")))
         return error
 
@@ -171,13 +154,13 @@ class Restorer:
             case {"dict": fields, "keys": keys}:
                 return {self._value(keys.get(key, key)): self._value(each) for key, each in fields.items()}
             case {"response": fields}:
-                return _Response(self._value({"dict": fields}), value.get("omitted", ()), self._fail)
+                return _Response(self._value({"dict": fields}), value.get("omitted", ()), self._on_gap)
             case {"dict": fields}:
                 return {key: self._value(each) for key, each in fields.items()}
             case {"headers": fields}:
                 return _Headers(self._value({"dict": fields}))
             case {"object": fields}:
-                return _Object(self._value({"dict": fields}), value.get("omitted", ()), self._fail)
+                return _Object(self._value({"dict": fields}), value.get("omitted", ()), self._on_gap)
             case {"bytes": text}:
                 return text.encode("latin-1")
             case {"text": text, "of": name}:

@@ -163,6 +163,8 @@ class Steps:
             value = self._recovered(name, converter, call) or await self._run(step, ending, call, converter)
             await self.flush()
             fields = self._endings.number(ending) | ({"adopted": step.adopted} if step.adopted else {})
+            if ending.is_in_step and not self._caught.is_empty():
+                fields["inner"] = True
             entry = await self.log.put(Prefix.STEP.of(name), b"%s,%s" % (value[:-1], to_json(fields)[1:]))
             ending.is_stored = True
             return entry
@@ -455,11 +457,14 @@ class Steps:
             await self._caught.load()
             self._endings.index()
             is_loaded = True
+            if await self._caught.branch.is_left_by(call):
+                self._check_branch()
+                self.raise_if_misused()
             try:
                 if call.error and "cancelledMs" in call.error:
                     await self._await_cancellation(call, call.error["cancelledMs"] / 1000)
                 if call.error and "children" not in call.error:
-                    raise self._caught.restore(call.name, call.error, self.misused)
+                    raise self._caught.restore(call, call.error)
                 value = await run(call)
             except Exception:
                 await self._endings.turn(call)
@@ -565,11 +570,18 @@ class Steps:
             await self._until_idle()
         self._job._has_ended = True
 
+    def _check_branch(self) -> None:
+        if self._job._stop_reason is None and (departure := self._caught.departure()):
+            self.misused(departure)
+
     async def _store_success(self) -> None:
+        self._check_branch()
         await self._output.finish()
         if self._misuse is None:
             await release_children(self._job, self.log, self.gathers.values())
             await self._warn_of_unused()
+            if warning := self._caught.branch.warning():
+                self.warnings.append(warning)
         self.log.forget()
 
     async def _warn_of_unused(self) -> None:
