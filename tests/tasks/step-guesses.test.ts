@@ -196,6 +196,20 @@ test('a field that the copy lacks may be logged, but not lead to another branch'
   assert.deepEqual([ran, warnings], [[], Array(3).fill('the stored copy of the error of call lacks data')]);
 });
 
+test('a log line that guards only against a missing request costs one retry', async () => {
+  const failure = Object.assign(new Error('503'), { config: { url: '/', data: '{}' } });
+  const reads = [(e) => e.config?.data.length, (e) => e.config && JSON.parse(e.config.data)];
+  await enqueue(
+    reads.map((read) => async (job) => {
+      await job.step('call', () => Promise.reject(failure)).catch(read);
+      await job.step('fallback', () => {});
+      for (const name of ['a', 'b']) await job.sleep(name, '1d');
+    }),
+  );
+  const { completed, retried } = await broker.drain({ skipSleeps: true });
+  assert.deepEqual([completed, retried], [2, 2]);
+});
+
 const wrappers: ((wait: Promise<unknown>) => Promise<unknown>)[] = [
   (wait) => wait.finally(() => {}),
   (wait) => Array.from({ length: 20 }).reduce<Promise<unknown>>(async (inner) => await inner, wait),
@@ -236,6 +250,7 @@ test('a wait beside a step suspends the job until its end, and a doubtful one br
   assert.equal((await broker.drain({ concurrency: 4 })).dead, 0);
   const isLong = async ({ address: { queue, partition, key } }: JobRef) => {
     const { nextDeliveryAt } = await app.client.queue(queue).partition(partition).status(key, { wait: false });
+    assert.ok(Date.parse(nextDeliveryAt) > Date.now() + 600_000, 'a doubtful job must not keep drain busy');
     return Date.parse(nextDeliveryAt) > Date.now() + 86_400_000;
   };
   assert.deepEqual(await Promise.all(refs.map(isLong)), [true, true, false, false]);

@@ -16,6 +16,7 @@ export type EntryPrefix =
   | 'retried'
   | 'polling'
   | 'ambiguous'
+  | 'bare'
   // Children
   | 'gather'
   | 'enqueued'

@@ -143,6 +143,7 @@ def test_an_awaited_wait_suspends_until_its_end_and_a_doubtful_one_briefly(lanem
     statuses = [app.client.request("GET", log_route(*ref._address[:3]).replace("/log", "/status")) for ref in refs]
     ends = [datetime.fromisoformat(each.get("nextDeliveryAt") or "2000-01-01").timestamp() for each in statuses]
     assert [end > time.time() + 86_400 for end in ends] == [True, True, False]
+    assert min(ends) > time.time() + 600, "a doubtful job must not keep drain busy"
 
 
 def test_a_wait_that_nothing_has_touched_is_named(lanemq: LaneMQ, app: App, caplog: pytest.LogCaptureFixture) -> None:

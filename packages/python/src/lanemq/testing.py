@@ -49,6 +49,8 @@ from ._worker.worker import Worker
 __all__ = ["Drained", "LaneMQ", "broker_command"]
 
 _START_SECONDS = 120
+# A few jobs that are only briefly suspended would take turns, and `drain` would never find them all waiting.
+_DOUBT_SECONDS = 3600
 _SIMULTANEOUS_SECONDS = 1.0
 
 
@@ -112,7 +114,7 @@ class Drained:
     dead: int
     errors: list[str]
     warnings: list[str] = field(default_factory=list, compare=False)
-    """About calls that a successful job has never awaited."""
+    """About calls that a successful job has never awaited, and fields that the copy of an error lacked."""
 
 
 @dataclass
@@ -218,6 +220,9 @@ class _DrainingWorker(Worker):
             self._runs += 1
             self._suspensions.record(message, ack)
         if ack.waits:
+            if any(wait.early_seconds for wait in ack.waits):
+                wake_at = min(wait.wake_at + min(wait.early_seconds, _DOUBT_SECONDS) for wait in ack.waits)
+                ack = replace(ack, delay=max(0, wake_at - monotonic()))
             super()._ack(lane, message, ack)
             return
         if not ack.is_unhandled and (ack.effect == "dlq" or not is_handler):

@@ -15,6 +15,8 @@ export interface Suspension {
   readonly waits: readonly Wait[];
   readonly waitsFor: readonly object[];
   readonly delayMs: number;
+  /** Replaces `delayMs` in `drain`. */
+  readonly drainDelayMs: number;
   readonly untilEvents: number | undefined;
 }
 
@@ -32,6 +34,8 @@ interface Run {
 }
 
 const watchMs = 500;
+/** A few jobs that are only briefly suspended would take turns, and `drain` would never find them all waiting. */
+const drainDoubtMs = 3_600_000;
 
 /** Both grow with the time for which the job has stored nothing, so slow work ends at last, and a real wait takes few runs. */
 const doubtfulRunMs = (stalledMs: number): number => Math.max(graceMs, 4000 * Math.sqrt(stalledMs / 1000));
@@ -140,7 +144,11 @@ export class BlockedWaits {
   #suspend(used: readonly Wait[], delayMsMax: number): void {
     const waits = [...this.#waits.keys()];
     const delayMs = Math.min(delayMsMax, this.#delayMs());
+    const drainDelayMs = Math.min(delayMsMax + drainDoubtMs, this.#delayMs());
     const [untilEvents] = waits.flatMap((wait) => wait.untilEvents ?? []).sort((a, b) => a - b);
-    this.#run.suspend({ waits, waitsFor: listWaits(this.#log, used), delayMs, untilEvents }, used[0].name);
+    this.#run.suspend(
+      { waits, waitsFor: listWaits(this.#log, used), delayMs, drainDelayMs, untilEvents },
+      used[0].name,
+    );
   }
 }

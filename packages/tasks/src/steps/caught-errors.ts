@@ -48,6 +48,7 @@ export class CaughtErrors {
   readonly #finalErrors: unknown[] = [];
   #storing: Promise<unknown> | undefined;
   #actedSeq = 0;
+  #hasRequestGap = false;
 
   constructor(log: JobLog, endings: Endings, repeatsAll: boolean) {
     this.branch = new RecordedBranch(endings);
@@ -98,11 +99,13 @@ export class CaughtErrors {
   restore({ name, seq, error }: Failure, fail: (message: string) => Error): unknown {
     const subject = `the stored copy of the error of ${name}`;
     const isAmbiguous = this.#log.get(entryName('ambiguous', seq)) !== undefined;
-    const lacks = (key: string): void => {
+    const lacks = (key: string, isInRequest: boolean): void => {
+      this.#hasRequestGap ||= isInRequest;
       this.#incomplete.add(seq);
       this.branch.gaps.add(`${subject} lacks ${key}`);
     };
-    return restoredError(error, { lacks, fail: (fault) => fail(`${subject} ${fault}. ${cure}`) }, isAmbiguous);
+    const isBare = this.#bareMarks() % 2 === 1;
+    return restoredError(error, { isBare, lacks, fail: (fault) => fail(`${subject} ${fault}. ${cure}`) }, isAmbiguous);
   }
 
   /** To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far. */
@@ -129,6 +132,11 @@ export class CaughtErrors {
     // A retry would repeat the step, although an earlier run has taken its fallback.
     if (departure && this.#errors.some(({ seq, error }) => this.#incomplete.has(seq) && causes.has(error)))
       return new DeadLetter(departure, { cause: thrown });
+    // `error.config?.data.length` works with no request, but not with a part of one. So the retry gets the other form.
+    if (this.#hasRequestGap && thrown instanceof Error && /^(Type|Syntax)Error.*undefined/.test(String(thrown))) {
+      await this.#log.store(entryName('bare', this.#bareMarks()), null);
+      if (departure) return `A possible reason: ${departure}`;
+    }
     const repeated = this.#errors.filter(this.#repeatRule(causes));
     await this.#repeat(repeated);
     if (this.#finalErrors.some((error) => causes.has(error))) return;
@@ -171,6 +179,12 @@ export class CaughtErrors {
       const haveFallbacksFailed = seq > storedSeq && lastEffect < work.begunAtError && work.begunAtError < all.length;
       return haveFallbacksFailed || items.has(work);
     };
+  }
+
+  #bareMarks(): number {
+    let count = 0;
+    while (this.#log.get(entryName('bare', count))) count += 1;
+    return count;
   }
 
   async #repeat(errors: readonly { readonly seq: number }[]): Promise<void> {

@@ -1,8 +1,10 @@
 /** Rebuilds a stored error. The copy reports where it cannot act as the original did. */
 import { type Copied, conversions, isCopying, requestField, type StoredError, typesOf } from './stored-error.ts';
 
-interface Report {
-  lacks(key: string): void;
+interface Replay {
+  /** The copy is to have no HTTP requests, instead of parts of them. */
+  readonly isBare: boolean;
+  lacks(key: string, isInRequest: boolean): void;
   /** Fails the run, and returns the error to throw. */
   fail(fault: string): Error;
 }
@@ -56,22 +58,25 @@ function printing(print: () => unknown): unknown {
   }
 }
 
-function assignFields(copy: object, stored: Copied, report: Report, isInRequest = false): object {
+function assignFields(copy: object, stored: Copied, replay: Replay, isInRequest = false): object {
   const { _types, _marks = [], _omitted = [], _methods = [], ...fields } = stored;
+  const requests = replay.isBare ? Object.keys(fields).filter((key) => requestField.test(key)) : [];
+  for (const key of requests) Reflect.deleteProperty(fields, key);
+  const omitted = [..._omitted, ...requests];
   const lacks = (key: string): void => {
     if (isPrinting) return;
     if (isCopying) throw new TypeError(`${key} was not stored`);
-    report.lacks(key);
+    replay.lacks(key, isInRequest || requestField.test(key));
   };
   const define = (target: object, key: string, get: () => unknown): object =>
     Object.defineProperty(target, key, { get, set: (value) => hide(copy, key, value), configurable: true });
   for (const [key, field] of Object.entries(fields))
-    Reflect.set(copy, key, restoredValue(field, report, isInRequest || requestField.test(key)));
+    Reflect.set(copy, key, restoredValue(field, replay, isInRequest || requestField.test(key)));
   for (const mark of _marks) Reflect.set(copy, Symbol.for(mark), true);
   // Loggers read all own properties of an error, so it inherits these.
-  const owner = copy instanceof Error && _omitted.length + _methods.length > 0 ? Object.create(Error.prototype) : copy;
+  const owner = copy instanceof Error && omitted.length + _methods.length > 0 ? Object.create(Error.prototype) : copy;
   if (owner !== copy) Object.setPrototypeOf(copy, owner);
-  for (const key of _omitted) {
+  for (const key of omitted) {
     define(owner, key, () => {
       lacks(key);
       return Reflect.get(Object.getPrototypeOf(owner), key, copy);
@@ -93,19 +98,19 @@ function assignFields(copy: object, stored: Copied, report: Report, isInRequest 
   return copy;
 }
 
-function restoredValue(value: unknown, report: Report, isInRequest = false): unknown {
+function restoredValue(value: unknown, replay: Replay, isInRequest = false): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map((each) => restoredValue(each, report));
+  if (Array.isArray(value)) return value.map((each) => restoredValue(each, replay));
   const { _types: types = [] } = value as Copied;
-  if (types.includes('Error')) return restoredError({ types, fields: value }, report, false);
-  const fields = assignFields({}, value, report, isInRequest);
+  if (types.includes('Error')) return restoredError({ types, fields: value }, replay, false);
+  const fields = assignFields({}, value, replay, isInRequest);
   return conversions.get(types[0])?.[1](Object(fields)) ?? fields;
 }
 
 /** @param isAmbiguous the task has tested the original against a namesake of its class */
-export function restoredError({ types, marks, fields }: StoredError, report: Report, isAmbiguous: boolean): unknown {
-  if (types === undefined) return restoredValue(fields, report);
-  const error = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, report);
+export function restoredError({ types, marks, fields }: StoredError, replay: Replay, isAmbiguous: boolean): unknown {
+  if (types === undefined) return restoredValue(fields, replay);
+  const error = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, replay);
   const heir = Object.getPrototypeOf(error) === Error.prototype ? error : Object.getPrototypeOf(error);
   const builtIn = builtInPrototype(types);
   // For `error.constructor.name`, until `instanceof` supplies the class.
@@ -115,7 +120,7 @@ export function restoredError({ types, marks, fields }: StoredError, report: Rep
   let known: object = Error.prototype;
   onInstanceOf(error, types, ({ name, prototype }) => {
     if (isAmbiguous || !Object.prototype.isPrototypeOf.call(known, prototype))
-      throw report.fail(`cannot tell two classes named ${name} apart`);
+      throw replay.fail(`cannot tell two classes named ${name} apart`);
     known = prototype;
     // Loggers call it, and it may list a field that was not stored.
     const { toJSON } = Object(prototype);

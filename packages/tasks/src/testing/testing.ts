@@ -42,7 +42,7 @@ export interface Drained {
   readonly dead: number;
   /** The text of each dead letter. */
   readonly errors: readonly string[];
-  /** Present if a job has succeeded with a wait that it never awaited. */
+  /** Present if a job has succeeded with a wait that it never awaited, or has read what the copy of an error lacks. */
   readonly warnings?: readonly string[];
 }
 

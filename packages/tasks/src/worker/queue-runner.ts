@@ -245,7 +245,8 @@ export class QueueRunner {
     lease: HandlerContext,
     metrics: TaskMetrics,
   ): Promise<undefined> {
-    const { delayMs, untilEvents, waits, waitsFor } = suspension;
+    const { untilEvents, waits, waitsFor } = suspension;
+    const delayMs = this.#context.waitingJobs ? suspension.drainDelayMs : suspension.delayMs;
     this.#context.waitingJobs?.add(message, waits);
     await this.#nack(message, { status: 'retry', suspend: true, delayMs, untilEvents, waitsFor }, lease);
     metrics.runs.suspended += 1;

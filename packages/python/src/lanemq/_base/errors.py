@@ -87,6 +87,8 @@ class Wait(NamedTuple):
     """By the monotonic clock. A gather wakes before its end, to look at its children."""
     until_events: int | None
     is_awaited: bool = True
+    early_seconds: float = 0
+    """By how much `wake_at` was brought forward, because the wait may have lost a race."""
 
 
 class Suspended(BaseException):

@@ -411,7 +411,10 @@ class Steps:
         wake_at = math.inf if is_sure else monotonic() + _doubtful_delay_seconds(self.log.stalled_seconds())
         for call, wait in self._waits.copy().items():
             is_loser = is_sure and isinstance(call.branch, asyncio.Task) and not is_awaited(call.branch, main)
-            self._waits[call] = wait._replace(wake_at=min(wait.wake_at, wake_at), is_awaited=not is_loser)
+            early = max(0, wait.wake_at - wake_at)
+            self._waits[call] = wait._replace(
+                wake_at=wait.wake_at - early, early_seconds=early, is_awaited=not is_loser
+            )
         # No chain of awaits is known to carry Suspended to the task.
         if not is_sure and main is not None and main.get_loop() is asyncio.get_running_loop():
             self._cancelled_task = main
