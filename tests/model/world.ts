@@ -268,7 +268,13 @@ class World {
 
   #onAccount(action: string, account: string): Promise<void> {
     const path = `resources/queues/jobs/accounts/${encodeURIComponent(account)}`;
-    return action === 'erase' ? this.#request('DELETE', path) : this.#request('POST', `${path}/${action}`);
+    if (action !== 'erase') return this.#request('POST', `${path}/${action}`);
+    return this.#request('DELETE', path).catch((error) => {
+      // Until a customer has a job, the broker may not know which account its name means. It then gives the spelling to use.
+      const spelling = /could mean two accounts.* write (\S+);/.exec(error.message)?.[1];
+      if (!spelling || this.#sample().some((job) => job.account === account && !job.isErased)) throw error;
+      return this.#onAccount(action, spelling);
+    });
   }
 
   /** A job that has ended or is forgotten may refuse the call, which the model takes for `false`. */
