@@ -147,6 +147,11 @@ const untrackedThreads = { privateDetail: 'step_runner._UNTRACKED_SECONDS' };
 const reservedHeader = 'Reserved headers of a call are now left out';
 
 const of08: Readonly<Record<string, Entries>> = {
+  'packages/python/tests/test_options.py': {
+    test_each_option_that_acts_in_the_process_is_used_by_a_test: {
+      privateDetail: "Which options the release's own tests use",
+    },
+  },
   'tests/client/retry-later.test.ts': negativeAckDelay,
   'tests/tasks/job-options.test.ts': {
     'a bad value or combination is refused with its reason': {

@@ -4,7 +4,6 @@ import { entryName, reopenedEventName } from '@lanemq/protocol';
 import { EventTimeout } from '../tasks/errors.ts';
 import { unmarked } from '../values/hints.ts';
 import { read } from '../values/json.ts';
-import { warnOfTimestamp } from '../values/time.ts';
 import type { JobLog } from './job-log.ts';
 import { decoded } from './stored-values.ts';
 
@@ -31,7 +30,6 @@ const isOver = (log: JobLog, name: string, endMs: number): boolean =>
 
 async function endOf(log: JobLog, key: string, time: () => object): Promise<number> {
   const { at, value } = log.get(key) ?? (await log.store(key, time()));
-  warnOfTimestamp(`the time of ${key}`, Object(value).ms, (text) => process.emitWarning(`lanemq: ${text}`));
   return Object(value).until ?? Date.parse(at) + Object(value).ms;
 }
 

@@ -26,7 +26,7 @@ function warnOnce(text: string): void {
 }
 
 /** A timestamp is not refused, since a program may work well with a limit that it never reaches. */
-export function warnOfTimestamp(name: string, duration: unknown, warn: (text: string) => void): void {
+function warnOfTimestamp(name: string, duration: unknown, warn: (text: string) => void): void {
   if (typeof duration === 'number' && duration > yearMs && Math.abs(duration - Date.now()) < 10 * yearMs)
     warn(`${name} looks like a timestamp, but is read as a duration of decades: subtract Date.now()`);
 }
