@@ -328,7 +328,7 @@ export const routes: readonly Route[] = [
   filtered('read', route('GET', '/api/v1/workers', 'read-only', 'tenant', listWorkers)),
   inBody(
     rules.heartbeat,
-    traffic(additive(bodyRoute('POST', '/api/v1/workers/heartbeat', 'read-write', 'tenant', workerHeartbeat))),
+    traffic(additive(bodyRoute('POST', '/api/v1/workers/heartbeat', 'read-write', 'body', workerHeartbeat))),
   ),
   filtered('read', route('GET', '/api/v1/find', 'read-only', 'all', find)),
   filtered('read', route('GET', '/api/v1/activity', 'read-only', 'all', showActivity)),
