@@ -240,6 +240,7 @@ const longest = [
   'tests/cluster/faults',
   'tests/cluster/shards',
   'tests/crash/',
+  'tests/model/',
   'tests/e2e/',
   'tests/examples',
   'tests/tasks/',

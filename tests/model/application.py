@@ -96,7 +96,7 @@ async def call(request, running):
     match request:
         case ["enqueue", task, [args], options, "transaction"]:
             transaction, job = app.client.transaction(), using(task, options).prepare(**args)
-            job.add_to(transaction)
+            transaction.push(job)
             await transaction.acommit()
             return [{"id": job.ref.id, "isNew": None}]
         case ["enqueue", task, many, options, _]:
