@@ -207,8 +207,10 @@ class World {
       const outstanding = this.#model.outstanding(sinceMs);
       const toNextHour = (hourMs - (this.#nowMs % hourMs)) / 1000 + 1;
       if (outstanding) {
+        // A jump makes the workers' long polls time out, so they back off. A scheduled run must not expire before they are back.
+        const hasJustFired = toNextHour > 3450;
         // Each jump can cost a lease, so slow workers get more and more real time between two.
-        await steps.skip(outstanding.startsWith('a job') ? 100 : toNextHour);
+        await steps.skip(outstanding.startsWith('a job') || hasJustFired ? 100 : toNextHour);
         await sleep(30 * rounds++);
       }
       return outstanding;
