@@ -72,6 +72,8 @@ export interface QueueRecord {
   readonly pauseTerms?: PauseTerms;
   /** IDs from before this stamp had left their window when the queue was last configured. Missing = none had. */
   readonly idsSinceUs?: number;
+  /** A task worker has named the queue in a heartbeat. Missing = unchanged. */
+  readonly isAnnounced?: true;
   /** For the hidden queue that holds the matches of a filtered group. It has the name and options of that queue. */
   readonly filterOf?: { readonly queue: number; readonly group: string };
 }

@@ -1,6 +1,7 @@
 /** The phase of a job in the default group, from memory alone. */
 
 import type { JobPhase } from '@lanemq/protocol';
+import { hasTaskWorker } from '../accounts/escaped-names.ts';
 import type { DecisionContext } from '../decisions/decision.ts';
 import { leasedFrom } from '../decisions/lease.ts';
 import { currentRecord } from '../decisions/next-record.ts';
@@ -29,17 +30,15 @@ export function phaseRules(state: BrokerState, queue: Queue): string {
     group?.number,
     group?.conflation,
     start,
-    hasTasks(state, queue),
+    hasTaskWorker(state, queue),
   ].join();
 }
-
-const hasTasks = ({ jobs }: BrokerState, queue: Queue): boolean => queue.isJobQueue || jobs.taskQueues.has(queue);
 
 /** For a job under the lease of a cursor. A task worker runs one job of a lane at a time, and has only fetched the later ones. */
 export function isFetchedAhead(state: BrokerState, row: number, offset: number): boolean {
   const { cursors, partitions, due } = state;
   const group = state.subscriptionOf(row);
-  if (group?.group !== defaultGroup || !hasTasks(state, group.queue)) return false;
+  if (group?.group !== defaultGroup || !hasTaskWorker(state, group.queue)) return false;
   const [pid, from] = [partitions.pid[cursors.slot[row]], leasedFrom(state, row)];
   // A job that was cancelled under the lease may still be running. Other cancelled jobs were not delivered.
   const wasLeased = due.isCancelledAt(pid, from) && due.groupsAt(pid, from).some((each) => each.state === 'leased');

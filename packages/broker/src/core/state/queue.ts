@@ -51,7 +51,7 @@ export class Queue {
   /** A job has had a priority, or a deadline, since the state was loaded. Other queues skip the lookups. */
   hasPriorities = false;
   hasExpiringJobs = false;
-  /** A task worker has named the queue in a heartbeat. Not stored. */
+  /** See `QueueRecord.isAnnounced`. */
   isAnnounced = false;
   readonly number: number;
   /** Number of the tenant whose it is. */
@@ -189,6 +189,7 @@ export class Queue {
     this.options = options;
     this.setOptions = record.setOptions;
     this.idsSinceUs = record.idsSinceUs ?? 0;
+    if (record.isAnnounced) this.isAnnounced = true;
     this.windowUs = options.windowBuffer * usPerSecond;
     this.delayUs = options.delayedProcessing * usPerSecond;
     this.forgetUs = (options.forgetAfterSeconds ?? 0) * usPerSecond;
@@ -327,6 +328,7 @@ export class Queue {
       ...(this.pausedAtUs > 0 ? { pausedAtUs: this.pausedAtUs } : {}),
       ...(this.pauseTerms !== null ? { pauseTerms: this.pauseTerms } : {}),
       ...(this.idsSinceUs > 0 ? { idsSinceUs: this.idsSinceUs } : {}),
+      ...(this.isAnnounced ? { isAnnounced: true } : {}),
       ...(this.group !== null ? { filterOf: { queue: this.base.number, group: this.group } } : {}),
     };
   }

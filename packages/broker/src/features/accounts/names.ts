@@ -33,6 +33,7 @@ export function useOf(session: Session, tenant: number, { queue: name, account }
     hasData,
     hasOverrides: record !== undefined,
     isPaused: Boolean(record?.pausedAtUs),
+    overrides: JSON.stringify([record?.settings, Boolean(record?.pausedAtUs)]),
     isTaskQueue: isTaskQueue(state, queue),
     hasTaskWorker: hasTaskWorker(state, queue),
     isPartition: account.includes(':', 1) && slotOfName(session, queue, account) >= 0,
@@ -127,9 +128,9 @@ export function storedName(
   if (isLeftOver && !(isDestructive && escaped.hasData)) return name;
   const needsEscaping = name.includes(':', 1) && !asGiven?.isPartition;
   // Settings alone do not show whether an SDK has escaped their name.
-  const isUnproven = escaped.hasOverrides && !escaped.hasData && !escaped.isTaskQueue && !asGiven?.hasOverrides;
-  if (isDestructive && removes && isUnproven && !needsEscaping)
-    return ambiguous(name, `the partitions that start with ${name}:`, 'there is nothing to delete');
+  const isUnproven = escaped.hasOverrides && !escaped.hasData && !escaped.hasTaskWorker;
+  if (isDestructive && removes && isUnproven && !needsEscaping && escaped.overrides !== asGiven?.overrides)
+    return ambiguous(name, `the partitions that start with ${name}:`, 'there are none to delete');
   return exists(escaped) || escaped.isTaskQueue || needsEscaping ? other : name;
 }
 
@@ -145,7 +146,7 @@ export function otherSpelling(
   if (asGiven === null || escaped === null || isEscaped(name) || name.includes(':', 1)) return undefined;
   const [own, other] = stored === name ? [asGiven, escaped] : [escaped, asGiven];
   const isUndecided = !own.hasData && !own.hasTaskWorker && !other.hasTaskWorker;
-  const isCopy = other.hasOverrides && (own.hasOverrides || stored !== name);
+  const isCopy = other.hasOverrides && (own.overrides === other.overrides || stored !== name);
   if (other.hasData || !(isUndecided || isCopy)) return undefined;
   return stored === name ? escapeAccount(name) : name;
 }

@@ -14,6 +14,8 @@ export interface AccountUse {
   /** Settings or a pause. */
   readonly hasOverrides: boolean;
   readonly isPaused: boolean;
+  /** Equal for two accounts that have the same settings and are both paused or both running. */
+  readonly overrides: string;
   readonly isTaskQueue: boolean;
   readonly hasTaskWorker: boolean;
   /** The name has a separator, and a partition has that name. */

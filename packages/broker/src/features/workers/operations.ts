@@ -14,8 +14,8 @@ const full: Refusal = { ok: false, code: 'quota_exceeded', message: "the tenant'
 
 function addTaskQueue({ context }: Session, name: string): null {
   const queue = findQueue(context, name);
-  if (queue?.isJobQueue) queue.isAnnounced = true;
-  else context.state.jobs.taskQueues.add({ tenant: context.tenant, name });
+  if (queue?.isAnnounced === false) context.journal.queue({ ...queue.record(), isAnnounced: true });
+  if (!queue?.isJobQueue) context.state.jobs.taskQueues.add({ tenant: context.tenant, name });
   return null;
 }
 

@@ -127,6 +127,31 @@ for (const shards of [1, 3]) {
     }
   });
 
+  it(`a deletion spares settings that are not a copy of its own, with ${shards} shards`, async (t) => {
+    const machine = await withAccounts(t, ['9%']);
+    for (const [name, ownWeight, status] of [
+      ['7%', null, 409],
+      ['8%', 2, 409],
+      ['9%', 2, 200],
+    ] as const) {
+      await machine.call('POST', `${pathOf(name)}/configure`, { weight: ownWeight });
+      await machine.call('POST', `${pathOf(`${name}25`)}/configure`, { weight: 3 });
+      assert.equal((await machine.send('DELETE', pathOf(name))).status, status);
+      assert.equal((await machine.call<Account>('GET', pathOf(`${name}25`))).settings.weight, 3);
+    }
+  });
+
+  it(`a whole batch is running, unless a task worker has ever served the queue, with ${shards} shards`, async (t) => {
+    const machine = await withAccounts(t, ['a', 'a', 'a']);
+    await machine.pop('q', { batch: '3' });
+    assert.deepEqual(await machine.counts(), { running: 3 });
+    await machine.announce();
+    assert.deepEqual(await machine.counts(), { running: 1, queued: 2 });
+    await machine.configure('q', { leaseTime: 500 });
+    await machine.restart();
+    assert.deepEqual(await machine.counts(), { running: 1, queued: 2 });
+  });
+
   it(`why and a full backlog name the customer, with ${shards} shards`, async (t) => {
     const machine = await withAccounts(t, ['org%3A42'], { maxSizePerAccount: 1 });
     const partition = 'org%3A42:42:lane';

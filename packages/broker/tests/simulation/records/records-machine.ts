@@ -28,6 +28,12 @@ export class RecordsMachine extends JobMachine {
     return pushed;
   }
 
+  /** Sends the heartbeat of a task worker. */
+  async announce(): Promise<void> {
+    const queues = [{ queue: 'q', tasks: ['t'], running: 0 }];
+    await this.call('POST', 'workers/heartbeat', { id: 'w1', name: 'w1', slots: 1, queues });
+  }
+
   record(id: string, partition = 'p'): Promise<Json.DeliveryStatus> {
     return this.call('GET', `${messagePath(id, partition)}/status`);
   }

@@ -284,7 +284,7 @@ describe('the key of a job', () => {
         [99, 2],
       ]) {
         assert.equal((await machine.settle(job, { offset })).success, true);
-        assert.deepEqual(await machine.counts(), { succeeded, running: 1, ...(succeeded === 1 && { queued: 1 }) });
+        assert.deepEqual(await machine.counts(), { succeeded, running: 3 - succeeded });
         await machine.restart();
       }
     });
