@@ -1,5 +1,7 @@
 """The rows of docs/guides/from-celery.md. Each scenario runs on a Celery worker, and on a LaneMQ worker."""
 
+import subprocess
+import sys
 import time
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -235,6 +237,34 @@ def test_the_defaults_of_celery_that_the_guide_names(celery, queue):
     get(celery.tasks["insist"].delay("network"))
     assert (len(CALLS), celery.tasks["fail"].default_retry_delay) == (4, 180)
     assert crontab(0, 8, 1).day_of_week == {1}
+
+
+def test_the_backoff_of_celery_stops_growing_at_ten_minutes(celery):
+    options = {"autoretry_for": (KeyError,), "retry_backoff": True, "retry_jitter": False, "max_retries": 12}
+    task, delays = celery.task(name="patient", shared=False, **options)(fail), []
+    task.on_retry = lambda *arguments: delays.append(arguments[-1].exception.exc.when)
+    task.apply(["bug"])
+    assert sorted(delays)[-3:] == [512, 600, 600]
+
+
+def test_celery_finds_tasks_outside_django_and_loses_a_job_that_waits_for_its_commit(tmp_path):
+    (tmp_path / "shop").mkdir()
+    (tmp_path / "shop/tasks.py").write_text("import celery\n@celery.shared_task\ndef mail(): ...")
+    program = """if True:
+        import os, celery, django.conf
+        from django.db import transaction
+        database = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
+        django.conf.settings.configure(DATABASES={"default": database})
+        app = celery.Celery(broker="memory://", fixups=[], task_cls="celery.contrib.django.task:DjangoTask")
+        app.autodiscover_tasks(["shop"], force=True)
+        celery.signals.after_task_publish.connect(lambda **_: print("sent", flush=True), weak=False)
+        for after_commit in (lambda: None, lambda: os._exit(0)):
+            with transaction.atomic():
+                transaction.on_commit(lambda: print("committed", flush=True) or after_commit())
+                app.tasks["shop.tasks.mail"].delay_on_commit()
+    """
+    printed = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True, timeout=120)
+    assert printed.split() == ["committed", "sent", "committed"]
 
 
 def test_a_form_has_one_value_for_each_key(celery, queue, run):
