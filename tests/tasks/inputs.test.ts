@@ -119,10 +119,8 @@ for (const { jobs, error, warning, ...row } of table.calls) {
 test("a declared key and a schedule's ID are no templates either, and a form is no object", async (t) => {
   const { queue } = open(t);
   const keyed = queue.declare<object>({ name: 'keyed', unique: { key: '{doc.id}' } });
-  await keyed.enqueue({ doc: { id: 6 } });
   await assert.rejects(keyed.enqueue({ doc: { id: 7 } }), /not filled in/);
   const task = queue.declare<object>({ name: 'plain' });
-  await task.schedule('{doc}', { doc: 6 }, { every: '1h' });
   await assert.rejects(task.schedule('{doc}', { doc: 7 }, { every: '1h' }), /not filled in/);
   await assert.rejects(task.enqueue({ form: new URLSearchParams('a=1') }), /URLSearchParams/);
 });

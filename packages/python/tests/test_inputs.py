@@ -130,7 +130,6 @@ def test_calls(app, caplog, row):
 
 def test_the_id_of_a_schedule_is_no_template(queue):
     task = queue.task(lambda doc: None)
-    task.schedule("{doc[id]}", Every("1h"), {"id": 6})
     with pytest.raises(ValueError, match="not filled in"):
         task.schedule("{doc[id]}", Every("1h"), {"id": 7})
 
@@ -209,7 +208,13 @@ def test_a_string_evades_no_bound_and_merges_no_keys(queue, kind, given):
 
 @pytest.mark.parametrize(
     ("kind", "given"),
-    [(StrictStr, 7), (list[StrictStr | None], [ID]), (dict[StrictStr, str], {7: 7}), (Exact, {"id": 7})],
+    [
+        (StrictStr, 7),
+        (StrictStr | bytes, 7),
+        (list[StrictStr | None], [ID]),
+        (dict[StrictStr, str], {7: 7}),
+        (Exact, {"id": 7}),
+    ],
 )
 def test_a_strict_string_takes_nothing_else(queue, kind, given):
     with pytest.raises(ValueError, match="valid string"):

@@ -4,18 +4,23 @@ interface Job {
   readonly args: unknown;
   /** The payload. */
   readonly json: string;
-  /** Its account and lane, as one text. */
+  /** Its account and lane, as one text, which is blank if it has neither. */
   readonly place: string;
 }
 
 const placeholder = /\{(\w+(?:\.\w+)*)\}/g;
+/** Only fixed words, as in `index-{doc}`. A digit or a space suggests a value that tells the jobs apart. */
+const fixedWords = /^[a-z$:_.-]*$/i;
 const valuesMax = 1000;
 
 export class Placeholders {
   /** The value that each recent key was first used for. */
   readonly #values = new Map<string, string>();
 
-  /** Warns of each. Throws once jobs with different values share one of the `keys`, since one would be dropped. */
+  /**
+   * Jobs with different values must not share one of the `keys`, since one would be dropped. If an account, a lane or the rest
+   * of the key may tell them apart, this only warns until it has seen two such jobs. Otherwise it throws at once.
+   */
   check(
     task: string,
     keys: readonly unknown[],
@@ -32,7 +37,11 @@ export class Placeholders {
         if (value === undefined || json.includes(found)) continue;
         const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
         const shown = JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? String(part) : part));
-        if (keys.includes(text) && this.#firstValue(`${place} ${found} ${text}`, shown) !== shown)
+        // The key of a schedule also has the name of its task.
+        const rest = text.replace(placeholder, '').replace(task, '');
+        const isShared =
+          place.trim() === '' && fixedWords.test(rest) && !(typeof value === 'string' && rest.includes(value));
+        if (keys.includes(text) && (isShared || this.#firstValue(`${place} ${found} ${text}`, shown) !== shown))
           throw new TypeError(message);
         warn(message);
       }

@@ -36,6 +36,9 @@ def with_texts(value: Any, error: ValidationError, to_text: _ToText = str) -> An
 
 def wants_strict_text(value: Any, error: ValidationError, validate: Callable[[Any], Any]) -> bool:
     """Pydantic gives the same error for `str` and `StrictStr`, but only the latter also refuses bytes."""
+    # In a union with `bytes`, that test would pass either way.
+    if any(each["type"] == "bytes_type" for each in error.errors()):
+        return True
     # The application's validators may raise anything.
     with contextlib.suppress(Exception):
         try:
