@@ -24,7 +24,7 @@ export interface DeclaredRoute {
 
 /** Parameters that shape a response or a delivery, or allow more. Every other one counts as narrowing, so a new one does too. */
 const selectNothing = `afterwards autoAck autopilot batch commitOnDelivery conflation consumer continues deleteMetadata
-  destination each force frames groupBy includePartitions keepStatusCodes kind leaseSeconds logId longs mode overridden partitionsAfter
+  destination each force frames groupBy includePartitions keepStatusCodes kind leaseSeconds logId longs mode onlyPaused overridden partitionsAfter
   partitionsLimit perPartition perSecond progressAfter required retryPolicy sort stats stepSeconds subscriptionFrom
   subscriptionMode tellLease timeout toAllGroups txn wait waitIfUnknown waitMs`.split(/\s+/);
 

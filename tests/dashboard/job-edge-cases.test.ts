@@ -118,8 +118,8 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
       ]) {
         await page.goto(`${stage.broker.url}/#/dead?${query}`);
         await page.getByText('Bulk actions are off').waitFor();
-        await page.getByRole('button', { name: 'Replay', exact: true }).waitFor();
-        assert.equal(await page.getByRole('button', { name: /(Replay|Delete) all/ }).count(), 0, query);
+        await page.getByRole('button', { name: 'Retry', exact: true }).waitFor();
+        assert.equal(await page.getByRole('button', { name: /(Retry|Delete) all/ }).count(), 0, query);
         await page.getByRole('link', { name: 'Use the filters shown' }).click();
         await page.getByRole('button', { name: 'Delete all' }).waitFor();
       }
@@ -136,7 +136,7 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
       });
       await page.getByRole('button', { name: 'Cancel all' }).click();
       await dialog.getByRole('button', { name: 'Cancel all' }).click();
-      await page.getByText('Stopped: 1 job cancelled.').waitFor();
+      await page.getByText('Stopped: 1 job cancelled in a.').waitFor();
     });
     assert.deepEqual(await admin.counts({ queues: ['a', 'b'] }), { cancelled: 1, queued: 1 });
   });
@@ -286,6 +286,38 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
       await page.getByText('60 children, 59 outstanding, 1 cancelled').waitFor();
       await page.getByLabel('Filter children by outcome').selectOption('cancelled');
       assert.deepEqual(await links.allTextContents(), ['Child 53 in pages']);
+    });
+  });
+
+  it('says what a bulk action has changed before it fails', async () => {
+    await app.queue('source').declare({ name: 'work' }).enqueue({});
+    await stage.client.queue('copies').configure({ from: 'source' });
+    const steps = admin.changeAll('cancel', { queues: ['source', 'copies'] }, false);
+    await steps.next();
+    await assert.rejects(steps.next(), /it stopped in copies, after changing 1 job in source: /);
+  });
+
+  it('shows the end of a job whose row stays under the pointer', async () => {
+    await app.queue('hovered').declare({ name: 'work' }).enqueue({});
+    const leased = await stage.client.queue('hovered').leaseSeconds(3600).pop();
+    await stage.show('#/jobs?queue=hovered&phase=running', async (page) => {
+      await page.getByRole('row', { name: /work.*running/ }).hover();
+      await stage.client.ack(leased, 'completed');
+      await page.locator('tr.gone', { hasText: 'succeeded' }).waitFor();
+      assert.equal(await page.locator('td[data-name=Duration] time, td button').count(), 0);
+    });
+  });
+
+  it('keeps the dialog open if a customer could not be paused in one queue', async () => {
+    await call('configure', { queue: 'slashed', options: { accountSeparator: '/' } });
+    await app.queue('slashed').declare({ name: 'work' }).enqueue({});
+    await stage.show('#/jobs?account=initech', async (page) => {
+      await page.getByRole('button', { name: 'Pause customer' }).click();
+      await page.getByRole('button', { name: 'Pause', exact: true }).click();
+      assert.match(
+        String(await page.getByRole('dialog').getByRole('alert').textContent()),
+        /paused only in a, .* It failed in slashed \(its accountSeparator/,
+      );
     });
   });
 

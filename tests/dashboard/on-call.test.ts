@@ -86,7 +86,10 @@ describe('on call', { skip: withoutBrowser }, () => {
         return names.includes('import-rows') && page.locator('tbody tr:first-child', { hasText: names[0] }).isVisible();
       }, 'the slowest task is first');
       await page.getByRole('link', { name: 'Schedules' }).click();
-      const next = page.getByRole('row', { name: /empty-trash.*30 3 \* \* \*/ }).locator('time');
+      const next = page
+        .getByRole('row', { name: /empty-trash.*30 3 \* \* \*/ })
+        .locator('time')
+        .last();
       assert.match(String(await next.getAttribute('datetime')), /T03:30:00/);
       assert.deepEqual(
         await page.locator('.rail li').allInnerTexts(),
@@ -99,7 +102,7 @@ describe('on call', { skip: withoutBrowser }, () => {
       const others = await jobs('--account', 'hooli', '--phase', 'failed');
       await search(page, 'initech');
       await confirm(page, 'Retry all failed', /^3 jobs will run again/);
-      await page.getByText('3 jobs retried.').waitFor();
+      await page.getByText('3 jobs retried in notifications.').waitFor();
       assert.deepEqual(await jobs('--account', 'hooli', '--phase', 'failed'), others);
     }));
 
@@ -123,10 +126,70 @@ describe('on call', { skip: withoutBrowser }, () => {
       assert.equal((await app.job(waiting).status()).phase, 'waiting');
     }));
 
-  it('sends the event that a job waits for, and follows a child', () =>
-    stage.show(`#/jobs/${waiting}`, async (page) => {
+  it('shows no alert about messages before those about jobs', () =>
+    stage.show('#/tasks', async (page) => {
+      await page.route('**/jobs/counts', () => {});
+      await page.getByRole('link', { name: 'Overview' }).click();
+      // By the second poll, everything else has arrived.
+      for (let polls = 0; polls < 2; polls++) await page.waitForResponse('**/health');
+      assert.equal(await page.getByRole('row').count(), 0);
+    }));
+
+  it("heads a failed job's page with its error, and copies its ID", async () => {
+    const [{ id }] = await jobs('--account', 'hooli', '--phase', 'failed');
+    await stage.show(
+      `#/jobs/${id}`,
+      async (page) => {
+        assert.equal(
+          await page.locator('.sentence').textContent(),
+          'It failed: DeadLetter: HTTP 410 from the endpoint',
+        );
+        await page.getByRole('button', { name: 'Copy ID' }).click();
+        await page.getByText('Job ID copied.').waitFor();
+        assert.equal(await page.evaluate(() => navigator.clipboard.readText()), id);
+      },
+      { permissions: ['clipboard-read', 'clipboard-write'] },
+    );
+  });
+
+  it('pauses a customer with a long name in three actions, then resumes and erases it', async () => {
+    const account = `org:50% ${markup}`.padEnd(180, 'W');
+    const job = await app.queue('documents').declare({ name: 'reindex' }).enqueue({}, { account, delay: '1h' });
+    await stage.show('', async (page) => {
+      const [link, queues] = [page.getByRole('link', { name: account }), 'documents, imports, notifications'];
+      await link.click();
+      await page.getByRole('button', { name: 'Pause customer' }).click();
+      await page.getByRole('button', { name: 'Pause', exact: true }).click();
+      await page.getByText(`The customer ${account} is paused in ${queues}.`).waitFor();
+      await page.getByRole('link', { name: 'Jobs', exact: true }).click();
+      await page.getByRole('row', { name: /reindex.*The customer is paused\./ }).waitFor();
+      const alert = page.getByRole('row', { name: `The customer is paused in ${queues}.` });
+      await alert.waitFor();
+      assert.deepEqual(
+        await page.locator('.table').evaluateAll((all) => all.map((each) => each.scrollWidth - each.clientWidth)),
+        [0, 0],
+      );
+      await alert.getByRole('link').click();
+      await page.getByRole('button', { name: 'Resume customer' }).click();
+      await page.getByText(`is resumed in ${queues}.`).waitFor();
+      await page.getByRole('button', { name: 'Erase customer' }).click();
+      await page.getByText('deletes 1 job, 0 schedules').waitFor();
+      await page.getByLabel('to confirm').fill(account);
+      await page.getByRole('button', { name: 'Erase the customer' }).click();
+      await page.getByText('is erased in documents.').waitFor();
+    });
+    assert.equal((await job.status()).phase, 'unknown');
+  });
+
+  it('sends the event that a job waits for in four actions, and follows a child', () =>
+    stage.show('', async (page) => {
+      await page.getByRole('link', { name: 'waiting 1' }).click();
+      await page.getByRole('link', { name: 'summarize' }).click();
+      assert.equal(
+        await page.locator('dt:text-is("Wait") + dd time').getAttribute('datetime'),
+        (await jobs('show', waiting))[0].enqueuedAt,
+      );
       await page.getByRole('button', { name: 'Send approval' }).click();
-      await page.getByLabel('Value, as JSON').fill('true');
       await page.getByRole('button', { name: 'Send the event' }).click();
       await page.getByText('"words": 786').waitFor();
       await page.getByText('Children', { exact: true }).click();

@@ -84,7 +84,7 @@ it('asks for a token, keeps it in the tab alone, and hides what it does not allo
       await page.getByRole('button', { name: 'Cancel all' }).click();
       assert.match(String(await page.getByText('will be cancelled').textContent()), /^1 job /);
       await page.getByRole('dialog').getByRole('button', { name: 'Cancel all' }).click();
-      await page.getByText('1 job cancelled.').first().waitFor();
+      await page.getByText('1 job cancelled in mine.').first().waitFor();
     });
   } finally {
     await stage.close(/status of 401/);

@@ -114,6 +114,7 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
         labels.map((label) => refs[label].id),
       ),
     retry: async (label, expected) => check(await refs[label].retry(), expected),
+    runNow: async (label, expected) => check(await refs[label].runNow(), expected),
     async queue(call, filter, expected = null) {
       check((await app.queue('jobs')[call](...(filter ? [filter] : []))) ?? null, expected);
     },

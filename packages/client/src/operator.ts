@@ -1,19 +1,27 @@
 /** `@lanemq/client/operator`: the part of the client with which a web page shows a broker, in a third of the bytes. */
 
 export { Admin, type Figures } from './admin/admin.ts';
+/** @internal */
+export { CustomerAdmin, type CustomerChange, customerQueues } from './admin/customer-admin.ts';
 /** @internal For the CLI and the dashboard. */
 export {
+  isCountable,
   type JobAction,
   JobAdmin,
   type JobPages,
   type JobSelection,
   jobActions,
   mapInTurns,
+  type PausedCustomer,
   type ShownJob,
 } from './admin/job-admin.ts';
 /** @internal */
-export { explainJob, firstLine, lacksHandler, waitsOf } from './admin/job-reasons.ts';
+export { readJobAlerts } from './admin/job-alerts.ts';
+/** @internal */
+export { explainJob, firstLine, isPaused, lacksHandler, pauseText, waitsOf } from './admin/job-reasons.ts';
 export { OperatorClient } from './admin/operator-client.ts';
+/** @internal */
+export { readSchedules, type ScheduleRow, type ScheduleStart, tasksOf } from './admin/task-lists.ts';
 export type { LaneClientConfig, LaneClientOptions } from './client-options.ts';
 export { LaneError } from './errors.ts';
 export { KeyValue } from './keys/kv.ts';

@@ -39,6 +39,10 @@ export interface JobChangeBody {
   readonly dryRun?: boolean;
   /** The `next` of the previous response. */
   readonly after?: string | null;
+  /** Only the jobs enqueued at this ISO time or later. */
+  readonly from?: string;
+  /** Only the jobs enqueued at this ISO time or earlier. */
+  readonly to?: string;
 }
 
 /** What one request to retry or cancel jobs has done. */

@@ -156,6 +156,8 @@ export interface DeliveryStatus {
   readonly finishedAt?: string;
   /** The consumer name of the latest attempt, kept like `startedAt`. */
   readonly worker?: string;
+  /** The job's priority, unless that is 0. A unique job has the highest of its calls. */
+  readonly priority?: number;
   /** Of a unique job: the message ID that all its calls share. */
   readonly messageId?: string;
   /** Up to ten recent failures from the message's log, oldest first. */

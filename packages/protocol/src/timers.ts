@@ -101,6 +101,8 @@ export interface TimerRow {
   readonly cron?: string;
   readonly timeZone?: string;
   readonly missed?: TimerMissedRuns;
+  /** ISO time at which a repeating timer last fired, or skipped a missed run. Absent before that, and while it fails to fire. */
+  readonly lastRunAt?: string;
 }
 
 /** Response to `GET /api/v1/timers/{queue}/{timerKey}`. */

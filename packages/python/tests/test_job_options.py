@@ -38,6 +38,17 @@ def test_every_call_of_a_unique_job_gets_its_result(lanemq, app, echo):
     assert echo.using(key="a").enqueue(6).id == echo.find("a").id
 
 
+def test_a_unique_job_shows_the_highest_priority_of_its_calls(lanemq, app, echo):
+    async def main() -> None:
+        for priority in (1, 5, 2):
+            ref = await echo.using(unique=Unique(7), priority=priority, delay="1h").aenqueue(1)
+        assert await ref.arun_now()
+        assert (await ref.astatus()).priority == 5
+        assert [(job.phase, job.priority) async for job in echo.queue.jobs()] == [("queued", 5)]
+
+    asyncio.run(main())
+
+
 def test_a_colon_in_a_name_does_not_join_the_jobs_of_two_tasks(lanemq, app, echo):
     @echo.queue.task(name="echo:user", unique=Unique("7"))
     def other() -> None: ...

@@ -196,6 +196,8 @@ class Scenario:
                 assert self.failures == [refs[label].id for label in labels]
             case ["retry", label, expected]:
                 check(refs[label].retry(), expected)
+            case ["runNow", label, expected]:
+                check(refs[label].run_now(), expected)
             case ["queue", call]:
                 getattr(self.app.queue("jobs"), call)()
             case ["queue", call, filters, expected]:

@@ -10,7 +10,11 @@ export interface Accounts {
   /** Lists the accounts of a queue. Like every account route, it gets 409 if the queue has no `accountSeparator`. */
   listAccounts: {
     route: 'GET resources/queues/{queue}/accounts';
-    query: P.AccountsQuery & OfGroup;
+    query: P.AccountsQuery &
+      OfGroup & {
+        /** Only accounts with a pause. */
+        onlyPaused?: boolean;
+      };
     200: P.AccountList;
   };
   /** Returns the settings of an account, and its backlog in each group. It need not have partitions. */

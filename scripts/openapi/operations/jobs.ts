@@ -24,6 +24,10 @@ export interface Jobs {
       limit?: number;
       /** The `next` of the previous page. */
       after?: string;
+      /** Only the jobs enqueued at this ISO time or later. */
+      from?: string;
+      /** Only the jobs enqueued at this ISO time or earlier. */
+      to?: string;
     };
     200: P.JobPage;
   };

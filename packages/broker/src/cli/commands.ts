@@ -10,6 +10,7 @@ import type { Command } from './command.ts';
 import { account, accounts } from './commands/accounts.ts';
 import { bench } from './commands/bench.ts';
 import { completionCommand } from './commands/completion.ts';
+import { customer } from './commands/customer.ts';
 import { dead, purge, redrive } from './commands/dead-letters.ts';
 import { deliver } from './commands/deliver.ts';
 import { find, lanes, why, workers } from './commands/diagnosis.ts';
@@ -29,6 +30,7 @@ import { status, whoAmI } from './commands/status.ts';
 import { due, giveUp, pause, resume, seek, tryNow } from './commands/steering.ts';
 import { streams } from './commands/streams.ts';
 import { tail } from './commands/tail.ts';
+import { schedules, tasks } from './commands/tasks.ts';
 import { quota, tenants } from './commands/tenants.ts';
 import { timers } from './commands/timers.ts';
 import { top } from './commands/top.ts';
@@ -55,6 +57,9 @@ export const commands: readonly Command[] = [
   },
   worker,
   jobs,
+  tasks,
+  schedules,
+  customer,
   status,
   top,
   whoAmI,

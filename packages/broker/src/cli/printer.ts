@@ -19,9 +19,12 @@ export function plainText(value: unknown): string {
   return oneLine(withExactNumbers(text));
 }
 
-function cut(text: string, charsMax: number): string {
+export function cut(text: string, charsMax: number): string {
   return text.length <= charsMax ? text : `${text.slice(0, charsMax - 1)}…`;
 }
+
+/** For a name that must leave space for the rest of its row. */
+export const shortName = (name: string | null): string | null => name && cut(name, 40);
 
 /** Aligned lines: figures to the right, everything else to the left. */
 export function tableLines<Row>(rows: readonly Row[], columns: Columns<Row>, charsMax = cellCharsMax): string[] {

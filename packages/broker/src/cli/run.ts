@@ -95,12 +95,13 @@ export async function run(
 
 /** What other brokers' tools call these commands. */
 const synonyms = new Map([
-  ['retry', ['redrive', 'try-now', 'jobs']],
+  ['retry', ['jobs retry', 'redrive', 'try-now']],
   ['replay', ['redrive', 'seek']],
   ['dlq', ['dead']],
   ['skip', ['give-up']],
   ['list', ['queues']],
   ['remove', ['delete']],
+  ['erase', ['customer erase', 'delete']],
   ['create', ['configure']],
   ...['send', 'publish', 'produce'].map((word): [string, string[]] => [word, ['push']]),
   ...['receive', 'consume'].map((word): [string, string[]] => [word, ['pop', 'tail']]),

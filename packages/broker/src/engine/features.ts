@@ -58,6 +58,8 @@ export const features = [
   'encrypted-errors',
   // Serves the calls `accountUse`, `account`, `configureAccount`, `pauseAccount` and `deleteAccount`.
   'account-names',
+  // Applies `fromUs` and `toUs` of the calls `listJobs` and `changeJobs`.
+  'job-periods',
 ] as const;
 
 export type Feature = (typeof features)[number];

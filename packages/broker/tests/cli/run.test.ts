@@ -111,7 +111,7 @@ describe('lanemq', () => {
     for (const [args, text] of [
       [[], /^Usage: lanemq/],
       [['sreve'], /unknown command sreve\nDid you mean `lanemq serve`\?/],
-      [['retry'], /Did you mean `lanemq redrive` or `lanemq try-now` or `lanemq jobs`\?/],
+      [['retry'], /Did you mean `lanemq jobs retry` or `lanemq redrive` or `lanemq try-now`\?/],
       [['zzzzzzget'], /unknown command zzzzzzget\nRun/],
       [['--verbose'], /unknown option --verbose/],
       [['serve', '--prot', '1'], /^lanemq serve: unknown option --prot; did you mean --port\?/],

@@ -1,5 +1,8 @@
 /** What the CLI and the dashboard do with the jobs of tasks. Applications use `lanemq/tasks`. */
 import {
+  type Account,
+  type AccountList,
+  counted,
   type DeliveryStatus,
   decodeJobId,
   encodeJobId,
@@ -12,6 +15,7 @@ import {
   jobAccountOf,
   jobAddressOf,
   type ListedJob,
+  limits,
   type MessageHeaders,
   messageNameOf,
   type QueueRow,
@@ -31,6 +35,9 @@ export interface JobSelection {
   readonly account?: string | undefined;
   readonly task?: string | undefined;
   readonly phase?: string | undefined;
+  /** ISO times between which the jobs were enqueued. */
+  readonly from?: string | undefined;
+  readonly to?: string | undefined;
 }
 
 export interface ShownJob extends DeliveryStatus {
@@ -41,6 +48,15 @@ export interface ShownJob extends DeliveryStatus {
   readonly args: unknown;
   readonly headers: MessageHeaders;
 }
+
+export interface PausedCustomer extends Pick<Account, 'pausedAt' | 'until' | 'by' | 'reason'> {
+  /** As it was given to `enqueue`. Null stands for the jobs without a customer. */
+  readonly customer: string | null;
+  readonly queues: readonly string[];
+}
+
+/** The broker counts jobs only by queue, customer and phase. */
+export const isCountable = ({ task, from, to }: JobSelection): boolean => (task ?? from ?? to) === undefined;
 
 /** The phases of the jobs that each action changes. */
 export const jobActions = {
@@ -56,27 +72,29 @@ const requestsAtOnce = 4;
 const sampledMessages = 3;
 const jobMembers = ['task', 'args', 'js', 'types', 'unset'];
 
-const queuePath = (queue: string): string => `/api/v1/resources/queues/${encodeURIComponent(queue)}`;
+export const queuePath = (queue: string): string => `/api/v1/resources/queues/${encodeURIComponent(queue)}`;
 
 function jobPath(jobId: string): string {
   const { queue, partition, id } = messageNameOf(decodeJobId(jobId));
   return `${queuePath(queue)}/partitions/${encodeURIComponent(partition)}/messages/${encodeURIComponent(id)}`;
 }
 
-function filterOf({ account, task, phase }: Omit<JobSelection, 'queues'>): ListParameters {
-  return { account: account === undefined ? undefined : escapeAccount(account), task, phase };
+function filterOf({ account, task, phase, from, to }: Omit<JobSelection, 'queues'>): ListParameters {
+  return { account: account === undefined ? undefined : escapeAccount(account), task, phase, from, to };
 }
+
+/** A suspension resets the count, but the job has run. */
+const attemptsOf = ({ startedAt, attempts }: DeliveryStatus): number | null =>
+  startedAt && attempts === 0 ? 1 : attempts;
 
 function shownJob(row: ListedJob): ShownJob {
   const { id: _id, data, headers, ...status } = row;
   const names = { id: encodeJobId(jobAddressOf(row)), task: taskOf(data), account: jobAccountOf(row.partition) };
-  // A suspension resets the count, but the job has run.
-  const attempts = status.startedAt && status.attempts === 0 ? 1 : status.attempts;
   return {
     ...names,
     args: names.task === null ? data : (Object(data).args ?? {}),
     ...status,
-    attempts,
+    attempts: attemptsOf(status),
     headers: headers ?? {},
   };
 }
@@ -147,9 +165,13 @@ export class JobAdmin extends Diagnosis {
     this.#admin = admin;
   }
 
+  requireWorkers(): Promise<WorkerList> {
+    return this.get('/api/v1/workers');
+  }
+
   /** Empty if the token may not see workers, or the broker is older than 0.8. */
   workers(): Promise<WorkerList> {
-    return this.get<WorkerList>('/api/v1/workers').catch((error: LaneError) =>
+    return this.requireWorkers().catch((error: LaneError) =>
       error.status === 403 || error.status === 404 ? { workers: [], tasks: [] } : Promise.reject(error),
     );
   }
@@ -158,12 +180,16 @@ export class JobAdmin extends Diagnosis {
    * The queues that a worker of tasks has served, those that hold jobs, and empty ones with a worker's options.
    * It reads the newest messages of up to `sampledMax` queues.
    */
-  async taskQueues(queues: readonly QueueRow[], { workers, tasks }: WorkerList, sampledMax = 10): Promise<string[]> {
+  async taskQueues(all: readonly QueueRow[], { workers, tasks }: WorkerList, sampledMax = 10): Promise<string[]> {
+    // A reading queue has only links to jobs, which the broker does not list.
+    const queues = all.filter(({ route }) => !route?.from.length);
     const served = new Set([...workers.flatMap((worker) => worker.queues), ...tasks].map(({ queue }) => queue));
     for (const { id, name } of queues) if (served.has(name)) this.#hasJobs.set(id, true);
     const unread = queues.filter(
       ({ id, options, messages: { total, completed } }) =>
-        total > 0 && (!completed || options.forgetAfterSeconds) && !this.#hasJobs.has(id),
+        total > 0 &&
+        (!completed || options.forgetAfterSeconds || options.accountSeparator === ':') &&
+        !this.#hasJobs.has(id),
     );
     await mapInTurns(unread.slice(0, sampledMax), async (queue) => {
       const { messages } = await this.#admin
@@ -178,6 +204,49 @@ export class JobAdmin extends Diagnosis {
       .filter((queue) => this.#hasJobs.get(queue.id) ?? (queue.messages.total === 0 && hasWorkerOptions(queue)))
       .map(({ name }) => name)
       .sort();
+  }
+
+  /** Like `taskQueues`, but it looks at every queue that the token may read. */
+  async allTaskQueues(): Promise<string[]> {
+    const { queues, queuesTruncated } = await this.#admin.listQueues();
+    if (queuesTruncated)
+      throw new LaneError({
+        code: 'bad_argument',
+        message: 'there are too many queues to search: name one with --queue',
+      });
+    return this.taskQueues(queues, await this.workers(), queues.length);
+  }
+
+  /** A customer has one entry for all queues in which its pause has the same terms. */
+  async pausedCustomers(queues: readonly string[]): Promise<PausedCustomer[]> {
+    const pauses = new Map<string, PausedCustomer>();
+    const accounts = await mapInTurns(queues, (queue) => this.#pausedAccounts(queue, { onlyPaused: true }));
+    for (const { queue, account, pausedAt, until, by, reason } of accounts.flat()) {
+      const [customer, key] = [jobAccountOf(account), JSON.stringify([account, until, by, reason])];
+      // The SDKs write no other spelling, so its pause holds no job.
+      if (customer === '' || escapeAccount(customer ?? undefined) !== account) continue;
+      pauses.set(key, { customer, pausedAt, until, by, reason, queues: [...(pauses.get(key)?.queues ?? []), queue] });
+    }
+    return [...pauses.values()];
+  }
+
+  /** Empty if the queue has no accounts, or the token may not list them. */
+  async #pausedAccounts(queue: string, filter: ListParameters): Promise<Account[]> {
+    const [found, limit] = [[] as Account[], limits.accountsPageMax];
+    try {
+      for (;;) {
+        const query = { ...filter, sort: 'name', limit, after: found.at(-1)?.account };
+        const { accounts } = await this.get<AccountList>(`${queuePath(queue)}/accounts`, query);
+        found.push(...accounts);
+        if (accounts.length < limit) return found.filter(({ paused }) => paused);
+      }
+    } catch (error) {
+      const { status } = error as LaneError;
+      // A broker before 0.9 lacks that filter.
+      if (status === 400 && filter['onlyPaused']) return this.#pausedAccounts(queue, { overridden: true });
+      if ([403, 404, 409].includes(status)) return [];
+      throw error;
+    }
   }
 
   async counts({ queues, account }: JobSelection): Promise<Partial<Record<JobPhase, number>>> {
@@ -200,6 +269,17 @@ export class JobAdmin extends Diagnosis {
     if (entries.length === 0) return [];
     const call = { method: 'POST', path: '/api/v1/messages/status', body: { entries }, hasKey: false } as const;
     return objectIn<Statuses>(await this.context.transport.send(call)).statuses;
+  }
+
+  /** The jobs with their current statuses. Those that can no longer change are not read again. */
+  async refresh(jobs: readonly ShownJob[]): Promise<ShownJob[]> {
+    const open = jobs.filter(({ final, phase }) => !final || phase === 'failed');
+    const statuses = await this.statuses(open.map(({ id }) => messageNameOf(decodeJobId(id))));
+    return jobs.map((job) => {
+      const { id, task, account, args, headers } = job;
+      const status = statuses[open.indexOf(job)];
+      return status === undefined ? job : { id, task, account, args, headers, ...status, attempts: attemptsOf(status) };
+    });
   }
 
   async show(id: string): Promise<ShownJob> {
@@ -233,8 +313,13 @@ export class JobAdmin extends Diagnosis {
     return false;
   }
 
-  /** Yields the number of jobs so far after each request. */
-  async *changeAll(action: JobAction, selection: JobSelection, dryRun: boolean): AsyncGenerator<number> {
+  /** Yields the number of jobs so far after each request, and adds the queues that it changes to `changed`. */
+  async *changeAll(
+    action: JobAction,
+    selection: JobSelection,
+    dryRun: boolean,
+    changed = new Set<string>(),
+  ): AsyncGenerator<number> {
     const route = action === 'cancel' ? action : 'retry';
     const phases = selection.phase === undefined && action === 'run' ? jobActions.run : [selection.phase];
     let total = 0;
@@ -242,7 +327,15 @@ export class JobAdmin extends Diagnosis {
       for (const phase of phases) {
         const body = { ...filterOf({ ...selection, phase }), dryRun };
         for (let after: string | null | undefined; after !== null; yield total) {
-          const part: JobChange = await this.send('POST', `${queuePath(queue)}/jobs/${route}`, { ...body, after });
+          const part: JobChange = await this.send<JobChange>('POST', `${queuePath(queue)}/jobs/${route}`, {
+            ...body,
+            after,
+          }).catch((error: Error) => {
+            if (changed.size > 0)
+              error.message = `it stopped in ${queue}, after changing ${counted(total, 'job')} in ${[...changed].join(', ')}: ${error.message}`;
+            throw error;
+          });
+          if (part.changed > 0 && !dryRun) changed.add(queue);
           total += part.changed;
           after = part.next;
         }
@@ -251,9 +344,15 @@ export class JobAdmin extends Diagnosis {
   }
 
   /** False if the job has an event of this name already. */
-  async sendEvent(id: string, name: string, value: unknown): Promise<boolean> {
-    const body = { entries: [{ name, value }] };
-    return (await this.send<{ stored: readonly boolean[] }>('POST', `${jobPath(id)}/log`, body)).stored[0];
+  async sendEvent(
+    id: string,
+    name: string,
+    value: unknown,
+    stringify: (body: object) => string = JSON.stringify,
+  ): Promise<boolean> {
+    const bodyText = stringify({ entries: [{ name, value }] });
+    const call = { method: 'POST', path: `${jobPath(id)}/log`, bodyText, repeatable: true } as const;
+    return objectIn<{ stored: readonly boolean[] }>(await this.context.transport.send(call)).stored[0];
   }
 
   timers(queue: string, parameters: ListParameters): Promise<TimerPage> {

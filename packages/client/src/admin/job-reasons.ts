@@ -1,6 +1,6 @@
 /** Says why a job has not ended, in the terms of tasks. */
 import { counted, defaultGroupName, type WaitReason, type Why, type WorkerList } from '@lanemq/protocol';
-import type { ShownJob } from './job-admin.ts';
+import type { PausedCustomer, ShownJob } from './job-admin.ts';
 
 export interface JobWait {
   readonly kind: string;
@@ -19,6 +19,27 @@ export const firstLine = (text: string | null | undefined): string => text?.trim
 export function lacksHandler({ queue, task }: Pick<ShownJob, 'queue' | 'task'>, { workers }: WorkerList): boolean {
   const serving = workers.flatMap(({ queues }) => queues.filter((each) => each.queue === queue));
   return task !== null && serving.length > 0 && !serving.some(({ tasks }) => tasks.includes(task));
+}
+
+const customerIs = (name: string | null): string =>
+  name === null ? 'The jobs without a customer are' : `The customer ${name} is`;
+
+/** @param subject replaces the customer's name */
+export function pauseText(
+  { customer, queues, until, by, reason }: PausedCustomer,
+  subject = customerIs(customer),
+): string {
+  const end = until === null ? '' : ` until ${until.slice(0, 19).replace('T', ' ')} UTC`;
+  return `${subject} paused in ${queues.join(', ')}${end}${by ? ` by ${by}` : ''}${reason ? `: ${reason}` : ''}.`;
+}
+
+/** True if a pause of its customer will keep the job from starting. */
+export function isPaused({ final, phase, queue, account }: ShownJob, pauses: readonly PausedCustomer[]): boolean {
+  return (
+    !final &&
+    phase !== 'running' &&
+    pauses.some(({ customer, queues }) => customer === account && queues.includes(queue))
+  );
 }
 
 /** Null for a job that has ended. Without `why`, it has only what the job's status tells. */
@@ -47,7 +68,7 @@ function waitText({ kind, name }: JobWait): string {
 }
 
 function reasonText({ queue, account }: ShownJob, reason: WaitReason): string {
-  const customer = account === null ? 'The jobs without a customer are' : `The customer ${account} is`;
+  const customer = customerIs(account);
   switch (reason.kind) {
     case 'no_worker':
       return `No worker serves the queue ${queue}.`;

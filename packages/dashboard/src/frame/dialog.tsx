@@ -11,7 +11,7 @@ interface Question {
   readonly body: ComponentChildren;
   /** Text of the button that does it. */
   readonly button: string;
-  /** Text of the button that closes it. Default: Cancel. */
+  /** Text of the button that closes it. Default: Cancel, or Back if the other button cancels something. */
   readonly dismiss?: string;
   /** While false, it cannot be confirmed. */
   readonly isReady?: ReadonlySignal<boolean>;
@@ -37,7 +37,15 @@ export function Dialog() {
   return asked === null ? null : <OpenDialog {...asked} />;
 }
 
-function OpenDialog({ title, body, button, dismiss = 'Cancel', isReady, typed, run }: Question) {
+function OpenDialog({
+  title,
+  body,
+  button,
+  dismiss = button.startsWith('Cancel') ? 'Back' : 'Cancel',
+  isReady,
+  typed,
+  run,
+}: Question) {
   const name = typed?.value ?? null;
   const box = useRef<HTMLDialogElement>(null);
   const id = useId();

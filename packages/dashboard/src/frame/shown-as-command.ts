@@ -21,11 +21,16 @@ function commandOf({ path: [view, first, second, lane, offset], query }: Place):
     case 'more':
       return { words: ['status'] };
     case 'jobs': {
-      const { queue, task, account, phase } = query;
+      const { queue, task, account, phase, from, to } = query;
       return first === undefined
-        ? { words: ['jobs'], flags: { queue, task, account, phase } }
+        ? { words: ['jobs'], flags: { queue, task, account, phase, from, to } }
         : { words: ['jobs', 'show', first] };
     }
+    case 'tasks':
+    case 'workers':
+      return { words: [view] };
+    case 'schedules':
+      return { words: [view], flags: { queue: query['queue'], account: query['account'] } };
     case 'queues': {
       if (first === undefined) return { words: ['queues'] };
       if (second === 'accounts' && lane !== undefined) return { words: ['account', first, lane] };
@@ -70,11 +75,6 @@ function requestPath({ path: [view, first, second, third], query }: Place): stri
   switch (view) {
     case 'dead':
       return withQuery('/api/v1/dlq', query);
-    case 'tasks':
-    case 'workers':
-      return '/api/v1/workers';
-    case 'schedules':
-      return '/api/v1/timers';
     case 'due':
       return '/api/v1/due';
     case 'changes':

@@ -1,11 +1,19 @@
 /** Retrying, running and cancelling jobs, and sending them events. */
-import { type JobAction, type JobSelection, jobActions, type ShownJob, waitsOf } from '@lanemq/client/operator';
+import {
+  isCountable,
+  type JobAction,
+  type JobSelection,
+  jobActions,
+  type ShownJob,
+  waitsOf,
+} from '@lanemq/client/operator';
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { Allowed, isAllowed, useWhoAmI } from '../live/rights.tsx';
 import { counted } from '../parts/words.ts';
+import { periodText, withTimes } from './period.tsx';
 import { jobAdmin, parseExactly } from './questions.ts';
 
 const argsLengthMax = 200;
@@ -70,20 +78,37 @@ export function JobButtons({ job, isInList = false }: { readonly job: ShownJob; 
   );
 }
 
+function eventValue(text: string): unknown {
+  try {
+    return parseExactly(text);
+  } catch {
+    throw new Error('The value is not JSON. Write, for example, true, "text" or {"by": "Ada"}.');
+  }
+}
+
 export function EventButtons({ job }: { readonly job: ShownJob }) {
   const send = (name: string): void =>
     ask({
       title: `Send ${name}`,
       button: 'Send the event',
       body: (
-        <label>
-          Value, as JSON
-          <textarea name="value" rows={4} spellcheck={false} required placeholder="true" />
-        </label>
+        <>
+          <p>
+            The job {job.task}
+            {job.account !== null && ` of ${job.account}`} continues with this value. An event cannot be taken back.
+          </p>
+          <p>
+            <code>{JSON.stringify(job.args)?.slice(0, argsLengthMax)}</code>
+          </p>
+          <label>
+            Value, as JSON
+            <textarea name="value" rows={4} spellcheck={false} required defaultValue="true" />
+          </label>
+        </>
       ),
       run: (fields) =>
         act(
-          () => jobAdmin.value.sendEvent(job.id, name, parseExactly(String(fields.get('value')))),
+          () => jobAdmin.value.sendEvent(job.id, name, eventValue(String(fields.get('value')))),
           (isNew) => (isNew ? `The event ${name} was sent.` : `The job has the event ${name} already.`),
         ),
     });
@@ -93,7 +118,7 @@ export function EventButtons({ job }: { readonly job: ShownJob }) {
         .filter(({ kind }) => kind === 'event')
         .map(({ name }) => (
           <button key={name} type="button" class="main" onClick={() => send(name)}>
-            Send {name}
+            <span class="clipped">Send {name}</span>
           </button>
         ))}
     </Allowed>
@@ -114,7 +139,7 @@ export function BulkButtons({
   return (
     <>
       {actionsFor(phases, selection.phase === 'failed' && phases.length > 0).map((action) => (
-        <button key={action} type="button" onClick={() => askToChangeAll(action, { ...selection, queues })}>
+        <button key={action} type="button" onClick={() => askToChangeAll(action, withTimes({ ...selection, queues }))}>
           {texts[action].all}
         </button>
       ))}
@@ -131,7 +156,7 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
   let isOpen = true;
   const countMatches = async (): Promise<void> => {
     let total = 0;
-    if (task === undefined) {
+    if (isCountable(selection)) {
       const phases: readonly string[] = phase === undefined ? jobActions[action] : [phase];
       for (const [each, jobs] of Object.entries(await jobAdmin.value.counts(selection)))
         if (phases.includes(each)) total += jobs;
@@ -163,7 +188,7 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
         </p>
         <p>
           Customer: {account ?? 'all'}. Task: {task ?? 'all'}. Queues: {queues.join(', ')}. Phases:{' '}
-          {phase ?? jobActions[action].join(', ')}.
+          {phase ?? jobActions[action].join(', ')}. Enqueued: {periodText(selection)}.
         </p>
       </>
     );
@@ -171,8 +196,9 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
   const change = async (): Promise<string> => {
     isCounting = false;
     let summary = '';
-    for await (const total of jobAdmin.value.changeAll(action, selection, false)) {
-      summary = `${counted(total, 'job')} ${done}.`;
+    const changed = new Set<string>();
+    for await (const total of jobAdmin.value.changeAll(action, selection, false, changed)) {
+      summary = `${counted(total, 'job')} ${done}${total === 0 ? '' : ` in ${[...changed].join(', ')}`}.`;
       if (!isOpen) return `Stopped: ${summary}`;
       impact.value = `${counted(total, 'job')} ${done} so far. Back leaves the rest unchanged.`;
     }

@@ -1,7 +1,9 @@
 /** One job: why it waits, and a timeline of its attempts, steps, waits and children. */
-import { explainJob, type ShownJob } from '@lanemq/client/operator';
-import { decodeJobId, defaultGroupName, jobHeaders, messageNameOf } from '@lanemq/protocol';
+import { explainJob, firstLine, type ShownJob } from '@lanemq/client/operator';
+import { decodeJobId, defaultGroupName, messageNameOf } from '@lanemq/protocol';
 import type { ComponentChildren } from 'preact';
+import { copyText } from '../frame/command.tsx';
+import { say } from '../frame/notices.tsx';
 import { laneLink } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
 import { ErrorText } from '../parts/error-text.tsx';
@@ -15,6 +17,8 @@ import { LogRow, Output, ParentLink, rowsMax, useJobLog } from '../views/job.tsx
 import { EventButtons, JobButtons } from './actions.tsx';
 import { Duration, Phase, stateOf, Wait } from './phase.tsx';
 import { type Application, jobAdmin, jobsLink } from './questions.ts';
+
+const headlineLengthMax = 300;
 
 export function JobPage({ id, application }: { readonly id: string; readonly application: Application }) {
   const live = useLive(JSON.stringify(['job page', id]), async () => {
@@ -31,17 +35,25 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
     );
   }
   const { queue, partition, task, account, headers } = job;
-  const reason = explainJob(job, application, why);
+  const error = firstLine(job.lastError).slice(0, headlineLengthMax) || 'without an error message';
+  const reason = job.phase === 'failed' ? `It failed: ${error}` : explainJob(job, application, why);
+  const copyId = (): Promise<void> =>
+    copyText(id).then(
+      () => say('Job ID copied.'),
+      ({ message }: Error) => say(`Not copied: ${message}`),
+    );
   const details: Record<string, ComponentChildren> = {
     Phase: <Phase phase={job.phase} />,
     Customer: account && <a href={jobsLink({ account })}>{account}</a>,
+    Enqueued: job.enqueuedAt && <Time at={job.enqueuedAt} />,
+    Ended: job.finishedAt && <Time at={job.finishedAt} />,
     Attempts: job.attempts,
     Wait: <Wait job={job} />,
     Duration: job.final || job.phase === 'running' ? <Duration job={job} /> : null,
     [job.phase === 'waiting' ? 'Waits at most until' : 'Next attempt']: job.nextDeliveryAt && (
       <Time at={job.nextDeliveryAt} />
     ),
-    Priority: headers[jobHeaders.priority],
+    Priority: job.priority,
     Parent: headers['lanemq-parent'] && <ParentLink header={headers['lanemq-parent']} />,
   };
   return (
@@ -56,14 +68,15 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
       >
         <EventButtons job={job} />
         <JobButtons job={job} />
+        <button type="button" onClick={() => void copyId()}>
+          Copy ID
+        </button>
       </Heading>
       <div class="job">
         {reason !== null && (
           <p class="sentence">
             <Mark state={stateOf(job.phase)} />
-            <span>
-              <Sentence text={reason} />
-            </span>
+            <span>{job.final ? reason : <Sentence text={reason} />}</span>
           </p>
         )}
         <dl class="details">

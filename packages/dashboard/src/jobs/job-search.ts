@@ -1,7 +1,8 @@
 /** Finds a job by its ID, a customer by its whole name, and tasks by a part of theirs. */
+import { tasksOf } from '@lanemq/client/operator';
 import { decodeJobId } from '@lanemq/protocol';
 import type { Hit } from '../frame/search.tsx';
-import { type Application, jobAdmin, jobLink, jobsLink, tasksOf } from './questions.ts';
+import { type Application, jobAdmin, jobLink, jobsLink } from './questions.ts';
 
 const tasksMax = 10;
 

@@ -1,15 +1,25 @@
-/** A list of jobs. Its first page is live, and older pages stay as they were read. */
-import { explainJob, firstLine, type JobPages, type JobSelection, type ShownJob } from '@lanemq/client/operator';
+/** A list of jobs. Its first page is live, and older pages keep the jobs that they were read with. */
+import {
+  explainJob,
+  firstLine,
+  isPaused,
+  type JobPages,
+  type JobSelection,
+  type ShownJob,
+} from '@lanemq/client/operator';
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { say } from '../frame/notices.tsx';
 import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
+import { Name } from '../parts/name.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
+import { Ago } from '../parts/time.tsx';
 import { JobButtons } from './actions.tsx';
+import { withTimes } from './period.tsx';
 import { Duration, Phase, Wait } from './phase.tsx';
-import { type Application, type JobFilter, jobAdmin, jobLink, jobsLink } from './questions.ts';
+import { type Application, type JobFilter, jobAdmin, jobLink, jobsLink, usePauses } from './questions.ts';
 
 const pageJobs = 25;
 /** Requests to one queue for one page. Each examines up to 5,000 jobs for a filter by task. */
@@ -48,13 +58,30 @@ export function JobTable({ application, selection, filter, title = 'Newest first
   const [older, setOlder] = useState<readonly Page[]>([]);
   const [number, setNumber] = useState(0);
   const [isBusy, setBusy] = useState(false);
-  const live = useLive(JSON.stringify(['jobs', selection]), () => readPage(jobAdmin.value.list(selection)));
-  const page = number === 0 ? live.value.value : older[number - 1];
+  /** The jobs on the screen. One that has left the first page still needs its status, or it would seem to run for ever. */
+  const shown = useRef<ShownJob[]>([]);
+  shown.current = [];
+  const live = useLive(JSON.stringify(['jobs', selection]), async () => {
+    const first = await readPage(jobAdmin.value.list(withTimes(selection)));
+    return {
+      first,
+      others: await jobAdmin.value.refresh(shown.current.filter(({ id }) => !first.jobs.some((job) => job.id === id))),
+    };
+  });
+  const { first, others = [] } = live.value.value ?? {};
+  const update = (row: ShownJob): ShownJob => {
+    const job = [...(first?.jobs ?? []), ...others].find(({ id }) => id === row.id) ?? row;
+    shown.current.push(job);
+    return job;
+  };
+  const pauses = usePauses(application).value.value ?? [];
+  const page = number === 0 ? first : older[number - 1];
   const showOlder = async ({ next }: Page): Promise<void> => {
     setOlder([...older.slice(0, number), await next()]);
     setNumber(number + 1);
   };
   const noteOf = (job: ShownJob): string | null =>
+    (isPaused(job, pauses) && job.phase !== 'waiting' ? 'The customer is paused.' : null) ??
     (job.phase === 'queued' || job.phase === 'waiting' ? explainJob(job, application) : null) ??
     (job.phase === 'succeeded' ? null : firstLine(job.lastError).slice(0, glimpseLength));
   return (
@@ -65,14 +92,28 @@ export function JobTable({ application, selection, filter, title = 'Newest first
         title={number === 0 ? title : `Page ${number + 1}`}
         rows={page?.jobs}
         keyOf={({ id }) => id}
+        update={update}
         beside={<div class="buttons">{children}</div>}
         columns={[
           { name: 'Task', cell: ({ id, task }) => <RowLink to={jobLink(id)}>{task ?? '(not a job)'}</RowLink> },
           {
             name: 'Customer',
-            cell: ({ account }) => account && <a href={jobsLink({ ...filter, account })}>{account}</a>,
+            cell: ({ account }) => account && <Name text={account} to={jobsLink({ ...filter, account })} />,
           },
-          { name: 'Phase', cell: ({ phase }) => <Phase phase={phase} /> },
+          {
+            name: 'Phase',
+            cell: ({ phase, finishedAt }) => (
+              <>
+                <Phase phase={phase} />
+                {phase === 'failed' && finishedAt && (
+                  <div class="quiet">
+                    <Ago at={finishedAt} />
+                  </div>
+                )}
+              </>
+            ),
+          },
+          { name: 'Enqueued', cell: ({ enqueuedAt }) => enqueuedAt && <Ago at={enqueuedAt} /> },
           {
             name: 'Arguments',
             kind: 'text',

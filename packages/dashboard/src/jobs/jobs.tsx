@@ -1,4 +1,5 @@
 /** The jobs of all task queues: filters, counts by phase, and the list. */
+import { isCountable, tasksOf } from '@lanemq/client/operator';
 import { jobPhases } from '@lanemq/protocol';
 import { useLayoutEffect } from 'preact/hooks';
 import { changeQuery, linkTo, place } from '../frame/place.ts';
@@ -9,36 +10,41 @@ import { filtersOf, IgnoredFilters, ignoredFilters } from '../parts/ignored-filt
 import { count } from '../parts/words.ts';
 import { Alerts } from '../views/alerts.tsx';
 import { BulkButtons } from './actions.tsx';
+import { Customer } from './customer.tsx';
 import { JobTable } from './job-table.tsx';
+import { PeriodFilter } from './period.tsx';
 import { mainPhases, Phase } from './phase.tsx';
-import { type Application, type JobFilter, jobAdmin, jobsLink, tasksOf } from './questions.ts';
+import { type Application, type JobFilter, jobAdmin, jobsLink } from './questions.ts';
 
 const alertsShown = 3;
 
 export function JobsView({ application }: { readonly application: Application }) {
-  const [queue, task, account, phase] = filtersOf('queue', 'task', 'account', 'phase');
+  const [queue, task, account, phase, from, to] = filtersOf('queue', 'task', 'account', 'phase', 'from', 'to');
   // As the first view, it takes its own address, which its filters and copied commands build on.
   useLayoutEffect(() => {
     if (place.value.path.length === 0) location.replace(linkTo(['jobs'], place.value.query));
   });
-  const filter: JobFilter = { queue, task, account, phase };
-  const selection = { queues: queue === undefined ? application.queues : [queue], account, task, phase };
+  const filter: JobFilter = { queue, task, account, phase, from, to };
+  const selection = { queues: queue === undefined ? application.queues : [queue], account, task, phase, from, to };
   const live = useLive(JSON.stringify(['job counts', selection.queues, account]), () =>
     jobAdmin.value.counts(selection),
   );
   const counts: Partial<Record<string, number>> = live.value.value ?? {};
   const tabs = [...new Set([...mainPhases, ...jobPhases.filter((each) => counts[each] || each === phase)])];
   const total = jobPhases.reduce((sum, each) => sum + (counts[each] ?? 0), 0);
-  // The broker does not count by task.
-  const hasCounts = live.value.value !== undefined && task === undefined;
+  const hasCounts = live.value.value !== undefined && isCountable(selection);
   const tasks = tasksOf(application).filter((each) => queue === undefined || each.queue === queue);
   return (
     <>
       <Heading title="Jobs">
         <Choice name="queue" all="All queues" choices={application.queues} />
         <Choice name="task" all="All tasks" choices={tasks.map((each) => each.task)} />
+        <PeriodFilter from={from} to={to} />
         <CustomerFilter />
       </Heading>
+      {account !== undefined && ignoredFilters(filter).length === 0 && (
+        <Customer name={account} application={application} />
+      )}
       <nav class="tabs phases" aria-label="Phases">
         {[undefined, ...tabs].map((each) => (
           <a key={each} href={jobsLink({ ...filter, phase: each })} aria-current={each === phase ? 'page' : undefined}>

@@ -28,9 +28,11 @@ export function Phase({ phase }: { readonly phase: string | undefined }) {
   );
 }
 
-/** From the enqueue to the start of the latest attempt. */
-export function Wait({ job: { enqueuedAt, startedAt, finishedAt, final } }: { readonly job: ShownJob }) {
-  return <Span from={enqueuedAt} to={startedAt ?? finishedAt} isOpen={!final} />;
+/** From the enqueue to the start of the latest run, or until now if the job waits for another. */
+export function Wait({ job: { enqueuedAt, startedAt, finishedAt, final, phase } }: { readonly job: ShownJob }) {
+  return (
+    <Span from={enqueuedAt} to={final || phase === 'running' ? (startedAt ?? finishedAt) : undefined} isOpen={!final} />
+  );
 }
 
 /** Of the latest attempt. It is unknown for a job that was cancelled, which may be long after the attempt. */

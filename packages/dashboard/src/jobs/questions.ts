@@ -1,5 +1,5 @@
 /** What the views of jobs ask the broker. */
-import { JobAdmin, OperatorClient } from '@lanemq/client/operator';
+import { JobAdmin, OperatorClient, type PausedCustomer } from '@lanemq/client/operator';
 import type { WorkerList } from '@lanemq/protocol';
 import { computed } from '@preact/signals';
 import { linkTo } from '../frame/place.ts';
@@ -7,6 +7,7 @@ import { connection } from '../live/broker.ts';
 import { type Live, useLive } from '../live/poller.ts';
 
 const queuesMax = 1000;
+const pausesMillis = 6000;
 /** The statuses that a view reads at each refresh. */
 export const statusesMax = 1000;
 
@@ -25,24 +26,33 @@ export const jobAdmin = computed(() => new JobAdmin(exactClient.value.admin));
 export interface Application extends WorkerList {
   /** The queues of tasks. */
   readonly queues: readonly string[];
+  /** Those in which a customer can have a pause. */
+  readonly queuesWithAccounts: readonly string[];
 }
 
 export function useApplication(): Live<Application> {
   return useLive('application', async ({ admin }) => {
     const [{ queues }, workers] = await Promise.all([admin.listQueues({ limit: queuesMax }), jobAdmin.value.workers()]);
-    return { ...workers, queues: await jobAdmin.value.taskQueues(queues, workers) };
+    const names = await jobAdmin.value.taskQueues(queues, workers);
+    const withAccounts = new Set(queues.flatMap(({ name, options }) => (options.accountSeparator === ':' ? name : [])));
+    return { ...workers, queues: names, queuesWithAccounts: names.filter((name) => withAccounts.has(name)) };
   });
 }
 
-/** The tasks that a worker has, or has run in the last hour. */
-export function tasksOf({ workers, tasks }: Application): { readonly queue: string; readonly task: string }[] {
-  const served = workers.flatMap(({ queues }) =>
-    queues.flatMap(({ queue, tasks: names }) => names.map((task) => ({ queue, task }))),
-  );
-  return [...new Map([...served, ...tasks].map((each) => [JSON.stringify([each.queue, each.task]), each])).values()];
+export function usePauses(application: Application | undefined): Live<readonly PausedCustomer[]> {
+  const queues = application?.queuesWithAccounts ?? [];
+  return useLive(JSON.stringify(['pauses', queues]), () => jobAdmin.value.pausedCustomers(queues), pausesMillis);
 }
 
-export type JobFilter = { readonly [Name in 'queue' | 'task' | 'account' | 'phase']?: string | undefined };
+/** What the SDKs call running a failed job again, or else the word for a dead letter. */
+export function useRetryWord(queue: string): 'Retry' | 'Replay' {
+  return useApplication().value.value?.queues.includes(queue) ? 'Retry' : 'Replay';
+}
+
+/** `from` and `to` are ISO times, or durations before now. */
+export type JobFilter = {
+  readonly [Name in 'queue' | 'task' | 'account' | 'phase' | 'from' | 'to']?: string | undefined;
+};
 
 export const jobsLink = (filter: JobFilter): string => linkTo(['jobs'], filter);
 export const jobLink = (id: string): string => linkTo(['jobs', id]);

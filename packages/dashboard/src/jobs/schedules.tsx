@@ -1,13 +1,14 @@
 /** Schedules and cron jobs: the repeating timers of task queues. */
-import { escapeAccount, jobAccountOf, parseScheduleKey, type TimerRow } from '@lanemq/protocol';
+import { readSchedules, type ScheduleRow, type ScheduleStart } from '@lanemq/client/operator';
 import { useState } from 'preact/hooks';
 import { place } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
+import { Name } from '../parts/name.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
-import { Time } from '../parts/time.tsx';
+import { Ago, Time } from '../parts/time.tsx';
 import { exactDuration } from '../parts/words.ts';
 import { Choice, CustomerFilter } from './jobs.tsx';
 import { type Application, jobAdmin, jobsLink } from './questions.ts';
@@ -15,30 +16,8 @@ import { type Application, jobAdmin, jobsLink } from './questions.ts';
 const pageRows = 100;
 const requestsMax = 100;
 
-/** The queue and key at which a page begins. */
-type Start = { readonly from?: string | undefined; readonly after?: string | undefined };
-
-async function readPage(
-  queues: readonly string[],
-  account: string | undefined,
-  start: Start,
-): Promise<{ rows: TimerRow[]; next: Start | null }> {
-  const rows: TimerRow[] = [];
-  const partitionPrefix = account ? `${escapeAccount(account)}:` : undefined;
-  let { after } = start;
-  for (let at = Math.max(0, queues.indexOf(start.from ?? '')), requests = 0; at < queues.length; requests++) {
-    if (rows.length >= pageRows || requests === requestsMax) return { rows, next: { from: queues[at], after } };
-    const page = await jobAdmin.value.timers(queues[at], { after, partitionPrefix, limit: pageRows });
-    rows.push(...page.rows.filter(({ cron, everyMs }) => cron || everyMs));
-    after = page.nextAfter ?? undefined;
-    if (after === undefined) at++;
-  }
-  return { rows, next: null };
-}
-
-function TaskLink({ row: { queue, timerKey, partition } }: { readonly row: TimerRow }) {
-  const task = parseScheduleKey(timerKey)?.task ?? timerKey;
-  return <RowLink to={jobsLink({ queue, task, account: jobAccountOf(partition) ?? undefined })}>{task}</RowLink>;
+function TaskLink({ row: { queue, task, account } }: { readonly row: ScheduleRow }) {
+  return <RowLink to={jobsLink({ queue, task, account: account ?? undefined })}>{task}</RowLink>;
 }
 
 export function SchedulesView({ application }: { readonly application: Application }) {
@@ -62,9 +41,11 @@ function ScheduleTable({
   readonly queues: readonly string[];
   readonly account: string | undefined;
 }) {
-  const [starts, setStarts] = useState<readonly Start[]>([]);
+  const [starts, setStarts] = useState<readonly ScheduleStart[]>([]);
   const start = starts.at(-1) ?? {};
-  const live = useLive(JSON.stringify(['schedules', queues, account, start]), () => readPage(queues, account, start));
+  const live = useLive(JSON.stringify(['schedules', queues, account, start]), () =>
+    readSchedules(jobAdmin.value, { queues, account }, pageRows, start, requestsMax),
+  );
   const { rows, next } = live.value.value ?? {};
   return (
     <>
@@ -73,24 +54,28 @@ function ScheduleTable({
         key={starts.length}
         title="Schedules and cron jobs"
         rows={rows}
-        keyOf={({ queue, timerKey, partition }) => JSON.stringify([queue, timerKey, partition])}
+        keyOf={({ queue, task, id, partition }) => JSON.stringify([queue, task, id, partition])}
         columns={[
           { name: 'Task', cell: (row) => <TaskLink row={row} /> },
-          { name: 'ID', cell: ({ timerKey }) => parseScheduleKey(timerKey)?.id },
-          { name: 'Customer', cell: ({ partition }) => jobAccountOf(partition) },
-          { name: 'Queue', cell: ({ queue }) => queue },
+          { name: 'ID', cell: ({ id }) => <Name text={id} /> },
+          { name: 'Customer', cell: ({ account }) => <Name text={account} /> },
+          { name: 'Queue', cell: ({ queue }) => <Name text={queue} /> },
           {
             name: 'Runs',
-            cell: ({ cron, timeZone, everyMs = 0 }) =>
+            cell: ({ cron, timeZone, everyMs }) =>
               cron ? (
                 <>
                   <code>{cron}</code>, {timeZone}
                 </>
               ) : (
-                `every ${exactDuration(everyMs)}`
+                `every ${exactDuration(everyMs ?? 0)}`
               ),
           },
-          { name: 'Next run', cell: ({ deliverAt }) => <Time at={deliverAt} /> },
+          {
+            name: 'Last run',
+            cell: ({ lastRunAt, lastError }) => (lastRunAt ? <Ago at={lastRunAt} /> : <Name text={lastError ?? '–'} />),
+          },
+          { name: 'Next run', cell: ({ nextRunAt }) => <Time at={nextRunAt} /> },
         ]}
         empty={next ? 'No match so far.' : 'No schedules match.'}
       />

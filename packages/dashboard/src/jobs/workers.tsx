@@ -2,6 +2,7 @@
 import type { WorkerRow } from '@lanemq/protocol';
 import { useLive } from '../live/poller.ts';
 import { Heading } from '../parts/heading.tsx';
+import { Name } from '../parts/name.tsx';
 import { Table } from '../parts/table.tsx';
 import { count, counted } from '../parts/words.ts';
 import { Duration } from './phase.tsx';
@@ -25,7 +26,7 @@ export function WorkersView({ application: { workers, queues } }: { readonly app
       <div class="names">
         {shown.map((job) => (
           <span key={job.id}>
-            <a href={jobLink(job.id)}>{job.task}</a> {job.account}{' '}
+            <Name text={job.task} to={jobLink(job.id)} /> <Name text={job.account} />{' '}
             <span class="quiet">
               for <Duration job={job} />
             </span>
@@ -49,9 +50,7 @@ export function WorkersView({ application: { workers, queues } }: { readonly app
             cell: (worker) => (
               <div class="names">
                 {worker.queues.map(({ queue }) => (
-                  <a key={queue} href={jobsLink({ queue })}>
-                    {queue}
-                  </a>
+                  <Name key={queue} text={queue} to={jobsLink({ queue })} />
                 ))}
               </div>
             ),

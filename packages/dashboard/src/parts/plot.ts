@@ -3,7 +3,7 @@ import type { SeriesPoint } from '@lanemq/protocol';
 import UPlot from 'uplot';
 import type { Line } from './chart.tsx';
 import { shownColour } from './colour.ts';
-import { exactTime } from './time.tsx';
+import { fieldTime } from './time.tsx';
 import { count } from './words.ts';
 
 const height = 200;
@@ -13,6 +13,14 @@ const namesWidth = 88;
 const nameHeight = 16;
 /** Seconds between two times that are written below the chart. */
 const timeSteps = [60, 300, 600, 900, 1800, 3600, 7200, 21_600, 43_200, 86_400];
+
+/** The time of day, and below it the date if the ticks span several days. */
+function tickText(time: number, all: readonly number[]): string {
+  const dayOf = (seconds: number): string => fieldTime(seconds * 1000).slice(5, 10);
+  const showsDay =
+    all.some((other) => dayOf(other) !== dayOf(time)) && all.find((other) => dayOf(other) === dayOf(time)) === time;
+  return `${fieldTime(time * 1000).slice(11)}${showsDay ? `\n${dayOf(time)}` : ''}`;
+}
 
 export class Plot {
   readonly #plot: UPlot;
@@ -40,7 +48,7 @@ export class Plot {
           {
             ...axis,
             incrs: timeSteps,
-            values: (_plot, times) => times.map((time) => exactTime(new Date(time * 1000).toISOString()).slice(0, 5)),
+            values: (_plot, times) => times.map((time) => tickText(time, times)),
           },
           {
             ...axis,

@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 
 export function RowLink({ to, children }: { readonly to: string; readonly children: ComponentChildren }) {
   return (
-    <a href={to} data-row>
+    <a href={to} title={typeof children === 'string' ? children : undefined} data-row>
       {children}
     </a>
   );

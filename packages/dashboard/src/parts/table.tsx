@@ -23,6 +23,8 @@ interface Facts<Row> {
   readonly empty: ComponentChildren;
   /** Stands beside the title: how many there are in all, buttons. */
   readonly beside?: ComponentChildren;
+  /** Brings each shown row up to date. While somebody reads the table, those include rows that have left `rows`. */
+  readonly update?: (row: Row) => Row;
 }
 
 // As cards, tables lose their roles, so each element names its own.
@@ -35,10 +37,11 @@ const roles = {
   cell: { role: 'cell' },
 } as const;
 
-export function Table<Row>({ title, rows, keyOf, columns, empty, beside }: Facts<Row>) {
+export function Table<Row>({ title, rows, keyOf, columns, empty, beside, update = (row) => row }: Facts<Row>) {
   const id = useId();
   const box = useRef<HTMLElement>(null);
   const still = useStillRows(rows ?? [], keyOf, box);
+  const shown = still.rows.map((each) => ({ ...each, row: update(each.row) }));
   const show = (): void => {
     still.show();
     box.current?.focus();
@@ -67,7 +70,7 @@ export function Table<Row>({ title, rows, keyOf, columns, empty, beside }: Facts
             </tr>
           </thead>
           <tbody {...roles.group}>
-            {still.rows.map(({ key, row, isGone }) => (
+            {shown.map(({ key, row, isGone }) => (
               <tr key={key} class={isGone ? 'gone' : undefined} {...roles.row}>
                 {columns.map(({ name, kind, cell }, index) =>
                   index === 0 ? (

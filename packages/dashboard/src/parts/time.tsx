@@ -33,6 +33,15 @@ export function Time({ at }: { readonly at: string | null | undefined }) {
   );
 }
 
+/** `4 min ago`, for a narrow column. */
+export function Ago({ at }: { readonly at: string }) {
+  return (
+    <time dateTime={at} title={exactTime(at)}>
+      {distance(at)}
+    </time>
+  );
+}
+
 /** How long something has lasted since `at`. */
 export function Lasting({ since }: { readonly since: string }) {
   return (

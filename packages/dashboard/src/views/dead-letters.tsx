@@ -6,6 +6,7 @@ import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { changeQuery, linkTo, messageLink } from '../frame/place.ts';
+import { useRetryWord } from '../jobs/questions.ts';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
@@ -65,6 +66,7 @@ export function DeadLettersView() {
 function OfQueue(filter: Filter) {
   const { queue, consumerGroup, partition, error } = filter;
   const [where] = filtersOf('where');
+  const verb = useRetryWord(queue);
   const applied = { ...filter, where };
   const key = JSON.stringify([queue, consumerGroup, partition, error, where]);
   const causes = useLive(
@@ -107,8 +109,8 @@ function OfQueue(filter: Filter) {
             {Boolean(total) && where === undefined && ignoredFilters(applied).length === 0 && (
               <>
                 <Allowed right="read-write" on={queue}>
-                  <button type="button" class="main" onClick={() => void askToRedrive(filter)}>
-                    Replay all …
+                  <button type="button" class="main" onClick={() => void askToRedrive(filter, verb)}>
+                    {verb} all …
                   </button>
                 </Allowed>
                 <Allowed right="admin" on={queue}>
@@ -135,11 +137,11 @@ function OfQueue(filter: Filter) {
           { name: 'Failed', cell: ({ failedAt }) => <Time at={failedAt} /> },
           { name: 'Error', kind: 'text', cell: ({ errorMessage }) => firstLine(errorMessage) || '–' },
           {
-            name: 'Replay',
+            name: verb,
             cell: (letter) => (
               <Allowed right="read-write" on={queue}>
                 <button type="button" onClick={() => void replay(letter)}>
-                  Replay
+                  {verb}
                 </button>
               </Allowed>
             ),
@@ -223,11 +225,11 @@ function lettersOf({ queue, consumerGroup, partition, error }: Filter) {
   return error === undefined ? letters : letters.error(error);
 }
 
-async function askToRedrive(filter: Filter): Promise<void> {
+async function askToRedrive(filter: Filter, verb: string): Promise<void> {
   const matched = await lettersOf(filter).countRedrive();
   ask({
-    title: 'Replay dead letters',
-    button: `Replay ${count(matched)}`,
+    title: `${verb} dead letters`,
+    button: `${verb} ${count(matched)}`,
     body: (
       <>
         <p>
@@ -247,7 +249,7 @@ async function askToRedrive(filter: Filter): Promise<void> {
           const { id } = await lettersOf(filter).redrive(pace > 0 ? { perSecond: pace } : {});
           begun.value = [id, ...begun.value];
         },
-        `The replay of ${counted(matched, 'message')} has started.`,
+        `The ${verb.toLowerCase()} of ${counted(matched, 'message')} has started.`,
       );
     },
   });
@@ -293,22 +295,20 @@ const stateWords: Readonly<Record<Redrive['state'], string>> = {
 
 function Progress({ id }: { readonly id: string }) {
   const redrive = useLive(`redrive ${id}`, ({ admin }) => admin.getRedrive(id)).value.value;
+  const verb = useRetryWord(redrive?.queue ?? '');
   if (redrive === undefined) return null;
   const { queue, state, moved, failed, lastError } = redrive;
   return (
     <li>
       <span>
-        Replay of {queue}: {stateWords[state]}, {counted(moved, 'message')} moved
+        {verb} of {queue}: {stateWords[state]}, {counted(moved, 'message')} moved
         {failed > 0 && `, ${count(failed)} failed: ${lastError}`}.
       </span>
       {state === 'running' ? (
         <button
           type="button"
           onClick={() =>
-            void act(
-              () => broker.value.admin.cancelRedrive(id),
-              'Cancelled. Messages already replayed are not affected.',
-            )
+            void act(() => broker.value.admin.cancelRedrive(id), 'Cancelled. Messages already moved are not affected.')
           }
         >
           Cancel

@@ -4,6 +4,7 @@ import type { OperatorClient } from '@lanemq/client/operator';
 import { type DeadLetter, type Peek, type PeekRecord, taskOf } from '@lanemq/protocol';
 import { act, say } from '../frame/notices.tsx';
 import { go, laneLink, messageLink } from '../frame/place.ts';
+import { useRetryWord } from '../jobs/questions.ts';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
@@ -40,6 +41,7 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
   const peek = useLive(JSON.stringify(['message', queue, lane, offset, group]), ({ admin }) =>
     admin.peekTexts(queue, lane, { offset, limit: 1, group }),
   );
+  const verb = useRetryWord(queue);
   const page = peek.value.value;
   const record = page?.records.find((each) => each.offset === offset);
   const text = record === undefined ? undefined : page?.texts[0];
@@ -81,7 +83,7 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
           <div class="buttons">
             {record.deadLetter === true && (
               <button type="button" onClick={() => void replay(page.partitionId, record)}>
-                Replay
+                {verb}
               </button>
             )}
             {!record.states.some(({ state }) => state === 'cancelled') && (

@@ -3,6 +3,7 @@ import type { PauseTerms } from '@lanemq/client';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { client } from '../live/client.ts';
+import { PauseFields, pauseTermsOf } from '../parts/pause-fields.tsx';
 import { groupName } from '../parts/words.ts';
 
 export interface PauseTarget {
@@ -14,7 +15,7 @@ export interface PauseTarget {
 }
 
 function nameOf({ queue, account, enqueuedAs, lane, group }: PauseTarget): string {
-  if (account !== undefined) return `The account ${enqueuedAs ?? account}`;
+  if (account !== undefined) return `The account ${enqueuedAs ?? account} of ${queue}`;
   if (lane !== undefined) return `The lane ${lane}`;
   return group === undefined ? `The queue ${queue}` : `The group ${groupName(group)} on ${queue}`;
 }
@@ -31,13 +32,6 @@ function callsOf({ queue, account, lane, group }: PauseTarget): PauseCalls {
   return group === undefined ? calls : calls.group(group);
 }
 
-const endings = [
-  ['', 'until resumed'],
-  ['15', 'for 15 minutes'],
-  ['60', 'for an hour'],
-  ['480', 'for 8 hours'],
-] as const;
-
 export function resume(target: PauseTarget): Promise<boolean> {
   return act(
     () => callsOf(target).resume(),
@@ -53,35 +47,11 @@ export function askToPause(target: PauseTarget): void {
     body: (
       <>
         <p>Delivery stops. Pushes are still accepted, and current leases remain valid.</p>
-        <label>
-          Duration
-          <select name="minutes">
-            {endings.map(([minutes, text]) => (
-              <option key={minutes} value={minutes}>
-                {text}
-              </option>
-            ))}
-          </select>
-        </label>
-        <label>
-          Reason
-          <input name="reason" maxLength={100} autocomplete="off" />
-        </label>
-        <label>
-          Who
-          <input name="by" maxLength={60} autocomplete="username" />
-        </label>
+        <PauseFields />
       </>
     ),
     run: (fields) => {
-      const minutes = Number(fields.get('minutes'));
-      const reason = String(fields.get('reason')).trim();
-      const by = String(fields.get('by')).trim();
-      const terms: PauseTerms = {
-        ...(minutes === 0 ? {} : { until: new Date(Date.now() + minutes * 60_000) }),
-        ...(reason === '' ? {} : { reason }),
-        ...(by === '' ? {} : { by }),
-      };
+      const terms = pauseTermsOf(fields);
       return act(
         () => callsOf(target).pause(terms),
         `${nameOf(target)} is paused.`,

@@ -3,9 +3,10 @@ import type { GroupRow, QueueDetail, SeriesPoint } from '@lanemq/protocol';
 import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
-import { linkTo } from '../frame/place.ts';
+import { linkTo, place } from '../frame/place.ts';
 import { JobTable } from '../jobs/job-table.tsx';
 import { jobsLink, useApplication } from '../jobs/questions.ts';
+import { TwoDays } from '../jobs/two-days.tsx';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
@@ -35,6 +36,49 @@ const lines: readonly Line[] = [
   { figure: 'completed', name: 'settled', colour: '--moving', dash: [6, 4] },
   { figure: 'dead', name: 'dead', colour: '--dead', dash: [2, 3] },
 ];
+
+const ranges = [
+  { range: undefined, name: 'Last hour', step: 60, points: pointsShown },
+  { range: '6h', name: 'Last 6 hours', step: 60, points: 360 },
+  { range: '3d', name: 'Last 3 days', step: 900, points: 288 },
+] as const;
+
+function useSeries(queue: string, step: 60 | 900, length: number): SeriesPoint[] | undefined {
+  const live = useLive(
+    JSON.stringify(['series', queue, step]),
+    ({ admin }) => admin.getSeries(queue, step),
+    seriesMillis,
+  );
+  return live.value.value?.points.slice(-length);
+}
+
+function History({ queue }: { readonly queue: string }) {
+  const chosen = ranges.find(({ range }) => range === place.value.query['range']) ?? ranges[0];
+  const points = useSeries(queue, chosen.step, chosen.points);
+  const title = `Messages per ${chosen.step === 60 ? 'minute' : '15 minutes'}, ${chosen.name.toLowerCase()}`;
+  return (
+    <>
+      <nav class="tabs ranges" aria-label="Time range">
+        {ranges.map(({ range, name }) => (
+          <a
+            key={name}
+            href={linkTo(place.value.path, { ...place.value.query, range })}
+            aria-current={range === chosen.range ? 'true' : undefined}
+          >
+            {name}
+          </a>
+        ))}
+      </nav>
+      {points !== undefined &&
+        (points.length > 1 ? (
+          <Chart title={title} points={points} lines={lines} />
+        ) : (
+          <p class="quiet narrowed">There is too little history for a chart.</p>
+        ))}
+      {chosen.range === '3d' && <TwoDays queues={[queue]} />}
+    </>
+  );
+}
 
 async function askToDelete(queue: string): Promise<void> {
   const { messages, partitions, deadLetters, groups } = await broker.value.admin.countQueueDeletion(queue);
@@ -95,11 +139,10 @@ function timeToEmpty(points: readonly SeriesPoint[]): { readonly value: string; 
 export function QueueView({ queue }: { readonly queue: string }) {
   const detail = useQueue(queue);
   const groups = useGroups();
-  const series = useLive(JSON.stringify(['series', queue]), ({ admin }) => admin.getSeries(queue), seriesMillis);
   const application = useApplication().value.value;
   const shown = detail.value.value;
   const readers = groups.value.value?.filter(({ queueName }) => queueName === queue);
-  const points = series.value.value?.points.slice(-pointsShown) ?? [];
+  const points = useSeries(queue, 60, pointsShown) ?? [];
   return (
     <>
       <Heading up={[['Queues', linkTo(['queues'])]]} title={queue} isName>
@@ -133,7 +176,7 @@ export function QueueView({ queue }: { readonly queue: string }) {
         </p>
       )}
       {shown !== undefined && readers !== undefined && <Figures {...{ shown, readers, points }} />}
-      {points.length > 1 && <Chart title="Messages per minute, last hour" points={points} lines={lines} />}
+      {shown !== undefined && <History queue={queue} />}
       <GroupTable
         title="Groups"
         groups={readers}

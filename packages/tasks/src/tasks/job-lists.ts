@@ -70,11 +70,12 @@ export function askQueue<Result>(
   { app, name }: Source,
   method: 'GET' | 'POST',
   route: readonly string[],
-  fields?: Fields,
+  fields: Fields,
+  body?: Fields,
 ): Promise<Result> {
   const path = `/api/v1/resources/queues/${[name, ...route].map(encodeURIComponent).join('/')}`;
-  const query = Object.entries(fields ?? {}).map(([field, value]) => `${field}=${encodeURIComponent(value)}`);
-  const call = method === 'GET' ? { path: `${path}?${query.join('&')}` } : { path, body: fields };
+  const query = Object.entries(fields).map(([field, value]) => `${field}=${encodeURIComponent(value)}`);
+  const call = { path: query.length === 0 ? path : `${path}?${query.join('&')}`, body };
   return app.client.jobs.request('counting, listing and managing jobs', { method, ...call });
 }
 
@@ -86,7 +87,7 @@ export async function changeJobs(
 ): Promise<number> {
   const fields = filterOf(`${action}()`, given, ['account', 'task', 'phase', 'dryRun']);
   for (let total = 0; ; ) {
-    const { changed, next } = await askQueue<JobChange>(queue, 'POST', ['jobs', action], fields);
+    const { changed, next } = await askQueue<JobChange>(queue, 'POST', ['jobs', action], {}, fields);
     total += changed;
     if (next === null) return total;
     fields['after'] = next;

@@ -266,11 +266,24 @@ export class JobRef<Result = unknown> {
    *
    * @throws LaneError `not_found` if the job is unknown.
    */
-  async retry(): Promise<boolean> {
+  retry(): Promise<boolean> {
+    return this.#retry('failed');
+  }
+
+  /**
+   * Ends the wait of a job that is `delayed` or `retrying`. False in any other phase.
+   *
+   * @throws LaneError `not_found` if the job is unknown.
+   */
+  async runNow(): Promise<boolean> {
+    return (await this.#retry('delayed')) || this.#retry('retrying');
+  }
+
+  async #retry(phase: string): Promise<boolean> {
     const { queue: name, partition, id } = await this.#name();
     const route = ['partitions', partition, 'messages', id, 'retry'];
     try {
-      return (await askQueue<{ changed: boolean }>({ app: this.#app, name }, 'POST', route)).changed;
+      return (await askQueue<{ changed: boolean }>({ app: this.#app, name }, 'POST', route, { phase })).changed;
     } catch (cause) {
       throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
     }

@@ -1,13 +1,32 @@
 /** Why does it not move, which lanes are stuck, and who works? */
 
 import type { ConsumerRow, LaneSort, LaneStanding, RankedLane } from '@lanemq/client';
-import { callCommand, countText, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
+import { JobAdmin, lacksHandler } from '@lanemq/client/operator';
+import { decodeJobId, defaultGroupName, taskOf } from '@lanemq/protocol';
+import { type Call, callCommand, countText, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
 import { age, count, groupText } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 import { rateText } from './partitions.ts';
 
 const backfilling = ' (still backfilling)';
+
+/** Names the task of the lane's next job if no worker has it. The broker only sees that workers hand the job back. */
+async function withUnknownTask(
+  { admin }: Call['client'],
+  queue: string,
+  partition: string,
+  standing: LaneStanding,
+): Promise<LaneStanding & { readonly unknownTask?: string }> {
+  if (standing.group !== defaultGroupName || standing.head === null) return standing;
+  const workers = await new JobAdmin(admin).workers();
+  if (workers.workers.length === 0) return standing;
+  // If the message cannot be read, the standing says so.
+  const page = await admin.peek(queue, partition, { offset: standing.head, limit: 1 }).catch(() => null);
+  const task = taskOf(page?.records[0]?.data);
+  if (task === null || !lacksHandler({ queue, task }, workers)) return standing;
+  return { ...standing, text: `No worker has the task ${task}. ${standing.text}`, unknownTask: task };
+}
 
 export const why = callCommand({
   name: 'why',
@@ -20,12 +39,13 @@ export const why = callCommand({
     const {
       queue,
       partition,
-      groups,
+      groups: standings,
       unmatched = [],
       rate,
       account,
       enqueuedAs,
     } = await client.admin.why(given.required('queue'), given.required('lane'), given.text('--group'));
+    const groups = await Promise.all(standings.map((each) => withUnknownTask(client, queue, partition, each)));
     if (groups.length + unmatched.length === 0) printer.say(`no group reads ${queue}`);
     if (printer.isForPeople) for (const standing of groups) sayStanding(standing, (text) => printer.say(text));
     else
@@ -114,17 +134,41 @@ export const lanes = callCommand({
 export const workers = callCommand({
   name: 'workers',
   topic: 'trouble',
-  summary: 'List active consumers and the lanes they lease.',
+  summary: 'List the workers of tasks, and other active consumers with the lanes they lease.',
+  details: 'The table has one row for each worker of tasks. JSON has one for each consumer, queue and group.',
   operands: [{ ...queueOperand, required: false, meaning: 'One queue. Default: all.' }],
   flags: [groupFlag, limitFlag],
   run: async ({ client, given, printer }) => {
-    const { consumers, total, leasesNotKnown } = await client.admin.listConsumers({
-      queue: given.text('queue'),
-      group: given.text('--group'),
-      limit: given.number('--limit', 1, 1000),
-    });
-    printer.say(total === 0 ? 'there are no active consumers' : count(total, 'worker'));
-    printer.rows(consumers, {
+    const [queue, group, limit] = [given.text('queue'), given.text('--group'), given.number('--limit', 1, 1000)];
+    const { consumers, total, leasesNotKnown } = await client.admin.listConsumers({ queue, group, limit });
+    const showsTasks = printer.isForPeople && (group ?? defaultGroupName) === defaultGroupName;
+    const ofTasks = (showsTasks ? (await new JobAdmin(client.admin).workers()).workers : []).filter(({ queues }) =>
+      queues.some((each) => each.queue === (queue ?? each.queue)),
+    );
+    const others = consumers.filter(
+      (row) =>
+        row.group !== defaultGroupName ||
+        !ofTasks.some(({ name, queues }) => name === row.consumer && queues.some((each) => each.queue === row.queue)),
+    );
+    // Nothing tells whether two consumers without a name are one process.
+    const names = new Set(others.map((row) => row.consumer ?? row));
+    for (const { name } of ofTasks) names.delete(name);
+    const processes = ofTasks.length + names.size;
+    printer.say(
+      processes === 0 ? 'there are no active consumers' : countText(processes, total === consumers.length, 'worker'),
+    );
+    if (showsTasks)
+      printer.rows(ofTasks.slice(0, limit), {
+        WORKER: ({ name }) => name,
+        RUNNING: ({ queues }) => queues.reduce((sum, { running }) => sum + running, 0),
+        SLOTS: ({ slots }) => slots,
+        QUEUES: ({ queues }) =>
+          queues
+            .map((each) => each.queue)
+            .sort()
+            .join(', '),
+      });
+    printer.rows(others, {
       WORKER: ({ consumer, address }: ConsumerRow) => consumer ?? address ?? 'unknown',
       QUEUE: ({ queue }) => queue,
       GROUP: ({ group }) => groupText(group),
@@ -139,20 +183,41 @@ export const workers = callCommand({
   },
 });
 
+/** False if the text is not the ID of a job. */
+async function findJob({ client, printer }: Call, id: string): Promise<boolean> {
+  try {
+    decodeJobId(id);
+  } catch {
+    return false;
+  }
+  printer.rows([{ kind: 'job', ...(await new JobAdmin(client.admin).show(id)) }], {
+    KIND: ({ kind }) => kind,
+    QUEUE: ({ queue }) => queue,
+    TASK: ({ task }) => task,
+    ACCOUNT: ({ account }) => account,
+    PHASE: ({ phase }) => phase,
+    LANE: ({ partition }) => partition,
+  });
+  printer.say(`for details: lanemq jobs show ${id}`);
+  return true;
+}
+
 export const find = callCommand({
   name: 'find',
   topic: 'trouble',
-  summary: 'Find a queue, a group, a lane in every queue, or a message by its id.',
+  summary: 'Find a queue, a group, a lane in every queue, or a job or message by its ID.',
   details: 'A transactionId search covers the newest 10,000 messages.',
   operands: [
     {
       name: 'text',
       required: true,
-      meaning: 'Part of a queue or group name, a full lane name, a message ID or a transactionId.',
+      meaning: 'Part of a queue or group name, a full lane name, a job ID, a message ID or a transactionId.',
     },
   ],
-  run: async ({ client, given, printer }) => {
+  run: async (call) => {
+    const { client, given, printer } = call;
     const text = given.required('text');
+    if (await findJob(call, text)) return exitCode.done;
     const { queues, groups, lanes: found, message, isComplete } = await client.admin.find(text);
     const named = await client.admin.listMessages({ transactionId: text, from: '1970-01-01T00:00:00Z', limit: 20 });
     const messages = message === null ? named.messages : [message];

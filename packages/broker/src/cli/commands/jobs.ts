@@ -1,30 +1,50 @@
-/** The jobs of tasks: list, show, retry, run and cancel. */
+/** The jobs of tasks: list, show, retry, run and cancel them, and send them events. */
 
 import {
   explainJob,
   firstLine,
+  isCountable,
+  isPaused,
   type JobAction,
   JobAdmin,
   type JobSelection,
   jobActions,
   type LaneError,
+  pauseText,
   type ShownJob,
+  waitsOf,
 } from '@lanemq/client/operator';
 import { decodeJobId, jobPhases } from '@lanemq/protocol';
 import type { FlagFacts } from '../arguments.ts';
 import { type Call, callCommand, destroyFlags, isWanted } from '../call.ts';
 import { stringifyExactly } from '../exact-numbers.ts';
-import { age, count } from '../printer.ts';
+import { parseJson } from '../json-input.ts';
+import { age, count, cut, shortName } from '../printer.ts';
 import { type ExitCode, exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 
-const actions = ['list', 'show', ...Object.keys(jobActions)];
+const actions = ['list', 'show', ...Object.keys(jobActions), 'send'];
 const order: readonly string[] = jobPhases;
+export const queueFlag: FlagFacts = {
+  flag: '--queue',
+  value: 'name',
+  completes: 'queue',
+  isSingle: true,
+  meaning: 'Only this queue. Default: all queues of tasks.',
+};
+export const customerFlag: FlagFacts = {
+  flag: '--account',
+  value: 'name',
+  isSingle: true,
+  meaning: 'Only this customer.',
+};
 const filterFlags: readonly FlagFacts[] = [
-  { flag: '--queue', value: 'name', completes: 'queue', meaning: 'Only this queue. Default: all queues of tasks.' },
-  { flag: '--account', value: 'name', meaning: 'Only this customer.' },
+  queueFlag,
+  customerFlag,
   { flag: '--task', value: 'name', meaning: 'Only this task.' },
   { flag: '--phase', value: 'name', meaning: 'Only this phase, such as queued, running, waiting or failed.' },
+  { flag: '--from', value: 'time', meaning: 'Enqueued at this time or later: ISO, or 2h for two hours ago.' },
+  { flag: '--to', value: 'time', meaning: 'Enqueued at this time or earlier.' },
 ];
 const filters = filterFlags.map(({ flag }) => flag);
 const done: Readonly<Record<JobAction, string>> = { retry: 'retried', run: 'run now', cancel: 'cancelled' };
@@ -32,13 +52,16 @@ const done: Readonly<Record<JobAction, string>> = { retry: 'retried', run: 'run 
 export const jobs = callCommand({
   name: 'jobs',
   topic: 'tasks',
-  summary: 'List, show, retry and cancel the jobs of tasks.',
+  summary: 'List, show, retry and cancel the jobs of tasks, or send one an event.',
   details:
     '`retry` runs failed jobs again, and `run` ends the wait of delayed and retrying jobs.\n' +
-    'Without a job ID, these and `cancel` change all jobs that match the filters, after a confirmation.',
+    'Without a job ID, these and `cancel` change all jobs that match the filters, after a confirmation.\n' +
+    '`send` gives a job the event that it waits for: `lanemq jobs send ID approval true`.',
   operands: [
     { name: 'action', meaning: `${actions.join(', ')}. Default: list.` },
     { name: 'job', meaning: 'A job ID.' },
+    { name: 'event', meaning: 'For send: the name of the event.' },
+    { name: 'value', meaning: 'For send: its value, as JSON. Default: null.' },
   ],
   flags: [
     ...filterFlags.map((facts) => ({ ...facts, isSingle: true })),
@@ -52,9 +75,10 @@ export const jobs = callCommand({
     const [action = 'list', id] = [given.text('action'), given.text('job')];
     if (!actions.includes(action)) throw new UsageError(`the action must be one of ${actions.join(', ')}`);
     if (action !== 'list' && given.has('--limit')) throw new UsageError('--limit applies only to a list');
+    if (action !== 'send' && given.has('event')) throw new UsageError(`unexpected argument ${given.text('event')}`);
     const isSelection = ['--all', ...filters].some((flag) => given.has(flag));
     if (id === undefined) {
-      if (action === 'show') throw new UsageError('show needs a job ID');
+      if (action === 'show' || action === 'send') throw new UsageError(`${action} needs a job ID`);
       // In `lanemq jobs cancel $ID --yes`, the shell drops a variable that is not set.
       if (action !== 'list' && !isSelection && given.has('--yes'))
         throw new UsageError('nothing was changed: with --yes, give a job ID, a filter or --all');
@@ -68,6 +92,7 @@ export const jobs = callCommand({
       throw new UsageError((error as Error).message);
     }
     const job = await admin.show(id);
+    if (action === 'send') return send(call, admin, job);
     return action === 'show' ? show(call, admin, job) : change(call, admin, action as JobAction, job);
   },
 });
@@ -77,38 +102,46 @@ function ignoreForbidden(error: LaneError): undefined {
   if (error.status !== 403) throw error;
 }
 
-async function selectionOf({ client, given }: Call, admin: JobAdmin): Promise<JobSelection> {
+/** The queue of `--queue`, or else all queues of tasks. */
+export async function queuesOf({ client, given }: Call, admin: JobAdmin): Promise<string[]> {
+  const queue = given.text('--queue');
+  if (queue === undefined) return admin.allTaskQueues();
+  await client.admin.getQueue(queue, { partitionsLimit: 1 }).catch(ignoreForbidden);
+  return [queue];
+}
+
+async function selectionOf(call: Call, admin: JobAdmin): Promise<JobSelection> {
+  const { given } = call;
   const empty = filters.find((flag) => given.text(flag) === '');
   if (empty !== undefined) throw new UsageError(`${empty} is empty: give it a value, or omit it`);
-  const [queue, account, task, phase] = filters.map((flag) => given.text(flag));
+  const [, account, task, phase] = filters.map((flag) => given.text(flag));
   if (phase !== undefined && !jobPhases.some((each) => each === phase))
     throw new UsageError(`--phase must be one of ${jobPhases.join(', ')}`);
-  if (queue !== undefined) {
-    await client.admin.getQueue(queue, { partitionsLimit: 1 }).catch(ignoreForbidden);
-    return { queues: [queue], account, task, phase };
-  }
-  const { queues, queuesTruncated } = await client.admin.listQueues();
-  if (queuesTruncated) throw new UsageError('there are too many queues to search: name one with --queue');
-  return { queues: await admin.taskQueues(queues, await admin.workers(), queues.length), account, task, phase };
+  const [from, to] = [given.time('--from', 'ago'), given.time('--to', 'ago')];
+  if (from !== undefined && to !== undefined && from > to) throw new UsageError('--from is later than --to');
+  return { queues: await queuesOf(call, admin), account, task, phase, from, to };
 }
 
 async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSelection): Promise<undefined> {
   const pages = admin.list(selection);
   const rows = await pages.next(given.number('--limit', 1, 1_000_000) ?? 20);
-  if (printer.isForPeople && selection.task === undefined) {
+  if (printer.isForPeople && isCountable(selection)) {
     const counts = Object.entries(await admin.counts(selection)).sort(
       ([a], [b]) => order.indexOf(a) - order.indexOf(b),
     );
     if (counts.length > 0) printer.say(counts.map(([phase, jobs]) => count(jobs, phase, phase)).join(', '));
   }
-  const cut = (text: string): string => (text.length > 40 ? `${text.slice(0, 39)}…` : text);
+  const pauses = printer.isForPeople ? await admin.pausedCustomers(selection.queues) : [];
+  for (const pause of pauses)
+    if (pause.customer === selection.account || rows.some((job) => isPaused(job, [pause])))
+      printer.say(pauseText(pause));
   const columns = {
-    TASK: ({ task }: ShownJob) => task,
-    ACCOUNT: ({ account }: ShownJob) => account,
+    TASK: ({ task }: ShownJob) => shortName(task),
+    ACCOUNT: ({ account }: ShownJob) => shortName(account),
     PHASE: ({ phase }: ShownJob) => phase,
     AGE: ({ enqueuedAt }: ShownJob) => age(enqueuedAt),
     ATTEMPTS: ({ attempts }: ShownJob) => attempts,
-    DETAIL: ({ lastError, args }: ShownJob) => cut(firstLine(lastError) || stringifyExactly(args)),
+    DETAIL: ({ lastError, args }: ShownJob) => cut(firstLine(lastError) || stringifyExactly(args), 40),
     ID: ({ id }: ShownJob) => id,
   };
   printer.rows(rows, columns, Number.POSITIVE_INFINITY);
@@ -124,6 +157,7 @@ async function show({ printer }: Call, admin: JobAdmin, job: ShownJob): Promise<
     'account',
     'args',
     'attempts',
+    'priority',
     'worker',
     'enqueuedAt',
     'startedAt',
@@ -136,6 +170,25 @@ async function show({ printer }: Call, admin: JobAdmin, job: ShownJob): Promise<
   }
   for (const { attempt, error } of job.errors ?? []) printer.say(`  attempt ${attempt} failed: ${firstLine(error)}`);
   for (const line of job.lastError?.split('\n') ?? []) printer.say(`  | ${line}`);
+}
+
+async function send({ given, printer }: Call, admin: JobAdmin, job: ShownJob): Promise<ExitCode> {
+  given.refuseBeside('send', ['--dry-run']);
+  const name = given.text('event');
+  const awaited = waitsOf(job).flatMap((wait) => (wait.kind === 'event' ? wait.name : []));
+  const hint =
+    awaited.length === 0 || awaited.includes(name ?? '') ? '' : `; the job waits for ${awaited.join(' and ')}`;
+  if (!name) throw new UsageError(`send needs the name of an event${hint}`);
+  const value = parseJson(given.text('value') ?? 'null', undefined, undefined, `write a string as '"text"'`);
+  // A failed job keeps its events for a retry.
+  const hasEnded = job.final && job.phase !== 'failed';
+  const isSent = !hasEnded && (await admin.sendEvent(job.id, name, value, stringifyExactly));
+  const obstacle = hasEnded ? `its phase is ${job.phase}` : 'the job has that event already, or its wait has timed out';
+  printer.result(
+    { changed: Number(isSent) },
+    isSent ? `the event ${name} is sent${hint}` : `nothing was changed: ${obstacle}`,
+  );
+  return isSent ? exitCode.done : exitCode.nothing;
 }
 
 function appliesTo(action: JobAction, phase: string | undefined): boolean {
@@ -163,9 +216,10 @@ async function change(call: Call, admin: JobAdmin, action: JobAction, job: Shown
 async function changeAll(call: Call, admin: JobAdmin, action: JobAction, selection: JobSelection): Promise<undefined> {
   if (selection.phase !== undefined && !appliesTo(action, selection.phase))
     throw new UsageError(`${action} changes only jobs that are ${jobActions[action].join(', ')}`);
+  const queues = new Set<string>();
   const run = async (dryRun: boolean): Promise<number> => {
     let changed = 0;
-    for await (const total of admin.changeAll(action, selection, dryRun)) changed = total;
+    for await (const total of admin.changeAll(action, selection, dryRun, queues)) changed = total;
     return changed;
   };
   const matches = await run(true);
@@ -174,5 +228,8 @@ async function changeAll(call: Call, admin: JobAdmin, action: JobAction, selecti
   const loss = { sentence, counts: { changed: matches }, name: call.given.text('--queue') ?? 'all', isGrave: false };
   if ((matches > 0 || call.given.has('--dry-run')) && !(await isWanted(call, loss))) return;
   const changed = matches === 0 ? 0 : await run(false);
-  call.printer.result({ changed }, `${count(changed, 'job')} ${done[action]}`);
+  call.printer.result(
+    { changed },
+    `${count(changed, 'job')} ${done[action]}${changed === 0 ? '' : ` in ${[...queues].join(', ')}`}`,
+  );
 }

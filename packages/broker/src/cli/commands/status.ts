@@ -1,10 +1,18 @@
 /** Is everything all right, and what may I do here? */
 
 import { type GroupRow, LaneError, type QueueRow } from '@lanemq/client';
-import type { ClusterMembers, Health, TenantRow, TierStatus, WhoAmI } from '@lanemq/protocol';
+import { JobAdmin, mapInTurns, pauseText, readJobAlerts } from '@lanemq/client/operator';
+import {
+  type ClusterMembers,
+  defaultGroupName,
+  type Health,
+  type TenantRow,
+  type TierStatus,
+  type WhoAmI,
+} from '@lanemq/protocol';
 import { redactCredentials, sizeText } from '../../platform/config/mod.ts';
 import { type Call, callCommand } from '../call.ts';
-import { count, groupText, lengthText } from '../printer.ts';
+import { count, cut, groupText, lengthText, shortName } from '../printer.ts';
 import { escapeWord } from '../shell-words.ts';
 import { exitCode } from '../terminal.ts';
 import { withReaders } from './queues.ts';
@@ -60,7 +68,8 @@ function withLargestQueue(concern: string, queues: readonly QueueRow[]): string 
   return `${concern}; queue ${name} has ${count(partitions, 'partition')}`;
 }
 
-function ofQueue({ name, paused, pausedAt, messages }: QueueRow): Concern[] {
+/** @param failedJobs the dead letters that have alerts of their own */
+function ofQueue({ name, paused, pausedAt, messages }: QueueRow, failedJobs = 0): Concern[] {
   const concerns: Concern[] = [];
   if (paused === true) {
     concerns.push({
@@ -68,11 +77,48 @@ function ofQueue({ name, paused, pausedAt, messages }: QueueRow): Concern[] {
       command: `lanemq resume ${escapeWord(name)}`,
     });
   }
-  if (messages.deadLetter > 0) {
+  if (messages.deadLetter > failedJobs) {
     const concern = `${count(messages.deadLetter, 'dead letter')} in ${name}`;
     concerns.push({ concern, command: `lanemq dead ${escapeWord(name)} --causes` });
   }
   return concerns;
+}
+
+/** The alerts of task queues, and the number of failed jobs in each queue that they cover. */
+async function ofTasks(
+  admin: JobAdmin,
+  rows: readonly QueueRow[],
+  groups: readonly GroupRow[],
+): Promise<{ readonly concerns: Concern[]; readonly failedJobs: ReadonlyMap<string, number> }> {
+  try {
+    const workers = await admin.workers();
+    const queues = await admin.taskQueues(rows, workers);
+    const alerts = (await readJobAlerts(admin, { ...workers, queues }, groups)).map(({ filter, text }) => {
+      const flags = Object.entries(filter).flatMap(([name, value]) => (value ? `--${name} ${escapeWord(value)}` : []));
+      return {
+        concern: `${filter.task ? `${shortName(filter.task)} in ` : ''}${shortName(filter.queue)}: ${text}`,
+        command: `lanemq jobs ${flags.join(' ')}`,
+      };
+    });
+    const pauses = (await admin.pausedCustomers(queues)).map((pause) => ({
+      // A table would cut the sentence off within a long name.
+      concern: pauseText({ ...pause, customer: shortName(pause.customer) }),
+      command:
+        pause.customer === null
+          ? `lanemq account ${escapeWord(pause.queues[0])} _`
+          : `lanemq jobs --account ${escapeWord(pause.customer)}`,
+    }));
+    const failed = await mapInTurns(
+      queues,
+      async (queue) => [queue, (await admin.counts({ queues: [queue] })).failed ?? 0] as const,
+    );
+    return { concerns: [...pauses, ...alerts], failedJobs: new Map(failed) };
+  } catch (error) {
+    if (!(error instanceof LaneError)) throw error;
+    const concern = { concern: `jobs could not be checked: ${error.message}`, command: 'lanemq jobs' };
+    // A broker before 0.8 has no lists of jobs.
+    return { concerns: error.code === 'no_such_route' ? [] : [concern], failedJobs: new Map() };
+  }
 }
 
 function ofTenant(row: TenantRow): Concern[] {
@@ -141,7 +187,7 @@ export const status = callCommand({
   topic: 'tasks',
   summary: 'Show broker health and alerts.',
   details:
-    'Checks cluster members, the newest 1,000 queues and, for an admin of the default tenant, the dead letters and quotas of all ' +
+    'Checks cluster members, the newest 1,000 queues with their jobs and paused customers and, for an admin of the default tenant, the dead letters and quotas of all ' +
     'tenants. Exits with 1 if the broker rejects writes, or 3 if it is unreachable.',
   run: async ({ client: { admin }, target, printer }) => {
     // A scoped token sees its queues, and nothing of the cluster.
@@ -158,6 +204,7 @@ export const status = callCommand({
       concern: `shard ${shard} rejects writes: ${detail}`,
       command: 'lanemq status --output json',
     }));
+    const { concerns: taskConcerns, failedJobs } = await ofTasks(new JobAdmin(admin), queues, groups);
     const tier = cluster?.tier;
     const tierConcerns = (tier?.alerts ?? []).map((concern) => ({ concern, command: 'lanemq status --output json' }));
     const concerns = [
@@ -165,8 +212,11 @@ export const status = callCommand({
       ...shardConcerns,
       ...tierConcerns,
       ...(cluster === null ? [] : memberConcerns(cluster)),
-      ...queues.flatMap(ofQueue),
-      ...groups.flatMap(ofGroup),
+      ...taskConcerns,
+      ...queues.flatMap((queue) => ofQueue(queue, failedJobs.get(queue.name))),
+      ...groups
+        .filter(({ name, queueName, paused }) => paused || name !== defaultGroupName || !failedJobs.has(queueName))
+        .flatMap(ofGroup),
       ...tenantConcerns,
     ];
     const behind = withReaders(queues, groups).reduce((sum, row) => sum + (row.behind ?? 0), 0);
@@ -186,7 +236,9 @@ export const status = callCommand({
       for (const { concern } of tierConcerns) printer.say(`  ${concern}`);
       printer.rows(
         concerns.filter((each) => !tierConcerns.includes(each)),
-        { ALERT: (row) => row.concern, DETAILS: (row) => row.command },
+        { ALERT: (row) => cut(row.concern, 100), DETAILS: (row) => row.command },
+        // A command that is cut off cannot be run.
+        Number.POSITIVE_INFINITY,
       );
     }
     return health.status === 'healthy' ? exitCode.done : exitCode.failed;

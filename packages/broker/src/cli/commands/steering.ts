@@ -1,6 +1,7 @@
 /** Stop, go on, rewind and skip. */
 
-import type { QueueBuilder, SeekTarget } from '@lanemq/client';
+import type { PauseTerms, QueueBuilder, SeekTarget } from '@lanemq/client';
+import type { FlagFacts } from '../arguments.ts';
 import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
 import { count, groupText } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
@@ -21,33 +22,39 @@ function subject({ client, given }: Call): { readonly calls: QueueBuilder; reado
   return { calls: client.queue(name), name: `queue ${name}` };
 }
 
+export const pauseFlags: readonly FlagFacts[] = [
+  {
+    flag: '--until',
+    value: 'time',
+    meaning: 'When to resume: an ISO timestamp, or a duration such as 2h. Default: never.',
+  },
+  { flag: '--reason', value: 'text', meaning: 'Reason to record.' },
+  { flag: '--by', value: 'name', meaning: 'Operator name to record.' },
+];
+
+export function pauseTerms({ given }: Call): PauseTerms {
+  const [until, reason, by] = [given.time('--until', 'ahead'), given.text('--reason'), given.text('--by')];
+  return {
+    ...(until === undefined ? {} : { until }),
+    ...(reason === undefined ? {} : { reason }),
+    ...(by === undefined ? {} : { by }),
+  };
+}
+
 export const pause = callCommand({
   name: 'pause',
   topic: 'queues',
   summary: 'Pause delivery for a queue, lane, account or group. Pushes are still accepted.',
   operands: [queueOperand, laneOperand],
-  flags: [
-    groupFlag,
-    accountFlag,
-    {
-      flag: '--until',
-      value: 'time',
-      meaning: 'When to resume: an ISO timestamp, or a duration such as 2h. Default: never.',
-    },
-    { flag: '--reason', value: 'text', meaning: 'Reason to record.' },
-    { flag: '--by', value: 'name', meaning: 'Operator name to record.' },
-  ],
+  flags: [groupFlag, accountFlag, ...pauseFlags],
   run: async (call) => {
     const { calls, name } = flaggedAccount(call) ?? subject(call);
-    const { given, printer } = call;
-    const [until, reason, by] = [given.time('--until', 'ahead'), given.text('--reason'), given.text('--by')];
-    const result = await calls.pause({
-      ...(until === undefined ? {} : { until }),
-      ...(reason === undefined ? {} : { reason }),
-      ...(by === undefined ? {} : { by }),
-    });
+    const result = await calls.pause(pauseTerms(call));
     const paused = 'enqueuedAs' in result ? `account ${result.enqueuedAs} of ${result.queue}` : name;
-    printer.result(result, `${paused} is paused ${result.until === null ? 'until resumed' : `until ${result.until}`}`);
+    call.printer.result(
+      result,
+      `${paused} is paused ${result.until === null ? 'until resumed' : `until ${result.until}`}`,
+    );
   },
 });
 

@@ -168,7 +168,8 @@ export function planTimers(
       dueUs,
       isDate: keepsRun ? state.timers.isDate(row) : operation.due >= 0 && askedUs > nowUs,
       isEncrypted,
-      notes: notesOf(context, operation, dueUs),
+      // Workers declare their cron jobs at every start, which must not hide the last run.
+      notes: notesOf(context, operation, dueUs, isNew || operation.repeat === null ? 0 : state.timers.lastRunUsOf(row)),
       payload,
     });
     if (isNew) added++;
@@ -211,11 +212,16 @@ export function promisedId({ state }: Pick<DecisionContext, 'state'>, scheduledU
   return idText(state.identity, scheduledUs, 0, index + 1);
 }
 
-function notesOf({ state }: DecisionContext, timer: TimerSchedule, dueUs: number): NewTimer['notes'] {
+function notesOf(
+  { state }: DecisionContext,
+  timer: TimerSchedule,
+  dueUs: number,
+  changedUs: number,
+): NewTimer['notes'] {
   const { repeat, headers, subject = null } = timer;
   if (repeat === null && subject === null && headers === undefined) return null;
   const runMs = repeat === null ? 0 : runMsOf(repeat, dueUs, state.timeline.aheadUs);
-  const notes = { repeat, runMs, hasRun: false, attempts: 0, error: null, runUs: 0, changedUs: 0 };
+  const notes = { repeat, runMs, hasRun: false, attempts: 0, error: null, runUs: 0, changedUs };
   return { ...notes, ...(subject === null ? {} : { subject }), ...(headers === undefined ? {} : { headers }) };
 }
 

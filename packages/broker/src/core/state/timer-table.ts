@@ -396,6 +396,12 @@ export class TimerTable {
     return this.#notes.get(row) ?? noNotes;
   }
 
+  /** 0 = it has not run, or a failed try has replaced that stamp. */
+  lastRunUsOf(row: number): number {
+    const { attempts, changedUs } = this.notesOf(row);
+    return attempts === 0 ? changedUs : 0;
+  }
+
   /** Rows of the timers that have a cron expression. */
   cronRows(): number[] {
     return [...this.#notes.keys()].filter((row) => this.notesOf(row).repeat?.everyMs === 0);

@@ -110,10 +110,14 @@ export function byMeasure(sort: AccountSort): (a: Ranked, b: Ranked) => number {
 }
 
 /** Accounts with settings or a pause, then the others that have partitions. Null: a row that has none of them. */
-function* namesOf({ schedule }: DecisionContext, queue: Queue, onlyOverridden: boolean): Generator<string | null> {
+function* namesOf(
+  { schedule }: DecisionContext,
+  queue: Queue,
+  { overridden, onlyPaused }: ListRequest,
+): Generator<string | null> {
   const { records } = queue.accountOverrides;
-  yield* records.keys();
-  const table = onlyOverridden ? undefined : schedule.accounts.tableOf(queue);
+  for (const [name, { pausedAtUs }] of records) yield onlyPaused && pausedAtUs === 0 ? null : name;
+  const table = overridden ? undefined : schedule.accounts.tableOf(queue);
   for (let row = 0; table !== undefined && row < table.rowLimit; row++) {
     const name = table.partitions[row] > 0 ? table.nameOf(row) : null;
     yield name === null || records.has(name) ? null : name;
@@ -129,7 +133,7 @@ export function* listAccounts(context: DecisionContext, request: ListRequest): W
   const top: Ranked[] = [];
   let total = 0;
   let rows = 0;
-  for (const account of namesOf(context, queue, request.overridden)) {
+  for (const account of namesOf(context, queue, request)) {
     if (account !== null) total++;
     if (account !== null && (after === null || account > after)) {
       const ranked = { account, groups: groups.map((each) => viewGroup(context, each, account)) };

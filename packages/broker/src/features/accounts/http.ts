@@ -51,7 +51,9 @@ function listRequest(queue: string, query: QueryParameters): ListRequest {
   const after = query.name('after');
   if (after !== null && sort !== 'name') throw new BadParameter('after needs sort=name');
   const limit = Math.min(Math.max(query.integer('limit') ?? limits.accountsPageDefault, 1), limits.accountsPageMax);
-  return { queue, group: groupIn(query), sort, limit, after, overridden: query.flag('overridden') };
+  const onlyPaused = query.flag('onlyPaused');
+  const overridden = query.flag('overridden') || onlyPaused;
+  return { queue, group: groupIn(query), sort, limit, after, overridden, onlyPaused };
 }
 
 /** GET … */

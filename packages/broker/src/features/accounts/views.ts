@@ -52,6 +52,7 @@ export interface ListRequest {
   readonly limit: number;
   readonly after: string | null;
   readonly overridden: boolean;
+  readonly onlyPaused?: boolean;
 }
 
 export interface AccountView extends Omit<Account, 'paused' | 'pausedAt' | 'until' | 'by' | 'reason'> {

@@ -1,9 +1,16 @@
 /** Routes under /api/v1/resources/queues/{queue}/jobs, and the retry of one job. */
-import { type JobChange, type JobChangeBody, type JobPhase, jobPhases, unfinishedPhases } from '@lanemq/protocol';
+import {
+  type JobChange,
+  type JobChangeBody,
+  type JobPhase,
+  jobPhases,
+  parseIsoTime,
+  unfinishedPhases,
+} from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Times } from '../../answers/mod.ts';
 import { defaultGroup } from '../../core/mod.ts';
-import type { Handler } from '../../http/call.ts';
+import type { Call, Handler } from '../../http/call.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
@@ -12,7 +19,7 @@ import { ok } from '../../http/exchange/read-route.ts';
 import { accountEndpoint } from '../accounts/http-names.ts';
 import { messageName, statusJson } from '../partitions/http.ts';
 import * as operations from './operations.ts';
-import type { ChangeRequest, Cursor, JobView } from './views.ts';
+import type { ChangeRequest, Cursor, JobView, Period } from './views.ts';
 
 const pageJobs = { default: 100, max: 1000 } as const;
 
@@ -47,6 +54,21 @@ function phasesOf(name: string | null, allowed: readonly JobPhase[], byDefault =
   return phases;
 }
 
+function periodOf({ services }: Call, from: string | null = null, to: string | null = null): Period {
+  const timeOf = (name: string, text: string): number => {
+    const us = parseIsoTime(text);
+    if (us === undefined) throw new BadParameter(`${name} must be an ISO-8601 time, got ${shown(text)}`);
+    // The shards of an older member would ignore the bounds, and change all their jobs.
+    if (services.peers?.allHave('job-periods') === false)
+      throw new BadParameter(`${name} needs every member of the cluster to be upgraded: nothing was done`);
+    return us;
+  };
+  return {
+    ...(from !== null && { fromUs: services.times.stampFrom(timeOf('from', from)) }),
+    ...(to !== null && { toUs: services.times.stampFrom(timeOf('to', to) + 1) - 1 }),
+  };
+}
+
 /** GET …/jobs/counts */
 export const countJobs = accountEndpoint({
   query: 'reject',
@@ -60,11 +82,12 @@ export const countJobs = accountEndpoint({
 export const listJobs = accountEndpoint({
   query: 'reject',
   admission: 'search',
-  input: ({ names: [queue], query }) => ({
+  input: ({ names: [queue], query, exchange }) => ({
     queue,
     account: filterOf(query, 'account'),
     task: filterOf(query, 'task'),
     phases: phasesOf(filterOf(query, 'phase'), jobPhases),
+    ...periodOf(exchange.call, filterOf(query, 'from'), filterOf(query, 'to')),
     after: cursorOf(filterOf(query, 'after')),
     limit: Math.min(Math.max(query.integer('limit') ?? pageJobs.default, 1), pageJobs.max),
   }),
@@ -88,6 +111,8 @@ const changeBody = field.object(
     account: filter,
     task: filter,
     phase: filter,
+    from: filter,
+    to: filter,
     dryRun: v.optional(field.boolean, false),
     after: v.nullish(field.string, null),
   } satisfies field.Entries<JobChangeBody>,
@@ -102,12 +127,13 @@ function changeJobs(
   return accountEndpoint({
     query: 'reject',
     body: { name: `bad ${action} body`, schema: changeBody },
-    input: ({ names: [queue], body }) => ({
+    input: ({ names: [queue], body, exchange }) => ({
       action,
       queue,
       account: body.account ?? null,
       task: body.task ?? null,
       phases: phasesOf(body.phase ?? null, allowed, byDefault),
+      ...periodOf(exchange.call, body.from, body.to),
       dryRun: body.dryRun,
       after: cursorOf(body.after),
       limit: pageJobs.max,

@@ -105,6 +105,8 @@ export async function selectJobs(
     account: opened.account,
     phases: request.phases.reduce((bits, phase) => bits | (1 << jobPhases.indexOf(phase)), 0),
     ...order,
+    fromUs: request.fromUs,
+    toUs: request.toUs,
     after: position ? { stampUs: position[0], pid: position[1], offset: position[2] } : null,
     // One more tells whether there is another page.
     limit: wanted + 1,

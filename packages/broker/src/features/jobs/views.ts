@@ -13,7 +13,13 @@ export interface CountRequest {
   readonly account: string | null;
 }
 
-export interface PageRequest extends CountRequest {
+/** The stamps between which a job was enqueued, both included. */
+export interface Period {
+  readonly fromUs?: number;
+  readonly toUs?: number;
+}
+
+export interface PageRequest extends CountRequest, Period {
   readonly task: string | null;
   readonly phases: readonly JobPhase[];
   readonly after: Cursor;

@@ -55,6 +55,7 @@ export type StatusView = Pick<
   | 'log'
   | 'phase'
   | 'worker'
+  | 'priority'
   | 'messageId'
   | 'resultError'
 > & {

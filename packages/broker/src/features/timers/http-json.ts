@@ -23,6 +23,7 @@ export function timerRowJson(timer: TimerView, times: Times): Json.TimerRow {
     updatedAt: times.text(timer.updatedUs),
     ...(timer.headers === null ? {} : { headers: JSON.parse(timer.headers) as Json.MessageHeaders }),
     ...(repeat === null ? {} : repeatJson(repeat)),
+    ...(timer.lastRunUs ? { lastRunAt: times.text(timer.lastRunUs) } : {}),
   };
 }
 

@@ -28,6 +28,7 @@ export function timerView(session: Session, row: number): TimerView {
     isEncrypted: timers.isEncrypted(row),
     createdUs,
     updatedUs: Math.max(createdUs, changedUs),
+    lastRunUs: timers.lastRunUsOf(row),
     repeat,
     subject,
     headers,

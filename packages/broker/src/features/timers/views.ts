@@ -17,6 +17,8 @@ export interface TimerView {
   readonly isEncrypted: boolean;
   readonly createdUs: number;
   readonly updatedUs: number;
+  /** 0 or missing = not known. */
+  readonly lastRunUs?: number;
   /** Null = it does not repeat. */
   readonly repeat: TimerRepeat | null;
   /** Who scheduled it; null = not known. */

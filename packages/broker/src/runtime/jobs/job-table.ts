@@ -24,6 +24,9 @@ export interface Selection {
   readonly account: number | null;
   /** A bit for each index of `jobPhases`. */
   readonly phases: number;
+  /** Bounds of a job's stamp, both included. */
+  readonly fromUs?: number | undefined;
+  readonly toUs?: number | undefined;
   /** 1 = oldest first, −1 = newest first. */
   readonly direction: 1 | -1;
   /**
@@ -157,11 +160,12 @@ export class JobTable extends MessageRows {
 
   /** Yields its cost after each chunk. Rows may change meanwhile, since a job keeps its row. */
   *select(selection: Selection): Generator<number, OrderedJob[]> {
-    const { phases, direction, limit } = selection;
+    const { phases, direction, limit, fromUs = 0, toUs = never } = selection;
     const startOf = (chunk: Chunk): number => (direction === 1 ? chunk.oldestUs : -chunk.newestUs);
     let found: OrderedJob[] = [];
-    const chunks = this.#chunks.filter(({ counts }) =>
-      counts.some((count, phase) => count > 0 && (phases >> phase) & 1),
+    const chunks = this.#chunks.filter(
+      ({ counts, oldestUs, newestUs }) =>
+        newestUs >= fromUs && oldestUs <= toUs && counts.some((count, phase) => count > 0 && (phases >> phase) & 1),
     );
     for (const chunk of chunks.sort((a, b) => startOf(a) - startOf(b))) {
       const last = found.length === limit ? direction * found[limit - 1].position.stampUs : never;
@@ -180,7 +184,7 @@ export class JobTable extends MessageRows {
   /** @param last the highest stamp that is wanted, times the direction */
   #matchesIn(
     chunk: Chunk,
-    { account, phases, direction, keepsLaneOrder, after }: Selection,
+    { account, phases, direction, keepsLaneOrder, after, fromUs = 0, toUs = never }: Selection,
     last: number,
   ): OrderedJob[] {
     const first = after === null ? -never : direction * after.stampUs;
@@ -189,6 +193,7 @@ export class JobTable extends MessageRows {
     const [phase, accounts] = [this.#phase, this.#account];
     for (let row = Math.max(1, chunk.first), end = this.#endOf(chunk); row < end; row++) {
       if (((phases >> phase[row]) & 1) === 0 || (account !== null && accounts[row] !== account)) continue;
+      if (this.stampUs[row] < fromUs || this.stampUs[row] > toUs) continue;
       const firstCall = this.#firstCalls.size === 0 ? undefined : this.#firstCalls.get(row);
       const isByFirstCall =
         firstCall !== undefined && direction === -1 && !(keepsLaneOrder && isAhead(this.placeOf(row)));

@@ -58,6 +58,7 @@ class ListedJob:
     error: str | None
     errors: tuple[FailedAttempt, ...]
     progress: Any
+    priority: int = 0
 
 
 @dataclass(frozen=True, slots=True)

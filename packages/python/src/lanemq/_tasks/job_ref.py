@@ -209,10 +209,17 @@ class JobRef(Generic[R_co]):
 
     async def aretry(self) -> bool:
         """Runs a failed job again, with its ID and its stored steps. False if it has not failed."""
+        return await self._retry("failed")
+
+    async def arun_now(self) -> bool:
+        """Ends the wait of a job that is delayed or retrying. False in any other phase."""
+        return await self._retry("delayed") or await self._retry("retrying")
+
+    async def _retry(self, phase: str) -> bool:
         address = await self._address_at_broker()
         route = path("resources/queues/{}/partitions/{}/messages/{}/retry", *address[:3])
         try:
-            return bool((await self._client.arequest("POST", route))["changed"])
+            return bool((await self._client.arequest("POST", f"{route}?phase={phase}"))["changed"])
         except LaneError as error:
             self._note_outbox(error)
             raise
@@ -224,6 +231,7 @@ class JobRef(Generic[R_co]):
     status = blocking(astatus)
     cancel = blocking(acancel)
     retry = blocking(aretry)
+    run_now = blocking(arun_now)
     send = blocking(asend)
 
 

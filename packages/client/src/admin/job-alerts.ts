@@ -1,18 +1,29 @@
 /** The alerts of task queues. Failures are grouped by task and cause, from the newest jobs of each queue. */
-import { firstLine, lacksHandler, mapInTurns, type ShownJob } from '@lanemq/client/operator';
 import {
+  counted,
   decodeJobId,
   defaultGroupName,
   foldError,
   type GroupRow,
   type JobPhase,
   messageNameOf,
+  type WorkerList,
 } from '@lanemq/protocol';
-import { counted } from '../parts/words.ts';
-import type { Need } from '../views/needs.ts';
-import { type Application, jobAdmin, jobsLink, statusesMax } from './questions.ts';
+import { type JobAdmin, mapInTurns, type ShownJob } from './job-admin.ts';
+import { firstLine, lacksHandler } from './job-reasons.ts';
 
 const sampledJobs = 100;
+const statusesMax = 1000;
+
+export interface JobAlert {
+  /** Tells apart the alerts of one filter. */
+  readonly key: string;
+  readonly state: 'unattended' | 'retrying' | 'dead';
+  /** Selects the jobs. */
+  readonly filter: { readonly queue: string; readonly task?: string | undefined; readonly phase?: JobPhase };
+  readonly text: string;
+  readonly since: string | null;
+}
 
 type SampledJob = Pick<ShownJob, 'queue' | 'task' | 'attempts' | 'lastError' | 'enqueuedAt' | 'finishedAt'>;
 
@@ -26,36 +37,52 @@ function isJobOf(queue: string, jobId: string): boolean {
 }
 
 /** The unfinished jobs that workers have met and cannot run, for the tasks that `newest` does not show. */
-async function reportedUnknown(application: Application, queue: string, newest: ShownJob[]): Promise<SampledJob[]> {
+async function reportedUnknown(
+  admin: JobAdmin,
+  application: WorkerList,
+  queue: string,
+  newest: ShownJob[],
+): Promise<SampledJob[]> {
   const reported = application.workers
     .flatMap(({ queues }) => queues.find((each) => each.queue === queue)?.unknownTasks ?? [])
     .filter(({ task, jobId }) => isJobOf(queue, jobId) && !newest.some((job) => job.task === task))
     .filter(({ task }) => lacksHandler({ queue, task }, application));
   const jobs = [...new Map(reported.map((job) => [job.jobId, job])).values()].slice(0, statusesMax);
-  const statuses = await jobAdmin.value.statuses(jobs.map(({ jobId }) => messageNameOf(decodeJobId(jobId))));
+  const statuses = await admin.statuses(jobs.map(({ jobId }) => messageNameOf(decodeJobId(jobId))));
   return statuses.flatMap((status, at) => (status.final ? [] : { ...status, task: jobs[at].task }));
 }
 
-export async function readJobAlerts(application: Application, groups: readonly GroupRow[]): Promise<Need[]> {
+export async function readJobAlerts(
+  admin: JobAdmin,
+  application: WorkerList & { readonly queues: readonly string[] },
+  groups: readonly GroupRow[],
+): Promise<JobAlert[]> {
   const groupOf = (queue: string) =>
     groups.find(({ name, queueName }) => name === defaultGroupName && queueName === queue);
-  const needs = (await mapInTurns(application.queues, (queue) => alertsOf(application, queue, groupOf(queue)))).flat();
-  return needs.sort((a, b) => Number(a.state === 'dead') - Number(b.state === 'dead'));
+  const alerts = (
+    await mapInTurns(application.queues, (queue) => alertsOf(admin, application, queue, groupOf(queue)))
+  ).flat();
+  return alerts.sort((a, b) => Number(a.state === 'dead') - Number(b.state === 'dead'));
 }
 
-async function alertsOf(application: Application, queue: string, group: GroupRow | undefined): Promise<Need[]> {
-  const counts = await jobAdmin.value.counts({ queues: [queue] });
-  const needs: Need[] = [];
+async function alertsOf(
+  admin: JobAdmin,
+  application: WorkerList,
+  queue: string,
+  group: GroupRow | undefined,
+): Promise<JobAlert[]> {
+  const counts = await admin.counts({ queues: [queue] });
+  const alerts: JobAlert[] = [];
   const add = async (
     phase: JobPhase,
-    state: Need['state'],
+    state: JobAlert['state'],
     describe: (job: SampledJob) => string | null,
   ): Promise<void> => {
     if (!counts[phase]) return;
-    const pages = jobAdmin.value.list({ queues: [queue], phase });
+    const pages = admin.list({ queues: [queue], phase });
     const causes = new Map<string, SampledJob[]>();
     const newest = await pages.next(sampledJobs);
-    const older = phase === 'queued' && !pages.isDone ? await reportedUnknown(application, queue, newest) : [];
+    const older = phase === 'queued' && !pages.isDone ? await reportedUnknown(admin, application, queue, newest) : [];
     for (const job of [...newest, ...older]) {
       const text = describe(job);
       const key = JSON.stringify([job.task, foldError(text ?? '', true)]);
@@ -64,8 +91,8 @@ async function alertsOf(application: Application, queue: string, group: GroupRow
     for (const [key, jobs] of causes) {
       const [{ task, finishedAt, enqueuedAt }] = jobs;
       const text = `${pages.isDone ? '' : 'At least '}${counted(jobs.length, 'job')} ${describe(jobs[0])}`;
-      const link = jobsLink({ queue, task: task ?? undefined, phase });
-      needs.push({ key, link, state, name: task ?? queue, text, since: finishedAt ?? enqueuedAt ?? null });
+      const filter = { queue, task: task ?? undefined, phase };
+      alerts.push({ key, filter, state, text, since: finishedAt ?? enqueuedAt ?? null });
     }
   };
   const isServed = application.workers.some(({ queues }) => queues.some((each) => each.queue === queue));
@@ -75,13 +102,13 @@ async function alertsOf(application: Application, queue: string, group: GroupRow
       lacksHandler(job, application) ? 'cannot start: no worker has this task.' : null,
     );
   else if (ready > 0 && !group?.members && !group?.lagIsHeld) {
-    const text = `${counted(ready, 'job')} cannot start: no worker serves this queue.`;
-    needs.push({ link: jobsLink({ queue }), state: 'unattended', name: queue, text, since: null });
+    const text = `${ready.toLocaleString('en-US')} ${ready === 1 ? 'job' : 'jobs'} cannot start: no worker serves this queue.`;
+    alerts.push({ key: '', filter: { queue }, state: 'unattended', text, since: null });
   }
   if (group?.failing)
     await add('retrying', 'retrying', ({ attempts, lastError }) =>
       (attempts ?? 0) > 1 ? `failed repeatedly: ${firstLine(lastError)}` : null,
     );
   await add('failed', 'dead', ({ lastError }) => `failed: ${firstLine(lastError)}`);
-  return needs;
+  return alerts;
 }

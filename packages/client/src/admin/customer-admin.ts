@@ -1,0 +1,164 @@
+/** Pauses, resumes and erases a customer in several queues of tasks, for the CLI and the dashboard. */
+import { type Account, type AccountDeletion, counted, escapeAccount } from '@lanemq/protocol';
+import { LaneError } from '../errors.ts';
+import { pathSegment } from '../transport/answers.ts';
+import type { Admin } from './admin.ts';
+import { Diagnosis } from './diagnosis.ts';
+import type { PauseTerms } from './groups.ts';
+import { JobAdmin, mapInTurns, queuePath } from './job-admin.ts';
+import { readSchedules } from './task-lists.ts';
+
+/** Every queue is tried, whether or not another has failed. */
+export interface CustomerChange {
+  readonly changed: readonly string[];
+  /** The queues in which there was nothing to do. */
+  readonly unchanged: readonly string[];
+  readonly failed: readonly { readonly queue: string; readonly error: LaneError }[];
+}
+
+export interface ErasurePlan extends CustomerChange {
+  readonly jobs: number;
+  readonly schedules: number;
+}
+
+const conflict = (message: string): LaneError => new LaneError({ code: 'conflict', status: 409, message });
+
+/** The jobs of failure handlers belong to no customer. */
+export const customerQueues = (queues: readonly string[]): string[] =>
+  queues.filter((queue) => !queues.some((source) => queue === `${source}.on-failure`));
+
+export class CustomerAdmin extends Diagnosis {
+  readonly #admin: Admin;
+  readonly #customer: string;
+  readonly #stored: string;
+  readonly #queues: readonly string[];
+
+  /** @param customer the name that is given to `enqueue` */
+  constructor(admin: Admin, customer: string, queues: readonly string[]) {
+    super(Diagnosis.contextOf(admin));
+    this.#admin = admin;
+    this.#customer = customer;
+    this.#stored = escapeAccount(customer);
+    this.#queues = queues;
+  }
+
+  /** Also in queues without a job of the customer, since one may come. */
+  pause(terms: PauseTerms): Promise<CustomerChange> {
+    return this.#inEachQueue(async (queue) => {
+      if (!(await this.#hasAccounts(queue))) await this.#addAccounts(queue);
+      await this.send('POST', `${(await this.#find(queue)).path}/pause`, terms);
+      return true;
+    });
+  }
+
+  resume(): Promise<CustomerChange> {
+    return this.#inEachQueue(async (queue) => {
+      if ((await this.#admin.getQueue(queue, { partitionsLimit: 1 })).options.accountSeparator !== ':') return false;
+      const { path, paused } = await this.#find(queue);
+      if (paused) await this.send('POST', `${path}/resume`);
+      return paused;
+    });
+  }
+
+  /** What `erase` would do. */
+  async planErasure(): Promise<ErasurePlan> {
+    const total = { jobs: 0, schedules: 0 };
+    const change = await this.#inEachQueue(async (queue) => {
+      const existed = (await this.#hasAccounts(queue)) && (await this.#delete(queue, true));
+      const { jobs, schedules } = await this.#count(queue);
+      total.jobs += jobs;
+      total.schedules += schedules;
+      return existed || jobs + schedules > 0;
+    });
+    return { ...change, ...total };
+  }
+
+  erase(): Promise<CustomerChange> {
+    return this.#inEachQueue(async (queue) => {
+      if (!(await this.#hasAccounts(queue))) {
+        const { jobs, schedules } = await this.#count(queue);
+        if (jobs + schedules === 0) return false;
+        await this.#addAccounts(queue);
+      }
+      return (await this.#delete(queue, true)) && this.#delete(queue, false);
+    });
+  }
+
+  describe(done: 'paused' | 'resumed' | 'erased', { changed, unchanged, failed }: CustomerChange): string {
+    const success = `The customer ${this.#customer} is ${done} ${failed.length > 0 ? 'only ' : ''}in ${changed.join(', ')}.`;
+    if (failed.length > 0) return `${changed.length > 0 ? `${success} ` : ''}It failed ${failuresText(failed)}`;
+    if (changed.length > 0) return success;
+    const state = done === 'erased' ? 'has nothing' : 'is not paused';
+    return `Nothing was changed: the customer ${this.#customer} ${state} in ${unchanged.join(', ')}.`;
+  }
+
+  describePlan({ jobs, schedules, ...change }: ErasurePlan): string {
+    const { changed, failed } = change;
+    if (changed.length === 0) return this.describe('erased', change);
+    const loss = `${counted(jobs, 'job')}, ${counted(schedules, 'schedule')} and the customer's results, settings and pause`;
+    const warning = failed.length > 0 ? ` It would fail ${failuresText(failed)}` : '';
+    return `Erasing ${this.#customer} permanently deletes ${loss} in ${changed.join(', ')}.${warning}`;
+  }
+
+  async #inEachQueue(change: (queue: string) => Promise<boolean>): Promise<CustomerChange> {
+    const queues = this.#queues;
+    if (queues.length === 0)
+      throw new LaneError({
+        code: 'not_found',
+        status: 404,
+        message: 'no queue of tasks was found: nothing was changed',
+      });
+    const results = await mapInTurns(queues, (queue) => change(queue).catch((error: LaneError) => ({ queue, error })));
+    return {
+      changed: queues.filter((_, at) => results[at] === true),
+      unchanged: queues.filter((_, at) => results[at] === false),
+      failed: results.filter((result) => typeof result === 'object'),
+    };
+  }
+
+  /** False until the queue's first worker starts. */
+  async #hasAccounts(queue: string): Promise<boolean> {
+    const { options, setOptions } = await this.#admin.getQueue(queue, { partitionsLimit: 1 });
+    if (options.accountSeparator === ':') return true;
+    if (options.accountSeparator || setOptions?.includes('accountSeparator'))
+      throw conflict("its accountSeparator is not ':', so it does not tell customers apart");
+    return false;
+  }
+
+  async #addAccounts(queue: string): Promise<void> {
+    await this.send('POST', '/api/v1/configure', { queue, options: { accountSeparator: ':' } });
+  }
+
+  /** The broker takes two spellings of a name, and either can be that of another customer. A read shows which it means. */
+  async #find(queue: string): Promise<{ readonly path: string; readonly paused: boolean }> {
+    for (const name of [this.#stored, this.#customer]) {
+      const path = `${queuePath(queue)}/accounts/${pathSegment(name)}`;
+      const { account, paused } = await this.get<Account>(path);
+      if (account === this.#stored) return { path, paused };
+    }
+    throw conflict('the broker takes this name for that of another customer');
+  }
+
+  async #count(queue: string): Promise<Pick<ErasurePlan, 'jobs' | 'schedules'>> {
+    const [admin, selection] = [new JobAdmin(this.#admin), { queues: [queue], account: this.#customer }];
+    const jobs = Object.values(await admin.counts(selection)).reduce((sum, count) => sum + count, 0);
+    return { jobs, schedules: (await readSchedules(admin, selection, Number.POSITIVE_INFINITY)).rows.length };
+  }
+
+  /** Only `force` makes the broker take the stored spelling literally. It also skips the check for readers, so the dry run does that. */
+  async #delete(queue: string, dryRun: boolean): Promise<boolean> {
+    const path = `${queuePath(queue)}/accounts/${pathSegment(this.#stored)}?force=true&dryRun=${dryRun}`;
+    const { existed, readers } = await this.send<AccountDeletion>('DELETE', path);
+    if (!dryRun || readers.length === 0) return existed;
+    const names = readers.map((reader) => reader.queue).join(', ');
+    throw conflict(`its jobs would also disappear from ${names}: delete the account in this queue with force`);
+  }
+}
+
+function failuresText(failed: CustomerChange['failed']): string {
+  const texts = failed.map(
+    ({ queue, error }) =>
+      `in ${queue} (${error.message}${error.outcomeUnknown ? '; it may still have been applied' : ''})`,
+  );
+  return `${texts.join(', and ')}.`;
+}

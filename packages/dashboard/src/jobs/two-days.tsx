@@ -1,0 +1,83 @@
+/** Compares each queue's last 24 hours with the 24 before. Calendar days would compare a morning with a whole day. */
+import { type Admin, mapInTurns } from '@lanemq/client/operator';
+import type { SeriesFigure, SeriesPoint } from '@lanemq/protocol';
+import { linkTo } from '../frame/place.ts';
+import { useLive } from '../live/poller.ts';
+import { Failure } from '../parts/failure.tsx';
+import { RowLink } from '../parts/row-link.tsx';
+import { type Column, Table } from '../parts/table.tsx';
+import { count, duration, millis } from '../parts/words.ts';
+
+const [minuteMs, quarterMs, dayMs] = [60_000, 900_000, 86_400_000];
+
+type Day = readonly (SeriesPoint & { readonly ms: number })[];
+
+interface Row {
+  readonly queue: string;
+  readonly today: Day;
+  readonly yesterday: Day;
+}
+
+async function readDays(admin: Admin, queue: string): Promise<Row> {
+  const quarters = (await admin.getSeries(queue, 900)).points.map((point) => ({ ...point, ms: quarterMs }));
+  const minutes = (await admin.getSeries(queue)).points.map((point) => ({ ...point, ms: minuteMs }));
+  // The current quarter of an hour is only in the series of minutes.
+  const endMs = Math.max(0, ...quarters.map(({ at }) => Date.parse(at) + quarterMs));
+  const points = [...quarters, ...minutes.filter(({ at }) => Date.parse(at) >= endMs)];
+  const nowMs = Math.max(Date.now(), ...points.map(({ at }) => Date.parse(at)));
+  const day = (ago: number): Day => points.filter(({ at }) => Math.floor((nowMs - Date.parse(at)) / dayMs) === ago);
+  return { queue, today: day(0), yesterday: day(1) };
+}
+
+const sum = (day: Day, figure: SeriesFigure | 'ms'): number => day.reduce((total, point) => total + point[figure], 0);
+const peak = (day: Day, figure: SeriesFigure): number => Math.max(...day.map((point) => point[figure]));
+
+const figures: Readonly<Record<string, (day: Day) => string>> = {
+  Enqueued: (day) => count(sum(day, 'pushed')),
+  Completed: (day) => count(sum(day, 'completed')),
+  Retries: (day) => count(sum(day, 'failed')),
+  Failed: (day) => count(sum(day, 'dead')),
+  'Peak backlog': (day) => count(peak(day, 'pending')),
+  'Longest wait': (day) => millis(peak(day, 'lagMs')),
+  // A day has fewer hours if the queue is new, or the broker was down.
+  Covers: (day) => (sum(day, 'ms') >= dayMs - 2 * quarterMs ? '24 h' : duration(sum(day, 'ms') / 1000)),
+};
+
+const columns = Object.entries(figures).map(
+  ([name, text]): Column<Row> => ({
+    name,
+    kind: 'figure',
+    cell: ({ today, yesterday }) => (
+      <>
+        {today.length === 0 ? '–' : text(today)}{' '}
+        <div class="quiet">{yesterday.length === 0 ? 'no data' : `was ${text(yesterday)}`}</div>
+      </>
+    ),
+  }),
+);
+
+export function TwoDays({ queues }: { readonly queues: readonly string[] }) {
+  const live = useLive(
+    JSON.stringify(['two days', queues]),
+    ({ admin }) => mapInTurns(queues, (queue) => readDays(admin, queue)),
+    minuteMs,
+  );
+  return (
+    <>
+      <Table
+        title="Last 24 hours, compared with the day before"
+        rows={live.value.value}
+        keyOf={({ queue }) => queue}
+        columns={[
+          {
+            name: 'Queue',
+            cell: ({ queue }) => <RowLink to={linkTo(['queues', queue], { range: '3d' })}>{queue}</RowLink>,
+          },
+          ...columns,
+        ]}
+        empty="No queue has jobs."
+      />
+      <Failure of={live} />
+    </>
+  );
+}

@@ -1,0 +1,228 @@
+/** The commands for tasks, on three shards and with tokens. The queue `mail` is spread, and `new` has never had a worker. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { Readable } from 'node:stream';
+import { after, before, describe, it } from 'node:test';
+import { App, DeadLetter, type JobRef } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
+import type { Tools } from '../../packages/broker/src/cli/command.ts';
+import type * as cli from '../../packages/broker/src/cli/run.ts';
+import { brokerModule } from './broker-module.ts';
+import { BrokerProcess, brokerMain } from './broker-process.ts';
+import { until } from './clock.ts';
+import { isOverTls } from './transport.ts';
+
+const { run } = await brokerModule<typeof cli>('cli/run.js');
+
+function declareTasks(app: App) {
+  const [docs, mail] = [app.queue('docs'), app.queue('mail', { perAccount: {}, options: { spread: 3 } })];
+  const bounce = mail.task({ name: 'bounce' }, () => Promise.reject(new DeadLetter('no such address')));
+  bounce.onFailure(() => {});
+  return {
+    bounce,
+    send: mail.task({ name: 'send' }, () => 'sent'),
+    review: docs.task({ name: 'review' }, (_, job) => job.waitFor('approval', { timeout: '1h' })),
+    translate: docs.declare({ name: 'translate' }),
+  };
+}
+
+describe('the commands for tasks', { skip: isOverTls }, () => {
+  let broker: BrokerProcess;
+  let app: App;
+  let worker: Worker;
+  let tasks: ReturnType<typeof declareTasks>;
+  let adminToken: string;
+
+  async function tokenFor(rights: string): Promise<string> {
+    const args = [brokerMain, 'token', 'create', '--data', broker.dataFolder, ...rights.split(' ')];
+    const token = String(execFileSync(process.execPath, args, { stdio: 'pipe' })).trim();
+    const headers = { authorization: `Bearer ${token}`, connection: 'close' };
+    await until(
+      async () => (await fetch(`${broker.url}/api/v1/resources/queues`, { headers })).ok,
+      'the token is accepted',
+    );
+    return token;
+  }
+
+  /** Returns stdout and stderr together. */
+  async function lanemq(line: string, code = 0, token = adminToken): Promise<string> {
+    const lines: string[] = [];
+    const out = (text: string): void => void lines.push(text);
+    const terminal = { out, err: out, columns: 200, ask: null, lines: Readable.from([]) };
+    const environment = { LANEMQ_URL: broker.url, LANEMQ_TOKEN: token };
+    assert.equal(
+      await run(line.split(' '), environment, terminal, { version: '0.0.0' } as Tools),
+      code,
+      lines.join('\n'),
+    );
+    return lines.join('\n');
+  }
+  const json = async (line: string) => JSON.parse(await lanemq(`${line} -o json`));
+  const phaseOf = async (job: JobRef): Promise<string> => (await job.status()).phase;
+
+  before(async () => {
+    broker = await BrokerProcess.start({ args: ['--shards', '3', '--auth', 'tokens', '--public-paths', '/health'] });
+    adminToken = await tokenFor('--role admin');
+    app = new App({ url: broker.url, bearerToken: adminToken, logger: null });
+    tasks = declareTasks(app);
+    worker = new Worker(app, { grace: 0 });
+    await worker.start();
+  });
+  after(async () => {
+    await worker?.stop();
+    await app?.close();
+    await broker?.dispose();
+  });
+
+  it('pauses, resumes and erases exactly the customer that it names', async () => {
+    const names = ['50%', '50%25', 'org:42', 'org', '_', '<b>&"x"', 'é'.repeat(20) + 'x'.repeat(160)];
+    const accounts = [...names, undefined];
+    const later = await Promise.all(
+      accounts.map((account) => tasks.send.enqueue(undefined, { ...(account && { account }), delay: '1h' })),
+    );
+    // In this queue, the stored spelling of `50%` is only known as the name of another customer.
+    await tasks.review.enqueue(undefined, { account: '50%25', delay: '1h' });
+    for (const [at, name] of names.entries()) {
+      assert.equal(
+        await lanemq(`customer pause ${name} --reason unpaid`),
+        `The customer ${name} is paused in docs, mail.`,
+      );
+      const held = await tasks.send.enqueue(undefined, { account: name });
+      assert.equal((await json(`jobs show ${held.id}`)).why, `The customer ${name} is paused.`);
+      assert.ok((await lanemq(`jobs --account ${name}`)).includes(`${name} is paused in docs, mail: unpaid.`));
+      assert.deepEqual((await lanemq('status')).match(/is paused in .*: unpaid/g), ['is paused in docs, mail: unpaid']);
+      assert.deepEqual(await json(`customer resume ${name}`), { changed: ['docs', 'mail'], unchanged: [], failed: [] });
+      assert.equal(await held.result(), 'sent');
+      await tasks.send.schedule('daily', undefined, { every: '1d', account: name });
+      assert.match(await lanemq(`customer erase ${name}`, 2), /deletes [23] jobs, 1 schedule .*mail: add --yes/);
+      assert.deepEqual(
+        (await json(`customer erase ${name} --yes`)).changed,
+        name === '50%25' ? ['docs', 'mail'] : ['mail'],
+      );
+      assert.deepEqual(
+        await Promise.all(later.map(phaseOf)),
+        accounts.map((_, each) => (each <= at ? 'unknown' : 'delayed')),
+      );
+      assert.deepEqual(await json('schedules'), []);
+    }
+    assert.match(await lanemq('customer erase nobody --yes', 5), /has nothing in docs, mail/);
+    assert.match(await lanemq('customer pause acme --dry-run', 2), /nothing was changed/);
+    assert.match(await lanemq('customer resume acme'), /is not paused in docs, mail/);
+  });
+
+  it('fails if one queue does, and names both sides', async () => {
+    const token = await tokenFor('--grant read:docs --grant manage:mail');
+    const jobs = await Promise.all(
+      [tasks.review, tasks.send].map((task) => task.enqueue(undefined, { account: 'acme', delay: '1h' })),
+    );
+    assert.match(await lanemq('customer pause acme', 4, token), /is paused only in mail\. It failed in docs \(/);
+    assert.match(await lanemq('status', 0, token), /acme is paused in mail\./);
+    assert.match(await lanemq('customer erase acme --dry-run', 4, token), /1 job, .* in mail\. It would fail in docs/);
+    assert.match(await lanemq('customer erase acme --yes', 4, token), /is erased only in mail\. It failed in docs/);
+    assert.deepEqual(await Promise.all(jobs.map(phaseOf)), ['delayed', 'unknown']);
+    assert.match(await lanemq('customer pause acme', 5, await tokenFor('--grant read:other')), /no queue of tasks/);
+  });
+
+  it('covers a queue that has never had a worker, and erases nothing from its readers', async () => {
+    const task = app.queue('new').declare({ name: 'work' });
+    for (const action of ['pause a:b', 'erase a:b --yes']) {
+      await task.enqueue(undefined, { account: 'a:b' });
+      assert.equal((await json('customer erase a:b --dry-run')).jobs, 1);
+      assert.deepEqual((await json(`customer ${action}`)).changed, ['docs', 'mail', 'new']);
+      await app.client.queue('new').delete();
+    }
+    const job = await task.enqueue(undefined, { account: 'a:b' });
+    await lanemq('configure copies from=new');
+    assert.match(await lanemq('customer erase a:b --yes', 1), /in new \(its jobs would also disappear from copies/);
+    assert.equal(await phaseOf(job), 'queued');
+    assert.doesNotMatch(await lanemq('status'), /could not be checked/);
+    for (const queue of ['copies', 'new']) await app.client.queue(queue).delete();
+  });
+
+  it('finds the jobs of a queue that has another retention and no worker now', async () => {
+    const queue = app.client.queue('kept');
+    await queue.configure({ accountSeparator: ':', retentionSeconds: 86_400 });
+    await app.queue('kept').declare({ name: 'work' }).enqueue(undefined, { account: 'gone' });
+    await app.client.ack(await queue.pop(), 'completed');
+    assert.deepEqual((await json('customer erase gone --yes')).changed, ['kept']);
+    await queue.delete();
+  });
+
+  it('lists and changes only the jobs of a period, in every shard', async () => {
+    const [batches, times] = [[] as string[][], [] as string[]];
+    for (let batch = 0; batch < 3; batch++) {
+      const jobs = await Promise.all(
+        [...'abcdefgh'].map((account) => tasks.bounce.enqueue(undefined, { account, delay: '1h' })),
+      );
+      batches.push(jobs.map(({ id }) => id).sort());
+      const endMs = Math.max(...(await Promise.all(jobs.map(async (job) => Number((await job.status()).enqueuedAt)))));
+      times.push(new Date(endMs + 50).toISOString());
+      await until(async () => Date.now() > endMs + 100, 'the period is over');
+    }
+    const ids = async (flags: string) =>
+      (await json(`jobs --task bounce --limit 99 ${flags}`)).map(({ id }: JobRef) => id).sort();
+    assert.deepEqual(
+      [await ids(`--to ${times[0]}`), await ids(`--from ${times[1]}`), await ids('--to 1d')],
+      [batches[0], batches[2], []],
+    );
+    assert.deepEqual(await json(`jobs cancel --from ${times[0]} --to ${times[1]} --yes`), { changed: 8 });
+    assert.deepEqual(await ids('--phase cancelled --from 1d'), batches[1]);
+    assert.match(await lanemq('jobs --from 1h --to 2h', 2), /--from is later than --to/);
+  });
+
+  it('finds a job by its ID, and sends it an event once, with every digit', async () => {
+    const job = await tasks.review.enqueue(undefined, { priority: 3 });
+    await until(async () => (await phaseOf(job)) === 'waiting', 'the job waits');
+    assert.match(await lanemq(`find ${job.id}`), /job +docs +review +- +waiting/);
+    assert.match(await lanemq(`jobs show ${job.id}`), /priority: 3/);
+    assert.match(await lanemq(`jobs send ${job.id} approval yes`, 2), /invalid JSON/);
+    assert.match(await lanemq(`jobs send ${job.id} approval true --dry-run`, 2), /nothing was changed/);
+    assert.match(await lanemq(`jobs send ${job.id} paid 12345678901234567891`), /sent; the job waits for approval/);
+    const { partition, key } = job.address;
+    const log = await fetch(`${broker.url}/api/v1/resources/queues/docs/partitions/${partition}/messages/${key}/log`, {
+      headers: { authorization: `Bearer ${adminToken}` },
+    });
+    assert.match(await log.text(), /:12345678901234567891/);
+    assert.match(await lanemq(`jobs send ${job.id} paid`, 5), /has that event already/);
+    assert.deepEqual(await json(`jobs send ${job.id} approval {"by":"Ada"}`), { changed: 1 });
+    assert.deepEqual(await job.result(), { by: 'Ada' });
+    assert.match(await lanemq(`jobs send ${job.id} other`, 5), /its phase is succeeded/);
+  });
+
+  it('names failed tasks, and those that no worker has', async () => {
+    const { address } = await tasks.translate.enqueue();
+    await assert.rejects((await tasks.bounce.enqueue()).result());
+    await until(
+      async () => /translate in docs: 1 job cannot start: no worker has this task/.test(await lanemq('status')),
+      'it is an alert',
+    );
+    const status = await lanemq('status');
+    assert.match(status, /1 job failed: .*no such address +lanemq jobs --queue mail --task bounce --phase failed/);
+    assert.doesNotMatch(status, /dead letter|group/);
+    assert.match(await lanemq(`why docs ${address.partition}`), /No worker has the task translate\./);
+  });
+
+  it('counts a process once, and shows the durations of its tasks', async () => {
+    assert.match(await lanemq('workers'), /^1 worker\n.*\n.* docs, mail, mail.on-failure$/);
+    await until(async () => (await json('workers docs'))[0]?.leasedLanes === 0, 'scripts get the rows of consumers');
+    await until(
+      async () => /send +mail +7 +0 +[\d.]+m?s +[\d.]+m?s +1/.test(await lanemq('tasks')),
+      'the runs are reported',
+    );
+    assert.doesNotMatch(await lanemq('tasks --queue docs'), /mail/);
+  });
+
+  it('keeps the last run of a schedule that is declared again, also over a restart', async () => {
+    const declare = (every: '1s' | '1h') => tasks.send.schedule('often', undefined, { every, account: 'org:42' });
+    const lastRun = async () => (await json('schedules --queue mail --account org:42'))[0].lastRunAt;
+    await declare('1h');
+    assert.equal(await lastRun(), null);
+    await declare('1s');
+    await until(async () => (await lastRun()) !== null, 'it has run');
+    await declare('1h');
+    assert.match(await lanemq('schedules'), /send +often +org:42 +mail +every 3600s +\d+\w ago +\d{4}-/);
+    await worker.stop();
+    await broker.restart();
+    assert.notEqual(await lastRun(), null);
+  });
+});
