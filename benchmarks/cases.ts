@@ -13,6 +13,7 @@ import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { failover } from './cases/failover.ts';
 import { fairness } from './cases/fairness.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
+import { fleet } from './cases/fleet.ts';
 import { headline } from './cases/headline.ts';
 import { idle } from './cases/idle.ts';
 import { isolation } from './cases/isolation.ts';
@@ -39,6 +40,7 @@ import { waitingPop } from './cases/waiting-pop.ts';
 
 export const cases: readonly (BenchCase & { readonly name: string; readonly summary: string })[] = [
   { ...application, name: 'application', summary: 'tasks on ten queues, with accounts and results, beside BullMQ' },
+  { ...fleet, name: 'fleet', summary: '20 workers on 30 queues, idle and at a light load, beside BullMQ' },
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
   { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
   { ...tasks, name: 'tasks', summary: 'an empty TypeScript task beside a plain consumer and BullMQ' },

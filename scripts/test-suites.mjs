@@ -100,6 +100,7 @@ const extended = [
   'tests/releases/open',
   'tests/tasks/command',
   'tests/tasks/fetched-jobs',
+  'tests/tasks/fleet',
   'tests/tasks/from-bullmq',
   'tests/tasks/inputs',
   'tests/tasks/late-start',

@@ -26,7 +26,7 @@ function forward(): never {
   throw new Error('tasks are not measured in transactions');
 }
 
-function specifier(subpath: string, checkout: string | undefined): string {
+export function specifier(subpath: string, checkout: string | undefined): string {
   if (checkout === undefined) return `lanemq/${subpath}`;
   const { exports } = JSON.parse(readFileSync(resolve(checkout, 'package.json'), 'utf8'));
   const entry = exports[`./${subpath}`].import;

@@ -96,6 +96,9 @@ const namedWays = (mine) => ({
     { ns: { name: 'mine', ...lane }, key: 'k' },
   ],
   'POST /api/v1/resources/kv/list': [{ namespace: 'queen-locks' }, { namespace: { name: 'mine', ...lane } }],
+  'GET /api/v1/pop/queues': ['orders', 'vault'].map(
+    (queue) => `/api/v1/pop/queues?anyOf=%5B%22mine%22,%22${queue}%22%5D`,
+  ),
   'GET /api/v1/kv/*/**': ['/api/v1/kv/queen-locks/vault%230'],
   'POST /api/v1/traces': [{ transactionId: 'leased' }],
   'POST /streams/v1/queries': [

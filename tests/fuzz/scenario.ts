@@ -275,6 +275,7 @@ const origin = { offset: '#linkOffset', transactionId: '$linkId' };
 
 const links = [
   step('GET pop/queue/$queue-target?consumerGroup=early'),
+  step('GET pop/queues?anyOf=%5B%22$queue-target%22%5D&consumerGroup=early&timeout=1', undefined, after05),
   ...[source, link].map(({ queue }) => step('POST configure', { queue, options: { spread: '#spread' } })),
   step('GET pop/queue/$queue-source?consumerGroup=f&subscriptionMode=all&where=data.n.0%3E1'),
   step('POST push', { items: [{ ...message, ...source }] }),

@@ -25,6 +25,8 @@ export const spreadCorrections: readonly Correction[] = [
 ];
 
 export const corrections: readonly Correction[] = [
+  { reason: 'The route is new', request: /^GET \S+\/pop\/queues/ },
+  { reason: 'A heartbeat tells what to sweep', request: /workers\/heartbeat/, accepts: /^\/body\/sweeps/ },
   {
     reason: 'A rate and a delay need not be whole numbers, so their errors no longer say so',
     request: /\[mistyped \S*\/(maxPerSecond|perSecond|delayMs)\]/,

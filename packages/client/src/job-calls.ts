@@ -27,7 +27,7 @@ import { jsonOf } from './transport/snapshot.ts';
 import type { Call } from './transport/transport.ts';
 
 /** A message in one group. */
-export type MessageName = StatusesBody['entries'][number];
+export type MessageName = Omit<StatusesBody['entries'][number], 'waitIfUnknown'>;
 
 /** Options of `jobs.readLog`. */
 export interface ReadLogOptions {

@@ -61,6 +61,8 @@ export const limits = {
   popPartitionsMax: 64,
   popTimeoutMsDefault: 30_000,
   popTimeoutMsMax: 60_000,
+  /** Queues that share one long poll. */
+  popQueuesMax: 64,
   /** Payload bytes of one pop response; the first message is always delivered. */
   popBytesMax: 32 * 1024 * 1024,
   conflatedMessagesMax: 64,

@@ -198,7 +198,11 @@ export interface StatusesBody {
     readonly id: string;
     /** Default: the default group. */
     readonly group?: string | null;
+    /** The wait goes on while this message is unknown. */
+    readonly waitIfUnknown?: boolean;
   }[];
+  /** Waits up to this long, at most a minute, until one of the messages is final. Default 0. */
+  readonly waitMs?: number;
 }
 
 /** The statuses of many messages. */

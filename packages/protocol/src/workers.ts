@@ -65,6 +65,8 @@ export interface HeartbeatBody extends WorkerRow {
   readonly runs?: readonly TaskRuns[];
   /** Numbers the worker's `runs` from 1. After a failure, send the same runs with the same number: they count once. Default: 0, which always counts. */
   readonly runsSequence?: number;
+  /** Queues that the worker sweeps without serving them. */
+  readonly otherQueues?: readonly string[];
 }
 
 /** Response to a heartbeat. */
@@ -77,6 +79,15 @@ export interface HeartbeatResult {
     readonly resultBytesMax: number;
     /** The retries of a job that has no limit of its own. */
     readonly retryLimit: number;
+  }[];
+  /** What there is to sweep in `queues` and `otherQueues`. A queue is left out if the broker cannot tell. */
+  readonly sweeps?: readonly {
+    /** Name of the queue. */
+    readonly queue: string;
+    /** Whether it has children that must stop if their parent does. */
+    readonly hasChildren: boolean;
+    /** Changes with its newest dead letter. */
+    readonly deadLetterMark: string;
   }[];
 }
 

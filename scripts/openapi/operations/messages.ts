@@ -47,6 +47,11 @@ interface PopQuery {
   continues?: number;
 }
 
+interface AnyOf {
+  /** A JSON array with the names of up to 64 queues. None may be spread. */
+  anyOf: string;
+}
+
 interface PopError {
   success: false;
   error: string;
@@ -95,6 +100,8 @@ export interface Pop {
   popPartition: PopResponses & { route: 'GET pop/queue/{queue}/partition/{partition}'; query: PopQuery };
   /** Leases messages from all queues with a `namespace` or `task` label. Each message names its `queue`, except with `frames`. */
   popByLabels: PopResponses & { route: 'GET pop'; query: PopQuery & Q.ByLabels };
+  /** Leases messages from the first of several queues that has any. It always waits, and counts as one waiting pop per queue. */
+  popAnyQueue: PopResponses & { route: 'GET pop/queues'; query: PopQuery & AnyOf };
 }
 
 export interface Ack {

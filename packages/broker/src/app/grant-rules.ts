@@ -13,6 +13,7 @@ import {
 import type { ConfigureRequest, SentTransaction } from '../engine/mod.ts';
 import { parameterOf } from '../http/access/route-grants.ts';
 import type { GrantCheck, GrantRule, Visit } from '../http/call.ts';
+import { listedQueues } from '../http/messages/pop-any.ts';
 
 type BodyRule = Omit<GrantRule, 'url'> & Partial<GrantRule>;
 type Missing = string | null;
@@ -128,6 +129,13 @@ export const namespacePop: GrantRule = {
   action: 'consume',
   text: '`consume`, filtered',
   url: (visit, grants) => (parameterOf(visit, 'where') === undefined ? grants.missingAny('consume') : null),
+};
+
+export const queuesPop: GrantRule = {
+  action: 'consume',
+  text: '`consume`',
+  url: (visit, grants) =>
+    first(listedQueues(visit), (queue) => grants.missing('consume', queue)) ?? grants.missingAny('consume'),
 };
 
 export const timerOperations: BodyRule = {

@@ -143,13 +143,13 @@ import {
   showEphemeralSwitch,
 } from '../http/ephemeral/queue-routes.ts';
 import { keyShard, timerShard } from '../http/forwarding/scoped-targets.ts';
-import { poppedPartition, poppedQueue } from '../http/forwarding/spread-pop.ts';
+import { poppedPartition, poppedQueue, poppedQueues } from '../http/forwarding/spread-pop.ts';
 import { transactionShard } from '../http/forwarding/spread-transaction.ts';
 import { changedStream, claimShard, stateShards, streamShard } from '../http/forwarding/stream-targets.ts';
 import { accountShard, configuredQueue, deletedQueue } from '../http/forwarding/targets.ts';
 import { ack } from '../http/messages/ack-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';
-import { pop } from '../http/messages/pop-route.ts';
+import { pop, popQueues } from '../http/messages/pop-route.ts';
 import { push } from '../http/messages/push-route.ts';
 import { transactBatch } from '../http/messages/transaction-batch-route.ts';
 import { transact } from '../http/messages/transaction-route.ts';
@@ -195,6 +195,7 @@ export const routes: readonly Route[] = [
   guarded(rules.namespacePop, traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
+  guarded(rules.queuesPop, traffic(route('GET', '/api/v1/pop/queues', 'read-write', poppedQueues, popQueues))),
   byId('consume', traffic(exact(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack)))),
   byId('consume', traffic(exact(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack)))),
   byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease)))),

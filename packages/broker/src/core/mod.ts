@@ -95,7 +95,7 @@ export {
   quotaRefusal as keysQuotaRefusal,
   storesKeys,
 } from './decisions/kv.ts';
-export { storedOperation } from './decisions/kv-scope.ts';
+export { keyPrefix, storedOperation } from './decisions/kv-scope.ts';
 export {
   isWatched,
   type KvChange,

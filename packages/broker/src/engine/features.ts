@@ -56,6 +56,8 @@ export const features = [
   'job-options',
   // Decrypts the errors of dead letters, cursors and failure entries.
   'encrypted-errors',
+  // Serves the calls `sweepHints` and `awaitFinal`.
+  'shared-waits',
   // Serves the calls `accountUse`, `account`, `configureAccount`, `pauseAccount` and `deleteAccount`.
   'account-names',
   // Applies `fromUs` and `toUs` of the calls `listJobs` and `changeJobs`.

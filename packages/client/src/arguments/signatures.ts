@@ -24,6 +24,7 @@ export const EphemeralPopOptionsShape: Shape = { fields: { partition: 'string', 
 export const EphemeralAckOptionsShape: Shape = { fields: { group: 'string', status: 'boolean string', error: 'string' } };
 export const EphemeralFollowOptionsShape: Shape = { fields: { partition: 'string', from: 'string', onMissed: 'function', signal: { has: ['addEventListener'] } } };
 export const NewLogEntryShape: Shape = { fields: { name: 'string', kind: 'string', value: 'any' } };
+export const MessageNameShape: Shape = { fields: { queue: 'string', partition: 'string', id: 'string', group: 'string' } };
 export const ReadLogOptionsShape: Shape = { fields: { from: 'number', logId: 'string', kind: 'string', waitMs: 'number', waitIfUnknown: 'boolean', signal: { has: ['addEventListener'] } } };
 export const KvScopeShape: Shape = { fields: { queue: 'string', partition: 'string' } };
 export const KvConditionShape: Shape = { fields: { expect: 'number' } };
@@ -185,9 +186,9 @@ export const Ephemeral = {
 
 export const JobCalls = {
   append: [{ message: { fields: { leaseId: 'string', partitionId: 'string', offset: 'number' } }, entry: NewLogEntryShape }, 'Promise'],
-  sendEvent: [{ message: { fields: { queue: 'string', partition: 'string', id: 'string', group: 'string' } }, name: 'string', value: 'any' }, 'Promise'],
-  readLog: [{ message: { fields: { queue: 'string', partition: 'string', id: 'string', group: 'string' } }, 'options?': ReadLogOptionsShape }, 'Promise'],
-  statuses: [{ messages: { list: { fields: { queue: 'string', partition: 'string', id: 'string', group: 'string' } } } }, 'Promise'],
+  sendEvent: [{ message: MessageNameShape, name: 'string', value: 'any' }, 'Promise'],
+  readLog: [{ message: MessageNameShape, 'options?': ReadLogOptionsShape }, 'Promise'],
+  statuses: [{ messages: { list: MessageNameShape } }, 'Promise'],
   pushAwaited: [{ queue: 'string', entries: { list: { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string', value: 'any' } } } }, 'Promise'],
 } satisfies Signatures;
 

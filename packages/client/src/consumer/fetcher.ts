@@ -3,7 +3,7 @@
  * response allows two further pops that do not wait, so the number of pops in flight grows with the backlog.
  *
  * In a shared pool (slot-pool.ts), a poll that waits cannot reserve slots, or empty queues would hold them all. So the main
- * poll is sent only to a queue that was found empty, and asks for one partition.
+ * poll is sent only to a queue that was found empty. Quiet queues share theirs (shared-polls.ts).
  */
 import type { WireMessage } from '@lanemq/protocol';
 import { isLaneError, LaneError } from '../errors.ts';
@@ -29,6 +29,8 @@ export interface Fetched {
   /** False if the consumer may have no slot for them. */
   readonly isReserved: boolean;
 }
+
+type Popped = Omit<Fetched, 'isReserved'> & { readonly asked: PopSettings };
 
 /** What a consumer can take, in tasks: a task is a partition with `each()`, else a whole pop. */
 export interface Demand {
@@ -78,6 +80,8 @@ export class Fetcher<T> {
   #sharesRetries = false;
   /** Whether the last response with messages said so. */
   #isRateLimited = false;
+  /** False from a delivery or a failure until a long poll has been empty. */
+  #isQuiet: boolean;
   #emptyPauseMillis = emptyPollPauseMillis;
   /**
    * Name of an earlier poll. Polls of one partition register no group, nor do those by labels that match no queue: without
@@ -98,6 +102,7 @@ export class Fetcher<T> {
     this.choosesWidth = isAdaptive && pop.partitions === null && target.partition === null;
     this.waitsAtBroker = pop.wait;
     this.#pool = pool;
+    this.#isQuiet = !pool.isStrict;
     if (this.#pool.isShared) this.#credits = 1;
   }
 
@@ -136,7 +141,7 @@ export class Fetcher<T> {
     const prefetches = mayPrefetch && this.choosesWidth && this.choosesBatch;
     const prefetch = prefetches ? this.sizer.prefetch(slots, isPaced) : 0;
     if (this.#pool.isShared && !this.#hasMainPoll && !this.mayHaveBacklog) {
-      void this.#poll(this.#settingsOf(1, true, timeoutMillis), true, 0);
+      void this.#poll(this.#settingsOf(isPaced ? 1 : this.#pool.pollWidth, true, timeoutMillis), true, 0);
     }
     // At most one pop per slot: a consumer with one slot then never holds two redelivered messages.
     while ((this.#pool.isShared ? this.#promptPolls : this.polls.size) < Math.floor(settings.concurrency)) {
@@ -195,7 +200,7 @@ export class Fetcher<T> {
       if (popped !== null) {
         const fetched = { ...popped, isReserved: isCounted && tasks > 0 };
         uncount();
-        this.#learn(asked, fetched);
+        this.#learn(popped.asked, fetched);
         this.#events.onFetched(fetched);
       }
     } catch (error) {
@@ -209,21 +214,29 @@ export class Fetcher<T> {
   }
 
   /** Null when the queue had no messages or the broker was unreachable. */
-  async #pop(asked: PopSettings, isMain: boolean, poll: PopStop): Promise<Omit<Fetched, 'isReserved'> | null> {
+  async #pop(asked: PopSettings, isMain: boolean, poll: PopStop): Promise<Popped | null> {
     const { context, target } = this.#job;
     const askedAtMs = performance.now();
     try {
       const settings = registers(target) ? asked : { ...asked, continues: this.#emptyPoll };
-      const answer = await popMessages(context, target, settings, poll, true);
+      const shares =
+        asked.wait && this.#pool.isShared && this.#isQuiet && !context.transport.shards.isSpread(target.queue);
+      const shared = shares ? await this.#pool.polls.pop(this.#job, settings, poll) : null;
+      // While jobs run in strict order, a queue must not be without a poll until the next shared one is sent.
+      if (shared === 'failed' || (shared === 'ended' && this.#pool.isStrict)) this.#isQuiet = false;
+      if (typeof shared === 'string') return null;
+      const answer = shared?.answer ?? (await popMessages(context, target, settings, poll, true));
       const { messages, autopilot, leaseMillis, name, isRateLimited = false, accountSeparator = null } = answer;
       this.#emptyPoll = name ?? this.#emptyPoll;
       this.#needsName = false;
+      this.#isQuiet = messages.length === 0 && (this.#isQuiet || asked.wait);
       this.#voice.answered();
       if (!asked.wait) this.#pool.roundTripMillis = performance.now() - askedAtMs;
       const wasPrompt = performance.now() - askedAtMs < emptyPollPauseMillis;
       if (asked.wait && target.queue === '' && (messages.length === 0 || !wasPrompt)) this.waitsAtBroker = !wasPrompt;
       if (messages.length > 0) {
         return {
+          asked: shared?.asked ?? asked,
           messages,
           partitions: byPartition(messages),
           askedAtMs: Math.min(askedAtMs + (answer.waitedMillis ?? 0), performance.now()),

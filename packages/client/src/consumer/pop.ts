@@ -35,6 +35,8 @@ export interface PopTarget {
 export interface PopSettings {
   /** For a task worker, which has its lease confirmed before a late start. */
   readonly confirms?: boolean;
+  /** The queues that share this long poll. It is not retried. */
+  readonly anyOf?: readonly string[];
   /** 0: the broker chooses. */
   readonly batch: number;
   readonly partitions: number | null;
@@ -82,6 +84,7 @@ export interface AutopilotChoice {
 }
 
 export interface PopAnswer {
+  readonly queue?: string | undefined;
   /** With `confirms`: how long the pop has waited at the broker, as far as that says. */
   readonly waitedMillis?: number;
   readonly messages: readonly WireMessage[];
@@ -122,8 +125,9 @@ export async function popMessages(
   isConsumer = false,
 ): Promise<PopAnswer> {
   const { signal, cut } = stop;
-  const { wait, timeoutMillis } = settings;
-  const path = `${popPath(target)}?${popQuery(target, settings, isConsumer, context.conventions.namesItself)}`;
+  const { wait, timeoutMillis, anyOf } = settings;
+  const route = anyOf ? '/api/v1/pop/queues' : popPath(target);
+  const path = `${route}?${popQuery(target, settings, isConsumer, context.conventions.namesItself)}`;
   const longPoll = {
     waitMillis: timeoutMillis,
     shortened: waitInQuery(path, 'timeout'),
@@ -146,12 +150,13 @@ export async function popMessages(
     affinityKey: affinityKeyOf(target),
     shard,
     ...(headers && { headers }),
+    ...(anyOf && { handlesError: () => true }),
     ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   };
   const answer = await (settings.where === null ? context.transport.send(call) : sendFiltered(context, target, call));
   const name = answer.headers.get('lanemq-pop');
-  shards.learn(queue, answer);
+  if (anyOf === undefined) shards.learn(queue, answer);
   if (answer.body === null) return { messages: [], autopilot: null, leaseMillis: null, name };
   const body = objectIn<Partial<Delivery>>(answer);
   const messages = arrayIn<WireMessage>(answer, body.messages);
@@ -174,6 +179,7 @@ export async function popMessages(
   const leaseMillis = typeof body.leaseMs === 'number' ? body.leaseMs : null;
   return {
     messages,
+    queue: body.queue,
     autopilot: autopilotOf(body.autopilot),
     leaseMillis,
     name,
@@ -321,6 +327,7 @@ function popQuery(
   if (settings.perPartition) query.set('perPartition', String(settings.perPartition));
   if (settings.continues !== undefined) query.set('continues', settings.continues);
   if (settings.where !== null) query.set('where', filterParameter(settings.where));
+  if (settings.anyOf) query.set('anyOf', JSON.stringify(settings.anyOf));
   if (settings.conflation) query.set('conflation', 'true');
   if (autopilot && !bothSet) query.set('autopilot', 'true');
   return query;

@@ -3,7 +3,9 @@
  * them only while it has work for them. A free slot goes to the consumer that has the fewest: with plain turns, the slowest
  * jobs would end up in every slot.
  */
+import { limits } from '@lanemq/protocol';
 import { afterTurn } from '../host.ts';
+import { SharedPolls } from './shared-polls.ts';
 
 /** Identifies a pool, and holds its settings. */
 export interface PoolOptions {
@@ -36,6 +38,7 @@ export class SlotPool {
   readonly #size: number;
   /** By rank. Unless the order is strict, the one that was least recently given a slot is first. */
   readonly members = new Set<PoolMember>();
+  readonly polls = new SharedPolls();
   /** How long the latest pop that did not wait has taken. */
   roundTripMillis = 0;
   #isScheduled = false;
@@ -56,6 +59,13 @@ export class SlotPool {
   /** A pop that takes longer loses its slots, so that an unavailable queue does not stop the others. */
   get reservationMillis(): number {
     return Math.min(1000 + 2 * this.roundTripMillis, 10_000);
+  }
+
+  /** The partitions that a long poll asks for. */
+  get pollWidth(): number {
+    let free = this.isStrict ? 1 : this.#size;
+    for (const { running } of this.members) free -= running;
+    return Math.max(1, Math.min(free, limits.popPartitionsMax));
   }
 
   /** False if prefetched messages would overtake others, or would wait while a slow handler has their slot. */

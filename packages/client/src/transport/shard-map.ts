@@ -49,6 +49,10 @@ export class ShardMap {
     else remember(this.#queues, queue, { text, first: Number(first), width, separator, turns: new Map() });
   }
 
+  isSpread(queue: string): boolean {
+    return this.#queues.get(queue)?.text.startsWith('0-') === true;
+  }
+
   ofPartition(queue: string, partition: string): number {
     const placement = this.#queues.get(queue);
     if (placement === undefined || placement.width === 1) return placement?.first ?? 0;

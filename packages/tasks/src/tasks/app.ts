@@ -9,6 +9,7 @@ import { tracingOfJobs } from './job-spans.ts';
 import { MissingWorkers } from './missing-workers.ts';
 import { pushInBatches } from './push-in-batches.ts';
 import { Queue, type QueueOptions } from './queue.ts';
+import { ResultWaits } from './result-waits.ts';
 import type { Job, PreparedJob } from './task.ts';
 
 /** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
@@ -52,6 +53,8 @@ export class App {
   testConnection: Connection | null = null;
   /** @internal */
   readonly missingWorkers = new MissingWorkers(this);
+  /** @internal */
+  readonly resultWaits: ResultWaits = new ResultWaits(this);
   readonly #warnings = new Set<string>();
   #client: LaneClient | null = null;
 

@@ -25,11 +25,13 @@ import type { MissingWorkers } from './missing-workers.ts';
 import { throughOutage } from './outage.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
 import { pushedAddress } from './pushed-address.ts';
+import type { ResultWaits } from './result-waits.ts';
 import { mayCollide } from './shared-keys.ts';
 
 interface Source {
   readonly client: LaneClient;
   readonly missingWorkers?: MissingWorkers;
+  readonly resultWaits?: ResultWaits;
 }
 
 const resultPollMs = 20_000;
@@ -307,8 +309,12 @@ export class JobRef<Result = unknown> {
 
   async #poll(options: StatusOptions): Promise<JobStatus> {
     const waitIfUnknown = this.#mayBeInOutbox();
-    const { id } = await this.#name(options.signal);
-    const row = await this.#lane().status(id, { wait: false, waitIfUnknown, ...options });
+    const { wait = false, signal, onProgress } = options;
+    const name = await this.#name(signal);
+    const poll = (wait: boolean | number) => this.#lane().status(name.id, { waitIfUnknown, ...options, wait });
+    const { resultWaits } = this.#app;
+    const isShared = resultWaits && typeof wait === 'number' && signal && !onProgress;
+    const row = await (isShared ? resultWaits.wait({ waitIfUnknown, ...name }, wait, signal, poll) : poll(wait));
     const status = statusOf(row);
     if (waitIfUnknown && row.state === 'unknown')
       return { ...status, phase: 'queued', state: 'pending', final: false, succeeded: false, outcome: null };

@@ -20,11 +20,15 @@ export class ChildSweep {
     this.#parents = parents;
   }
 
-  /** @param takesTurns leaves a queue out if another worker has just swept it */
-  async sweep(queues: Iterable<string>, takesTurns: boolean): Promise<void> {
+  /**
+   * @param takesTurns leaves a queue out if another worker has just swept it
+   * @param isEmpty true for a queue that had no watches at the latest heartbeat
+   */
+  async sweep(queues: Iterable<string>, takesTurns: boolean, isEmpty?: (queue: string) => boolean): Promise<void> {
     const all = new Set([...queues, ...this.#parents.queues]);
     this.#hasCancelled = false;
-    for (const queue of all) await this.#unlessDenied(`read ${queue}`, () => this.#sweepQueue(queue, takesTurns));
+    for (const queue of all)
+      if (!isEmpty?.(queue)) await this.#unlessDenied(`read ${queue}`, () => this.#sweepQueue(queue, takesTurns));
     // Those children may be parents.
     if (this.#hasCancelled) await this.sweep(all, false);
   }

@@ -21,6 +21,7 @@ type Reference = { readonly id: string; readonly partition: string; readonly fai
 
 export class FailureSweep {
   readonly queueName: string;
+  readonly sourceName: string;
   /** The tasks of that queue. */
   readonly tasks: Runnable[];
   readonly #client: LaneClient;
@@ -29,9 +30,12 @@ export class FailureSweep {
   readonly #cursors = new Map<string, string>();
   /** The newest `failedAt` that a sweep has handled, waiting to become the cursor. */
   #swept: { readonly failedAt: string; readonly atMs: number } | null = null;
+  /** The heartbeat's mark before the latest sweep, if that found nothing to do. */
+  idleMark: string | undefined;
 
   constructor(client: LaneClient, source: Queue) {
     this.queueName = `${source.name}.on-failure`;
+    this.sourceName = source.name;
     this.#client = client;
     this.#source = source;
     const tasks = [...source.tasks.values()].filter(({ failureHandler }) => failureHandler !== null);
@@ -41,10 +45,15 @@ export class FailureSweep {
     );
   }
 
-  async sweep(): Promise<void> {
+  async sweep(mark?: string): Promise<void> {
+    if (mark !== undefined && mark === this.idleMark) return;
+    this.idleMark = undefined;
     const startedAtMs = performance.now();
     const [newest] = (await this.#deadLetters().limit(1).get()).messages;
-    if ([...this.#cursors.values()].every((cursor) => cursor !== '' && cursor >= (newest?.failedAt ?? ''))) return;
+    if ([...this.#cursors.values()].every((cursor) => cursor !== '' && cursor >= (newest?.failedAt ?? ''))) {
+      this.idleMark = mark;
+      return;
+    }
     const keys = this.#client.kv.of({ queue: this.queueName, partition: '_:cursors' });
     for (const task of this.#cursors.keys()) {
       let { value } = await keys.get<string>(namespace, task);
@@ -57,7 +66,10 @@ export class FailureSweep {
       }
       this.#cursors.set(task, value);
     }
-    if (newest === undefined) return;
+    if (newest === undefined) {
+      this.idleMark = mark;
+      return;
+    }
     for await (const rows of this.#pages(this.#deadLetters().from([...this.#cursors.values()].sort()[0]))) {
       await this.#push(rows);
     }

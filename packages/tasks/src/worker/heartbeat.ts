@@ -7,16 +7,21 @@ import type { QueueRunner, RunnerContext } from './queue-runner.ts';
 
 const intervalMs = 2000;
 const timeoutMillis = 10_000;
+const otherQueuesMax = 1000;
 
 interface Context extends Pick<RunnerContext, 'app' | 'control' | 'log'> {
   readonly runners: readonly QueueRunner[];
   readonly slots: number;
+  /** The queues whose children the worker sweeps. */
+  readonly sweptQueues: () => Iterable<string>;
   readonly onArrived: () => void;
   /** The queue was deleted, and a push or pop has brought it back without options. */
   readonly onRecreated: (queue: string) => Promise<void>;
 }
 
 export class Heartbeat {
+  /** From the latest response. A queue without a hint has to be swept. */
+  hints = new Map<string, NonNullable<HeartbeatResult['sweeps']>[number]>();
   readonly #context: Context;
   readonly #id = randomUUID();
   readonly #queueIds = new Map<string, string | null>();
@@ -72,7 +77,9 @@ export class Heartbeat {
   }
 
   async #send(queues: HeartbeatBody['queues']): Promise<HeartbeatResult['queues']> {
-    const { control, slots, log, runners } = this.#context;
+    const { control, slots, log, runners, sweptQueues } = this.#context;
+    const others = new Set(sweptQueues());
+    for (const { name } of runners) others.delete(name);
     if (this.#unconfirmedRuns.length === 0) {
       this.#runsSequence += 1;
       this.#unconfirmedRuns = runners
@@ -88,6 +95,8 @@ export class Heartbeat {
       queues,
       runs: this.#unconfirmedRuns,
       runsSequence: this.#runsSequence,
+      // An older broker would warn of the field.
+      ...(this.hints.size > 0 && others.size > 0 && { otherQueues: [...others].slice(0, otherQueuesMax) }),
     };
     const call = {
       method: 'POST',
@@ -100,9 +109,11 @@ export class Heartbeat {
     try {
       const result = await control.jobs.request<HeartbeatResult>('heartbeats', call);
       this.#unconfirmedRuns = [];
+      this.hints = new Map(result.sweeps?.map((hint) => [hint.queue, hint]));
       return result.queues ?? [];
     } catch (error) {
       const { retriable, code, message, status } = error as LaneError;
+      this.hints.clear();
       // Repeating a body that is invalid or too large would keep the worker off the list.
       if (status === 400 || status === 413) this.#unconfirmedRuns = [];
       // The consumers report an outage, and an older broker may be upgraded later.

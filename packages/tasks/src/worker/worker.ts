@@ -317,7 +317,10 @@ export class Worker {
       parents,
       onFatal: this.#fail,
       onRun: (runner, result, error) => {
-        if (result === 'dead') this.#sweepAtMs = 0;
+        if (result === 'dead') {
+          this.#sweepAtMs = 0;
+          for (const sweep of this.sweeps) if (sweep.sourceName === runner.name) sweep.idleMark = undefined;
+        }
         this.observer?.(runner, result, error);
       },
     };
@@ -362,6 +365,7 @@ export class Worker {
       ...context,
       runners: this.runners,
       slots: this.#scheduler.slots,
+      sweptQueues: () => [...this.#app.queues.keys(), ...context.parents.queues],
       onArrived: () => void crons?.onHeartbeat(),
       onRecreated,
     });
@@ -427,9 +431,11 @@ export class Worker {
   async sweepChildren(): Promise<void> {
     if (this.#stopping.signal.aborted) return;
     this.#childSweepAtMs = Number.POSITIVE_INFINITY;
+    const hints = this.observer === null ? this.#heartbeat?.hints : undefined;
+    const isEmpty = (queue: string): boolean => hints?.get(queue)?.hasChildren === false;
     // The consumers report an outage.
     await Promise.allSettled([
-      this.#childSweep?.sweep(this.#app.queues.keys(), this.observer === null),
+      this.#childSweep?.sweep(this.#app.queues.keys(), this.observer === null, isEmpty),
       ...this.runners.map((runner) => runner.interruptAbandoned()),
     ]);
     this.#childSweepAtMs = performance.now() + childSweepMs;
@@ -440,7 +446,7 @@ export class Worker {
     this.#isSweeping = true;
     this.#sweepAtMs = performance.now() + sweepMs;
     for (const sweep of this.sweeps) {
-      await sweep.sweep().catch(({ message }: Error) => {
+      await sweep.sweep(this.#heartbeat?.hints.get(sweep.sourceName)?.deadLetterMark).catch(({ message }: Error) => {
         if (this.#state !== 'stopped') this.#log('warn', `the jobs of ${sweep.queueName} are delayed: ${message}`);
       });
     }

@@ -121,12 +121,14 @@ const statusesBody = field.object(
           partition: field.requiredString('{path} is required'),
           id: field.requiredString('{path} is required'),
           group: field.optionalString,
+          waitIfUnknown: v.optional(field.boolean, false),
         } satisfies field.Entries<StatusesBody['entries'][number]>,
         { message: '{path} must be a JSON object', unknown: (name) => `an entry has no field ${name}` },
       ),
       limits.readEntriesMax,
       (length) => `there are ${length} entries, and the limit is ${limits.readEntriesMax}`,
     ),
+    waitMs: v.optional(field.range('{name} must be a whole number from 0', 0), 0),
   } satisfies field.Entries<StatusesBody>,
   { message: 'the body must be a JSON object with entries', unknown: (name) => `the body has no field ${name}` },
 );
@@ -134,12 +136,18 @@ const statusesBody = field.object(
 /** POST /api/v1/messages/status */
 export const messageStatuses = endpoint({
   query: 'reject',
-  admission: 'sized',
+  admission: 'waiting',
   body: { name: 'bad status body', schema: statusesBody },
-  input: ({ body }) => body.entries.map((entry) => ({ ...entry, group: entry.group ?? defaultGroup })),
-  operation: operations.messageStatuses,
-  respond: (views, names, { times }) =>
-    ok(`{"statuses":[${views.map((view, i) => statusJson(view, names[i], times)).join()}]}`),
+  input: ({ body: { entries, waitMs }, exchange }) => {
+    const waits = waitMs > 0 && entries.length > 0 && exchange.services.peers?.allHave('shared-waits') !== false;
+    return {
+      entries: entries.map(({ group, ...entry }) => ({ group: group ?? defaultGroup, ...entry })),
+      waitMs: waits ? Math.min(waitMs, limits.statusWaitMsMax) : 0,
+    };
+  },
+  operation: operations.awaitedStatuses,
+  respond: (views, { entries }, { times }) =>
+    ok(`{"statuses":[${views.map((view, i) => statusJson(view, entries[i], times)).join()}]}`),
 });
 
 const badPartitionId = 'partitionId must be that of a delivered message';

@@ -1,7 +1,9 @@
 /** Operations on one partition. Each runs in the shard that has the partition. */
 import type { MessageCancellation, PartitionDeletion, PartitionRate, ProgressResult } from '@lanemq/protocol';
+import type { AskedShards, Pending } from '../../routing/merge/asked-shards.ts';
 import { groupBy } from '../../routing/merge/combine.ts';
 import { type Operation, read } from '../operation.ts';
+import { type AwaitedMessages, awaitFinal } from './await-final.ts';
 import { decideCancel } from './cancellation.ts';
 import { Deletion } from './deletion.ts';
 import { currentPlace, withMessage } from './located-message.ts';
@@ -17,6 +19,8 @@ import type {
   StatusRequest,
   StatusView,
 } from './views.ts';
+
+export { awaitFinal };
 
 /** Safe to repeat. Without `force`, a partition of a queue that others read or link to is refused. */
 export const deletePartition: Operation<DeletionRequest, PartitionDeletion> = {
@@ -40,19 +44,45 @@ export const messageStatus: Operation<StatusRequest, StatusView> = { run: readSt
 export const messageStatuses: Operation<readonly GroupMessageName[], readonly StatusView[]> = {
   peer: read('statuses'),
   run: readStatuses,
-  async merge(shards, names) {
-    const views = new Array<StatusView | undefined>(names.length);
-    const ask = async ([shard, places]: readonly [number, readonly number[]]): Promise<void> => {
-      const own = await shards.ask(
-        shard,
-        messageStatuses,
-        places.map((place) => names[place]),
-      );
-      for (const [i, place] of places.entries()) views[place] = own[i];
+};
+
+async function statusesOfShards(shards: AskedShards, names: readonly GroupMessageName[]): Promise<StatusView[]> {
+  const views = new Array<StatusView | undefined>(names.length);
+  const ask = async ([shard, places]: readonly [number, readonly number[]]): Promise<void> => {
+    const own = await shards.ask(
+      shard,
+      messageStatuses,
+      places.map((place) => names[place]),
+    );
+    for (const [i, place] of places.entries()) views[place] = own[i];
+  };
+  const byShard = groupBy(names.keys(), (place) => shards.ofPartition(names[place].queue, names[place].partition));
+  await Promise.all([...byShard].map(ask));
+  return withinBytes(views);
+}
+
+/** The statuses, once one of them is final or the wait is over. */
+export const awaitedStatuses: Operation<AwaitedMessages, readonly StatusView[]> = {
+  run(session, request, reply) {
+    const send: typeof reply.send = (failure) =>
+      failure === null ? readStatuses(session, request.entries, reply) : reply.send(failure);
+    if (request.waitMs === 0) return send(null);
+    return awaitFinal.run(session, request, { caller: reply.caller, encode: () => {}, send });
+  },
+  merge(shards, { entries, waitMs }, reply) {
+    if (waitMs === 0) return statusesOfShards(shards, entries);
+    let waits: Pending<null>[] = [];
+    const withdraw = (): void => {
+      for (const wait of waits.splice(0)) wait.withdraw();
     };
-    const byShard = groupBy(names.keys(), (place) => shards.ofPartition(names[place].queue, names[place].partition));
-    await Promise.all([...byShard].map(ask));
-    return withinBytes(views);
+    const afterWait = async (): Promise<StatusView[]> => {
+      const byShard = groupBy(entries, ({ queue, partition }) => shards.ofPartition(queue, partition));
+      waits = Array.from(byShard, ([shard, own]) => shards.begin(shard, awaitFinal, { entries: own, waitMs }));
+      await Promise.race(waits.map(({ answer }) => answer)).finally(withdraw);
+      return await statusesOfShards(shards, entries);
+    };
+    shards.answer(reply, afterWait());
+    return withdraw;
   },
 };
 

@@ -34,6 +34,7 @@ const heartbeatBody = field.object({
   queues: field.list(queue, listLengthMax, tooLong),
   runs: v.optional(field.list(runs, listLengthMax, tooLong), []),
   runsSequence: v.optional(count, 0),
+  otherQueues: v.optional(field.list(field.string, listLengthMax, tooLong), []),
   ttlSeconds: v.optional(field.range('{name} must be a whole number from 1 to 60', 1, 60), 10),
 });
 
@@ -41,7 +42,10 @@ const heartbeatBody = field.object({
 export const workerHeartbeat = endpoint({
   query: 'reject',
   body: { name: 'bad heartbeat body', schema: heartbeatBody },
-  input: ({ body }) => body,
+  input: ({ body: { otherQueues, ...body }, exchange }) => {
+    const isUpgraded = exchange.services.peers?.allHave('shared-waits') !== false;
+    return { swept: isUpgraded ? [...body.queues.map(({ queue }) => queue), ...otherQueues] : undefined, ...body };
+  },
   operation: operations.heartbeat,
   respond: (result) => ok(result),
 });

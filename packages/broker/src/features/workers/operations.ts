@@ -5,7 +5,15 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { queueId } from '../../runtime/reads/sight.ts';
 import { idempotent, type Operation, perSession } from '../operation.ts';
 import { Registry } from './registry.ts';
+import { hintsOf, hintsOfShards } from './sweep-hints.ts';
 import { RunsByTenant } from './task-stats.ts';
+
+export { sweepHints } from './sweep-hints.ts';
+
+interface HeartbeatRequest extends Required<Omit<HeartbeatBody, 'otherQueues'>> {
+  /** The queues that need hints. */
+  readonly swept?: readonly string[] | undefined;
+}
 
 const runsOf = perSession(() => new RunsByTenant());
 const registryOf = perSession(() => new Registry());
@@ -25,9 +33,9 @@ export const noteTaskQueue: Operation<string, null> = {
   run: (session, name, reply) => session.decide(() => addTaskQueue(session, name), reply),
 };
 
-export const heartbeat: Operation<Required<HeartbeatBody>, HeartbeatResult> = {
+export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
   peer: idempotent('workerHeartbeat'),
-  async merge(shards, body) {
+  async merge(shards, { swept, ...body }) {
     const result = await shards.ask(shards.home, heartbeat, body);
     const notices = body.queues.map(async ({ queue }, at) => {
       if (!shards.isSpread(queue)) return;
@@ -37,9 +45,9 @@ export const heartbeat: Operation<Required<HeartbeatBody>, HeartbeatResult> = {
       if (result.queues[at].resultBytesMax === limits.resultBytesMax) await notice;
     });
     await Promise.allSettled(notices);
-    return result;
+    return swept ? { ...result, sweeps: await hintsOfShards(shards, swept) } : result;
   },
-  run: (session, { runs, runsSequence, ...body }, reply) =>
+  run: (session, { runs, runsSequence, swept, ...body }, reply) =>
     session.decide(() => {
       const { context } = session;
       if (!registryOf(session).put(context.tenant, body, context.nowUs)) return full;
@@ -55,6 +63,7 @@ export const heartbeat: Operation<Required<HeartbeatBody>, HeartbeatResult> = {
             queue?.isJobQueue && recordsAttempts(context, queue) ? limits.logValueBytesMax : limits.resultBytesMax,
           retryLimit: queue === undefined ? limits.backoffRetriesMax : retriesMax(queue, true),
         })),
+        ...(swept && { sweeps: hintsOf(context, swept) }),
       };
     }, reply),
 };

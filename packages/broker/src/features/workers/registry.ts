@@ -25,7 +25,7 @@ export class Registry {
   /** False if the tenant's list is full. */
   put(
     number: number,
-    { id, ttlSeconds, ...row }: Required<Omit<HeartbeatBody, 'runs' | 'runsSequence'>>,
+    { id, ttlSeconds, ...row }: Required<Omit<HeartbeatBody, 'runs' | 'runsSequence' | 'otherQueues'>>,
     nowUs: number,
   ): boolean {
     this.#expire(nowUs);

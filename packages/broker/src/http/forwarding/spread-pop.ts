@@ -11,6 +11,7 @@ import { headerOf } from '../exchange/client-request.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
+import { listedQueues } from '../messages/pop-any.ts';
 import { readStart } from '../messages/pop-parameters.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 import { relay, respond } from './relay.ts';
@@ -83,6 +84,12 @@ export function poppedQueue(spread: SpreadRequest): Way {
   if (query === null) return tenant.home;
   return () =>
     void pop(spread, query).catch((error) => failUnexpectedly(call.services, call.request, call.response, error));
+}
+
+export function poppedQueues({ call, tenant }: SpreadRequest): Way {
+  const spread = listedQueues(call).find((queue) => tenant.queues.has(queue));
+  if (spread === undefined) return tenant.home;
+  return () => exchangeOf(call).fail('conflict', `queue ${spread} is spread, so it needs a pop of its own`);
 }
 
 /** Longest wait of a pop by labels while a queue is being created, whose shards are not known yet. */

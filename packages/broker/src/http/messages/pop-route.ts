@@ -1,5 +1,5 @@
 /**
- * GET /api/v1/pop/queue/{queue}, …/partition/{partition}, and /api/v1/pop (discover).
+ * GET /api/v1/pop/queue/{queue}, …/partition/{partition}, /api/v1/pop/queues, and /api/v1/pop (discover).
  *
  * A client that disconnects before its answer is sent cancels the pop, and the leases taken for it are given back.
  */
@@ -16,6 +16,7 @@ import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
 import { confirmName, deliveryName } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
+import { badQueueList, listedQueues, popAny } from './pop-any.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
 
 /** Type of the answer in answers/framed-pop-answer.ts. */
@@ -33,6 +34,13 @@ export function pop(call: Call): void {
   else if (queue === undefined) exchange.start(null);
   else if (partition === undefined) exchange.start({ kind: 'queue', queue });
   else exchange.start({ kind: 'partition', queue, partition: partition === '' ? 'Default' : partition });
+}
+
+export function popQueues(call: Call): void {
+  const exchange = new PopExchange(call).ignoreBody();
+  const queues = listedQueues(call);
+  if (queues.length === 0) exchange.refusePop(badQueueList);
+  else exchange.start({ kind: 'queue', queue: queues[0] }, queues);
 }
 
 export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
@@ -54,12 +62,13 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   #waitedMs = 0;
 
   /** @param target null for a discover pop */
-  start(target: PopRequest['target'] | null): void {
+  start(target: PopRequest['target'] | null, anyOf?: readonly string[]): void {
     const { engine, options, supervisor, times } = this.services;
     let request: PopParameters;
     try {
       const address = this.call.request.clientAddress;
-      request = readPopRequest(target, this.call.query, options.defaultSubscriptionMode, times, address);
+      const query = anyOf ? this.call.query.replace(/(^|&)anyOf=[^&]*/, '') : this.call.query;
+      request = readPopRequest(target, query, options.defaultSubscriptionMode, times, address);
     } catch (error) {
       this.send(
         error instanceof BadParameter
@@ -79,7 +88,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       request.confirms = true;
       this.#arrivedUs = engine.nowUs();
     }
-    const cancel = engine.pop(request, this);
+    const cancel = anyOf ? popAny(engine, anyOf, request, this) : engine.pop(request, this);
     if (this.answered) return;
     this.#cancel = cancel;
     this.cancelWith(() => this.#abandoned());

@@ -21,6 +21,7 @@ import {
   type PopOutcome,
   type Queue,
   type Refusal,
+  type Subscription,
   smallestBurst,
 } from '../../core/mod.ts';
 import type { Caller, PopRequest, ReadReply } from '../../engine/mod.ts';
@@ -94,7 +95,7 @@ export class PopOperation extends Waiter implements Operation {
   }
 
   decide(): Step {
-    const { context, placements } = this.#session;
+    const { placements } = this.#session;
     const wasWoken = this.#woken;
     this.#woken = false;
     this.#closing ||= placements.hasMoved(this.caller, this.queueName);
@@ -106,11 +107,35 @@ export class PopOperation extends Waiter implements Operation {
     if (this.#closing) return this.#answerEmpty();
     this.#command ??= commandOf(this.#session, this.#request, this.queueName);
     if (this.#waits && !this.#hasBegunWaiting && this.#beginWaiting()) return 'parked';
-    const decision = decidePop(context, this.#command);
+    const decision = this.#decideShare(this.#command);
     if (isRefusal(decision)) return this.#isBorrowing ? 'needs-load' : this.#refuse(decision);
     this.#followUp(decision);
     if (this.#request.confirms && decision.outcome.runs.length > 0) this.#session.turns.startWindow.open();
     return decision.outcome.runs.length > 0 ? this.#answer(decision) : this.#withoutMessages(decision, wasWoken);
+  }
+
+  /** The group, if this is a task worker's long poll for a whole queue. */
+  get #sharedGroup(): Subscription | undefined {
+    const { confirms, wait, target, group } = this.#request;
+    if (!confirms || !wait || target.kind !== 'queue') return undefined;
+    return this.#session.state.queues.get(this.caller.tenant, target.queue)?.forGroup(group).subscription(group);
+  }
+
+  /** Leaves the shares of other idle workers. */
+  #decideShare(command: PopCommand): PopDecision | Refusal {
+    const { context, schedule, parkedPops } = this.#session;
+    const group = this.#sharedGroup;
+    if (group === undefined) return decidePop(context, command);
+    const { nowUs } = context;
+    const counts = { ready: schedule.readyCount(group), parked: parkedPops.countOf(group.queue, this.group), nowUs };
+    const { taken, share } = parkedPops.bursts.arrive(group, this.worker, counts);
+    const asked = command.partitions ?? 1;
+    const decision = decidePop(context, share < asked ? Object.assign({}, command, { partitions: share }) : command);
+    const claimed = isRefusal(decision) ? 0 : decision.outcome.runs.length;
+    if (claimed === 0 || claimed >= asked) return decision;
+    if (taken < asked) parkedPops.bursts.expect(group, this.worker, taken + claimed, nowUs);
+    if (schedule.readyCount(group) > 0) parkedPops.subscriptionReady(group);
+    return decision;
   }
 
   /** Queen MQ answers a pop by labels at once. */
@@ -276,6 +301,9 @@ export class PopOperation extends Waiter implements Operation {
   // Events from outside
 
   wake(): void {
+    const { context, parkedPops } = this.#session;
+    const group = this.#closing ? undefined : this.#sharedGroup;
+    if (group !== undefined) parkedPops.bursts.expect(group, this.worker, 0, context.nowUs);
     this.#woken = true;
     this.#phase = 'queued';
     this.#session.submit(this);

@@ -22,6 +22,7 @@ import {
 import type { Caller } from '../../engine/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 import type { ParkedCount } from '../tenants/tenant-pace.ts';
+import { BurstShares } from './burst-shares.ts';
 
 /** A pop that can be parked. */
 export abstract class Waiter extends ListNode<Waiter> {
@@ -62,6 +63,7 @@ export class Waiters implements ReadyListener {
   /** Pops by labels, by group and `labelKey`, oldest first. They wait for messages and for room alike. */
   readonly #labelled = new TenantNames<Map<string, LinkedList<Waiter>>>();
   count = 0;
+  readonly bursts = new BurstShares();
   readonly #appends: AppendListener | null;
   readonly #pace: ParkedCount;
   /** Told of every group that may have messages, whether a pop waits for them or not. */

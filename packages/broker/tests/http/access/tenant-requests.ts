@@ -125,6 +125,7 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
 /** Paths of routes whose names are not those in `namesAfter`. */
 const paths: Readonly<Record<string, (ids: Ids) => string>> = {
   'GET /api/v1/pop': () => '/api/v1/pop?namespace=shop&subscriptionMode=all',
+  'GET /api/v1/pop/queues': () => '/api/v1/pop/queues?anyOf=%5B%22orders%22%5D&subscriptionMode=all&timeout=1',
   'GET /api/v1/pop/queue/*': () => '/api/v1/pop/queue/orders?subscriptionMode=all',
   'GET /api/v1/pop/queue/*/partition/*': () => '/api/v1/pop/queue/orders/partition/free?subscriptionMode=all',
   'GET /api/v1/ephemeral/pop': () => '/api/v1/ephemeral/pop?queue=cursors&group=ui',

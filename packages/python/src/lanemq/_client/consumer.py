@@ -25,7 +25,6 @@ from .message import Ack, Handler, Message, RunIn
 from .pools import Slots
 from .scheduler import Scheduler
 
-_STOP_CHECK_SECONDS = 0.05
 # Time for interrupted handlers to clean up, and then for the last acks.
 _CLEANUP_SECONDS = 2.0
 # The manual promises that the process ends within ten seconds of the grace time.
@@ -145,8 +144,8 @@ class Consumer(Scheduler):
         preparing = self._io.spawn(self._become_ready())
         ticking = self._io.spawn(self._tick())
         try:
-            while not self._is_stopping:
-                await asyncio.sleep(_STOP_CHECK_SECONDS)
+            if not self._is_stopping:
+                await self._stop_requested.wait()
             preparing.cancel()
             for pool in self._pools:
                 pool.stop()

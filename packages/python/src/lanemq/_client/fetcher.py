@@ -5,16 +5,16 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import Counter, deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._base.runtime import log, runtime, until
 from .._transport.transport import Request, Transport
-from .._values.encoding import path
+from .._values.encoding import path, to_json
 from .start_window import WAITED_HEADER
 
 # Work that is leased ahead of the slots, to hide the round trip of a pop.
@@ -26,6 +26,12 @@ _PARTITIONS_MAX = 64
 _CONCURRENT_POPS_MAX = 4
 _RESERVATION_SECONDS_MIN = 1
 _RESERVATION_SECONDS_MAX = 10
+_SHARED_QUEUES_MAX = 64
+# Proxies limit the length of a URL.
+_SHARED_NAMES_LENGTH_MAX = 3000
+_SHARED_WAIT_MIN = 0.2
+# Time for the responses of polls that have ended together to arrive.
+_GATHER_SECONDS = 0.02
 
 
 @dataclass(slots=True, eq=False)
@@ -34,6 +40,8 @@ class _Source:
     has_backlog: bool = False
     """The last pop was full, so the next ones need not wait."""
     is_parked: bool = False
+    is_quiet: bool = False
+    """Its last long poll was empty, and it is not spread."""
     is_rate_limited: bool = False
     overdue_pops: int = 0
     retry_at: float = 0.0
@@ -43,6 +51,9 @@ class Fetcher:
     """Each queue without a backlog has one long poll. Queues with one get pops that do not wait.
 
     The queue that occupies the fewest slots goes first. With plain turns, the slowest jobs would end up in every slot.
+
+    Quiet queues share a long poll. A poll cannot be withdrawn, because its response may be on the way with a lease. So
+    all shared polls end at the same moment, and a queue that has become quiet in between joins the others then.
     """
 
     long_poll_seconds = 20.0
@@ -76,6 +87,9 @@ class Fetcher:
         self._lane_depth = 1.0
         self._round_trip = 0.0
         self._has_failed = False
+        self._joined: list[_Source] = []
+        """They wait for the next shared poll to be sent."""
+        self._shared_until = 0.0
 
     def fetch(self, slots: int, free: int, job_seconds: float) -> None:
         """`free` is the number of idle slots, less the lanes that wait for one."""
@@ -111,6 +125,10 @@ class Fetcher:
         if not source.overdue_pops:
             await self._reserve(source, min(lanes, _PARTITIONS_MAX), 1).wait()
 
+    @property
+    def is_parked(self) -> bool:
+        return all(each.is_parked for each in self._sources)
+
     def unwatched(self) -> list[_Source]:
         """The queues that have no long poll, and may get one."""
         return [each for each in self._sources if not each.is_parked and monotonic() >= each.retry_at]
@@ -125,12 +143,33 @@ class Fetcher:
         return self._prompt_pops < _CONCURRENT_POPS_MAX if source.has_backlog else not source.is_parked
 
     def _park(self, source: _Source, width: int, per_lane: int, wait: float) -> None:
+        source.is_parked = True
+        if source.is_quiet and wait > _SHARED_WAIT_MIN and len(self._sources) > 1:
+            if not self._joined:
+                self._start(self._share(width, per_lane, wait))
+            self._joined.append(source)
+        else:
+            self._poll([source], width, per_lane, wait)
+
+    async def _share(self, width: int, per_lane: int, wait: float) -> None:
+        if monotonic() + _SHARED_WAIT_MIN >= self._shared_until:
+            self._shared_until = monotonic() + wait
+            await asyncio.sleep(_GATHER_SECONDS)
+        while self._joined:
+            sources: list[_Source] = []
+            length = 0
+            while self._joined and len(sources) < _SHARED_QUEUES_MAX and length < _SHARED_NAMES_LENGTH_MAX:
+                sources.append(self._joined.pop(0))
+                length += len(quote(sources[-1].queue, safe=""))
+            self._poll(sources, width, per_lane, max(0.001, self._shared_until - monotonic()))
+
+    def _poll(self, sources: list[_Source], width: int, per_lane: int, wait: float) -> None:
         def ended(_: object) -> None:
-            source.is_parked = False
+            for source in sources:
+                source.is_parked = False
             self._on_pop_ended()
 
-        source.is_parked = True
-        self._start(source, width, per_lane, wait).add_done_callback(ended)
+        self._start(self._pop(sources, width, per_lane, wait)).add_done_callback(ended)
 
     def _reserve(self, source: _Source, width: int, per_lane: int) -> asyncio.Event:
         """Pops without waiting. An overdue pop loses its slots, or an unavailable queue would stop the others."""
@@ -162,21 +201,24 @@ class Fetcher:
         count(1)
         seconds = min(_RESERVATION_SECONDS_MIN + 2 * self._round_trip, _RESERVATION_SECONDS_MAX)
         timer = runtime().loop.call_later(seconds, expire)
-        self._start(source, width, per_lane, 0).add_done_callback(ended)
+        self._start(self._pop([source], width, per_lane, 0)).add_done_callback(ended)
         return released
 
-    def _start(self, source: _Source, width: int, per_lane: int, wait: float) -> asyncio.Task[None]:
-        pop = runtime().spawn(self._pop(source, width, per_lane, wait))
+    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        pop = runtime().spawn(work)
         self._pops.add(pop)
         pop.add_done_callback(self._pops.discard)
         return pop
 
-    async def _pop(self, source: _Source, width: int, per_lane: int, wait: float) -> None:
+    async def _pop(self, sources: list[_Source], width: int, per_lane: int, wait: float) -> None:
+        source, is_shared = sources[0], len(sources) > 1
         batch = min(width * per_lane, _AHEAD_MESSAGES_MAX)
         query = f"{self._query}&partitions={width}&perPartition={per_lane}&batch={batch}"
         if wait:
             query += "&wait=true&timeout={wait}"
         route = f"{path('pop/queue/{}', source.queue)}?{query}"
+        if is_shared:
+            route = f"/api/v1/pop/queues?{query}&anyOf={quote(to_json([each.queue for each in sources]), safe='')}"
         asked_at = monotonic()
         request = Request("GET", route, wait=wait, is_background=True, headers=self._headers)
         try:
@@ -187,11 +229,17 @@ class Fetcher:
                 log.info("the broker responds again")
             self.outage, self._has_failed = None, False
             if not response or not response["messages"]:
-                source.has_backlog = False
-                if wait:
-                    # A long poll that is empty at once would otherwise spin.
-                    source.retry_at = asked_at + min(wait, 0.1)
+                is_spread = (request.response_headers or {}).get("lanemq-shards", "").startswith("0-")
+                for each in sources:
+                    each.has_backlog = False
+                    if wait:
+                        # A long poll that is empty at once would otherwise spin.
+                        each.retry_at = asked_at + min(wait, 0.1)
+                        each.is_quiet = not is_spread
                 return
+            if is_shared:
+                source = next(each for each in sources if each.queue == response["queue"])
+            source.is_quiet = False
             count, lanes = len(response["messages"]), response["partitionsClaimed"]
             source.has_backlog = lanes >= width or count >= batch
             source.is_rate_limited = response.get("rateLimited", False)
@@ -199,6 +247,11 @@ class Fetcher:
             waited = int((request.response_headers or {}).get(WAITED_HEADER, 0)) / 1000
             await self._on_messages(source.queue, response, min(asked_at + waited, monotonic()))
         except Exception as error:
+            for each in sources:
+                each.is_quiet = False
+            # Polls of their own will tell whether one queue is the cause, or an older broker.
+            if is_shared and isinstance(error, LaneError):
+                return
             source.has_backlog = False
             if not isinstance(error, LaneError) or not error.retriable:
                 self._on_fatal(error)

@@ -25,6 +25,7 @@ from .pools import Pool, Slots, StrictPool
 from .start_window import CONFIRM_HEADERS, StartWindow
 
 _TICK_SECONDS = 0.1
+_IDLE_TICK_SECONDS = 1.0
 # A message that has waited this long for its slot goes back to the broker, for another worker.
 _WAIT_SECONDS_MAX = 0.25
 # Such a message may have failed for a reason of its own, and the next worker may be stopping too.
@@ -68,6 +69,8 @@ class Scheduler:
         self._is_scheduled = False
         self._is_ready = False
         self._is_stopping = False
+        self._stop_requested = asyncio.Event()
+        self._has_work = asyncio.Event()
         self._error: Exception | None = None
 
     def _create_pool(self, slots: Slots, group: str) -> Pool:
@@ -87,6 +90,8 @@ class Scheduler:
     def stop(self) -> None:
         """Releases what has not started, and lets the rest finish within the grace time. Any thread may call it."""
         self._is_stopping = True
+        if hasattr(self, "_io"):
+            self._io.loop.call_soon_threadsafe(self._stop_requested.set)
 
     def _fail(self, error: Exception) -> None:
         if self._error is None:
@@ -98,6 +103,11 @@ class Scheduler:
 
     async def _tick(self) -> None:
         while True:
+            if not (self._leases or self._running) and all(pool.fetcher.is_parked for pool in self._pools):
+                self._has_work.clear()
+                timer = self._io.loop.call_later(_IDLE_TICK_SECONDS, self._has_work.set)
+                await self._has_work.wait()
+                timer.cancel()
             await asyncio.sleep(_TICK_SECONDS)
             now = monotonic()
             try:
@@ -118,6 +128,7 @@ class Scheduler:
         """Advances at the end of the turn, so that slots that are freed together share a pop."""
         if not self._is_scheduled:
             self._is_scheduled = True
+            self._has_work.set()
             self._io.loop.call_soon(self._advance)
 
     def _advance(self) -> None:

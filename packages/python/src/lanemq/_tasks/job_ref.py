@@ -28,6 +28,7 @@ from .errors import JobFailed
 from .job import current_job
 from .missing_workers import report_missing_worker
 from .output import Output
+from .result_waits import result_waits
 
 R_co = TypeVar("R_co", covariant=True)
 
@@ -91,14 +92,19 @@ class JobRef(Generic[R_co]):
     async def _poll(self, wait: float, progress_after: int | None = None) -> Status:
         address = await self._address_at_broker()
         may_be_in_outbox = self._may_be_in_outbox
-        status = await self._client.astatus(
-            address.queue,
-            address.partition,
-            address.key,
-            wait=wait,
-            progress_after=progress_after,
-            wait_if_unknown=may_be_in_outbox and wait > 0,
-        )
+        queue, partition, key = address[:3]
+
+        async def poll(wait: float) -> Status:
+            if_unknown = may_be_in_outbox and wait > 0
+            return await self._client.astatus(
+                queue, partition, key, wait=wait, progress_after=progress_after, wait_if_unknown=if_unknown
+            )
+
+        if wait and progress_after is None:
+            entry = {"queue": queue, "partition": partition, "id": key, "waitIfUnknown": may_be_in_outbox}
+            status = await result_waits(self._client).wait(entry, wait, poll)
+        else:
+            status = await poll(wait)
         if status.state == "unknown" and may_be_in_outbox:
             return replace(status, state="pending", phase="queued", final=False, outcome=None)
         return status

@@ -28,16 +28,19 @@ class ChildSweep:
         self._denied_until: dict[str, float] = {}
         self._has_cancelled = False
 
-    async def sweep(self, queues: Iterable[str], *, takes_turns: bool) -> None:
-        """With `takes_turns`, it leaves a queue out if another worker has just swept it."""
+    async def sweep(self, queues: Iterable[str], *, takes_turns: bool, empty: Iterable[str] = ()) -> None:
+        """With `takes_turns`, it leaves a queue out if another worker has just swept it.
+
+        The `empty` queues had no watches at the latest heartbeat.
+        """
         names = {*queues, *self._parents.queues}
         self._has_cancelled = True
         # The children that a pass cancels may be parents.
         while self._has_cancelled:
             self._has_cancelled = False
-            for queue in names:
+            for queue in names.difference(empty):
                 await self._unless_denied(f"read {queue}", functools.partial(self._sweep_queue, queue, takes_turns))
-            takes_turns = False
+            takes_turns, empty = False, ()
 
     async def _sweep_queue(self, queue: str, takes_turns: bool) -> None:
         async def write(op: str, **fields: object) -> Any:

@@ -121,12 +121,15 @@ class Sweeper:
     def wake(self) -> None:
         self._wanted.set()
 
-    async def run(self) -> None:
-        has_failed = False
+    async def run(self, hints: Callable[[], dict[str, dict[str, Any]]]) -> None:
+        has_failed, idle_mark = False, None
         while True:
+            mark = hints().get(self._queue, {}).get("deadLetterMark")
+            is_due = mark is None or mark != idle_mark or self._wanted.is_set()
             self._wanted.clear()
             try:
-                await self.sweep()
+                if is_due:
+                    idle_mark = None if await self.sweep() else mark
                 has_failed = False
             except Exception as error:
                 if not has_failed:
@@ -138,13 +141,14 @@ class Sweeper:
                 async with asyncio.timeout(_SWEEP_SECONDS - _SWEEP_SECONDS_MIN):
                     await self._wanted.wait()
 
-    async def sweep(self) -> None:
+    async def sweep(self) -> bool:
+        """False if there was nothing to do."""
         if not self._cursors:
             await self._read_cursors()
         # With a filter, the broker would compare every dead letter of the queue.
         rows = (await self._client.arequest("GET", _dlq_route(self._queue, limit=1)))["messages"]
         if not rows or rows[0]["failedAt"] <= min(self._cursors.values()):
-            return
+            return False
         now, done = monotonic(), ""
         while self._newest and self._newest[0][0] <= now - _CURSOR_LAG_SECONDS:
             done = self._newest.popleft()[1]
@@ -155,6 +159,7 @@ class Sweeper:
             if cursor < done:
                 await self._call_keys("put", task, value=done, forever=True)
                 self._cursors[task] = done
+        return True
 
     async def _push_jobs(self) -> None:
         pushed: set[str] = set()

@@ -19,6 +19,7 @@ from .._values.encoding import to_json
 _INTERVAL_SECONDS = 2.0
 _TIMEOUT_SECONDS = 10.0
 _STOP_SECONDS = 0.5
+_OTHER_QUEUES_MAX = 1000
 
 
 @dataclass
@@ -34,6 +35,9 @@ class Heartbeat:
     """Gets the size of the largest result that each queue stores."""
     on_arrived: Callable[[], None]
     take_runs: Callable[[], list[dict[str, Any]]]
+    swept_queues: Callable[[], set[str]]
+    hints: dict[str, dict[str, Any]] = field(default_factory=dict)
+    """From the latest response. A queue without a hint has to be swept."""
     retry_limits: dict[str, int] = field(default_factory=dict)
     _id: str = field(default_factory=secrets.token_hex)
     _queue_ids: dict[str, str | None] = field(default_factory=dict)
@@ -84,11 +88,15 @@ class Heartbeat:
             self._runs_sequence += 1
             self._unconfirmed_runs = self.take_runs()
         runs = {"runs": self._unconfirmed_runs, "runsSequence": self._runs_sequence}
+        # An older broker would warn of the field.
+        if self.hints and (others := self.swept_queues() - self._queue_ids.keys()):
+            worker["otherQueues"] = list(others)[:_OTHER_QUEUES_MAX]
         body = to_json({**worker, "queues": queues, **runs})
         request = Request("POST", "/api/v1/workers/heartbeat", body, timeout=_TIMEOUT_SECONDS, is_background=True)
         try:
             response = await self.transport.send(request)
         except LaneError as error:
+            self.hints = {}
             # Repeating a body that is invalid or too large would keep the worker off the list.
             if error.status in (400, 413):
                 self._unconfirmed_runs = []
@@ -98,4 +106,6 @@ class Heartbeat:
                 log.warning("the worker is not listed, since its heartbeat was refused: %s", error)
             return []
         self._unconfirmed_runs = []
-        return response.get("queues", []) if isinstance(response, dict) else []
+        fields = response if isinstance(response, dict) else {}
+        self.hints = {hint["queue"]: hint for hint in fields.get("sweeps", ())}
+        return list(fields.get("queues", ()))

@@ -140,6 +140,7 @@ class Worker(Consumer):
             self._result_limits,
             self._crons.on_heartbeat,
             self._metrics.take_runs,
+            lambda: {*self._app_queues, *self._parents.queues},
         )
         self._processes = ProcessExecutor(
             self._handler_ended,
@@ -277,7 +278,9 @@ class Worker(Consumer):
         log.info("the worker is ready, with %d slots for %s", self._slots, tasks)
 
     def _start_sweeps(self) -> None:
-        self._sweeps = [self._io.spawn(sweeper.run()) for sweeper in self._sweepers.values()]
+        self._sweeps = [
+            self._io.spawn(sweeper.run(lambda: self._heartbeat.hints)) for sweeper in self._sweepers.values()
+        ]
         self._sweeps.append(self._io.spawn(self._sweep_children()))
         self._sweeps.append(self._io.spawn(self._crons.run()))
 
@@ -286,8 +289,9 @@ class Worker(Consumer):
             await asyncio.sleep(_CHILD_SWEEP_SECONDS)
             jobs = [lane.message for lane in self._running.values() if lane.message is not None]
             checks = [self._parents.interrupt_if_abandoned(job) for job in jobs if PARENT_HEADER in job.headers]
+            empty = [name for name, hint in self._heartbeat.hints.items() if not hint["hasChildren"]]
             # The fetchers report an outage.
-            sweep = self._child_sweep.sweep(self._app_queues, takes_turns=True)
+            sweep = self._child_sweep.sweep(self._app_queues, takes_turns=True, empty=empty)
             await asyncio.gather(sweep, *checks, return_exceptions=True)
 
     def _describe_queues(self) -> list[dict[str, Any]]:

@@ -1,0 +1,135 @@
+/** Many workers on many queues, idle and at a light load. The CPU is that of the workers and the server together. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { baselineBroker, broker, redis } from '../application/servers.ts';
+import { type BenchOptions, chosen } from '../options.ts';
+import { Latency } from '../support/latency.ts';
+import { threadUsage } from '../support/process-usage.ts';
+import type { BenchCase } from './case.ts';
+
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+const host = '127.0.0.1';
+
+/** A phase lasts as long as the longest poll. */
+const shapeOf = ({ scale, rate }: BenchOptions) => ({
+  workers: Math.ceil(20 * scale),
+  queues: Math.ceil(30 * scale),
+  perSecond: rate ?? 50,
+  warmUpSeconds: 20 * scale,
+  seconds: 30 * scale,
+});
+
+function startWorker(system: string, port: number, queues: readonly string[], { baseline }: BenchOptions) {
+  const target = [String(port), queues.join()];
+  const program = fileURLToPath(new URL('../application/fleet-worker.js', import.meta.url));
+  const [command, ...args] =
+    system === 'Python'
+      ? ['python3', join(root, 'benchmarks/python/fleet_worker.py'), ...target]
+      : [process.execPath, program, system, ...target, ...(system === 'baseline' ? [baseline ?? ''] : [])];
+  const env = { ...process.env, PYTHONPATH: join(root, 'packages/python/src') };
+  const child = spawn(command, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  return {
+    pid: child.pid ?? 0,
+    async takeLatencies(): Promise<number[]> {
+      child.stdin.write('\n');
+      const { done, value } = await lines.next();
+      if (done) throw new Error(`a worker of ${system} has exited`);
+      return JSON.parse(value);
+    },
+    async end(): Promise<void> {
+      child.stdin.end();
+      await once(child, 'exit');
+    },
+  };
+}
+
+interface Producer {
+  enqueue(queue: number, args: { sent: number }): Promise<unknown>;
+  close(): Promise<unknown>;
+}
+
+async function startProducer(system: string, port: number, names: readonly string[]): Promise<Producer> {
+  if (system === 'BullMQ') {
+    const { Queue } = await import('bullmq');
+    const queues = names.map((name) => new Queue(name, { connection: { host, port } }));
+    return {
+      enqueue: (queue, args) => queues[queue].add('work', args),
+      close: () => Promise.all(queues.map((queue) => queue.close())),
+    };
+  }
+  const { App, typed } = await import('lanemq/tasks');
+  const app = new App({ url: `http://${host}:${port}` });
+  const tasks = names.map((name) => app.queue(name).declare({ name: 'work', input: typed<{ sent: number }>() }));
+  return { enqueue: (queue, args) => tasks[queue].enqueue(args), close: () => app.close() };
+}
+
+/** The percent of one core that each group of processes uses during `work`. */
+async function cpuDuring(groups: readonly (readonly number[])[], work: () => Promise<unknown>): Promise<number[]> {
+  const read = () => groups.map((pids) => new Map(pids.flatMap((pid) => [...threadUsage(pid)])));
+  const [before, startedAtMs] = [read(), performance.now()];
+  await work();
+  const usPerPercent = (performance.now() - startedAtMs) * 10;
+  return read().map(
+    (threads, at) => [...threads].reduce((sum, [id, us]) => sum + us - (before[at].get(id) ?? 0), 0) / usPerPercent,
+  );
+}
+
+async function measure(system: string, options: BenchOptions) {
+  const { perSecond, warmUpSeconds, seconds, ...size } = shapeOf(options);
+  const folder = mkdtempSync(join(options.folder, 'fleet-'));
+  const server = await ({ BullMQ: redis, baseline: baselineBroker }[system] ?? broker)({ ...options, folder });
+  const queues = Array.from({ length: size.queues }, (_, index) => `queue-${index}`);
+  const workers = Array.from({ length: size.workers }, () => startWorker(system, server.port, queues, options));
+  const take = async () => (await Promise.all(workers.map((worker) => worker.takeLatencies()))).flat();
+  await take();
+  const producer = await startProducer(system, server.port, queues);
+  /** Open loop: no job waits for an earlier one. */
+  const load = async (forSeconds: number, latency?: Latency): Promise<void> => {
+    const jobs: Promise<unknown>[] = [];
+    for (const startedAtMs = performance.now(); jobs.length < forSeconds * perSecond; ) {
+      await sleep(Math.max(0, startedAtMs + (jobs.length * 1000) / perSecond - performance.now()));
+      const sent = Number(process.hrtime.bigint() / 1000n);
+      jobs.push(producer.enqueue(Math.floor(Math.random() * queues.length), { sent }));
+    }
+    for (let left = (await Promise.all(jobs)).length; left > 0; ) {
+      const latencies = await sleep(50).then(take);
+      left -= latencies.length;
+      for (const us of latencies) latency?.record(us);
+    }
+  };
+  const groups = [workers.map(({ pid }) => pid), server.pids];
+  const latency = new Latency();
+  await sleep(warmUpSeconds * 1000);
+  const idle = await cpuDuring(groups, () => sleep(seconds * 1000));
+  await load(warmUpSeconds);
+  const loaded = await cpuDuring(groups, () => load(seconds, latency));
+  await Promise.all([producer.close(), ...workers.map((worker) => worker.end())]);
+  await server.end();
+  rmSync(folder, { recursive: true });
+  return {
+    system,
+    'idle CPU %': idle[0] + idle[1],
+    'idle, server': idle[1],
+    'loaded CPU %': loaded[0] + loaded[1],
+    'loaded, server': loaded[1],
+    'p50 ms': latency.figures()?.p50Ms ?? '',
+    'p99 ms': latency.figures()?.p99Ms ?? '',
+  };
+}
+
+export const fleet: BenchCase = {
+  id: 'fleet',
+  async run(options) {
+    const systems = ['TypeScript', 'Python', ...(options.baseline === null ? [] : ['baseline']), 'BullMQ'];
+    const table = [];
+    for (const system of chosen(systems, options.only)) table.push(await measure(system, options));
+    const question = 'percent of one core, and the time from enqueue to start';
+    return { name: 'fleet', question, shape: shapeOf(options), phases: [], table, facts: {} };
+  },
+};

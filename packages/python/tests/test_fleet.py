@@ -1,0 +1,125 @@
+"""What many workers, many queues and many waiting callers cost."""
+
+import asyncio
+import contextlib
+import math
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+
+from lanemq import App, Worker
+from lanemq._base.runtime import until
+from lanemq._transport.transport import Request, Transport
+
+
+@pytest.fixture
+def sent(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    routes: list[str] = []
+    send = Transport.send
+
+    async def record(self: Transport, request: Request) -> Any:
+        routes.append(request.path.partition("?")[0].removeprefix("/api/v1/"))
+        return await send(self, request)
+
+    monkeypatch.setattr(Transport, "send", record)
+    return routes
+
+
+async def echo(n: int) -> int:
+    return n
+
+
+async def parked(app: App, count: int) -> None:
+    while (await app.client.arequest("GET", "/api/v1/resources/tenant"))["use"]["parkedPolls"] != count:
+        await asyncio.sleep(0.02)
+
+
+@pytest.mark.parametrize("queues", [1, 30])
+def test_an_idle_worker_sends_only_heartbeats_and_one_poll(
+    app: App, sent: list[str], monkeypatch: pytest.MonkeyPatch, queues: int
+) -> None:
+    monkeypatch.setattr("lanemq._client.fetcher.Fetcher.long_poll_seconds", 0.5)
+    for name in (
+        "heartbeat._INTERVAL_SECONDS",
+        "worker._CHILD_SWEEP_SECONDS",
+        "failures._SWEEP_SECONDS",
+        "failures._SWEEP_SECONDS_MIN",
+    ):
+        monkeypatch.setattr(f"lanemq._worker.{name}", 0.15)
+    tasks = [app.queue(f"q{n}").task(echo) for n in range(queues)]
+    for n, task in enumerate(tasks):
+        task.on_failure(lambda _: None)
+        app.queue(f"unserved{n}")
+
+    def is_idle() -> bool:
+        counts = Counter(sent[-10:])
+        return counts.keys() == {"workers/heartbeat", "pop/queues"} and counts["pop/queues"] in (2, 3)
+
+    async def main() -> None:
+        async with Worker(app):
+            await until(is_idle, math.inf)
+            for n, task in enumerate(tasks):
+                assert await (await task.aenqueue(n)).aresult() == n
+
+    asyncio.run(main())
+
+
+def test_three_idle_workers_share_a_burst(app: App) -> None:
+    @app.queue("q").task
+    async def hold() -> None:
+        await release.wait()
+
+    release = asyncio.Event()
+
+    async def main() -> list[int]:
+        async with contextlib.AsyncExitStack() as stack:
+            workers = [await stack.enter_async_context(Worker(app)) for _ in range(3)]
+            stack.callback(release.set)
+            await until(lambda: workers[0].problem is None, math.inf)
+            await parked(app, 3)
+            await app.aenqueue_many([hold.prepare() for _ in range(9)])
+            await until(lambda: sum(len(each._running) for each in workers) == 9, math.inf)
+            return [len(each._running) for each in workers]
+
+    assert asyncio.run(main()) == [3, 3, 3]
+
+
+def test_results_share_a_few_connections(app: App, sent: list[str]) -> None:
+    task = app.queue("q").task(echo)
+    refs = app.enqueue_many([task.prepare(n) for n in range(2000)])
+
+    async def main(threads: ThreadPoolExecutor) -> list[int]:
+        blocking = [asyncio.wrap_future(threads.submit(ref.result)) for ref in refs[:20]]
+        results = asyncio.gather(*blocking, *(ref.aresult() for ref in refs[20:]))
+        await parked(app, 2000)
+        with pytest.raises(TimeoutError):
+            refs[0].result(0.05)
+        async with Worker(app):
+            return await results
+
+    with ThreadPoolExecutor(20) as threads:
+        assert asyncio.run(main(threads)) == list(range(2000))
+    assert sum(route.endswith("/status") for route in sent) < 500
+
+
+def test_a_broker_may_refuse_shared_requests(app: App, sent: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    send = Transport.send
+
+    async def as_unknown(self: Transport, request: Request) -> Any:
+        request.path = request.path.replace("pop/queues", "pop/other")
+        request.body = request.body and request.body.replace(b'"waitMs"', b'"other"')
+        return await send(self, request)
+
+    monkeypatch.setattr(Transport, "send", as_unknown)
+    monkeypatch.setattr("lanemq._client.fetcher.Fetcher.long_poll_seconds", 0.3)
+    tasks = [app.queue(f"q{n}").task(echo) for n in range(3)]
+
+    async def main() -> list[int]:
+        async with Worker(app):
+            await until(lambda: "pop/other" in sent, math.inf)
+            refs = await app.aenqueue_many([tasks[n % 3].prepare(n) for n in range(30)])
+            return await asyncio.gather(*(ref.aresult() for ref in refs))
+
+    assert asyncio.run(main()) == list(range(30))

@@ -1,0 +1,153 @@
+/**
+ * Lets the `result()` calls of an app share a few connections. The first few have a long poll each. The others wait in batches,
+ * which the broker ends when one of their jobs is final. The Python SDK follows the same rules.
+ */
+import type { DeliveryStatus, LaneClient, LaneError } from '@lanemq/client';
+import type { Statuses, StatusesBody } from '@lanemq/protocol';
+import { startTimer } from '../values/time.ts';
+
+const ownPollsMax = 8;
+/** More are opened only if these are full. */
+const batchesMax = 4;
+const entriesMax = 500;
+/** Each round reads all its jobs again, so the pause before the next one grows with their number. */
+const pauseMs = { min: 5, perEntry: 0.25, withoutNews: 100, max: 1000 } as const;
+/** After this time, any response ends a wait. So the waits of a batch come to expire together. */
+const waitedMsMin = 5000;
+const graceMs = 10_000;
+
+type Entry = StatusesBody['entries'][number];
+
+interface Waiter {
+  readonly name: Entry;
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  /** Null: the caller has to ask by itself. */
+  readonly end: (status: DeliveryStatus | null) => void;
+  batch: Batch;
+}
+
+class Batch extends Set<Waiter> {
+  readonly request = new AbortController();
+}
+
+export class ResultWaits {
+  readonly #app: { readonly client: LaneClient };
+  readonly #unsent = new Batch();
+  readonly #sent = new Set<Batch>();
+  #ownPolls = 0;
+  #isScheduled = false;
+  #sendAtMs = 0;
+
+  constructor(app: { readonly client: LaneClient }) {
+    this.#app = app;
+  }
+
+  /** The status may come before it is final and before `waitMs` is over. */
+  async wait(
+    name: Entry,
+    waitMs: number,
+    signal: AbortSignal,
+    poll: (waitMs: number) => Promise<DeliveryStatus>,
+  ): Promise<DeliveryStatus> {
+    const untilMs = performance.now() + waitMs;
+    const shared = this.#ownPolls < ownPollsMax || signal.aborted ? null : await this.#join(name, untilMs, signal);
+    if (shared !== null) return shared;
+    this.#ownPolls += 1;
+    try {
+      return await poll(Math.max(0, untilMs - performance.now()));
+    } finally {
+      this.#ownPolls -= 1;
+    }
+  }
+
+  #join(name: Entry, untilMs: number, signal: AbortSignal): Promise<DeliveryStatus | null> {
+    return new Promise((resolve) => {
+      const leave = (): void => end(null);
+      const end: Waiter['end'] = (status) => {
+        const { batch } = waiter;
+        signal.removeEventListener('abort', leave);
+        batch.delete(waiter);
+        if (batch.size === 0 && this.#sent.delete(batch)) batch.request.abort();
+        resolve(status);
+      };
+      const waiter: Waiter = { name, sinceMs: performance.now(), untilMs, end, batch: this.#unsent };
+      signal.addEventListener('abort', leave);
+      this.#unsent.add(waiter);
+      this.#schedule();
+    });
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#unsent.size === 0) return;
+    this.#isScheduled = true;
+    startTimer(() => this.#flush(), Math.max(0, this.#sendAtMs - performance.now()));
+  }
+
+  #flush(): void {
+    const [smallest] = [...this.#sent].sort((a, b) => a.size - b.size);
+    if (this.#sent.size >= batchesMax && smallest.size < entriesMax) {
+      this.#sent.delete(smallest);
+      smallest.request.abort();
+      move(smallest, this.#unsent);
+    }
+    const waiters = [...this.#unsent];
+    this.#isScheduled = false;
+    this.#pause(pauseMs.min + waiters.length * pauseMs.perEntry);
+    for (let at = 0; at < waiters.length; at += entriesMax) void this.#send(waiters.slice(at, at + entriesMax));
+  }
+
+  #pause(ms: number): void {
+    this.#sendAtMs = Math.max(this.#sendAtMs, performance.now() + Math.min(ms, pauseMs.max));
+  }
+
+  async #send(waiters: readonly Waiter[]): Promise<void> {
+    const batch = new Batch();
+    move(waiters, batch);
+    this.#sent.add(batch);
+    const statuses = await this.#request(waiters, batch.request.signal).catch(({ status, retriable }: LaneError) => {
+      // A refusal may concern one job, or come from an older broker.
+      if (status !== 0 || !retriable) return null;
+      this.#pause(pauseMs.max);
+      return [];
+    });
+    if (!this.#sent.delete(batch)) return;
+    const nowMs = performance.now();
+    for (const [at, { name, sinceMs, untilMs, end }] of waiters.entries()) {
+      const status = statuses?.at(at);
+      const isUnknown = status?.state === 'unknown';
+      // A poll of its own first waits for the client's pushes to the lane.
+      if (statuses === null || (isUnknown && !name.waitIfUnknown)) end(null);
+      else if (status && ((status.final && !isUnknown) || nowMs >= Math.min(untilMs, sinceMs + waitedMsMin)))
+        end(status);
+    }
+    if (batch.size === waiters.length) this.#pause(pauseMs.withoutNews);
+    move(batch, this.#unsent);
+    this.#schedule();
+  }
+
+  async #request(waiters: readonly Waiter[], signal: AbortSignal): Promise<readonly DeliveryStatus[]> {
+    const waitMillis = Math.max(0, Math.ceil(Math.min(...waiters.map(({ untilMs }) => untilMs)) - performance.now()));
+    const shortened = (waitMs: number) => ({ body: { entries: waiters.map(({ name }) => name), waitMs } });
+    const { statuses } = await this.#app.client.jobs.request<Statuses>('many statuses in one request', {
+      method: 'POST',
+      path: '/api/v1/messages/status',
+      ...shortened(waitMillis),
+      longPoll: { waitMillis, shortened },
+      timeoutMillis: waitMillis + graceMs,
+      waiting: true,
+      hasKey: false,
+      callerRepeats: true,
+      retriesRefusal: () => false,
+      signal,
+    });
+    return statuses;
+  }
+}
+
+function move(waiters: Iterable<Waiter>, to: Batch): void {
+  for (const waiter of waiters) {
+    waiter.batch.delete(waiter);
+    waiter.batch = to.add(waiter);
+  }
+}
