@@ -40,7 +40,7 @@ const ofAxios = (e) => [
   axios.isAxiosError(e),
   e.response?.data.error.code,
   e.response?.headers['retry-after'],
-  Boolean(e.request),
+  e.request?.getHeader('accept').length > 0 && e.config?.headers.get('accept').length > 0,
   e.config.url,
 ];
 const cases: [fail: () => Promise<unknown>, read: (error) => unknown, expected: unknown][] = [

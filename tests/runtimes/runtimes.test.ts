@@ -34,6 +34,7 @@ before(async () => {
         const job = await task.enqueue({}, { key: 'k'.repeat(100) });
         return Response.json((await task.job(job.id).status()).state);
       }`,
+    'waits.mjs': await readFile(join(checkout, 'tests/runtimes/waits.mjs'), 'utf8'),
     'next.config.js': 'module.exports = { outputFileTracing: false, experimental: { cpus: 1 } };',
     'worker.mjs': `import { createServer } from 'node:net';
       import { LaneClient } from '@lanemq/client';
@@ -96,6 +97,14 @@ for (const [name, ...flags] of [['bun'], ['deno', 'run', '--allow-net']]) {
     child.kill('SIGTERM');
     const [code, signal] = await ended;
     assert.ok(code === 143 || signal === 'SIGTERM', `${code} ${signal}`);
+  });
+}
+
+const commands = { node: [process.execPath], bun: [tool('bun')], deno: [tool('deno'), 'run', '--allow-all'] };
+for (const [name, command] of Object.entries(commands)) {
+  test(`${name} suspends a job for a whole wait, and survives only the stray errors of steps`, async (t) => {
+    const { output, ended } = await start(t, [...command, 'waits.mjs', broker.url, `waits-${name}`], /\n/);
+    assert.deepEqual([output, await ended], ['[[],2]\n', [1, null]]);
   });
 }
 

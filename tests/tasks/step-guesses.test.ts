@@ -10,6 +10,7 @@ import { Worker } from 'lanemq/tasks/worker';
 
 type Handler = (job: Job) => unknown;
 
+const users = [{ name: 'Ann' }, { name: 'Bob' }, { name: 'Cy' }];
 const logged: string[] = [];
 const app = new App({ logger: { ...console, info() {}, error() {}, warn: (text) => logged.push(text) } });
 let broker: TestBroker;
@@ -27,7 +28,7 @@ function declare(handlers: Handler[], options = {}) {
 async function enqueue(handlers: Handler[], options = {}): Promise<JobRef[]> {
   await broker.reset();
   const task = declare(handlers, options);
-  return await app.enqueueMany(handlers.map((_, n) => task.prepare({ n })));
+  return await app.enqueueMany(handlers.map((_, n) => task.prepare({ n, users })));
 }
 
 /** Steps through one wrapper, of which those that match fail once. `attempt` returns the error, or null. */
@@ -53,6 +54,9 @@ const loops: [names: string, failing: RegExp, repeated: string][] = [
   ['order-reserve order-charge order-refund', /charge/, ''],
   ['hold_a@b.org charge_a@b.org refund_a@b.org', /charge/, ''],
   ['pay-1-try-1 pay-2-try-1 pay-2-try-2', /2-try-1/, ''],
+  ['pay-1-via-1 pay-2-via-1 pay-2-via-2', /2-via-1/, ''],
+  ['turn-1 turn-2 turn-3', /2/, ''],
+  ['mail-ann mail-bob mail-cy', /bob/, 'mail-bob'],
 ];
 for (const [names, failing, expected] of loops) {
   test(`after a loop over ${names}, a retry repeats ${expected || 'nothing'}`, async () => {
@@ -104,110 +108,135 @@ for (const way of ['option', 'variable']) {
   });
 }
 
-test('the copy of an error acts as the original, or fails the job if that takes another branch', async () => {
-  class APIError extends Error {
-    config = { url: 'https://user:secret@a.test/b?key=secret', data: 'secret' };
-    // Axios has such a getter in its errors.
-    headers = Object.defineProperty({}, 'toJSON', { get: () => () => ({}) });
-    response = new Response();
-    options = { key: 'secret' };
-    toJSON() {
-      return { options: this.options, url: this.config.url };
-    }
-    isRetryable() {
-      return false;
-    }
-    delay() {
-      return 0;
-    }
+test('a state machine that has passed for a loop fails clearly', async () => {
+  const { attempt } = flaky(/2/);
+  await enqueue([
+    async (job) => {
+      let count = 2;
+      for (let n = 1; n <= count; n += 1) if (await attempt(job, `act-${n}`)) count = 3;
+      assert.equal(count, 2);
+    },
+  ]);
+  assert.match((await broker.drain()).errors[0], /act-3 had run only because it failed.*caughtErrors/);
+});
+
+class APIError extends Error {
+  config = {
+    url: 'https://user:secret@a.test/b?key=secret',
+    data: '{"card":{"pin":"secret"}}',
+    headers: { id: 'secret' },
+    agent: () => 'secret',
+  };
+  options = { key: 'secret' };
+  text = 'x'.repeat(20_000);
+  isRetryable() {
+    return false;
   }
-  const subclass = () =>
-    class Busy extends APIError {
-      override isRetryable() {
-        return true;
-      }
-      override delay() {
-        return 7;
-      }
-    };
-  const [Ours, Theirs] = [subclass(), subclass()];
-  const cases: [(error, job: Job) => unknown, RegExp][] = [
-    [(error) => error instanceof APIError && error.isRetryable(), /^true$/],
-    [(error) => error instanceof APIError && error instanceof Ours && error.delay(), /^7$/],
-    [(error) => JSON.stringify(error.config), /^{"url":"https:..a.test.b"}$/],
-    [(error, job) => job.step(`log-${job.attempt}`, () => error.config).then(() => 'stored'), /^stored$/],
-    [(error) => error instanceof APIError && error.delay(), /error of call lacks delay\(\)/],
-    [(error) => JSON.stringify(error, Object.getOwnPropertyNames(error)), /"stack"/],
-    [(error) => error instanceof APIError && JSON.stringify(error), /^{"url"/],
-    [(error) => error instanceof Ours && error.options, /lacks options/],
-    [(error) => JSON.stringify([error.headers, error.response.url]), /^.{},"".$/],
-    [(error) => error.config.data, /lacks data/],
-    [(error) => String(error instanceof Theirs), /two classes named Busy/],
+  delay() {
+    return 0;
+  }
+}
+const subclass = () =>
+  class Busy extends APIError {
+    override isRetryable() {
+      return true;
+    }
+    override delay() {
+      return 7;
+    }
+  };
+const [Ours, Theirs] = [subclass(), subclass()];
+const caught = (job: Job) => job.step('call', () => Promise.reject(new Ours())).catch((error) => error);
+
+test('the copy of an error takes the branch of the original, or fails the job before the other runs', async () => {
+  const faithful = [
+    (e) => e instanceof APIError && e.isRetryable(),
+    (e) => e instanceof APIError && e instanceof Ours && e.delay(),
+    (e) => e.config.url.includes('a.test/b'),
+    (e) => [
+      e.config?.data.length,
+      JSON.parse(e.config.data).card.pin.length,
+      e.config?.headers.id,
+      e.config?.agent().length,
+    ],
+    (e) => ['options' in e && e.options.key, JSON.stringify(e)],
   ];
-  const refs = await enqueue(
-    cases.map(([read]) => async (job) => {
-      const call = job.step('call', () => Promise.reject(new Ours()));
-      const seen = await call.catch((error) => read(error, job)).catch(() => 'another branch');
-      if (!seen) return 'another branch';
-      await job.sleep('nap', '1d');
-      return seen;
-    }),
+  const unfaithful = [
+    (e) => e instanceof APIError && e.delay(),
+    (e) => e.options,
+    (e) => e.text.length === 20_000,
+    (e) => e.constructor === Ours,
+    (e) => !(e instanceof Theirs),
+  ];
+  let wrong = 0;
+  const others = [
+    (job: Job) => job.step('other', () => wrong++).catch(() => {}),
+    () => {},
+    (_, e) => Promise.reject(e),
+  ];
+  const handlerOf = (decide, other) => async (job: Job) => {
+    const error = await caught(job);
+    await job.step('log', () => {});
+    await (decide(error) ? job.sleep('nap', '1d') : other(job, error));
+  };
+  const [ref] = await enqueue(
+    [...faithful, ...unfaithful].flatMap((each) => others.map((other) => handlerOf(each, other))),
   );
-  await broker.drain({ skipSleeps: true });
-  for (const [n, ref] of refs.entries())
-    assert.match(await ref.result({ timeout: 0 }).then(String, String), cases[n][1]);
+  const { completed, retried, errors } = await broker.drain({ skipSleeps: true, concurrency: 30 });
+  assert.deepEqual([completed, retried, errors.length, wrong], [15, 0, 15, 0]);
+  for (const error of errors) assert.match(error, /called nap after the error of call, but not.*caughtErrors/);
+  const { queue, partition, key: id } = ref.address;
+  assert.doesNotMatch(JSON.stringify(await app.client.jobs.readLog({ queue, partition, id })), /secret/);
 });
 
-test('a field that the copy lacks may be logged, but not lead to another branch', async () => {
-  const config = { url: '/', data: 'a', headers: { id: 'b' }, agent: () => 'c' };
-  const failure = Object.assign(new Error('503'), { config, text: () => 'd' });
+test('nested steps, parallel branches and names with the attempt stay on the branch', async () => {
   const failOnce = (job: Job) => assert.ok(job.attempt > 1);
-  const log = (e) => String([e.config?.data, e.config?.headers.id, e.config?.agent(), e.text?.().length]);
-  const ran: string[] = [];
-  const cases: [(error, job: Job) => Promise<unknown>, RegExp][] = [
-    [(_, job) => job.sleep('nap', '1d').then(() => job.step('new', () => {})), /^,,,$/],
-    [(_, job) => job.step('outer', () => job.step('inner', () => {}).then(() => failOnce(job))), /^,,,$/],
-    [
-      (_, job) =>
-        Promise.all([
-          job.step('a', () => sleep(300).then(() => failOnce(job))),
-          sleep(50).then(() => job.step('b', () => {})),
-        ]),
-      /^,,,$/,
-    ],
-    [
-      (e, job) => (e.config.data ? job.sleep('nap', '1d') : job.step('new', () => ran.push('new')).catch(() => {})),
-      /lacks.*reached nap/,
-    ],
-    [(e, job) => (e.config.data ? job.sleep('nap', '1d') : Promise.reject(e)), /lacks.*reached nap/],
+  let polls = 0;
+  const nexts: Handler[] = [
+    (job) => job.step('outer', () => job.step('inner', () => {})),
+    (job) => job.step('outer', () => job.step('inner', () => {}).then(() => failOnce(job))),
+    (job) =>
+      Promise.all([
+        job.step('a', () => sleep(300).then(() => failOnce(job))),
+        sleep(50).then(() => job.step('b', () => {})),
+      ]),
+    (job) => job.step(`poll-${job.attempt}`, () => Promise.reject(new Ours())).catch(() => {}),
+    (job) => job.step(`poll-${job.attempt}`, () => {}).then(() => polls++ > 0 || failOnce(job)),
   ];
-  const refs = await enqueue(
-    cases.map(([next]) => async (job) => {
-      const error = await job.step('call', () => Promise.reject(failure)).catch((error) => error);
-      const line = log(error);
+  await enqueue(
+    nexts.map((next) => async (job) => {
+      await caught(job);
       await job.step('fallback', () => {});
-      await next(error, job);
-      return line;
+      await next(job);
+      await job.sleep('nap', '1d');
     }),
   );
-  const { warnings } = await broker.drain({ skipSleeps: true });
-  for (const [n, ref] of refs.entries())
-    assert.match(await ref.result({ timeout: 0 }).then(String, String), cases[n][1]);
-  assert.deepEqual([ran, warnings], [[], Array(3).fill('the stored copy of the error of call lacks data')]);
+  assert.deepEqual((await broker.drain()).errors, []);
+  assert.equal((await broker.drain({ skipSleeps: true })).completed, nexts.length);
 });
 
-test('a log line that guards only against a missing request costs one retry', async () => {
-  const failure = Object.assign(new Error('503'), { config: { url: '/', data: '{}' } });
-  const reads = [(e) => e.config?.data.length, (e) => e.config && JSON.parse(e.config.data)];
-  await enqueue(
-    reads.map((read) => async (job) => {
-      await job.step('call', () => Promise.reject(failure)).catch(read);
-      await job.step('fallback', () => {});
-      for (const name of ['a', 'b']) await job.sleep(name, '1d');
-    }),
-  );
-  const { completed, retried } = await broker.drain({ skipSleeps: true });
-  assert.deepEqual([completed, retried], [2, 2]);
+test('a deploy during a wait may change the calls after a caught error', async () => {
+  const version = (name: string) => async (job: Job) => {
+    const { options } = await caught(job);
+    await job.step(name, () => Boolean(options));
+    await job.sleep('nap', '1d');
+    return name;
+  };
+  const [ref] = await enqueue([version('old')]);
+  await broker.drain();
+  declare([version('new')]);
+  await broker.drain({ skipSleeps: true });
+  assert.equal(await ref.result({ timeout: 0 }), 'new');
+});
+
+test('another branch is found before the wait ends, and a redrive accepts it', async (t) => {
+  const [ref] = await enqueue([async (job) => ((await caught(job)).options ? job.sleep('nap', '30d') : 'other')]);
+  const worker = new Worker(app, { grace: 0 });
+  t.after(() => worker.stop());
+  await worker.start();
+  await assert.rejects(ref.result({ timeout: '2m' }), /A redrive accepts/);
+  await ref.retry();
+  assert.equal(await ref.result({ timeout: '2m' }), 'other');
 });
 
 const wrappers: ((wait: Promise<unknown>) => Promise<unknown>)[] = [
@@ -275,14 +304,26 @@ test('a step that throws and was not awaited fails only its run', async () => {
     import { startTestBroker } from 'lanemq/tasks/testing';
     const app = new App({ logger: null });
     const broker = await startTestBroker(app);
-    const ways = [(step) => step, (step) => step.then(() => {}), (step) => step.finally(() => {})];
-    const task = app.queue('q').task({ name: 'job' }, ({ n }, job) => {
-      ways[n](job.step('a', () => job.attempt > 1 || Promise.reject(new Error('503'))));
-    });
-    for (const n of ways.keys()) await task.enqueue({ n });
+    const pause = () => new Promise((resolve) => setTimeout(resolve, 50));
+    const ways = [
+      (step) => void step,
+      (step) => void step.then(() => {}),
+      (step) => void step.finally(() => {}),
+      (step) => [1].forEach(async () => await step),
+      (step) => [1].forEach(async () => await step) ?? pause(),
+      async (step) => {
+        const handledLate = (async () => await step)();
+        await pause();
+        await handledLate.catch(() => {});
+      },
+    ];
+    const task = app.queue('q').task({ name: 'job' }, ({ n, text }, job) =>
+      ways[n](job.step('a', () => job.attempt > 1 || Promise.reject(text || new Error('503')))));
+    for (const n of ways.keys()) for (const text of ['', '503']) await task.enqueue({ n, text });
     const { completed, retried } = await broker.drain();
-    console.log(JSON.stringify([completed, retried, process.listenerCount('unhandledRejection')]));
-    await broker.stop();`;
-  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);
-  assert.deepEqual(JSON.parse(stdout), [3, 3, 0]);
+    console.log(JSON.stringify([completed, retried]));
+    await broker.stop();
+    Promise.reject(new RangeError('of the application'));`;
+  const running = promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);
+  await assert.rejects(running, { code: 1, stdout: '[12,10]\n', stderr: /RangeError: of the application/ });
 });

@@ -15,8 +15,9 @@ export type EntryPrefix =
   | 'acted'
   | 'retried'
   | 'polling'
-  | 'ambiguous'
-  | 'bare'
+  | 'checked'
+  | 'departed'
+  | 'loop'
   // Children
   | 'gather'
   | 'enqueued'

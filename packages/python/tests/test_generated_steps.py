@@ -79,6 +79,7 @@ class World:
     def redrive(self):
         client = self.app.client
         for letter in client.request("GET", "/api/v1/dlq?queue=programs")["messages"]:
+            assert "A redrive accepts" not in str(letter), "a run on the same branch has been taken for a departure"
             route = f"/api/v1/messages/{letter['partitionId']}/{letter['transactionId']}/retry"
             client.request("POST", route, {"toAllGroups": False})
 

@@ -39,7 +39,8 @@ def test_real_errors(lanemq: LaneMQ, app: App, url: str, database: str) -> None:
     engine = sqlalchemy.create_engine("postgresql+psycopg://", creator=lambda: psycopg.connect(database))
 
     def of_http(error: Any) -> Any:
-        response = error.response
+        response, request = error.response, error.response.request
+        assert request.headers["accept"] and getattr(request.url, "host", "127.0.0.1") == "127.0.0.1"
         return response.json(), response.text, response.headers["Retry-After"], str(response.url), error.request.method
 
     def with_psycopg() -> None:
@@ -104,6 +105,8 @@ async def incomplete_error(job: Job) -> Any:
 
 @pytest.mark.parametrize("then", ["wait", "nested", "parallel"])
 def test_a_field_that_was_not_stored_may_be_logged(lanemq: LaneMQ, app: App, then: str) -> None:
+    deployed = []
+
     @app.queue("jobs").task(retries=1)
     async def work(job: Job) -> Any:
         async def outer() -> None:
@@ -116,24 +119,28 @@ def test_a_field_that_was_not_stored_may_be_logged(lanemq: LaneMQ, app: App, the
 
         error = await incomplete_error(job)
         line = [getattr(error, "config", "-"), error.hook, getattr(error.call, "config", "-"), error.call.hook]
+        for name in deployed:
+            await job.step(name, int)
         if then == "wait":
             await job.sleep("nap", "1d")
         await asyncio.gather(job.step("outer", outer), *([beside()] if then == "parallel" else []))
         return line
 
     ref = work.enqueue()
-    assert lanemq.drain(app, skip_sleeps=True).warnings == ["the stored copy of the error of call lacks config"]
+    lanemq.drain(app)
+    deployed.append("added")
+    assert lanemq.drain(app, skip_sleeps=True).errors == []
     assert ref.result(0) == ["-", None, "-", None]
 
 
-@pytest.mark.parametrize("then", ["step", "return", "raise", "unwatched"])
+@pytest.mark.parametrize("then", ["step", "return", "raise"])
 def test_another_branch_for_lack_of_a_field_is_reported(lanemq: LaneMQ, app: App, then: str) -> None:
     ran = []
 
     @app.queue("jobs").task
     async def work(job: Job) -> None:
         error = await incomplete_error(job)
-        if hasattr(error if then == "unwatched" else error.call, "config"):
+        if hasattr(error, "config"):
             await job.sleep("nap", "1d")
         elif then == "raise":
             raise error
@@ -141,11 +148,12 @@ def test_another_branch_for_lack_of_a_field_is_reported(lanemq: LaneMQ, app: App
             with contextlib.suppress(Exception):
                 await job.step("new", ran.append, 1)
 
-    work.enqueue()
-    drained = lanemq.drain(app, skip_sleeps=True)
-    [report] = drained.warnings if then == "unwatched" else drained.errors
-    assert "the error of call lacks config" in report
+    ref = work.enqueue()
+    assert "called nap after the error of call, but not" in lanemq.drain(app).errors[0]
     assert ran == []
+    if then == "step":
+        ref.retry()
+        assert (lanemq.drain(app).completed, ran) == (1, [1])
 
 
 def test_a_class_that_is_created_on_first_use_costs_a_retry(lanemq: LaneMQ, app: App) -> None:

@@ -46,12 +46,12 @@ class Flaky:
         ("primary fallback", ".", "primary fallback"),
         ("pay-card pay-bank pay-invoice", "card|bank", ""),
         ("send-1-ses send-2-ses send-2-smtp send-3-ses", "2-ses", ""),
-        ("reserve charge refund notify", "charge", ""),
+        ("mail-ann mail-bob mail-cy", "bob", "mail-bob"),
         ("7:reserve 7:charge 7:refund", "charge", ""),
-        ("1-reserve 2-charge 3-refund", "charge", ""),
+        ("turn-1 turn-2 turn-3", "2", ""),
         ("order-reserve order-charge order-refund", "charge", ""),
         ("hold_a@b.org charge_a@b.org refund_a@b.org", "charge", ""),
-        ("pay-1-try-1 pay-2-try-1 pay-2-try-2", "2-try-1", ""),
+        ("pay-1-via-1 pay-2-via-1 pay-2-via-2", "2-via-1", ""),
     ],
 )
 def test_a_retry_after_a_loop(
@@ -59,18 +59,32 @@ def test_a_retry_after_a_loop(
 ) -> None:
     flaky = Flaky(failing)
 
-    async def in_loop(job: Job) -> None:
+    async def in_loop(job: Job, users: list[str]) -> None:
         assert not [name for name in names.split() if await flaky.attempt(job, name)]
 
-    def in_thread(job: Job) -> None:
+    def in_thread(job: Job, users: list[str]) -> None:
         sent = []
         for name in names.split():
             with contextlib.suppress(ConnectionError):
                 sent.append(job.sync.step(name, flaky.work, name))
         assert len(sent) == len(names.split())
 
-    app.queue("jobs").task(retries=1)(in_loop if is_async else in_thread).enqueue()
+    app.queue("jobs").task(retries=1)(in_loop if is_async else in_thread).enqueue(["Ann", "Bob", "Cy"])
     assert (lanemq.drain(app).completed, flaky.repeated) == (bool(repeated), repeated.split())
+
+
+def test_a_state_machine_that_has_passed_for_a_loop_fails_clearly(lanemq: LaneMQ, app: App) -> None:
+    flaky = Flaky("2")
+
+    @app.queue("jobs").task(retries=1)
+    async def work(job: Job) -> None:
+        names = ["act-1", "act-2"]
+        for name in names:
+            names += ["act-3"] if await flaky.attempt(job, name) else []
+        assert len(names) == 2
+
+    work.enqueue()
+    assert re.search("act-3 had run only because it failed.*caught_errors", lanemq.drain(app).errors[0])
 
 
 @pytest.mark.parametrize(("cleanup", "count"), [("cleanup", 30), ("fallback-7", 29)])
@@ -128,9 +142,11 @@ def test_no_loser_holds_a_job_however_slow_the_rest_is(app: App) -> None:
     assert beside([Worker(app)], lambda: [ref.result(120) for ref in refs]) == ["done"] * 2
 
 
-def test_an_awaited_wait_suspends_until_its_end_and_a_doubtful_one_briefly(lanemq: LaneMQ, app: App) -> None:
+def test_an_awaited_wait_suspends_until_its_end_and_a_doubtful_one_briefly(
+    lanemq: LaneMQ, app: App, caplog: pytest.LogCaptureFixture
+) -> None:
     async def sure(job: Job) -> None:
-        await asyncio.gather(traced(asyncio.wait_for(job.sleep("nap", "30d"), 600)), job.step("a", int))
+        await asyncio.gather(traced(asyncio.wait_for(asyncio.shield(job.sleep("nap", "30d")), 600)), job.step("a", int))
 
     def in_own_loop(job: Job) -> None:
         asyncio.run(sure(job))
@@ -144,6 +160,7 @@ def test_an_awaited_wait_suspends_until_its_end_and_a_doubtful_one_briefly(lanem
     ends = [datetime.fromisoformat(each.get("nextDeliveryAt") or "2000-01-01").timestamp() for each in statuses]
     assert [end > time.time() + 86_400 for end in ends] == [True, True, False]
     assert min(ends) > time.time() + 600, "a doubtful job must not keep drain busy"
+    assert [record.message for record in caplog.records if record.name == "asyncio"] == []
 
 
 def test_a_wait_that_nothing_has_touched_is_named(lanemq: LaneMQ, app: App, caplog: pytest.LogCaptureFixture) -> None:

@@ -1,7 +1,6 @@
 """A SQLAlchemy row that one step returns and the next one saves loses no write, or is refused."""
 
 import enum
-from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -76,11 +75,15 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize("is_closed", [True, False])
-@pytest.mark.parametrize(("load", "expected"), CASES.values(), ids=CASES)
-def test_row(
-    lanemq: LaneMQ, app: App, tmp_path: Path, load: Callable[..., Order], expected: Any, is_closed: bool
-) -> None:
+# A new row is in no session.
+ROWS = [(name, True) for name in CASES] + [
+    (name, False) for name in CASES if not name.startswith(("new", "empty", "dataclass", "object"))
+]
+
+
+@pytest.mark.parametrize(("name", "is_closed"), ROWS)
+def test_row(lanemq: LaneMQ, app: App, tmp_path: Path, name: str, is_closed: bool) -> None:
+    load, expected = CASES[name]
     engine, saved = sa.create_engine(f"sqlite:///{tmp_path}/db", poolclass=sa.NullPool), []
     Base.metadata.create_all(engine)
     with orm.Session(engine) as session, session.begin():
@@ -113,3 +116,26 @@ def test_row(
         assert "return its ID" in errors[0]
     else:
         assert (errors, saved) == ([], [expected])
+
+
+def test_a_sqlmodel_row_with_unsaved_related_rows_is_refused(lanemq: LaneMQ, app: App) -> None:
+    import sqlmodel
+
+    class Club(sqlmodel.SQLModel, table=True):
+        id: int = sqlmodel.Field(primary_key=True)
+
+    class Member(sqlmodel.SQLModel, table=True):
+        id: int = sqlmodel.Field(primary_key=True)
+        club_id: int | None = sqlmodel.Field(None, foreign_key="club.id")
+        club: Club | None = sqlmodel.Relationship()
+
+    def create(joins: bool) -> Member:
+        return Member(id=1, club=Club(id=2) if joins else None)
+
+    @app.queue("jobs").task
+    def work(job: Job, joins: bool) -> int:
+        return job.sync.step("create", create, joins).id
+
+    alone, _ = work.enqueue(False), work.enqueue(True)
+    assert "return its ID" in lanemq.drain(app).errors[0]
+    assert alone.result(0) == 1

@@ -15,7 +15,8 @@ app = App()
 
 class Declined(Exception):
     def __init__(self, *, code: str) -> None:
-        self.code = code
+        # No copy has a `config`, so each is checked against the recorded calls.
+        self.code, self.config = code, {}
 
 
 def trace(*line: object) -> None:

@@ -9,7 +9,7 @@ import { type Endings, setImmediate } from './endings.ts';
 import { GraceClock, graceMs } from './grace-clock.ts';
 import type { JobLog } from './job-log.ts';
 import { listWaits, type Wait } from './waits.ts';
-import type { WatchedPromise } from './watched-promise.ts';
+import type { WatchedWait } from './watched-promise.ts';
 
 export interface Suspension {
   readonly waits: readonly Wait[];
@@ -21,7 +21,7 @@ export interface Suspension {
 }
 
 export interface WaitCall {
-  readonly promise: WatchedPromise<unknown>;
+  readonly promise: WatchedWait;
   readonly probe: AwaitProbe;
 }
 
@@ -30,6 +30,7 @@ interface Run {
   readonly deadlineMs: number;
   /** The handler is running, and each call in progress is a blocked wait. */
   isIdle(): boolean;
+  needsReplay(): boolean;
   suspend(suspension: Suspension, name: string): void;
 }
 
@@ -142,8 +143,9 @@ export class BlockedWaits {
   }
 
   #suspend(used: readonly Wait[], delayMsMax: number): void {
-    const waits = [...this.#waits.keys()];
-    const delayMs = Math.min(delayMsMax, this.#delayMs());
+    const replays = this.#run.needsReplay();
+    const waits = [...this.#waits.keys()].map((wait) => ({ ...wait, replays }));
+    const delayMs = replays ? 0 : Math.min(delayMsMax, this.#delayMs());
     const drainDelayMs = Math.min(delayMsMax + drainDoubtMs, this.#delayMs());
     const [untilEvents] = waits.flatMap((wait) => wait.untilEvents ?? []).sort((a, b) => a - b);
     this.#run.suspend(

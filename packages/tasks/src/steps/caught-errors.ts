@@ -5,15 +5,16 @@ import { entryName, splitEntryName } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
 import { type Call, type Endings, type Failure, keptFailures } from './endings.ts';
 import type { JobLog } from './job-log.ts';
-import { failedItems, type Site, type Work } from './loop-items.ts';
+import type { JobRun } from './job-run.ts';
+import { loopItems, type Site, type Work } from './loop-items.ts';
 import { RecordedBranch } from './recorded-branch.ts';
-import { restoredError, watchForNamesakes } from './restored-error.ts';
+import { isExact } from './restored-error.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
 const dayMs = 86_400_000;
 const optOut = "To repeat every failed step, declare caughtErrors: 'repeat', or set LANEMQ_CAUGHT_ERRORS=repeat.";
-const cure = `Catch the error inside the step, and return what the task needs. ${optOut}`;
+const cure = `Catch the error inside the step, and keep what differs between runs in steps. A redrive accepts the new branch. ${optOut}`;
 
 interface Caught {
   readonly seq: number;
@@ -26,7 +27,7 @@ export const isRetryLater = (error: unknown): error is RetryLater => Symbol.for(
 /** A job that polls cannot be told from one that waits in vain for a kept error to pass, so both get about a day. */
 const pollsMax = (delayMs: number): number => Math.min(1000, Math.max(10, dayMs / delayMs));
 
-function withCauses(error: unknown, depth: number): unknown[] {
+export function withCauses(error: unknown, depth = causesMax): unknown[] {
   const { cause, errors } = Object(error);
   const causes = depth === 0 ? [] : [cause, ...(Array.isArray(errors) ? errors : [])].filter(Boolean);
   return [error, ...causes.flatMap((each) => withCauses(each, depth - 1))];
@@ -34,42 +35,54 @@ function withCauses(error: unknown, depth: number): unknown[] {
 
 export class CaughtErrors {
   readonly branch: RecordedBranch;
-  /** The `seq` of each error whose copy lacked something that the task has read. */
-  readonly #incomplete = new Set<number>();
   readonly #log: JobLog;
   readonly #endings: Endings;
-  readonly #repeatsAll: boolean;
+  readonly #job: JobRun;
   /** Those that the handler has got, by ascending `seq`. */
   readonly #errors: Caught[] = [];
-  readonly #unstored: [name: string, value: unknown][] = [];
+  readonly #unstored: Failure[] = [];
   /** In the order of their beginnings. */
   readonly #work = new Map<Call, Work>();
   /** Those of calls that cannot be repeated, such as the timeout of a wait. */
   readonly #finalErrors: unknown[] = [];
   #storing: Promise<unknown> | undefined;
   #actedSeq = 0;
-  #hasRequestGap = false;
+  #hasInexactCopy = false;
 
-  constructor(log: JobLog, endings: Endings, repeatsAll: boolean) {
-    this.branch = new RecordedBranch(endings);
+  constructor(log: JobLog, endings: Endings, job: JobRun) {
+    this.branch = new RecordedBranch(log, endings, job.message.deliveryAttempt);
     this.#log = log;
     this.#endings = endings;
-    this.#repeatsAll = repeatsAll;
+    this.#job = job;
   }
 
   /** A task that now repeats every failed step may have kept errors before. */
   async load(): Promise<void> {
-    if (this.#repeatsAll) await this.#repeat(keptFailures(this.#log));
-    this.branch.load(this.#log);
+    if (this.#job.repeatsCaughtErrors) await this.#repeat(keptFailures(this.#log));
+    this.branch.load();
   }
 
   get isEmpty(): boolean {
     return this.#errors.length === 0;
   }
 
-  /** The error of a run that leaves the recorded branch now. */
-  get departure(): string | undefined {
-    return this.branch.fault && `${this.branch.fault}. ${cure}`;
+  /** A suspension is then followed at once by the run that checks the copies. */
+  get needsReplay(): boolean {
+    return this.#hasInexactCopy && !this.branch.fault;
+  }
+
+  /** For a run that makes no further recorded call: its error, if it should have. */
+  async depart(): Promise<string | undefined> {
+    const { fault } = this.branch;
+    if (fault !== undefined) return await this.branch.storeDeparture().then(() => `${fault}. ${cure}`);
+    if (this.#job.repeatsCaughtErrors) return;
+    // A loop that queries what is left to do skips all its finished items.
+    const [repeated, first, last] = (this.#log.values('loop').at(-1) ?? []) as string[];
+    if (!this.#endings.hasCalled(first) || this.#endings.hasCalled(last)) return;
+    const mark = entryName('departed', entryName('loop', repeated));
+    if (this.#log.get(mark) !== undefined) return;
+    await this.#log.store(mark, null);
+    return `${repeated} was repeated as an item of a loop, but ${last} had run only because it failed. ${cure}`;
   }
 
   /** For each step and gather, also if it is stored. */
@@ -78,7 +91,7 @@ export class CaughtErrors {
   }
 
   add(call: Call, error: unknown): void {
-    if (this.#repeatsAll) return;
+    if (this.#job.repeatsCaughtErrors) return;
     const ending = this.#endings.number(call);
     if (call.isStored && call.failure === undefined) {
       this.#finalErrors.push(error);
@@ -91,26 +104,24 @@ export class CaughtErrors {
       work.hasFailed = !call.hasReturned && !isRetryLater(error);
     }
     if (call.isStored) return;
-    this.#unstored.push([entryName('failed', ending.seq), { name: call.name, ...ending, error: storedError(error) }]);
-    watchForNamesakes(error, () => this.#unstored.push([entryName('ambiguous', ending.seq), null]));
+    const stored = storedError(error);
+    const inexact = work?.site !== undefined && !isExact(error, stored);
+    this.#hasInexactCopy ||= inexact;
+    this.#unstored.push({
+      name: call.name,
+      ...ending,
+      error: stored,
+      ...(inexact && { inexact: this.#job.message.deliveryAttempt }),
+    });
   }
 
-  /** The copy of an earlier run's error. Where it cannot tell its class, it throws what `fail` returns. */
-  restore({ name, seq, error }: Failure, fail: (message: string) => Error): unknown {
-    const subject = `the stored copy of the error of ${name}`;
-    const isAmbiguous = this.#log.get(entryName('ambiguous', seq)) !== undefined;
-    const lacks = (key: string, isInRequest: boolean): void => {
-      this.#hasRequestGap ||= isInRequest;
-      this.#incomplete.add(seq);
-      this.branch.gaps.add(`${subject} lacks ${key}`);
-    };
-    const isBare = this.#bareMarks() % 2 === 1;
-    return restoredError(error, { isBare, lacks, fail: (fault) => fail(`${subject} ${fault}. ${cure}`) }, isAmbiguous);
-  }
-
-  /** To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far. */
-  store(acts = false): Promise<unknown> | undefined {
-    for (const [name, value] of this.#unstored.splice(0)) {
+  /** To be awaited before a new call, or with null before a suspension. A step or gather `acts` on the errors so far. */
+  store(call: Call | null, acts = false): Promise<unknown> | undefined {
+    const entries: [string, unknown][] = this.branch.takePass(call === null);
+    const last = this.#unstored.at(-1);
+    if (last && call && acts && this.#hasInexactCopy) last.next = call.name;
+    for (const failure of this.#unstored.splice(0)) entries.push([entryName('failed', failure.seq), failure]);
+    for (const [name, value] of entries) {
       this.#storing = Promise.all([this.#storing, this.#log.store(name, value)]);
     }
     const seq = this.#errors.at(-1)?.seq ?? 0;
@@ -127,17 +138,14 @@ export class CaughtErrors {
    */
   async allowRetry(thrown: unknown, place: number, attempt: number): Promise<string | DeadLetter | undefined> {
     if (this.isEmpty) return;
-    const causes = new Set(withCauses(thrown, causesMax));
-    const { departure } = this;
-    // A retry would repeat the step, although an earlier run has taken its fallback.
-    if (departure && this.#errors.some(({ seq, error }) => this.#incomplete.has(seq) && causes.has(error)))
-      return new DeadLetter(departure, { cause: thrown });
-    // `error.config?.data.length` works with no request, but not with a part of one. So the retry gets the other form.
-    if (this.#hasRequestGap && thrown instanceof Error && /^(Type|Syntax)Error.*undefined/.test(String(thrown))) {
-      await this.#log.store(entryName('bare', this.#bareMarks()), null);
-      if (departure) return `A possible reason: ${departure}`;
-    }
-    const repeated = this.#errors.filter(this.#repeatRule(causes));
+    const causes = new Set(withCauses(thrown));
+    const { fault } = this.branch;
+    if (fault !== undefined) {
+      // A retry would repeat the step, although an earlier run has taken its fallback.
+      const throwsCopy = this.#errors.some(({ call, error }) => call.failure?.inexact && causes.has(error));
+      if (throwsCopy) return new DeadLetter(await this.depart(), { cause: thrown });
+    } else for (const [name, seq] of this.branch.takePass(false)) await this.#log.store(name, seq);
+    const repeated = await this.#chooseRepeated(causes);
     await this.#repeat(repeated);
     if (this.#finalErrors.some((error) => causes.has(error))) return;
     const isRepeated = new Set(repeated);
@@ -146,7 +154,8 @@ export class CaughtErrors {
         !isRepeated.has(each) && !each.call.signal?.aborted && !this.#log.get(entryName('step', each.call.name)),
     );
     if (kept.length === 0) return;
-    if (departure && !isRetryLater(thrown)) return `A possible reason: ${departure}`;
+    if (fault && !isRetryLater(thrown))
+      return `A possible reason: ${fault}. Catch the error inside the step. ${optOut}`;
     const note = `The job keeps the caught error of ${kept.at(-1)?.call.name}, because a step or gather has followed it.`;
     if (!isRetryLater(thrown))
       return `${note} To repeat failed calls, throw with { cause: error }, or throw new AggregateError(errors). ${optOut}`;
@@ -157,7 +166,7 @@ export class CaughtErrors {
   }
 
   /** The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors. */
-  #repeatRule(causes: ReadonlySet<unknown>): (caught: Caught) => boolean {
+  async #chooseRepeated(causes: ReadonlySet<unknown>): Promise<Caught[]> {
     let [actedSeq, failedSeq, storedSeq, lastStored] = [0, 0, 0, ''];
     for (const [key, { value }] of this.#log.checkpoints()) {
       const [prefix, name] = splitEntryName(key);
@@ -170,21 +179,20 @@ export class CaughtErrors {
     const thrown = this.#errors.findLast(({ error }) => causes.has(error));
     // A run that has failed earlier than the last one has not seen all that followed its errors.
     const hasSeenAll = all.some(({ name }) => name === lastStored);
-    const items = new Set(hasSeenAll ? failedItems(all, thrown && this.#work.get(thrown.call)) : []);
+    const data = [this.#job.message.data, this.#log.values('step')];
+    const loop = hasSeenAll ? loopItems(all, thrown && this.#work.get(thrown.call), data) : [];
+    const items = new Set(loop.filter(({ hasFailed }) => hasFailed));
+    const [[item], done] = [items, loop.filter(({ hasFailed }) => !hasFailed)];
+    if (item !== undefined && thrown === undefined && done.length > 1)
+      await this.#log.store(entryName('loop', item.name), [item.name, done[0].name, done.at(-1)?.name]);
     const lastEffect = all.findLastIndex(({ hasFailed }) => !hasFailed);
-    return ({ seq, call, error }) => {
+    return this.#errors.filter(({ seq, call, error }) => {
       if (seq > actedSeq || causes.has(error)) return true;
       const work = this.#work.get(call);
       if (work?.begunAtError === undefined) return false;
       const haveFallbacksFailed = seq > storedSeq && lastEffect < work.begunAtError && work.begunAtError < all.length;
       return haveFallbacksFailed || items.has(work);
-    };
-  }
-
-  #bareMarks(): number {
-    let count = 0;
-    while (this.#log.get(entryName('bare', count))) count += 1;
-    return count;
+    });
   }
 
   async #repeat(errors: readonly { readonly seq: number }[]): Promise<void> {

@@ -1,6 +1,6 @@
 /** The log of a leased job: the entries that it has, appends to it, and the broker's clock. */
 import { type LaneClient, LaneError, type MessageName } from '@lanemq/client';
-import type { ExtendResult, LogEntry, LogPage, NewLogEntry } from '@lanemq/protocol';
+import type { EntryPrefix, ExtendResult, LogEntry, LogPage, NewLogEntry } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
 import { throughOutage } from '../tasks/outage.ts';
 import { Output, type OutputEntry } from '../tasks/output.ts';
@@ -94,6 +94,10 @@ export class JobLog {
     return [...this.#entries].flatMap(([key, entry]) =>
       key.startsWith(prefix) ? [[key.slice(prefix.length), entry]] : [],
     );
+  }
+
+  values(prefix: EntryPrefix): unknown[] {
+    return this.checkpoints().flatMap(([key, { value }]) => (key.startsWith(`${prefix}:`) ? [value] : []));
   }
 
   /** Frees the cached entries of a job that will not run again. */

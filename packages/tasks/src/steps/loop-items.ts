@@ -22,9 +22,12 @@ export interface Work {
 /** A UUID, a hash, a mail address or a number. `charge.ann@a.org` starts with an action, so a dot needs a prefix. */
 const id = /[\da-f]{8}-[\da-f-]{27}|\b[\da-f]{12,}\b|(?:(?<=[-: /])[a-z\d.+]+|[a-z\d]+)@[a-z\d]+\.[a-z]+|\d+/gi;
 const idsOf = (name: string): string[] => name.match(id) ?? [];
+const wordsOf = (text: string): string[] => text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
+/** Such a number counts the turns of a state machine, each of which may react to the error before it. */
+const turn = /(?<![a-z])(turn|round|state|stage|phase|iteration|attempt|try|retry)[^a-z\d]?\d+/gi;
+const patternOf = ({ name }: Work): string => `${name.replace(id, '0')} ${name.match(turn)}`;
 
-export function siteOf(name: string, work: unknown, callee: CallableFunction): Site {
-  if (idsOf(String(name)).length === 0) return { source: '' };
+export function siteOf(work: unknown, callee: CallableFunction): Site {
   const site = { source: typeof work === 'function' ? String(work) : '' };
   Error.captureStackTrace(site, callee);
   return site;
@@ -37,8 +40,6 @@ const framesOf = (site: Site | undefined): { isAsync: boolean; place: string }[]
 
 /** After a function's first `await`, its callers have other positions, so the comparison ends there. */
 function isSameSite(a: Work, b: Work): boolean {
-  // A state machine or a wrapper calls `7:charge` and `7:refund` from one place too.
-  if (a.name.replace(id, '0') !== b.name.replace(id, '0')) return false;
   const [ours, theirs] = [framesOf(a.site), framesOf(b.site)];
   const end = ours.findIndex(({ isAsync }, index) => isAsync !== theirs[index]?.isAsync);
   const shared = end < 0 ? ours : ours.slice(0, end);
@@ -46,13 +47,42 @@ function isSameSite(a: Work, b: Work): boolean {
   return isSameStack && a.site?.source === b.site?.source;
 }
 
-/** The failed items of the loop whose error the run has `thrown`, or else of the loop with which it has ended. */
-export function failedItems(all: readonly Work[], thrown: Work | undefined): Work[] {
+/** Whether the data has a list with one element for each item, in order, which contains that item's words. */
+function hasList(data: unknown, words: readonly string[][]): boolean {
+  if (typeof data !== 'object' || data === null) return false;
+  const fits = (element: unknown, n: number): boolean => {
+    const own = wordsOf(String(JSON.stringify(element)));
+    return words[n].length > 0 && words[n].every((word) => own.includes(word));
+  };
+  const isList = Array.isArray(data) && data.length === words.length && data.every(fits);
+  return isList || Object.values(data).some((part) => hasList(part, words));
+}
+
+/** For each item, the parts of its name that not all have. */
+function distinct(parts: readonly string[][]): string[][] {
+  const common = parts[0].filter((part) => parts.every((each) => each.includes(part)));
+  return parts.map((each) => each.filter((part) => !common.includes(part)));
+}
+
+/**
+ * The items of the loop whose error the run has `thrown`, or else of the loop with which it has ended, apart from those with a fallback.
+ * @param data the job's arguments and the values of its steps
+ */
+export function loopItems(all: readonly Work[], thrown: Work | undefined, data: unknown): Work[] {
   const at = thrown === undefined ? all.length - 1 : all.indexOf(thrown);
-  let [start, end] = [at, at + 1];
-  while (start > 0 && isSameSite(all[at], all[start - 1])) start -= 1;
-  while (end < all.length && isSameSite(all[at], all[end])) end += 1;
-  const items = all.slice(start, end);
+  const around = (isSibling: (work: Work) => boolean): [items: Work[], end: number] => {
+    let [start, end] = [at, at + 1];
+    while (start > 0 && isSibling(all[start - 1])) start -= 1;
+    while (end < all.length && isSibling(all[end])) end += 1;
+    return [all.slice(start, end), end];
+  };
+  let [items, end] = around((work) => isSameSite(all[at], work));
+  const words = distinct(items.map(({ name }) => wordsOf(name)));
+  const sharesWord = words[0].length < wordsOf(items[0].name).length;
+  // No error can have chosen steps that began together, or that follow a list.
+  const isFixed = (sharesWord && items.every(({ begunAtError = end }) => begunAtError >= end)) || hasList(data, words);
+  // A state machine or a wrapper calls `7:charge` and `7:refund` from one place too.
+  if (!isFixed) [items, end] = around((work) => patternOf(work) === patternOf(all[at]) && isSameSite(all[at], work));
   if (items.length < 2) return [];
   // A loop over providers or attempts ends with its first success.
   if (thrown === undefined && items.slice(0, -1).every(({ hasFailed }) => hasFailed)) return [];
@@ -60,9 +90,16 @@ export function failedItems(all: readonly Work[], thrown: Work | undefined): Wor
   if ((thrown?.begunAtError ?? 0) > end) return [];
   const ids = items.map(({ name }) => idsOf(name));
   const counts = ids[0].map((_, place) => new Set(ids.map((each) => each[place])).size);
-  // Steps that share an ID, as `pay-2-try-1` and `pay-2-try-2` do, are attempts at one item.
-  if (!counts.includes(items.length) || counts.some((count) => count > 1 && count < items.length)) return [];
+  // Steps that share an ID, as `pay-2-via-1` and `pay-2-via-2` do, are attempts at one item.
+  if (!isFixed && (!counts.includes(items.length) || counts.some((count) => count > 1 && count < items.length)))
+    return [];
   // A later step that names the item, as `sms-7` does after `mail-7`, is its fallback.
-  const later = new Set(all.slice(end).flatMap(({ name, hasFailed }) => (hasFailed ? [] : idsOf(name))));
-  return items.filter(({ hasFailed }, n) => hasFailed && !ids[n].some((each, at) => counts[at] > 1 && later.has(each)));
+  const later = new Set(
+    all.slice(end).flatMap(({ name, hasFailed }) => (hasFailed ? [] : [...idsOf(name), ...wordsOf(name)])),
+  );
+  const own = (n: number): string[] => [
+    ...ids[n].filter((_, place) => counts[place] > 1),
+    ...(isFixed ? words[n] : []),
+  ];
+  return items.filter((_, n) => !own(n).some((each) => later.has(each)));
 }

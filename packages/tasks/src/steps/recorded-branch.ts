@@ -1,51 +1,105 @@
-/** A task may read a field that the copy of an error lacks just to log it. That is a fault only if it then takes another branch. */
-import { splitEntryName } from '@lanemq/protocol';
+/**
+ * The copy of an error may lead a task elsewhere than the original did. The log has the calls that followed the original, so the
+ * first run with the copy must make them too. That run comes at once, before a deploy can change the calls. Later runs are free.
+ */
+import { entryName, splitEntryName } from '@lanemq/protocol';
 import { sleep } from '../values/time.ts';
-import type { Call, Endings } from './endings.ts';
+import { type Call, type Endings, type Failure, keptFailures } from './endings.ts';
 import { GraceClock, graceMs } from './grace-clock.ts';
 import type { JobLog } from './job-log.ts';
 
 const pollMs = 20;
 
 export class RecordedBranch {
-  /** Describes each such read. */
-  readonly gaps = new Set<string>();
+  readonly #log: JobLog;
   readonly #endings: Endings;
-  /** The calls that earlier runs have made outside steps. */
-  readonly #names = new Set<string>();
-  #last: string | undefined;
+  readonly #attempt: number;
+  /** The failures whose inexact copies no run has checked. */
+  #unchecked: Failure[] = [];
+  /** The calls that earlier runs have begun. */
+  readonly #known = new Set<string>();
+  /** Those that this run has yet to make, the last first. */
+  #missing: string[] = [];
+  #isEarly = false;
 
-  constructor(endings: Endings) {
+  constructor(log: JobLog, endings: Endings, attempt: number) {
+    this.#log = log;
     this.#endings = endings;
+    this.#attempt = attempt;
   }
 
-  load(log: JobLog): void {
-    for (const [key, { value }] of log.checkpoints()) {
-      const [prefix, rest] = splitEntryName(key);
+  load(): void {
+    const checkedSeq = Number(this.#log.values('checked').at(-1) ?? 0);
+    this.#unchecked = keptFailures(this.#log).filter(({ seq, inexact }) => inexact && seq > checkedSeq);
+    // A redrive accepts the departure that has dead-lettered the job.
+    if (this.#seq === 0 || (this.#attempt === 1 && this.#log.get(entryName('departed', this.#seq)))) return;
+    const calls: string[] = [];
+    const places = new Map<number, number>();
+    for (const [key, entry] of this.#log.checkpoints()) {
+      const [[prefix, name], value] = [splitEntryName(key), Object(entry.value)];
+      const isWait = prefix === 'sleep' || prefix === 'wait' || prefix === 'gather';
+      if (prefix === 'failed') places.set(value.seq, calls.push(value.name));
+      if (prefix === 'failed' && value.next) calls.push(value.next);
+      if (isWait || prefix === 'ended' || (prefix === 'step' && value.outer)) calls.push(name);
       // A step that is repeated may rightly lead elsewhere.
-      if (prefix === 'retried') this.#last = undefined;
-      const isWait = prefix === 'sleep' || prefix === 'wait' || prefix === 'gather' || prefix === 'ended';
-      if (!(isWait || prefix === 'failed' || (prefix === 'step' && !Object(value).inner))) continue;
-      const name = prefix === 'failed' ? Object(value).name : rest;
-      if (!this.#names.has(name)) this.#last = name;
-      this.#names.add(name);
+      if (prefix === 'retried') calls.fill('', places.get(value[0]));
+      if (isWait) this.#known.add(name);
     }
+    this.#missing = calls
+      .slice(Number(places.get(this.#unchecked[0].seq)) - 1)
+      .filter(Boolean)
+      .reverse();
+    this.#isEarly = this.#known.has(this.#missing[0]);
+    for (const name of calls) this.#known.add(name);
   }
 
-  /** Set from such a read until the run has come as far as the earlier ones. */
+  /** Set while the run is behind the one that had the original. */
   get fault(): string | undefined {
-    if (this.gaps.size === 0 || this.#last === undefined || this.#endings.hasCalled(this.#last)) return undefined;
-    return `${[...this.gaps].slice(-3).join(', ')}, and the run has not reached ${this.#last} as an earlier one did`;
+    // A run that comes before the end of a wait must not skip that wait, even if it skips the error.
+    if (!this.#isBehind || !(this.#isEarly || this.#endings.hasCalled(this.#unchecked[0].name))) return undefined;
+    const { name } = this.#unchecked.findLast((each) => this.#endings.hasCalled(each.name)) ?? this.#unchecked[0];
+    return `the task called ${this.#missing.at(-1)} after the error of ${name}, but not after the stored copy of that error`;
   }
 
   /** The new call may belong to a parallel branch, so the others get time to catch up. */
-  async isLeftBy(call: Call): Promise<boolean> {
-    if (call.isInStep || this.#names.has(call.name)) return false;
+  async isLeftBy({ name, isInStep, isStored }: Call): Promise<boolean> {
+    if (isInStep || isStored || this.#known.has(name)) return false;
     const clock = new GraceClock();
-    for (let seq = -1, untilMs = 0; this.fault !== undefined; await sleep(pollMs)) {
-      if (seq !== this.#endings.lastSeq) [seq, untilMs] = [this.#endings.lastSeq, clock.now() + graceMs];
+    for (let count = -1, untilMs = 0; this.fault !== undefined; await sleep(pollMs)) {
+      if (count !== this.#endings.callsOutsideSteps)
+        [count, untilMs] = [this.#endings.callsOutsideSteps, clock.now() + graceMs];
       if (clock.now() >= untilMs) return true;
     }
     return false;
+  }
+
+  /** The entry to store, once, if the run has passed the check. */
+  takePass(isEnding: boolean): [name: string, value: number][] {
+    const seq = this.#seq;
+    if (seq === 0 || (isEnding ? this.fault : this.#isBehind)) return [];
+    [this.#unchecked, this.#missing] = [[], []];
+    return [[entryName('checked', seq), seq]];
+  }
+
+  async storeDeparture(): Promise<void> {
+    await this.#log.store(entryName('departed', this.#seq), null);
+  }
+
+  get #seq(): number {
+    return this.#unchecked.at(-1)?.seq ?? 0;
+  }
+
+  get #isBehind(): boolean {
+    while (this.#missing.length > 0 && this.#hasCalled(String(this.#missing.at(-1)))) this.#missing.pop();
+    return this.#missing.length > 0;
+  }
+
+  /** A task may put its attempt into a name, to have a step run in each. */
+  #hasCalled(name: string): boolean {
+    const places = [...name.matchAll(/\d+/g)].filter(([digits]) => digits === String(this.#unchecked[0].inexact));
+    const renamed = places.map(
+      ({ 0: digits, index }) => name.slice(0, index) + this.#attempt + name.slice(index + digits.length),
+    );
+    return [name, ...renamed].some((each) => this.#endings.hasCalled(each));
   }
 }

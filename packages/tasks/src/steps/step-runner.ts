@@ -14,16 +14,18 @@ import { type Duration, millis } from '../values/time.ts';
 import { AwaitProbe } from './await-probe.ts';
 import { BlockedWaits, type Suspension } from './blocked-waits.ts';
 import { CaughtErrors, isRetryLater } from './caught-errors.ts';
-import { type Call, Endings, type Failure } from './endings.ts';
+import { type Call, Endings, setImmediate } from './endings.ts';
 import { Gather, releaseChildren } from './gather.ts';
 import { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
 import { siteOf } from './loop-items.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
+import { restoredError } from './restored-error.ts';
 import { StepOutput } from './step-output.ts';
 import { decoded, storable } from './stored-values.ts';
+import { claimRejection } from './stray-errors.ts';
 import { checkEvent, checkSleep, type Over, type Wait } from './waits.ts';
-import { WatchedPromise } from './watched-promise.ts';
+import { WatchedPromise, watchWait } from './watched-promise.ts';
 
 export type { Suspension };
 
@@ -85,7 +87,7 @@ export class StepRunner {
   /** What the run has failed with, and after how many calls. */
   #failure: { readonly error: unknown; readonly place: number } | null = null;
   /** The errors of calls that the handler may never have seen. */
-  readonly #strays: { readonly error: unknown; readonly promise: WatchedPromise<unknown> }[] = [];
+  readonly #strays = new Set<{ readonly error: unknown; readonly promise?: WatchedPromise<unknown> }>();
   #loaded: Promise<void> | undefined;
   readonly #sink: OutputSink | undefined;
   #output: OutputSink | null = null;
@@ -99,10 +101,11 @@ export class StepRunner {
     this.#job = job;
     this.#log = new JobLog(app.client, job);
     this.#endings = new Endings(this.#log);
-    this.#caught = new CaughtErrors(this.#log, this.#endings, job.repeatsCaughtErrors);
+    this.#caught = new CaughtErrors(this.#log, this.#endings, job);
     this.#waits = new BlockedWaits(this.#log, this.#endings, {
       deadlineMs: job.deadlineMs,
       isIdle: () => this.#state === 'running' && this.#calls === 0,
+      needsReplay: () => this.#caught.needsReplay,
       suspend: (suspension, name) => {
         this.#state = 'ending';
         this.suspension = suspension;
@@ -113,17 +116,17 @@ export class StepRunner {
 
   step(name: string, work: () => unknown, options: { readonly schema?: StandardSchema } = {}): Promise<unknown> {
     const steps = [name, ...this.#steps()];
-    const site = siteOf(name, work, this.step);
+    const site = siteOf(work, this.step);
     return this.#call(name, false, async (call) => {
       this.#caught.addWork(call, site);
-      if (call.failure) throw this.#restored(call.failure);
+      if (call.failure) throw restoredError(call.failure.error);
       this.#checked(() => checkOptions('step()', options, ['schema']));
       if (typeof work !== 'function') throw this.#misused(`step ${name} needs a function, not its result`);
       const { schema } = options;
       const { tracing } = this.#app.options;
       if (this.#log.get(entryName('step', name)) === undefined) {
         this.#endings.reopen(call);
-        await this.#caught.store(!call.isInStep);
+        await this.#caught.store(call, !call.isInStep);
         if (this.#log.get(entryName('rejected', name)) !== undefined) await this.#recover(call, schema);
       }
       if (this.#log.get(entryName('step', name)) === undefined) {
@@ -169,7 +172,7 @@ export class StepRunner {
       const jobs = await prepared;
       if (!jobs.every((job) => job?.addressWith)) throw this.#misused(`gather ${name} needs jobs from task.prepare()`);
       return await this.#wait(call, options, async () => {
-        if (this.#log.get(entryName('gather', name)) === undefined) await this.#caught.store(true);
+        if (this.#log.get(entryName('gather', name)) === undefined) await this.#caught.store(call, true);
         const failed = call.failure?.error.children;
         const gather = await Gather.start(this.#log, this.#job.message, name, jobs, timeoutMs, failed);
         this.#gathers.set(name, gather);
@@ -202,9 +205,9 @@ export class StepRunner {
   /** Hooks may write output later, so it is called again after them. */
   async end(hasReturned: boolean): Promise<void> {
     await this.#finishCalls();
-    const stray = hasReturned ? this.#strays.find(({ promise }) => !promise.isCaught) : undefined;
+    const stray = hasReturned ? [...this.#strays].find(({ promise }) => !promise?.isCaught) : undefined;
     if (stray !== undefined) this.noteFailure(stray.error);
-    if (this.suspension !== null) await this.#caught.store();
+    if (this.suspension !== null) await this.#caught.store(null);
     else if (hasReturned && stray === undefined) await this.#storeSuccess();
     else await this.#prepareRetry();
     await this.#output?.flush();
@@ -216,23 +219,32 @@ export class StepRunner {
   async #finishCalls(): Promise<void> {
     if (this.#state === 'running') this.#state = 'ending';
     this.#endings.stopExpecting();
+    const mayHaveStrays = this.#calls > 0 || this.#strays.size > 0;
     if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
-    this.#state = 'ended';
     this.#waits.close();
+    // The runtime reports unhandled rejections at the end of this turn.
+    if (mayHaveStrays) await new Promise((resolve) => setImmediate(resolve));
+    this.#state = 'ended';
   }
 
-  #checkBranch(): void {
-    if (this.#caught.departure && this.#job.interruption === null) this.#misused(this.#caught.departure);
+  async #checkBranch(): Promise<void> {
+    const departure = this.#job.interruption === null && this.#misuse === null && (await this.#caught.depart());
+    if (departure) this.#misused(departure);
+  }
+
+  #addStray(error: unknown): () => void {
+    const stray = { error };
+    this.#strays.add(stray);
+    if (this.#state === 'ended') this.#app.warnOnce(`a task did not await a call, which threw after the run: ${error}`);
+    return () => this.#strays.delete(stray);
   }
 
   async #storeSuccess(): Promise<void> {
-    this.#checkBranch();
+    await this.#checkBranch();
     if (this.#job.message.hasLog) await this.#writer().finish();
     await this.#output?.flush();
     if (this.#misuse === null && !this.#job.mayHaveStopped) {
       await releaseChildren(this.#log, this.#job.message, this.#gathers.values());
-      this.warnings.push(...[...this.#caught.branch.gaps].slice(0, 1));
-      this.#caught.branch.gaps.clear();
       await Promise.allSettled(
         [...this.#waits.calls].map(([name, { promise }]) => promise.isTouched || this.#warn(name)),
       );
@@ -275,10 +287,6 @@ export class StepRunner {
     return error;
   }
 
-  #restored(failure: Failure): unknown {
-    return this.#caught.restore(failure, (message) => this.#misused(message));
-  }
-
   #checked<T>(check: () => T): T {
     try {
       return check();
@@ -298,14 +306,16 @@ export class StepRunner {
   }
 
   #call(name: string, isWait: boolean, work: (call: Call) => Promise<unknown>): Promise<unknown> {
-    const running = this.#run(name, isWait, work, (error) => this.#strays.push({ error, promise }));
-    const probe = isWait ? new AwaitProbe(running) : undefined;
-    const promise: WatchedPromise<unknown> = new WatchedPromise(
-      probe?.result ?? running,
-      () => this.#waits.scheduleCheck(),
-      () => true,
-    );
-    if (probe !== undefined && !this.#waits.calls.has(name)) this.#waits.calls.set(name, { promise, probe });
+    const onUse = (): void => this.#waits.scheduleCheck();
+    if (!isWait) {
+      const running = this.#run(name, false, work, (error) => this.#strays.add({ error, promise }));
+      const promise: WatchedPromise<unknown> = new WatchedPromise(running, onUse, () => true);
+      return promise;
+    }
+    const running = this.#run(name, true, work);
+    const probe = new AwaitProbe(running);
+    const promise = watchWait(probe.result, running, onUse);
+    if (!this.#waits.calls.has(name)) this.#waits.calls.set(name, { promise, probe });
     return promise;
   }
 
@@ -314,7 +324,7 @@ export class StepRunner {
     name: string,
     isWait: boolean,
     work: (call: Call) => Promise<unknown>,
-    onStepError: (error: unknown) => void,
+    onStepError?: (error: unknown) => void,
   ): Promise<unknown> {
     if (this.suspension !== null && current.getStore()?.job === this.#job) return await never();
     let call: Call | undefined;
@@ -322,8 +332,8 @@ export class StepRunner {
       call = this.#admit(name, isWait);
       this.#loaded ??= this.#load();
       await this.#loaded;
-      if (this.#caught.departure && (await this.#caught.branch.isLeftBy(call))) {
-        this.#checkBranch();
+      if (this.#caught.branch.fault && (await this.#caught.branch.isLeftBy(call))) {
+        await this.#checkBranch();
         this.throwIfMisused();
       }
       const [outcome] = await Promise.allSettled([Promise.resolve(call).then(work)]);
@@ -332,7 +342,8 @@ export class StepRunner {
       this.#noteError(call, isWait, outcome.reason);
       throw outcome.reason;
     } catch (error) {
-      if (call !== undefined && !isWait) onStepError(error);
+      if (call !== undefined) onStepError?.(error);
+      claimRejection(error, (reason) => this.#addStray(reason));
       throw error;
     } finally {
       if (call !== undefined) this.#release(call);
@@ -389,13 +400,13 @@ export class StepRunner {
     call.signal = signal;
     if (call.failure && !call.failure.error.children) {
       await this.#endings.turn(call);
-      throw signal?.aborted ? signal.reason : this.#restored(call.failure);
+      throw signal?.aborted ? signal.reason : restoredError(call.failure.error);
     }
     for (;;) {
       this.#job.throwIfInterrupted();
       if (!call.isStored) signal?.throwIfAborted();
       this.#endings.setChecking(call, true);
-      if (!call.isStored) await this.#caught.store();
+      if (!call.isStored) await this.#caught.store(call);
       const state = await check();
       this.#endings.setChecking(call, false);
       if ('value' in state) return await (call.isStored ? state.value() : this.#endWait(call, state, signal));
@@ -415,10 +426,10 @@ export class StepRunner {
   }
 
   async #storeEnding(call: Call, kind: 'step' | 'ended', value: object): Promise<void> {
-    const inner = call.isInStep && !this.#caught.isEmpty;
+    const outer = kind === 'step' && !call.isInStep && !this.#caught.isEmpty;
     await this.#log.store(entryName(kind, call.name), {
       ...value,
-      ...(inner && { inner }),
+      ...(outer && { outer }),
       ...this.#endings.number(call),
     });
     call.isStored = true;

@@ -1,5 +1,6 @@
 /** Stores an error that a task has caught, so that the `catch` of a later run decides as the first did. */
 import { ChildrenFailed } from '../tasks/errors.ts';
+import { isRequest, requestField, requestShape, withoutCredentials } from './request-shape.ts';
 
 export interface StoredError {
   /** The name of its class, and those of the base classes. Absent if `fields` is the thrown value itself. */
@@ -17,42 +18,23 @@ const instanceDepthMax = 4;
 const keysMax = 1000;
 const textMax = 16_000;
 const fieldsLengthMax = 48_000;
+const requestsMax = 4;
 const childErrorsLengthMax = 100_000;
 /** The errors of HTTP clients hold their requests, with the credentials. */
-export const requestField = /^(req|request|config|options)$/;
-const requestLineField = /^(method|url|baseURL|host|path|timeout)$/;
-const urlCredentials = /(?<=\/\/)[^/]*@|\?.*/g;
 const skippedField =
   /^(_(?!tag$)|(req|request(?!ed|_?id)\w*|config|options|socket|stack|auth(orization)?|(set-)?cookies?)$)/i;
 const secretField = /(authorization|password|secret|(api|secret|access|private)[-_]?key)$/i;
 const tokenField = /(^|access|auth|api|refresh|session|security)[-_]?token$/i;
 /** Like a getter, such a method without parameters is called once, and its response is stored. */
 const predicate = /^(is|has|can|should)[A-Z]/;
-/** Loggers call these if they exist. */
-const optionalMethod = /^(constructor|toJSON|toString|valueOf|inspect|then)$/;
 
 /** What a copied object has beside its fields. */
 export interface Copied {
   /** The classes that it stands for. */
   readonly _types?: readonly string[];
   readonly _marks?: readonly string[];
-  /** The properties that the original had, and the copy lacks. */
-  _omitted?: string[];
-  /** Each with the length of `typesOf` its class, or null if it has none, and the response of a predicate. */
-  _methods?: [name: string, depth: number | null, response?: boolean][];
-}
-
-/** True while the SDK itself reads every property of a value. What the copy of an error lacks is then no fault. */
-export let isCopying = false;
-
-export function copying<T>(copy: () => T): T {
-  const before = isCopying;
-  isCopying = true;
-  try {
-    return copy();
-  } finally {
-    isCopying = before;
-  }
+  _requests?: Record<string, object>;
+  _predicates?: Record<string, boolean>;
 }
 
 export function typesOf(value: unknown): string[] {
@@ -101,47 +83,17 @@ const conversionOf = (value: unknown) =>
 const shortened = (text: string, max: number): string =>
   text.length <= max ? text : `${text.slice(0, max / 2)}...${text.slice(-max / 2)}`;
 
-function keysOf(value: object, isRequest: boolean): string[] {
+function keysOf(value: object): string[] {
   // These are often getters, or not enumerable.
   const keys = ['name', 'message', 'code', 'status', 'cause', 'errors', 'issues', ...Object.keys(value)];
   if (typesOf(value).includes('Response')) keys.push('ok', 'statusText', 'headers', 'url');
-  if (isRequest) keys.push('method', 'url');
   for (let each = value; each instanceof Error; each = Object.getPrototypeOf(each)) {
-    for (const [key, { get }] of Object.entries(Object.getOwnPropertyDescriptors(each))) if (get) keys.push(key);
+    for (const [key, { get }] of Object.entries(Object.getOwnPropertyDescriptors(each)))
+      if (get || predicate.test(key) || requestField.test(key)) keys.push(key);
   }
-  const isWanted = (key: string): boolean =>
-    isRequest ? requestLineField.test(key) : requestField.test(key) || !skippedField.test(key);
-  return [...new Set(keys)].filter((key) => key in value && isWanted(key)).slice(0, keysMax);
-}
-
-function responseOf(owner: object, name: string, method: () => unknown): [boolean?] {
-  try {
-    const response = owner instanceof Error && predicate.test(name) && method.length === 0 ? method.call(owner) : null;
-    if (response instanceof Promise) response.catch(() => {});
-    return typeof response === 'boolean' ? [response] : [];
-  } catch {
-    return [];
-  }
-}
-
-/** Lists what the copy lacks, so that a read of it is noticed. Returns their length. */
-function listOmissions(original: object, copy: Copied): number {
-  // The worker itself reads these from any error.
-  const seen = new Set([...Object.keys(copy), 'stack', 'name', 'message', 'cause', 'errors']);
-  const [omitted, methods]: [string[], Copied['_methods']] = [[], []];
-  for (let owner = original; owner === original || Object.getPrototypeOf(owner ?? Object.prototype); ) {
-    const depth = owner === original ? null : typesOf(owner).length;
-    for (const [key, { value, get }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
-      if (optionalMethod.test(key) || seen.has(key) || seen.add(key).size > keysMax) continue;
-      if (typeof value === 'function') {
-        if (!key.startsWith('_')) methods.push([key, depth, ...responseOf(original, key, value)]);
-      } else if (value != null || get !== undefined) omitted.push(key);
-    }
-    owner = Object.getPrototypeOf(owner);
-  }
-  if (omitted.length > 0) copy._omitted = omitted;
-  if (methods.length > 0) copy._methods = methods;
-  return String([omitted, methods]).length;
+  return [...new Set(keys)]
+    .filter((key) => key in value && (requestField.test(key) || !skippedField.test(key)))
+    .slice(0, keysMax);
 }
 
 const isSecret = (key: string, value: unknown): boolean =>
@@ -155,17 +107,14 @@ const isCopied = (value: object, depth: number): boolean =>
 function fieldsOf(thrown: unknown): unknown {
   const root: { value?: unknown } = {};
   const todo: [target: object, key: string, value: unknown, depth: number][] = [[root, 'value', thrown, 0]];
-  const copies: [original: object, copy: object][] = [];
+  let requests = 0;
   let length = 0;
   for (const [target, key, original, depth] of todo) {
     const [type, [toFields]] = conversionOf(original) ?? [null, []];
     const value = toFields ? toFields(original as never) : original;
     const isObject = typeof value === 'object' && value !== null;
     if (isObject ? !isCopied(value, depth) : /^(function|symbol)$/.test(typeof value)) continue;
-    const isRequest = requestField.test(key);
     if (isSecret(key, original)) continue;
-    const hasRequestLine = isObject && (key.startsWith('req') || 'url' in value || 'method' in value);
-    if (isRequest && value != null && !hasRequestLine) continue;
     const types = type ? [type] : depth > 0 && value instanceof Error && typesOf(value);
     const empty = Array.isArray(value) ? [] : { ...(types && { _types: types, _marks: marksOf(value) }) };
     // A long text leaves space for the fields after it.
@@ -175,31 +124,31 @@ function fieldsOf(thrown: unknown): unknown {
     if (length > fieldsLengthMax) break;
     Reflect.set(target, key, copy);
     if (!isObject) continue;
-    if (type === null && !Array.isArray(value)) copies.push([value, empty]);
-    // Tasks log `error.config?.headers.accept`, so a request has headers, though without their values.
-    const headers = isRequest && Object.getOwnPropertyDescriptor(value, 'headers')?.value;
-    if (headers instanceof Object) copies.push([headers, Object.assign(empty, { headers: {} }).headers]);
     // Zod's classes have their own `instanceof`, which reads this.
     if (value instanceof Error && '_zod' in value)
       todo.push([empty, '_zod', { traits: Object(value._zod).traits }, depth]);
-    for (const each of keysOf(value, isRequest)) {
+    for (const each of keysOf(value)) {
       try {
-        const field = Reflect.get(value, each);
+        const [member, stored] = [Reflect.get(value, each), empty as Copied];
+        const isPredicate =
+          value instanceof Error && predicate.test(each) && typeof member === 'function' && member.length === 0;
+        const field = isPredicate ? member.call(value) : member;
         // A getter may have started it, and an unhandled rejection would end the worker.
         if (field instanceof Promise) field.catch(() => {});
-        else if (
-          (isRequest || (each === 'url' && typesOf(value).includes('Response'))) &&
-          field &&
-          typeof field !== 'number'
-        )
-          todo.push([empty, each, String(field).replace(urlCredentials, ''), depth + 1]);
-        else todo.push([empty, each, field, depth + 1]);
+        else if (isPredicate) {
+          if (typeof field === 'boolean') stored._predicates = { ...stored._predicates, [each]: field };
+        } else if (requestField.test(each)) {
+          if (isRequest(each, field) && ++requests <= requestsMax)
+            stored._requests = { ...stored._requests, [each]: requestShape(field) };
+        } else {
+          const isUrl = each === 'url' && typesOf(value).includes('Response');
+          todo.push([empty, each, isUrl ? withoutCredentials(field) : field, depth + 1]);
+        }
       } catch {
         // A getter has thrown.
       }
     }
   }
-  for (const [original, copy] of copies) if (length < 2 * fieldsLengthMax) length += listOmissions(original, copy);
   return root.value;
 }
 
@@ -210,5 +159,5 @@ export function storedError(error: unknown): StoredError {
     return { children: failed.map(([index, child]) => [index, child.outcome, String(child.error).slice(0, length)]) };
   }
   const types = typesOf(error);
-  return { ...(types.includes('Error') && { types, marks: marksOf(error) }), fields: copying(() => fieldsOf(error)) };
+  return { ...(types.includes('Error') && { types, marks: marksOf(error) }), fields: fieldsOf(error) };
 }

@@ -6,11 +6,10 @@ import { isLaneError } from '../values/classes.ts';
 import { allowsToJson, encode } from '../values/encoder.ts';
 import type { Stored } from '../values/hints.ts';
 import { placesOf } from '../values/json.ts';
-import { copying } from './stored-error.ts';
 
 export function storable(value: unknown, use: 'step' | 'output', subject: string, schema?: StandardSchema): Stored {
   try {
-    return copying(() => encode(value ?? null, use, allowsToJson(schema), `${subject} cannot be stored`));
+    return encode(value ?? null, use, allowsToJson(schema), `${subject} cannot be stored`);
   } catch (cause) {
     throw new DeadLetter((cause as Error).message, { cause });
   }

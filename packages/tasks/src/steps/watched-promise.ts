@@ -11,6 +11,22 @@ const called = new WeakSet<object>();
 /** The callbacks of `finally`, which pass the error on. */
 const rethrowing = new WeakSet<object>();
 
+export type WatchedWait = Promise<unknown> & { readonly isTouched: boolean; readonly mayBeAwaited: boolean };
+
+/** Bun's async stack traces end at any `then`, so there a wait stays the plain promise, which knows only whether it was used. */
+export function watchWait(wait: Promise<unknown>, source: Promise<unknown>, onUse: () => void): WatchedWait {
+  if (!('bun' in process.versions)) return new WatchedPromise(wait, onUse, () => true);
+  const watched = Object.assign(wait, { isTouched: false, mayBeAwaited: false });
+  source.catch(() => wait.catch(() => {}));
+  return Object.defineProperty(watched, 'constructor', {
+    get() {
+      Object.assign(watched, { isTouched: true, mayBeAwaited: true });
+      onUse();
+      return Promise;
+    },
+  });
+}
+
 export class WatchedPromise<T> extends Promise<T> {
   readonly #onUse: () => void;
   readonly #isHandled: () => boolean;

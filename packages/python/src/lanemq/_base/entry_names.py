@@ -20,6 +20,9 @@ class Prefix(StrEnum):
     ACTED = "acted"
     RETRIED = "retried"
     POLLING = "polling"
+    CHECKED = "checked"
+    DEPARTED = "departed"
+    LOOP = "loop"
     # Children
     GATHER = "gather"
     ENQUEUED = "enqueued"

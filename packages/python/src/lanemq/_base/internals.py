@@ -108,7 +108,9 @@ def raise_in_waiters(task: asyncio.Task[Any], main: asyncio.Task[Any] | None, er
         if each is not None and each is not main and not each.done():
             # Otherwise asyncio logs that nothing has retrieved the error.
             each.add_done_callback(lambda done: done.cancelled() or done.exception())
-            if not isinstance(each, asyncio.Task):
+            # A shield passes the error on by itself, and fails if its future already has one.
+            names = (getattr(callback, "__qualname__", "") for callback, _ in cast(Any, each)._callbacks)
+            if not (isinstance(each, asyncio.Task) or any(name.startswith("shield.") for name in names)):
                 each.set_exception(error)
     return True
 

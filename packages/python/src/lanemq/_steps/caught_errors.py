@@ -13,18 +13,22 @@ from .._base.clock import monotonic
 from .._base.drivers import driver
 from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, RetryLater
-from .._client.message import leaves
+from .._client.message import Message, leaves
 from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings, kept_failures
 from .job_log import JobLog
-from .loop_items import Work, failed_items
+from .loop_items import Work, loop_items
 from .recorded_branch import RecordedBranch
-from .restored_error import Restorer
+from .restored_error import Restorer, is_exact
 from .stored_error import stored_error
 
 _CAUSES_MAX = 10
 _DAY_SECONDS = 86_400
 _OPT_OUT = "To repeat every failed step, declare caught_errors='repeat', or set LANEMQ_CAUGHT_ERRORS=repeat."
+_CURE = (
+    "Catch the error inside the step, and keep what differs between runs in steps. "
+    f"A redrive accepts the new branch. {_OPT_OUT}"
+)
 
 
 def _polls_max(delay: float) -> float:
@@ -58,11 +62,11 @@ def _is_withdrawn(call: Call, error: BaseException) -> bool:
 
 
 class CaughtErrors:
-    def __init__(self, log: JobLog, endings: Endings, *, repeats_all: bool) -> None:
+    def __init__(self, log: JobLog, endings: Endings, job: Message, *, repeats_all: bool) -> None:
         self._repeats_all = self._must_forget = repeats_all
-        self.branch = RecordedBranch(endings)
-        self._incomplete: set[int] = set()
-        """The `seq` of each error whose copy lacked something that the task has read."""
+        self.branch = RecordedBranch(log, endings, job.attempt)
+        self._job = job
+        self._has_inexact_copy = False
         self._works: dict[Call, Work] = {}
         """In the order of their beginnings."""
         self._unchecked: list[tuple[str, Restorer]] = []
@@ -81,28 +85,32 @@ class CaughtErrors:
         if self._must_forget:
             await self._repeat(kept_failures(self._log))
             self._must_forget = False
-        self.branch.load(self._log)
+        self.branch.load()
 
     def is_empty(self) -> bool:
         return not self._errors
 
-    def departure(self) -> str | None:
-        """The error of a run that leaves the recorded branch now."""
-        fault = self.branch.fault()
-        return fault and f"{fault}. Catch the error inside the step, and return what the task needs. {_OPT_OUT}"
+    def needs_replay(self) -> bool:
+        """A suspension is then followed at once by the run that checks the copies."""
+        return self._has_inexact_copy and not self.branch.fault()
+
+    async def depart(self) -> str | None:
+        """For a run that makes no further recorded call: its error, if it should have."""
+        if fault := self.branch.fault():
+            await self.branch.store_departure()
+            return f"{fault}. {_CURE}"
+        for item, first, last in () if self._repeats_all else self._log.values(Prefix.LOOP)[-1:]:
+            mark = Prefix.DEPARTED.of(Prefix.LOOP.of(item))
+            # A loop that queries what is left to do skips all its finished items.
+            if self._endings.has_called(first) and not (self._endings.has_called(last) or self._log.get(mark)):
+                await self._log.put(mark, b"null")
+                return f"{item} was repeated as an item of a loop, but {last} had run only because it failed. {_CURE}"
+        return None
 
     def restore(self, call: Call, stored: dict[str, Any]) -> Exception:
         """The copy of an earlier run's error."""
-        lacks = f"the stored copy of the error of {call.name} lacks"
-
-        def on_gap(field: str) -> None:
-            self._incomplete.add(call.seq)
-            self.branch.gaps[f"{lacks} {field}"] = None
-
-        restorer = Restorer(on_gap)
+        restorer = Restorer()
         error = restorer.error(stored)
-        if restorer.omitted:
-            self.branch.unwatched_gap = f"{lacks} {', '.join(restorer.omitted)}"
         self._unchecked.append((call.name, restorer))
         return error
 
@@ -123,22 +131,31 @@ class CaughtErrors:
     def add(self, call: Call, error: BaseException) -> None:
         if self._repeats_all:
             return
+        work = self._works.get(call)
         failure = {"name": call.name, **self._endings.number(call)}
         if isinstance(error, asyncio.CancelledError) and not call.is_replayed:
             self._unstored.append(failure | {"error": {"cancelledMs": round((monotonic() - self._began_at) * 1000)}})
         elif not call.is_stored:
-            self._unstored.append(failure | {"error": stored_error(error)})
+            failure["error"] = stored_error(error)
+            if work and work.site is not None and not is_exact(error, failure["error"]):
+                self._has_inexact_copy, failure["inexact"] = True, self._job.attempt
+            self._unstored.append(failure)
         elif call.error is None:
             self._final_errors.append(error)
             return
         self._errors[call.seq] = (call, error)
-        if (work := self._works.get(call)) and work.site is not None:
+        if work and work.site is not None:
             work.begun_at_error = len(self._works)
             work.has_failed = not (call.has_returned or isinstance(error, RetryLater) or _is_withdrawn(call, error))
 
-    async def store(self, *, acts: bool = False) -> None:
-        """To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far."""
+    async def store(self, call: Call | None, *, acts: bool = False) -> None:
+        """Precedes a new call, or with None a suspension. A step or gather `acts` on the errors so far."""
         seq = max(self._errors.copy(), default=0)
+        if call and acts and self._has_inexact_copy:
+            for last in self._unstored[-1:]:
+                # A crash may keep that step from being stored.
+                last.setdefault("next", call.name)
+        await self.branch.store_pass(is_ending=call is None)
         while self._unstored:
             if not self._storing.acquire(blocking=False):
                 await driver().sleep(POLL_SECONDS)
@@ -158,12 +175,13 @@ class CaughtErrors:
         Returns the error that ends a job which has polled for too long.
         """
         causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
-        if departure := self.departure():
+        if fault := self.branch.fault():
             # A retry would repeat the step, although an earlier run has taken its fallback.
-            if any(seq in self._incomplete and id(error) in causes for seq, (_, error) in self._errors.items()):
-                return DeadLetter(departure)
-            thrown.add_note(f"A possible reason: {departure}")
-        repeated = self._repeated(causes)
+            if any(seq in self.branch.unchecked and id(error) in causes for seq, (_, error) in self._errors.items()):
+                return DeadLetter(await self.depart())
+            thrown.add_note(f"A possible reason: {fault}. Catch the error inside the step.")
+        await self.branch.store_pass()
+        repeated = await self._choose_repeated(causes)
         kept = {
             seq: call.name
             for seq, (call, error) in self._errors.items()
@@ -187,7 +205,7 @@ class CaughtErrors:
             return None
         return DeadLetter(f"RetryLater has made no progress. {note} Then redrive the job.")
 
-    def _repeated(self, causes: set[int]) -> set[int]:
+    async def _choose_repeated(self, causes: set[int]) -> set[int]:
         """The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors."""
         acted_seq = max(self._log.values(Prefix.ACTED), default=0)
         failed_seq, stored_seq, last_stored = 0, 0, ""
@@ -200,7 +218,12 @@ class CaughtErrors:
         errors, works = sorted(self._errors.items()), list(self._works.values())
         thrown = next((self._works.get(call) for _, (call, error) in reversed(errors) if id(error) in causes), None)
         # A run that has failed earlier than the last one has not seen all that followed its errors.
-        items = set(failed_items(works, thrown) if any(each.name == last_stored for each in works) else ())
+        data = [self._job.data, self._log.values(Prefix.STEP)]
+        loop = loop_items(works, thrown, data) if errors and any(each.name == last_stored for each in works) else []
+        items = {each: each.name for each in loop if each.has_failed}
+        if items and thrown is None and len(done := [each.name for each in loop if not each.has_failed]) > 1:
+            item = next(iter(items.values()))
+            await self._log.put(Prefix.LOOP.of(item), json.dumps([item, done[0], done[-1]]).encode())
         last_effect = max((index for index, each in enumerate(works) if not each.has_failed), default=-1)
         repeated: set[int] = set()
         for seq, (call, error) in errors:

@@ -10,6 +10,7 @@ import inspect
 import itertools
 import re
 import traceback
+from collections.abc import Callable
 from dataclasses import dataclass
 
 _FRAMES_MAX = 12
@@ -17,6 +18,8 @@ _FRAMES_MAX = 12
 _ID = re.compile(
     r"[\da-f]{8}-[\da-f-]{27}|\b[\da-f]{12,}\b|(?:(?<=[-: /])[a-z\d.+]+|[a-z\d]+)@[a-z\d]+\.[a-z]+|\d+", re.I | re.A
 )
+# Such a number counts the turns of a state machine, each of which may react to the error before it.
+_TURN = re.compile(r"(?<![a-z])(?:turn|round|state|stage|phase|iteration|attempt|try|retry)[^a-z\d]?\d+", re.I)
 
 
 @dataclass(slots=True, eq=False)
@@ -31,27 +34,49 @@ class Work:
     """If it has ended with an error: how many had begun by then."""
 
 
-def site_of(name: str, function: object) -> int:
-    """Stands for where a step is called, with which function, and under which name apart from its IDs."""
-    # A state machine or a wrapper calls `7:charge` and `7:refund` from one place too.
-    pattern, ids = _ID.subn("0", str(name))
-    if not ids:
-        return hash(pattern)
+def site_of(function: object) -> int:
+    """Stands for where a step is called, and with which function."""
     frames = itertools.islice(traceback.walk_stack(inspect.currentframe()), _FRAMES_MAX)
     function = getattr(function, "func", function)
     code = getattr(function, "__code__", type(function))
-    return hash((pattern, id(code), *[(id(frame.f_code), line) for frame, line in frames]))
+    return hash((id(code), *[(id(frame.f_code), line) for frame, line in frames]))
 
 
-def failed_items(works: list[Work], thrown: Work | None) -> list[Work]:
-    """Those of the loop whose error the run has `thrown`, or else of the loop with which it has ended."""
-    start = len(works) - 1 if thrown is None else works.index(thrown)
-    end, site = start + 1, works[start].site
-    while start > 0 and works[start - 1].site == site:
-        start -= 1
-    while end < len(works) and works[end].site == site:
-        end += 1
-    items = works[start:end]
+def _words(value: object) -> set[str]:
+    return set(re.findall(r"[^\W_]+", str(value).lower()))
+
+
+def _has_list(data: object, words: list[set[str]]) -> bool:
+    """Whether the data has a list with one element for each item, in order, which contains that item's words."""
+    if not isinstance(data, list):
+        return isinstance(data, dict) and any(_has_list(part, words) for part in data.values())
+    fits = len(data) == len(words) and all(own and own <= _words(each) for own, each in zip(words, data, strict=True))
+    return fits or any(_has_list(part, words) for part in data)
+
+
+def loop_items(works: list[Work], thrown: Work | None, data: object) -> list[Work]:
+    """Those of the loop whose error the run has `thrown`, or else with which it has ended, that have no fallback.
+
+    `data` has the job's arguments and the values of its steps.
+    """
+    at = len(works) - 1 if thrown is None else works.index(thrown)
+
+    def around(key: Callable[[Work], object]) -> tuple[list[Work], int]:
+        start, end = at, at + 1
+        while start > 0 and key(works[start - 1]) == key(works[at]):
+            start -= 1
+        while end < len(works) and key(works[end]) == key(works[at]):
+            end += 1
+        return works[start:end], end
+
+    items, end = around(lambda work: work.site)
+    common = set.intersection(*(_words(item.name) for item in items))
+    words = [_words(item.name) - common for item in items]
+    # No error can have chosen steps that began together, or that follow a list.
+    is_fixed = (common and all((item.begun_at_error or end) >= end for item in items)) or _has_list(data, words)
+    if not is_fixed:
+        # A state machine or a wrapper calls `7:charge` and `7:refund` from one place too.
+        items, end = around(lambda work: (work.site, _ID.sub("0", work.name), _TURN.findall(work.name)))
     # A loop over providers or attempts ends with its first success.
     if thrown is None and all(item.has_failed for item in items[:-1]):
         return []
@@ -60,14 +85,16 @@ def failed_items(works: list[Work], thrown: Work | None) -> list[Work]:
         return []
     ids = [_ID.findall(item.name) for item in items]
     counts = [len(set(place)) for place in zip(*ids, strict=False)]
-    # Steps that share an ID, as `pay-2-try-1` and `pay-2-try-2` do, are attempts at one item.
-    if set(counts) - {1} != {len(items)}:
+    # Steps that share an ID, as `pay-2-via-1` and `pay-2-via-2` do, are attempts at one item.
+    if not is_fixed and set(counts) - {1} != {len(items)}:
         return []
     # A later step that names the item, as `sms-7` does after `mail-7`, is its fallback.
-    later = {each for work in works[end:] if not work.has_failed for each in _ID.findall(work.name)}
+    later = {
+        each for work in works[end:] if not work.has_failed for each in (*_ID.findall(work.name), *_words(work.name))
+    }
     varying = [count > 1 for count in counts]
     return [
         item
-        for item, own in zip(items, ids, strict=True)
-        if item.has_failed and later.isdisjoint(itertools.compress(own, varying))
+        for index, item in enumerate(items)
+        if later.isdisjoint([*itertools.compress(ids[index], varying), *(words[index] if is_fixed else ())])
     ]

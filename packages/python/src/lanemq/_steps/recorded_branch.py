@@ -1,57 +1,93 @@
-"""A task may read a field that the copy of an error lacks just to log it. Only taking another branch is a fault."""
+"""The copy of an error may lead a task elsewhere than the original did.
+
+The log has the calls that followed the original, so the first run with the copy must make them too. That run comes at
+once, before a deploy can change the calls. Later runs are free.
+"""
 
 from __future__ import annotations
 
+import re
+import threading
+
 from .._base.drivers import driver
 from .._base.entry_names import Prefix
-from .endings import GRACE_SECONDS, POLL_SECONDS, Call, Endings
+from .endings import GRACE_SECONDS, POLL_SECONDS, Call, Endings, kept_failures
 from .grace_clock import GraceClock
 from .job_log import JobLog
 
 
 class RecordedBranch:
-    def __init__(self, endings: Endings) -> None:
-        self.gaps: dict[str, None] = {}
-        """Describes each such read."""
-        self.unwatched_gap: str | None = None
-        """An error keeps its own class, so a read of an attribute that it lacks itself cannot be noticed."""
-        self._endings = endings
-        self._names: set[str] | None = None
-        """The calls that earlier runs have made outside steps."""
-        self._last: str | None = None
+    def __init__(self, log: JobLog, endings: Endings, attempt: int) -> None:
+        self._log, self._endings, self._attempt = log, endings, attempt
+        self._lock = threading.Lock()
+        self.unchecked: dict[int, str] = {}
+        """The steps whose errors have inexact copies that no run has checked, by `seq`."""
+        self._known: set[str] = set()
+        """The calls that earlier runs have begun."""
+        self._missing: list[str] = []
+        """Those that this run has yet to make, the last first."""
+        self._seq = self._recorded_attempt = 0
+        self._is_loaded = self._is_early = False
 
-    def load(self, log: JobLog) -> None:
-        if self._names is not None:
-            return
-        names: set[str] = set()
-        last = None
-        for key, value in log.checkpoints():
-            prefix, _, rest = key.partition(":")
-            is_wait = prefix in (Prefix.SLEEP, Prefix.WAIT, Prefix.GATHER, Prefix.ENDED)
-            if prefix == Prefix.RETRIED:
+    def load(self) -> None:
+        with self._lock:
+            if self._is_loaded:
+                return
+            self._is_loaded, checked = True, max(self._log.values(Prefix.CHECKED), default=0)
+            failures = kept_failures(self._log).items()
+            self.unchecked = {seq: each["name"] for seq, each in failures if each.get("inexact") and seq > checked}
+            self._seq = max(self.unchecked, default=0)
+            # A redrive accepts the departure that has dead-lettered the job.
+            if self._seq and not (self._attempt == 1 and self._log.get(Prefix.DEPARTED.of(self._seq))):
+                self._recorded_attempt = dict(failures)[min(self.unchecked)]["inexact"]
+                self._read_calls()
+
+    def _read_calls(self) -> None:
+        calls: list[str] = []
+        places: dict[int, int] = {}
+        for key, value in self._log.checkpoints():
+            prefix, _, name = key.partition(":")
+            if prefix == Prefix.FAILED:
+                places[value["seq"]] = len(calls)
+                calls += [value["name"], value.get("next", "")]
+            elif prefix in (Prefix.SLEEP, Prefix.WAIT, Prefix.GATHER):
+                calls.append(name)
+                self._known.add(name)
+            elif prefix == Prefix.ENDED or (prefix == Prefix.STEP and value.get("outer")):
+                calls.append(name)
+            elif prefix == Prefix.RETRIED:
                 # A step that is repeated may rightly lead elsewhere.
-                last = None
-            elif is_wait or prefix == Prefix.FAILED or (prefix == Prefix.STEP and not value.get("inner")):
-                name = value["name"] if prefix == Prefix.FAILED else rest
-                last = last if name in names else name
-                names.add(name)
-        self._last, self._names = last, names
+                calls = [each if index <= places[value[0]] else "" for index, each in enumerate(calls)]
+        self._missing = [name for name in reversed(calls[places[min(self.unchecked)] :]) if name]
+        self._is_early = not self._known.isdisjoint(self._missing[:1])
+        self._known.update(calls)
 
-    def _if_behind(self, gap: str | None) -> str | None:
-        if not gap or self._last is None or self._endings.has_called(self._last):
-            return None
-        return f"{gap}, and the run has not reached {self._last} as an earlier one did"
+    def _has_called(self, name: str) -> bool:
+        """A task may put its attempt into a name, to have a step run in each."""
+        places = re.finditer(rf"(?<!\d){self._recorded_attempt}(?!\d)", name)
+        renamed = [f"{name[: each.start()]}{self._attempt}{name[each.end() :]}" for each in places]
+        return any(map(self._endings.has_called, [name, *renamed]))
+
+    def _next_missing(self) -> str | None:
+        with self._lock:
+            while self._missing and self._has_called(self._missing[-1]):
+                self._missing.pop()
+            return self._missing[-1] if self._missing else None
 
     def fault(self) -> str | None:
-        """Set from such a read until the run has come as far as the earlier ones."""
-        return self._if_behind(", ".join(list(self.gaps)[-3:]))
-
-    def warning(self) -> str | None:
-        return self._if_behind(self.unwatched_gap) or next(iter(self.gaps), None)
+        """Set while the run is behind the one that had the original."""
+        if not (missing := self._next_missing()):
+            return None
+        first = next(iter(self.unchecked.values()))
+        # A run that comes before the end of a wait must not skip that wait, even if it skips the error.
+        if not (self._is_early or self._endings.has_called(first)):
+            return None
+        name = next(filter(self._endings.has_called, reversed(self.unchecked.values())), first)
+        return f"the task called {missing} after the error of {name}, but not after the stored copy of that error"
 
     async def is_left_by(self, call: Call) -> bool:
         """The new call may belong to a parallel branch, so the others get time to catch up."""
-        if not self.gaps or call.is_in_step or call.name in (self._names or ()):
+        if call.is_in_step or call.is_stored or call.name in self._known or not self.fault():
             return False
         clock, calls, until = GraceClock(), -1, 0.0
         while self.fault():
@@ -61,3 +97,10 @@ class RecordedBranch:
                 return True
             await driver().sleep(POLL_SECONDS)
         return False
+
+    async def store_pass(self, *, is_ending: bool = False) -> None:
+        if self._seq and not (self.fault() if is_ending else self._next_missing()):
+            await self._log.put(Prefix.CHECKED.of(self._seq), b"%d" % self._seq)
+
+    async def store_departure(self) -> None:
+        await self._log.put(Prefix.DEPARTED.of(self._seq), b"null")

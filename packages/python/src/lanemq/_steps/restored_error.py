@@ -1,4 +1,4 @@
-"""Rebuilds a stored error. The copy reports where it cannot act as the original did.
+"""Rebuilds a stored error.
 
 Unlike unpickling, it imports nothing and calls no constructor, since the log is data.
 """
@@ -10,32 +10,27 @@ import functools
 import json
 import sys
 from collections import namedtuple
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from enum import Enum
 from types import SimpleNamespace
 from typing import Any, cast
+from urllib.parse import urlsplit
 
 from pydantic_core import PydanticCustomError, ValidationError
 
-from .stored_error import FROM_TEXT, is_copying, name_of
+from .stored_error import FROM_TEXT, name_of
 
 
-class _Object(SimpleNamespace):
-    """Stands for an instance in an error. A field that it lacks is absent, or None if it was stored so."""
-
-    __slots__ = ("_omitted", "_on_gap", "_stored")
-
-    def __init__(self, fields: Any = (), omitted: Collection[str] = (), on_gap: Callable[[str], object] = str) -> None:
-        self._stored, self._omitted, self._on_gap = dict(fields), omitted, on_gap
-        vars(self).update((name, value) for name, value in self._stored.items() if name not in omitted)
+class _Url(str):
+    """Stands for the URL object of httpx or aiohttp."""
 
     def __getattr__(self, name: str) -> Any:
-        if name in self._omitted and not is_copying.get():
-            self._on_gap(name)
-            if name in self._stored:
-                return self._stored[name]
-        raise AttributeError(name)
+        parts = urlsplit(str(self))
+        members: dict[str, Any] = parts._asdict() | {"host": parts.hostname, "port": parts.port, "params": {}}
+        if name not in members:
+            raise AttributeError(name)
+        return members[name]
 
 
 class _Headers(Mapping[str, Any]):
@@ -55,7 +50,7 @@ class _Headers(Mapping[str, Any]):
         return len(self._names)
 
 
-class _Response(_Object):
+class _Response(SimpleNamespace):
     """Stands for a response of httpx or Requests."""
 
     @property
@@ -108,11 +103,17 @@ def _create(kind: Any, args: list[Any]) -> Any:
     return error
 
 
+def is_exact(error: BaseException, stored: dict[str, Any]) -> bool:
+    """True for a plain error whose attributes are all stored. Its copy needs no check."""
+    with contextlib.suppress(Exception):
+        copy = Restorer().error(stored)
+        is_equal = (type(copy), copy.__reduce__(), vars(copy)) == (type(error), error.__reduce__(), vars(error))
+        return is_equal and error.__cause__ is None and error.__context__ is None
+    return False
+
+
 class Restorer:
-    def __init__(self, on_gap: Callable[[str], object]) -> None:
-        self.omitted: list[str] = []
-        """The attributes that the errors themselves lack."""
-        self._on_gap = on_gap
+    def __init__(self) -> None:
         self._absent: list[str] = []
 
     def late_class(self) -> str | None:
@@ -133,7 +134,6 @@ class Restorer:
         for name, value in fields.items() if isinstance(fields, dict) else ():
             with contextlib.suppress(Exception):
                 object.__setattr__(error, name, self._value(value))
-        self.omitted += stored.get("omitted", ())
         object.__setattr__(error, "__cause__", self._value(stored.get("cause")))
         return error
 
@@ -154,15 +154,17 @@ class Restorer:
             case {"dict": fields, "keys": keys}:
                 return {self._value(keys.get(key, key)): self._value(each) for key, each in fields.items()}
             case {"response": fields}:
-                return _Response(self._value({"dict": fields}), value.get("omitted", ()), self._on_gap)
+                return _Response(**self._value({"dict": fields}))
             case {"dict": fields}:
                 return {key: self._value(each) for key, each in fields.items()}
             case {"headers": fields}:
                 return _Headers(self._value({"dict": fields}))
             case {"object": fields}:
-                return _Object(self._value({"dict": fields}), value.get("omitted", ()), self._on_gap)
+                return SimpleNamespace(**self._value({"dict": fields}))
             case {"bytes": text}:
                 return text.encode("latin-1")
+            case {"text": text, "of": "url"}:
+                return _Url(text)
             case {"text": text, "of": name}:
                 return next((parse(text) for kind, parse in FROM_TEXT.items() if name_of(kind) == name), text)
             case {"enum": name, "value": member}:

@@ -55,7 +55,7 @@ class StepCalls(Message):
         A plain function runs in a thread. It runs again if the worker dies before the value is stored: see `step_key`.
         """
         self._check_awaitable("step")
-        return self._steps.expecting(name, self._steps.step(name, function, args, kwargs, site_of(name, function)))
+        return self._steps.expecting(name, self._steps.step(name, function, args, kwargs, site_of(function)))
 
     def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> Async[None]:
         """Suspends the job, which frees its slot but not its lane. The first run fixes the end."""
@@ -245,7 +245,7 @@ class SyncSteps:
 
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         self._job._check_form("step", is_async=False)
-        return run_blocking(self._job._steps.step(name, function, args, kwargs, site_of(name, function)))
+        return run_blocking(self._job._steps.step(name, function, args, kwargs, site_of(function)))
 
     def sleep(self, name: str, duration: Duration | None = None, *, until: datetime | None = None) -> None:
         self._job._check_form("sleep", is_async=False)

@@ -32,7 +32,7 @@ from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.hints import rows_in
-from .._values.libraries import changes_of, is_row
+from .._values.libraries import loses_changes
 from .._values.parts import is_json, loaded
 from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
@@ -143,7 +143,7 @@ class Steps:
         self._cancelled_task: asyncio.Task[Any] | None = None
         self._output = StepOutput(self.log, create_writer)
         self._endings = Endings(self.log, main_task)
-        self._caught = CaughtErrors(self.log, self._endings, repeats_all=rules.caught_errors == "repeat")
+        self._caught = CaughtErrors(self.log, self._endings, job, repeats_all=rules.caught_errors == "repeat")
         self._branches: set[object] = set()
         """The asyncio tasks and threads that have made calls outside steps."""
         self._misuse: Exception | None = None
@@ -159,12 +159,12 @@ class Steps:
             if entry := self.log.get(Prefix.STEP.of(name)):
                 return entry
             self._endings.reopen(ending)
-            await self._caught.store(acts=not ending.is_in_step)
+            await self._caught.store(ending, acts=not ending.is_in_step)
             value = self._recovered(name, converter, call) or await self._run(step, ending, call, converter)
             await self.flush()
             fields = self._endings.number(ending) | ({"adopted": step.adopted} if step.adopted else {})
-            if ending.is_in_step and not self._caught.is_empty():
-                fields["inner"] = True
+            if not (ending.is_in_step or self._caught.is_empty()):
+                fields["outer"] = True
             entry = await self.log.put(Prefix.STEP.of(name), b"%s,%s" % (value[:-1], to_json(fields)[1:]))
             ending.is_stored = True
             return entry
@@ -243,7 +243,7 @@ class Steps:
         try:
             value = loaded(value)
             rows = [] if is_json(value) else list(rows_in(value, set()))
-            if any(is_row(type(row)) and changes_of(row) is None for row in rows):
+            if any(map(loses_changes, rows)):
                 raise UnfitValue("a row has an unsaved change to its key or its related rows")
             return encode(converter)
         except Exception as error:
@@ -299,7 +299,7 @@ class Steps:
         async def run(call: Call) -> Any:
             while True:
                 if not call.is_stored:
-                    await self._caught.store(acts=is_gather and not self.log.get(Prefix.GATHER.of(name)))
+                    await self._caught.store(call, acts=is_gather and not self.log.get(Prefix.GATHER.of(name)))
                 state = await check(call.error["children"] if call.error else None)
                 if isinstance(state, Over):
                     return await (state.value() if call.is_stored else self._end_wait(call, state))
@@ -409,11 +409,13 @@ class Steps:
     def _suspend(self, *, is_sure: bool) -> None:
         self._state, main = _State.SUSPENDED, self._main_task()
         wake_at = math.inf if is_sure else monotonic() + _doubtful_delay_seconds(self.log.stalled_seconds())
+        if replays := self._caught.needs_replay():
+            wake_at = monotonic()
         for call, wait in self._waits.copy().items():
             is_loser = is_sure and isinstance(call.branch, asyncio.Task) and not is_awaited(call.branch, main)
             early = max(0, wait.wake_at - wake_at)
             self._waits[call] = wait._replace(
-                wake_at=wait.wake_at - early, early_seconds=early, is_awaited=not is_loser
+                wake_at=wait.wake_at - early, early_seconds=early, is_awaited=not is_loser, replays=replays
             )
         # No chain of awaits is known to carry Suspended to the task.
         if not is_sure and main is not None and main.get_loop() is asyncio.get_running_loop():
@@ -461,7 +463,7 @@ class Steps:
             self._endings.index()
             is_loaded = True
             if await self._caught.branch.is_left_by(call):
-                self._check_branch()
+                await self._check_branch()
                 self.raise_if_misused()
             try:
                 if call.error and "cancelledMs" in call.error:
@@ -552,7 +554,7 @@ class Steps:
         # If the task has failed, an error of the log must not replace the task's.
         with contextlib.suppress(Exception) if causes and not suspends else contextlib.nullcontext():
             if suspends:
-                await self._caught.store()
+                await self._caught.store(None)
             elif error is None:
                 await self._store_success()
             elif self._job._stop_reason is None and self._misuse is None:
@@ -573,18 +575,16 @@ class Steps:
             await self._until_idle()
         self._job._has_ended = True
 
-    def _check_branch(self) -> None:
-        if self._job._stop_reason is None and (departure := self._caught.departure()):
+    async def _check_branch(self) -> None:
+        if self._job._stop_reason is None and self._misuse is None and (departure := await self._caught.depart()):
             self.misused(departure)
 
     async def _store_success(self) -> None:
-        self._check_branch()
+        await self._check_branch()
         await self._output.finish()
         if self._misuse is None:
             await release_children(self._job, self.log, self.gathers.values())
             await self._warn_of_unused()
-            if warning := self._caught.branch.warning():
-                self.warnings.append(warning)
         self.log.forget()
 
     async def _warn_of_unused(self) -> None:

@@ -6,7 +6,6 @@ import contextlib
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from contextvars import ContextVar
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from email.message import Message
@@ -30,6 +29,7 @@ _CHILD_ERRORS_LENGTH_MAX = 100_000
 # The errors of HTTP clients hold their requests, with the credentials.
 _SKIPPED = re.compile(r"__.*|_?(config|connection|raw|auth(orization)?|(set-)?cookies?)", re.I)
 _REQUEST = re.compile(r"_?request(_info)?", re.I)
+_REDACTED = "[redacted]"
 _URL_CREDENTIALS = re.compile(r"(?<=//)[^/]*@|\?.*")
 _SECRET = re.compile(
     r"(authorization|password|secret|(api|secret|access|private)[-_]?key"
@@ -50,9 +50,6 @@ _RESPONSE_FIELDS = (
 )
 FROM_TEXT: dict[type, Any] = {Decimal: Decimal, UUID: UUID, datetime: datetime.fromisoformat, date: date.fromisoformat}
 
-is_copying: ContextVar[bool] = ContextVar("lanemq_is_copying", default=False)
-"""True while an error is being stored. If its cause is a copy, what that lacks is then no fault."""
-
 
 def name_of(kind: type) -> str:
     return f"{kind.__module__}:{kind.__qualname__}"
@@ -63,11 +60,7 @@ def stored_error(error: BaseException) -> dict[str, Any]:
         failed = [(index, child) for index, child in enumerate(error.outcomes) if not child.succeeded]
         length = _CHILD_ERRORS_LENGTH_MAX // max(1, len(failed))
         return {"children": [[index, child.outcome, str(child.error)[:length]] for index, child in failed]}
-    token = is_copying.set(True)
-    try:
-        return _Encoder().error(error, 0)
-    finally:
-        is_copying.reset(token)
+    return _Encoder().error(error, 0)
 
 
 def _attributes(owner: object) -> dict[str, Any]:
@@ -80,16 +73,6 @@ def _attributes(owner: object) -> dict[str, Any]:
     return attributes
 
 
-def _omitted(owner: object, stored: dict[str, Any]) -> list[str]:
-    """What the original has and its copy lacks. An error gets its methods and properties from its class."""
-    attributes = getattr(owner, "__dict__", {})
-    lost = [name for name, value in attributes.items() if value is not None and stored.get(name) is None]
-    if isinstance(owner, BaseException):
-        return [name for name in lost if not name.startswith("__")]
-    names = {*lost, *(name for name in dir(owner) if name not in stored)}
-    return sorted(name for name in names if not name.startswith("_"))[:_ITEMS_MAX]
-
-
 def _slots(owner: object) -> list[str]:
     """`obj` of an AttributeError can be anything, and `exceptions` of a group are stored as its arguments."""
     members = (each for kind in type(owner).__mro__ for each in vars(kind).values())
@@ -97,23 +80,31 @@ def _slots(owner: object) -> list[str]:
     return [name for name in names if name not in ("obj", "exceptions") and not name.startswith("_")]
 
 
-def _request_line(request: Any) -> dict[str, Any]:
-    """What errors print of their request. `real_url` is aiohttp's name."""
-    url = _URL_CREDENTIALS.sub("", str(request.url))
-    return {"method": getattr(request, "method", None), "url": url, "real_url": url}
+def _url_of(owner: Any) -> str | dict[str, str]:
+    text = _URL_CREDENTIALS.sub("", str(owner.url))[:2000]
+    return text if isinstance(owner.url, str) else {"text": text, "of": "url"}
+
+
+def _request_shape(request: Any) -> dict[str, Any]:
+    """Tasks log a request, so it keeps its members. Only the method and the URL keep their values."""
+    headers = {str(name)[:100]: _REDACTED for name in list(getattr(request, "headers", None) or ())[:_ITEMS_MAX]}
+    url, body = _url_of(request), {"bytes": f'"{_REDACTED}"'}
+    line = {"method": str(getattr(request, "method", None)), "url": url, "real_url": url}
+    return {
+        "object": line | {"headers": {"headers": headers}, "content": body, "body": body, "extensions": {"dict": {}}}
+    }
 
 
 class _Encoder:
     """Makes a copy of limited size, in which each JSON object says what it stands for."""
 
-    _length = _omitted_length = 0
+    _length = 0
 
     def error(self, error: BaseException, depth: int) -> dict[str, Any]:
         stored: dict[str, Any] = {"types": [name_of(kind) for kind in type(error).__mro__[:-3] or [Exception]]}
         with contextlib.suppress(Exception):
             stored["args"] = [self._value(each, depth) for each in error.args[:_ITEMS_MAX]]
             stored["fields"] = self._fields(error, depth)
-            stored["omitted"] = _omitted(error, stored["fields"])
             if isinstance(error, BaseExceptionGroup):
                 stored["args"] = [error.message, [self.error(each, depth) for each in error.exceptions[:_ITEMS_MAX]]]
             elif isinstance(error, ValidationError):
@@ -145,7 +136,8 @@ class _Encoder:
                 stored[name] = None
             elif _REQUEST.fullmatch(name):
                 if hasattr(value, "url"):
-                    stored[name] = self._copy("object", value, self._items(_request_line(value), depth))
+                    stored[name] = _request_shape(value)
+                    self._length += len(str(stored[name]))
             elif not (_SKIPPED.fullmatch(name) or (isinstance(value, str | bytes) and _SECRET.search(str(key)))):
                 self._length += len(name)
                 stored[name] = self._value(value, depth)
@@ -203,18 +195,14 @@ class _Encoder:
         if isinstance(value, Message):
             return {"headers": self._items(dict(value.items()), depth)}
         if not (hasattr(value, "status_code") and hasattr(value, "raise_for_status")):
-            return self._copy("object", value, self._fields(value, depth))
+            return {"object": self._fields(value, depth)}
         fields = {name: getattr(value, name) for name in _RESPONSE_FIELDS if hasattr(value, name)}
         # The property `content` would read a streamed body.
         if isinstance(content := getattr(value, "_content", None), bytes):
             fields["content"] = content
+        fields["encoding"] = getattr(value, "encoding", None)
+        stored = self._items(fields, depth) | self._fields(value, depth)
         # httpx has these as properties, which raise if there is no request.
         with contextlib.suppress(Exception):
-            fields |= {"request": value.request, "url": _request_line(value)["url"]}
-        fields["encoding"] = getattr(value, "encoding", None)
-        return self._copy("response", value, self._items(fields, depth) | self._fields(value, depth))
-
-    def _copy(self, kind: str, original: object, fields: dict[str, Any]) -> dict[str, Any]:
-        omitted = _omitted(original, fields) if self._omitted_length < _LENGTH_MAX else []
-        self._omitted_length += sum(map(len, omitted))
-        return {kind: fields, "omitted": omitted}
+            stored = {"request": _request_shape(value.request), "url": _url_of(value)} | stored
+        return {"response": stored}

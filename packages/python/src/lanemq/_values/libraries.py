@@ -96,6 +96,15 @@ def changes_of(row: Any) -> list[str] | None:
     return None if links or any(name in _key_of(state) or name not in state.dict for name in columns) else columns
 
 
+def loses_changes(row: Any) -> bool:
+    """A SQLModel row comes back as a new object with all its columns, so only its relationships can lose any."""
+    if is_row(type(row)):
+        return changes_of(row) is None
+    state = _state_of(row)
+    links = [state.attrs[each.key].history for each in state.mapper.relationships]
+    return any(each is not None for link in links if link.has_changes() for each in (*link.added, *link.deleted))
+
+
 def database_of(row: Any) -> str | None:
     """The alias of its database, or None if it is not saved."""
     if hasattr(row, "__mapper__"):
