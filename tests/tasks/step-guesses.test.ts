@@ -215,6 +215,19 @@ test('nested steps, parallel branches and names with the attempt stay on the bra
   assert.equal((await broker.drain({ skipSleeps: true })).completed, nexts.length);
 });
 
+test('the run that checks a copy waits for a slow branch, which may then lose a race', async () => {
+  await enqueue([
+    async (job) => {
+      await caught(job);
+      const pause = sleep(200);
+      const loser = pause.then(() => job.sleep('loser', '30d'));
+      await Promise.race([loser, job.step('a', () => pause).then(() => job.sleep('nap', '1d'))]);
+    },
+  ]);
+  await broker.drain();
+  assert.equal((await broker.drain({ skipSleeps: true })).completed, 1);
+});
+
 test('a deploy during a wait may change the calls after a caught error', async () => {
   const version = (name: string) => async (job: Job) => {
     const { options } = await caught(job);

@@ -21,6 +21,8 @@ export class RecordedBranch {
   /** Those that this run has yet to make, the last first. */
   #missing: string[] = [];
   #isEarly = false;
+  readonly #clock = new GraceClock();
+  #grace = { calls: -1, untilMs: 0 };
 
   constructor(log: JobLog, endings: Endings, attempt: number) {
     this.#log = log;
@@ -61,16 +63,17 @@ export class RecordedBranch {
     return `the task called ${this.#missing.at(-1)} after the error of ${name}, but not after the stored copy of that error`;
   }
 
-  /** The new call may belong to a parallel branch, so the others get time to catch up. */
+  /** A parallel branch may still be on its way to a recorded call, so new calls and a suspension wait for it. */
+  isCatchingUp(): boolean {
+    const calls = this.#endings.callsOutsideSteps;
+    if (calls !== this.#grace.calls) this.#grace = { calls, untilMs: this.#clock.now() + graceMs };
+    return this.fault !== undefined && this.#clock.now() < this.#grace.untilMs;
+  }
+
   async isLeftBy({ name, isInStep, isStored }: Call): Promise<boolean> {
     if (isInStep || isStored || this.#known.has(name)) return false;
-    const clock = new GraceClock();
-    for (let count = -1, untilMs = 0; this.fault !== undefined; await sleep(pollMs)) {
-      if (count !== this.#endings.callsOutsideSteps)
-        [count, untilMs] = [this.#endings.callsOutsideSteps, clock.now() + graceMs];
-      if (clock.now() >= untilMs) return true;
-    }
-    return false;
+    while (this.isCatchingUp()) await sleep(pollMs);
+    return this.fault !== undefined;
   }
 
   /** The entry to store, once, if the run has passed the check. */

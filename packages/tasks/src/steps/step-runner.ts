@@ -104,7 +104,7 @@ export class StepRunner {
     this.#caught = new CaughtErrors(this.#log, this.#endings, job);
     this.#waits = new BlockedWaits(this.#log, this.#endings, {
       deadlineMs: job.deadlineMs,
-      isIdle: () => this.#state === 'running' && this.#calls === 0,
+      isIdle: () => this.#state === 'running' && this.#calls === 0 && !this.#caught.branch.isCatchingUp(),
       needsReplay: () => this.#caught.needsReplay,
       suspend: (suspension, name) => {
         this.#state = 'ending';

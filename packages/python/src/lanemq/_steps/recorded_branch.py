@@ -28,6 +28,7 @@ class RecordedBranch:
         """Those that this run has yet to make, the last first."""
         self._seq = self._recorded_attempt = 0
         self._is_loaded = self._is_early = False
+        self._clock, self._grace_calls, self._grace_until = GraceClock(), -1, 0.0
 
     def load(self) -> None:
         with self._lock:
@@ -85,18 +86,18 @@ class RecordedBranch:
         name = next(filter(self._endings.has_called, reversed(self.unchecked.values())), first)
         return f"the task called {missing} after the error of {name}, but not after the stored copy of that error"
 
+    def is_catching_up(self) -> bool:
+        """A parallel branch may still be on its way to a recorded call, so new calls and a suspension wait for it."""
+        if self._grace_calls != (calls := self._endings.calls_outside_steps):
+            self._grace_until, self._grace_calls = self._clock.now() + GRACE_SECONDS, calls
+        return bool(self.fault()) and self._clock.now() < self._grace_until
+
     async def is_left_by(self, call: Call) -> bool:
-        """The new call may belong to a parallel branch, so the others get time to catch up."""
-        if call.is_in_step or call.is_stored or call.name in self._known or not self.fault():
+        if call.is_in_step or call.is_stored or call.name in self._known:
             return False
-        clock, calls, until = GraceClock(), -1, 0.0
-        while self.fault():
-            if calls != self._endings.calls_outside_steps:
-                calls, until = self._endings.calls_outside_steps, clock.now() + GRACE_SECONDS
-            if clock.now() >= until:
-                return True
+        while self.is_catching_up():
             await driver().sleep(POLL_SECONDS)
-        return False
+        return bool(self.fault())
 
     async def store_pass(self, *, is_ending: bool = False) -> None:
         if self._seq and not (self.fault() if is_ending else self._next_missing()):

@@ -366,7 +366,7 @@ class Steps:
             finished = await self._let_branches_run(wait, is_awaited=was_awaited)
             with self._lock:
                 self._check_running(None)
-                if self._busy == 0 and self._finished == finished and not self._endings.expects_call():
+                if self._busy == 0 and self._finished == finished and not self._expects_call():
                     if self._is_awaited(in_thread=True):
                         if was_awaited:
                             self._suspend(is_sure=True)
@@ -391,7 +391,7 @@ class Steps:
             await settle()
         elif not is_awaited:
             await driver().sleep(_DETACHED_SECONDS)
-        elif self._endings.expects_call():
+        elif self._expects_call():
             finished = -1
             await driver().sleep(_DETACHED_SECONDS)
         elif await self._is_idle_within(min(_WATCH_SECONDS, wait.wake_at - monotonic())):
@@ -401,6 +401,9 @@ class Steps:
                 self._unwinding -= unwinding
             await settle()
         return finished
+
+    def _expects_call(self) -> bool:
+        return self._endings.expects_call() or self._caught.branch.is_catching_up()
 
     def _doubt_end(self) -> float:
         self._doubt_until = until = self._doubt_until or monotonic() + _doubtful_run_seconds(self.log.stalled_seconds())
