@@ -206,6 +206,13 @@ describe('a spread queue', () => {
     });
   }
 
+  it('ends a wait that reaches a shard after the deletion of its group', async () => {
+    await push([{ queue: 'late-wait', payload: 1 }]);
+    const path = '/api/v1/pop/queue/late-wait?consumerGroup=deleted&subscriptionMode=all&wait=true';
+    assert.equal((await broker.client.request('GET', path, { headers: { 'lanemq-needs-group': '1' } })).status, 204);
+    assert.equal((await send('GET', '/api/v1/consumer-groups/deleted')).status, 404);
+  });
+
   it('commits what it delivers to a waiting pop with autoAck, and loses nothing', async () => {
     const queue = await make();
     await pop(queue, 'consumerGroup=g');

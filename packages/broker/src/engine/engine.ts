@@ -114,6 +114,8 @@ export interface PopRequest {
   readonly perPartition?: number;
   /** The worker has its lease confirmed before it starts a job late, or one with a deadline. */
   confirms?: boolean;
+  /** If the group does not exist, the pop ends empty instead of creating it. */
+  needsGroup?: boolean;
   readonly autopilot: boolean;
   /** Arrival stamp of an earlier pop that this pop continues, as if the earlier one had kept waiting. */
   readonly continuedUs?: number;

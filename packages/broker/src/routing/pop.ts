@@ -25,6 +25,8 @@ export interface PopAttempt {
   readonly waitMs: number;
   /** Does not wait for the shard to have an owner. */
   readonly failsFast: boolean;
+  /** The group was in every shard when the pop began to wait. A shard without it has deleted it since, and ends the wait. */
+  readonly needsGroup?: boolean;
   /** For a pop by labels: since when the group has been polling them; '0' asks for that. */
   readonly continues?: string | undefined;
 }
@@ -77,6 +79,8 @@ export class RoutedPop<Response> {
   /** The shards that had no messages for this pop. */
   readonly #empty = new Set<number>();
   #isCancelled = false;
+  /** The latest response without messages. */
+  emptyResponse: Response | null = null;
 
   constructor(routing: Routing, source: PopSource<Response>) {
     this.#routing = routing;
@@ -220,7 +224,8 @@ export class RoutedPop<Response> {
    */
   #race(deadlineMs: number, triesMs: number): Promise<Popped<Response>> {
     const { time } = this.#routing;
-    const { shards, commitsOnDelivery } = this.#source;
+    const { shards, commitsOnDelivery, isByLabels, key } = this.#source;
+    const needsGroup = !isByLabels && this.#source.tenant().turns.has(key);
     const turns = this.#turns;
     return new Promise((resolve) => {
       const errors = new Map<number, Popped<Response>>();
@@ -230,7 +235,7 @@ export class RoutedPop<Response> {
       const wait = async (shard: number): Promise<void> => {
         const leftMs = Math.round(deadlineMs - time.nowMs());
         waiting++;
-        const attempt = { isProbe: commitsOnDelivery, waitMs: Math.max(1, leftMs), failsFast: leftMs < 1 };
+        const attempt = { isProbe: commitsOnDelivery, waitMs: Math.max(1, leftMs), failsFast: leftMs < 1, needsGroup };
         const popped = await this.#attempt(shard, attempt);
         waiting--;
         if (isWon) return this.#release(popped);
@@ -278,6 +283,7 @@ export class RoutedPop<Response> {
     this.#running.add(pending);
     const popped = await pending.answer;
     this.#running.delete(pending);
+    if (popped.kind === 'empty') this.emptyResponse = popped.response;
     return popped;
   }
 

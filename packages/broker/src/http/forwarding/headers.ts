@@ -16,12 +16,16 @@ import { type ClientRequest, headerOf, overrunName } from '../exchange/client-re
 /** Task workers send it with pops, and with the lease extensions that precede a start. See runtime/loop/start-window.ts. */
 export const confirmName = 'lanemq-confirm';
 
+/** A long poll that a router sends with this header does not create its group. */
+export const needsGroupName = 'lanemq-needs-group';
+
 const content: ReadonlySet<string> = new Set([
   'accept',
   'content-type',
   'content-encoding',
   'last-event-id',
   confirmName,
+  needsGroupName,
 ]);
 const hopByHop: ReadonlySet<string> = new Set([
   'connection',

@@ -3,6 +3,7 @@
 import { limits, shardHints } from '@lanemq/protocol';
 import { defaultGroup, type GroupStart, groupStart, labelKey } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
+import { refreshMap } from '../../routing/refresh-map.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
 import type { Call, Way } from '../call.ts';
@@ -13,7 +14,7 @@ import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { listedQueues } from '../messages/pop-any.ts';
 import { readStart } from '../messages/pop-parameters.ts';
-import { askForLease, isStale, takeLease } from './headers.ts';
+import { askForLease, isStale, needsGroupName, takeLease } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { describeQueue } from './shard-hints.ts';
 import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
@@ -134,6 +135,11 @@ async function pop(spread: SpreadRequest, query: PopQuery): Promise<void> {
   if (answer === null) return;
   // A long poll may find its map stale late, when it first asks an empty shard. It then waits only for the time that is left.
   if (query.waitMs > 0 && isStale(answer) && call.routed !== undefined) {
+    // If its own queue is being deleted, it ends instead: routed again, it would create that queue anew.
+    if (routed.emptyResponse !== null) {
+      await refreshMap(spread.routing, call.routed, call.routed.epoch);
+      if (spread.tenant.queues.get(queue) !== width) return respond(exchange, routed.emptyResponse);
+    }
     const timeout = String(Math.max(1, Math.round(deadlineMs - time.nowMs())));
     call.routed.reroutedQuery = changed(call.query, { timeout });
   }
@@ -155,7 +161,8 @@ function attempt(
   const isKept = how.continues === '0' && /(^|&)continues=/.test(spread.call.query);
   const continues = how.continues === undefined || isKept ? {} : { continues: how.continues };
   const query = changed(spread.call.query, how.isProbe ? { ...probe, ...wait, ...continues } : wait);
-  const { answer, withdraw } = spread.ask(shard, { query, headers: askForLease, failsFast: how.failsFast });
+  const headers = how.needsGroup ? [...askForLease, needsGroupName, '1'] : askForLease;
+  const { answer, withdraw } = spread.ask(shard, { query, headers, failsFast: how.failsFast });
   const classify = (response: ShardAnswer): Popped<ShardAnswer> => {
     const leaseStamp = 'code' in response ? -1 : takeLease(response.headers);
     const at = how.continues === undefined || 'code' in response ? -1 : response.headers.indexOf('LaneMQ-Pop');

@@ -14,7 +14,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { headerOf, prefers } from '../exchange/client-request.ts';
 import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
-import { confirmName, deliveryName } from '../forwarding/headers.ts';
+import { confirmName, deliveryName, needsGroupName } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
 import { badQueueList, listedQueues, popAny } from './pop-any.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
@@ -88,6 +88,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       request.confirms = true;
       this.#arrivedUs = engine.nowUs();
     }
+    if (request.wait && headerOf(this.call.request, needsGroupName) !== undefined) request.needsGroup = true;
     const cancel = anyOf ? popAny(engine, anyOf, request, this) : engine.pop(request, this);
     if (this.answered) return;
     this.#cancel = cancel;

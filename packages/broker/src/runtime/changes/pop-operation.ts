@@ -99,6 +99,7 @@ export class PopOperation extends Waiter implements Operation {
     const wasWoken = this.#woken;
     this.#woken = false;
     this.#closing ||= placements.hasMoved(this.caller, this.queueName);
+    if (this.#request.needsGroup && this.#subscription === undefined) this.#closing = true;
     if (wasWoken && (this.#cancelled || this.#closing)) this.#passOnWakeUp();
     if (this.#cancelled) {
       this.#finish();
@@ -116,9 +117,13 @@ export class PopOperation extends Waiter implements Operation {
 
   /** The group, if this is a task worker's long poll for a whole queue. */
   get #sharedGroup(): Subscription | undefined {
-    const { confirms, wait, target, group } = this.#request;
-    if (!confirms || !wait || target.kind !== 'queue') return undefined;
-    return this.#session.state.queues.get(this.caller.tenant, target.queue)?.forGroup(group).subscription(group);
+    const { confirms, wait, target } = this.#request;
+    return confirms && wait && target.kind === 'queue' ? this.#subscription : undefined;
+  }
+
+  get #subscription(): Subscription | undefined {
+    const { caller, queueName, group } = this;
+    return this.#session.state.queues.get(caller.tenant, queueName)?.forGroup(group).subscription(group);
   }
 
   /** Leaves the shares of other idle workers. */
