@@ -35,7 +35,6 @@ describe('two days of jobs', { skip: withoutBrowser }, () => {
     stage.show('', async (page) => {
       await page.getByRole('link', { name: 'Tasks' }).click();
       assert.equal(await page.locator('td[data-name=Failed]').textContent(), '5 was 2');
-      await clock.jump(hourMs);
       await page.getByRole('link', { name: 'mail' }).click();
       await page.getByText('Messages per 15 minutes, last 3 days').waitFor();
       const dead = await page.locator('.chart td:last-child').allTextContents();
@@ -52,6 +51,8 @@ describe('two days of jobs', { skip: withoutBrowser }, () => {
       await page.getByRole('button', { name: 'Retry all failed' }).click();
       await page.getByRole('dialog').getByRole('button', { name: 'Retry all failed' }).click();
       await page.getByText('5 jobs retried in mail.').waitFor();
+      // Unlike a user, `selectOption` also works behind a modal dialog.
+      await page.locator('dialog').waitFor({ state: 'detached' });
       await page.getByLabel('Filter by time').selectOption('Between …');
       await page.getByLabel('Enqueued from').fill('2020-01-01T00:00');
       await page.getByRole('button', { name: 'Show the jobs' }).click();

@@ -116,6 +116,11 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       [tasks.review, tasks.send].map((task) => task.enqueue(undefined, { account: 'acme', delay: '1h' })),
     );
     assert.match(await lanemq('customer pause acme', 4, token), /is paused only in mail\. It failed in docs \(/);
+    await lanemq('account mail limited weight=2');
+    const paused = await fetch(`${broker.url}/api/v1/resources/queues/mail/accounts?onlyPaused=true`, {
+      headers: { authorization: `Bearer ${token}` },
+    });
+    assert.deepEqual((await paused.text()).match(/"account":"\w+"/g), ['"account":"acme"']);
     assert.match(await lanemq('status', 0, token), /acme is paused in mail\./);
     assert.match(await lanemq('customer erase acme --dry-run', 4, token), /1 job, .* in mail\. It would fail in docs/);
     assert.match(await lanemq('customer erase acme --yes', 4, token), /is erased only in mail\. It failed in docs/);

@@ -6,11 +6,11 @@ import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { type Column, Table } from '../parts/table.tsx';
-import { count, duration, millis } from '../parts/words.ts';
+import { count, millis } from '../parts/words.ts';
 
-const [minuteMs, quarterMs, dayMs] = [60_000, 900_000, 86_400_000];
+const [minuteMs, dayMs] = [60_000, 86_400_000];
 
-type Day = readonly (SeriesPoint & { readonly ms: number })[];
+type Day = readonly SeriesPoint[];
 
 interface Row {
   readonly queue: string;
@@ -19,17 +19,13 @@ interface Row {
 }
 
 async function readDays(admin: Admin, queue: string): Promise<Row> {
-  const quarters = (await admin.getSeries(queue, 900)).points.map((point) => ({ ...point, ms: quarterMs }));
-  const minutes = (await admin.getSeries(queue)).points.map((point) => ({ ...point, ms: minuteMs }));
-  // The current quarter of an hour is only in the series of minutes.
-  const endMs = Math.max(0, ...quarters.map(({ at }) => Date.parse(at) + quarterMs));
-  const points = [...quarters, ...minutes.filter(({ at }) => Date.parse(at) >= endMs)];
+  const { points } = await admin.getSeries(queue, 900);
   const nowMs = Math.max(Date.now(), ...points.map(({ at }) => Date.parse(at)));
   const day = (ago: number): Day => points.filter(({ at }) => Math.floor((nowMs - Date.parse(at)) / dayMs) === ago);
   return { queue, today: day(0), yesterday: day(1) };
 }
 
-const sum = (day: Day, figure: SeriesFigure | 'ms'): number => day.reduce((total, point) => total + point[figure], 0);
+const sum = (day: Day, figure: SeriesFigure): number => day.reduce((total, point) => total + point[figure], 0);
 const peak = (day: Day, figure: SeriesFigure): number => Math.max(...day.map((point) => point[figure]));
 
 const figures: Readonly<Record<string, (day: Day) => string>> = {
@@ -40,7 +36,7 @@ const figures: Readonly<Record<string, (day: Day) => string>> = {
   'Peak backlog': (day) => count(peak(day, 'pending')),
   'Longest wait': (day) => millis(peak(day, 'lagMs')),
   // A day has fewer hours if the queue is new, or the broker was down.
-  Covers: (day) => (sum(day, 'ms') >= dayMs - 2 * quarterMs ? '24 h' : duration(sum(day, 'ms') / 1000)),
+  Covers: (day) => `${Math.ceil(day.length / 4)} h`,
 };
 
 const columns = Object.entries(figures).map(

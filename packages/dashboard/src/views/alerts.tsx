@@ -43,7 +43,12 @@ function useJobAlerts(): { readonly jobAlerts: Need[]; readonly taskQueues: read
     link: jobsLink(filter),
     name: filter.task ?? filter.queue,
   }));
-  return { jobAlerts: [...paused, ...others], taskQueues: (alerts.value.value && application?.queues) ?? [] };
+  // The list of jobs shows only the first alerts, and many pauses must not hide a failure.
+  paused.sort((a, b) => String(b.since).localeCompare(String(a.since)));
+  return {
+    jobAlerts: paused.toSpliced(1, 0, ...others),
+    taskQueues: (alerts.value.value && application?.queues) ?? [],
+  };
 }
 
 function useNeeds(): Need[] | undefined {

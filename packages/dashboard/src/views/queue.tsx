@@ -49,7 +49,10 @@ function useSeries(queue: string, step: 60 | 900, length: number): SeriesPoint[]
     ({ admin }) => admin.getSeries(queue, step),
     seriesMillis,
   );
-  return live.value.value?.points.slice(-length);
+  // The quarter of an hour that is still running would look like a drop.
+  return live.value.value?.points
+    .filter(({ at }) => step === 60 || Date.parse(at) + step * 1000 <= Date.now())
+    .slice(-length);
 }
 
 function History({ queue }: { readonly queue: string }) {
