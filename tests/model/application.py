@@ -113,6 +113,8 @@ async def call(request, running):
             return await app.job(job_id).acancel()
         case ["retry", job_id]:
             return await app.job(job_id).aretry()
+        case ["runNow", job_id]:
+            return await app.job(job_id).arun_now()
         case ["send", job_id]:
             return await app.job(job_id).asend("go", 1)
         case ["status", job_id]:

@@ -75,6 +75,7 @@ const calls = {
   find: async (task, key, place) => (await tasks[task].find(key, place))?.id,
   cancel: (id) => app.job(id).cancel(),
   retry: (id) => app.job(id).retry(),
+  runNow: (id) => app.job(id).runNow(),
   send: (id) => app.job(id).send('go', 1),
   status: (id) => app.job(id).status(),
   async outcome(id) {

@@ -104,7 +104,13 @@ export function generate(seed: number): History {
       ...some(start(), skip(), control(), ['cancelAll', {}]),
       anyJob(),
     ],
-    sameMoment: () => [enqueue({}, { count: 12, dueIn: 60 }), ['skip', 60], start(), ['rest']],
+    sameMoment: () => [
+      enqueue({}, { count: 12, dueIn: 60 }),
+      ['runNow', `${labels.at(-1)}.0`],
+      ['skip', 60],
+      start(),
+      ['rest'],
+    ],
     schedules: (id = pick('s', 't:1')) => [
       schedule(id),
       ...some(skip(), schedule(id), pick(skip(), fault()), skip(), ['unschedule', id]),

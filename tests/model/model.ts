@@ -72,6 +72,12 @@ export class Model {
       if (result) assert.ok(job.does === 'fail' || this.#hasDisruption, 'a job that has not failed is retried');
       if (result) Object.assign(job, { seen: null, wasRetried: true });
     },
+    runNow: ({ id, result }) => {
+      const job = this.jobs.get(id);
+      const isDelayed = this.latestMs + slackMs < job.dueMs && !this.#mayHaveEnded(job);
+      assert.ok(result || !isDelayed, 'runNow is false for a delayed job');
+      if (result) Object.assign(job, { dueMs: 0, isDelayed: false });
+    },
     retryAll: ({ filter }) => {
       for (const job of this.#where(filter))
         if ((job.seen ?? 'failed') === 'failed') Object.assign(job, { seen: null, wasRetried: true });

@@ -115,6 +115,7 @@ class World {
       ),
     cancel: (label) => this.#onJob('cancel', this.#ids.get(label)),
     retry: (label) => this.#onJob('retry', this.#ids.get(label)),
+    runNow: (label) => this.#onJob('runNow', this.#ids.get(label)),
     send: (label) => this.#onJob('send', this.#ids.get(label)),
     find: async (label) => {
       const job = this.#model.jobs.get(this.#ids.get(label));
