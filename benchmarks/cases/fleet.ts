@@ -10,6 +10,7 @@ import { baselineBroker, broker, redis } from '../application/servers.ts';
 import { type BenchOptions, chosen } from '../options.ts';
 import { Latency } from '../support/latency.ts';
 import { threadUsage } from '../support/process-usage.ts';
+import { installPython } from '../support/python-environment.ts';
 import type { BenchCase } from './case.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -24,15 +25,20 @@ const shapeOf = ({ scale, rate }: BenchOptions) => ({
   seconds: 30 * scale,
 });
 
-function startWorker(system: string, port: number, queues: readonly string[], { baseline }: BenchOptions) {
+function startWorker(
+  system: string,
+  port: number,
+  queues: readonly string[],
+  { baseline }: BenchOptions,
+  python: string | null,
+) {
   const target = [String(port), queues.join()];
   const program = fileURLToPath(new URL('../application/fleet-worker.js', import.meta.url));
   const [command, ...args] =
-    system === 'Python'
-      ? ['python3', join(root, 'benchmarks/python/fleet_worker.py'), ...target]
+    python !== null
+      ? [python, join(root, 'benchmarks/python/fleet_worker.py'), ...target]
       : [process.execPath, program, system, ...target, ...(system === 'baseline' ? [baseline ?? ''] : [])];
-  const env = { ...process.env, PYTHONPATH: join(root, 'packages/python/src') };
-  const child = spawn(command, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
+  const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   return {
     pid: child.pid ?? 0,
@@ -83,9 +89,10 @@ async function cpuDuring(groups: readonly (readonly number[])[], work: () => Pro
 async function measure(system: string, options: BenchOptions) {
   const { perSecond, warmUpSeconds, seconds, ...size } = shapeOf(options);
   const folder = mkdtempSync(join(options.folder, 'fleet-'));
+  const python = system === 'Python' ? installPython(folder, null) : null;
   const server = await ({ BullMQ: redis, baseline: baselineBroker }[system] ?? broker)({ ...options, folder });
   const queues = Array.from({ length: size.queues }, (_, index) => `queue-${index}`);
-  const workers = Array.from({ length: size.workers }, () => startWorker(system, server.port, queues, options));
+  const workers = Array.from({ length: size.workers }, () => startWorker(system, server.port, queues, options, python));
   const take = async () => (await Promise.all(workers.map((worker) => worker.takeLatencies()))).flat();
   await take();
   const producer = await startProducer(system, server.port, queues);
