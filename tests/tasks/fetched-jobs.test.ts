@@ -60,3 +60,30 @@ test('a long poll tells a worker how long it has waited, and no more', async (t)
   const waitedMs = Number((await poll).headers.get('LaneMQ-Waited'));
   assert.ok(waitedMs >= 195 && waitedMs <= performance.now() - sentAtMs, String(waitedMs));
 });
+
+test('a worker gets deadlines and logs in the binary form', async (t) => {
+  const requests = t.mock.method(globalThis, 'fetch');
+  const { worker, enqueue } = await setUp(t, async (_, job) => {
+    const { expiresAt = null } = job.message;
+    const first = await job.step('deadline', () => expiresAt);
+    if (job.attempt === 1) throw new Error('once more');
+    return [first && Date.parse(first), job.message.hasLog];
+  });
+  const expires = new Date(Date.now() + 3_600_000);
+  const refs = [...(await enqueue(1)), ...(await enqueue(1, { expires }))];
+  await worker.start();
+  const [plain, [deadline, hasLog]] = await Promise.all(refs.map((ref) => ref.result()));
+  await worker.stop();
+  assert.deepEqual([plain, hasLog], [[null, true], true]);
+  assert.ok(Math.abs(deadline - expires.getTime()) < 1000);
+  const pops = requests.mock.calls.filter((call) => String(call.arguments[0]).includes('/pop/'));
+  const types = await Promise.all(
+    pops.map(({ result }) =>
+      result.then(
+        ({ headers }) => headers.get('content-type'),
+        () => null,
+      ),
+    ),
+  );
+  assert.deepEqual([...new Set(types.filter(Boolean))], ['application/x-lanemq-popped']);
+});

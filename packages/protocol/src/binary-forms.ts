@@ -24,6 +24,8 @@ export const binaryForms = {
    *           | [8 bytes to skip, 32] | [u16 n, JSON object with the headers, 64] | payload: one JSON text
    *
    * After a pop by labels, the JSON object also has `queues`, with the queue of each claim.
+   * With `LaneMQ-Confirm`, it may have two more lists by claim: `deadlines`, with pairs of offset and `expiresAt` in µs, and
+   * `logs`, with the offsets that have `hasLog`.
    */
   popped: 'application/x-lanemq-popped',
   /**

@@ -14,10 +14,15 @@ export class BlockPopWriter extends BinaryPopWriter {
   /**
    * Writes the whole answer. False: a message needs an answer that only JSON has; part of the answer may be written by
    * then.
+   *
+   * @param takesJobFacts the client reads `deadlines` and `logs`
    */
-  write(outcome: PopOutcome, tellsLease: boolean): boolean {
+  write(outcome: PopOutcome, tellsLease: boolean, takesJobFacts = false): boolean {
     const { queue, group, runs, leaseUs, autopilot } = outcome;
     const writer = this.writer;
+    const hasDeadlines = runs.some((run) => run.deadlinesUs !== undefined);
+    const hasLogs = runs.some((run) => run.withLogs !== null);
+    if ((hasDeadlines || hasLogs) && !takesJobFacts) return false;
     const others = {
       success: true,
       queue,
@@ -32,6 +37,8 @@ export class BlockPopWriter extends BinaryPopWriter {
       ...(outcome.conflationConflict ? { conflationConflict: true } : {}),
       ...(outcome.isFiltered ? { filtered: true } : {}),
       ...(autopilot === null ? {} : { autopilot }),
+      ...(hasDeadlines && { deadlines: runs.map((run) => this.#deadlines(run)) }),
+      ...(hasLogs && { logs: runs.map((run) => [...(run.withLogs ?? [])]) }),
     };
     writer.raw(magic);
     this.text(JSON.stringify(others), 4);
@@ -40,9 +47,15 @@ export class BlockPopWriter extends BinaryPopWriter {
     return true;
   }
 
+  #deadlines({ deadlinesUs }: DeliveredRun): number[][] {
+    const pairs: number[][] = [];
+    for (const [offset, us] of deadlinesUs ?? [])
+      pairs.push([offset, Math.min(this.times.of(us), Number.MAX_SAFE_INTEGER)]);
+    return pairs;
+  }
+
   #claim(run: DeliveredRun): boolean {
     const { attempt, isRedriven, pieces } = run;
-    if (run.withLogs !== null || run.deadlinesUs !== undefined) return false;
     const writer = this.writer;
     this.partition(run);
     writer.number(attempt, 4);

@@ -13,7 +13,11 @@ const encoder = new TextEncoder();
 /** A message whose texts and payload are still to be read. */
 type OpenMessage = { -readonly [Name in keyof WireMessage]: WireMessage[Name] } & { payloadText?: string };
 
-type Head = Omit<Delivery, 'messages'> & { readonly queues?: readonly string[] };
+type Head = Omit<Delivery, 'messages'> & {
+  readonly queues?: readonly string[];
+  readonly deadlines?: readonly (readonly [offset: number, us: number])[][];
+  readonly logs?: readonly number[][];
+};
 
 /**
  * The answer as the JSON form has it. `parse` reads all payloads at once, as one list. @throws RangeError when the answer is cut off, and what
@@ -23,7 +27,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   if (view.getUint32(0, true) !== magic) throw new RangeError('invalid pop response');
   let at = 8 + view.getUint32(4, true);
-  const { queues, ...others } = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Head;
+  const { queues, deadlines, logs, ...others } = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Head;
   const { leaseId, consumerGroup } = others;
   const messages: OpenMessage[] = [];
   const values = new ValueList(bytes);
@@ -34,13 +38,15 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
     const partitionId = String(view.getBigUint64(at, true));
     const partition = text(at + 8);
     const queue = queues?.[queues.length - claims];
+    const deadlinesUs = deadlines && new Map(deadlines[deadlines.length - claims]);
+    const withLogs = logs?.[logs.length - claims];
     at += 10 + view.getUint16(at + 8, true);
     const deliveryAttempt = view.getUint32(at, true);
     const isRedriven = view.getUint8(at + 4) === 1;
     let blocks = view.getUint32(at + 5, true);
     for (at += 9; blocks > 0; blocks--) {
       const firstOffset = numberAt(view, at);
-      const createdAt = timeText(numberAt(view, at + 8));
+      const createdAt = creationText(numberAt(view, at + 8));
       const idOf = idsFrom(bytes, at + 16);
       const count = view.getUint32(at + 16 + idBytes, true);
       const ends = at + 20 + idBytes;
@@ -84,6 +90,9 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
         }
         if (queue !== undefined) message.queue = queue;
         if (isRedriven) message.redriven = true;
+        if (withLogs?.includes(message.offset)) message.hasLog = true;
+        const deadlineUs = deadlinesUs?.get(message.offset);
+        if (deadlineUs !== undefined) message.expiresAt = deadlineText(deadlineUs);
         const end = data + view.getUint32(ends + i * 4, true);
         values.add(at, end);
         if (keepsTexts) message.payloadText = decoder.decode(bytes.subarray(at, end));
@@ -171,12 +180,15 @@ function numberAt(view: DataView, at: number): number {
   return view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32;
 }
 
-/** Formatting a date is slow, and neighbouring messages are mostly from the same second. */
-let formatted = { second: -1, text: '' };
-
-/** ISO time with microseconds. */
-function timeText(us: number): string {
-  const second = Math.floor(us / 1e6);
-  if (second !== formatted.second) formatted = { second, text: new Date(second * 1000).toISOString().slice(0, -4) };
-  return `${formatted.text}${String(us % 1e6).padStart(6, '0')}Z`;
+/** Formats ISO times with microseconds. Formatting a date is slow, and neighbouring messages are mostly from the same second. */
+function timeFormatter(): (us: number) => string {
+  let formatted = { second: -1, text: '' };
+  return (us) => {
+    const second = Math.floor(us / 1e6);
+    if (second !== formatted.second) formatted = { second, text: new Date(second * 1000).toISOString().slice(0, -4) };
+    return `${formatted.text}${String(us % 1e6).padStart(6, '0')}Z`;
+  };
 }
+
+const creationText = timeFormatter();
+const deadlineText = timeFormatter();

@@ -170,9 +170,14 @@ export class Delivery<T> {
   }
 
   #complete(message: WireMessage, result: unknown): void {
-    const { context, settings } = this.#job;
+    const { context, settings, options } = this.#job;
     const item = ackItem(message, 'completed');
-    this.settler.complete(message, settings.results ? withResult(context.log, item, result, settings.results) : item);
+    // The task worker has encoded and measured its result itself.
+    const isChecked = options.confirmsStarts;
+    this.settler.complete(
+      message,
+      settings.results ? withResult(context.log, item, result, settings.results, isChecked) : item,
+    );
   }
 
   /** The handler of a batch returns an array with the result of each message. */

@@ -45,6 +45,9 @@ export class Handling implements HandlerContext {
     this.#context = context;
     this.#terms = terms;
     this.messages = messages;
+  }
+
+  makeSpreadable(): void {
     Object.defineProperty(this, 'signal', ownSignal);
   }
 

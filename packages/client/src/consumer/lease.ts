@@ -183,6 +183,8 @@ export class Lease {
   /** Called before a handler begins with these messages. */
   begin(messages: readonly WireMessage[]): Handling {
     const handling = new Handling(this.#context, this.#progressTerms, messages, this);
+    // The task worker gives its handlers another context.
+    if (!this.#terms.confirmsStarts) handling.makeSpreadable();
     this.#handlings.add(handling);
     if (this.#cancelled !== null) this.#abortIfCancelled(handling);
     return handling;
@@ -287,7 +289,8 @@ export class Lease {
   close(): void {
     this.#isOver = true;
     endSuspect(this.#terms.leaseId);
-    this.#over?.abort();
+    // An abort creates an error with a stack trace, which costs as much as several empty jobs.
+    if (this.#renewing !== null || this.#confirming !== null) this.#over?.abort();
     clearTimeout(this.#renewTimer);
     clearTimeout(this.#endTimer);
     this.#context.leases.remove(this.#terms.leaseId, this);

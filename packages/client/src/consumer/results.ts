@@ -33,10 +33,16 @@ export function resultSettings({ ttl, asText = false }: ResultOptions): ResultSe
   throw badArgument(`the ttl of results must be from 1s to 100 years, got ${shown(ttl)}`);
 }
 
-export function withResult(log: Log, item: AckItem, result: unknown, settings: ResultSettings): OutgoingAck {
+export function withResult(
+  log: Log,
+  item: AckItem,
+  result: unknown,
+  settings: ResultSettings,
+  isChecked = false,
+): OutgoingAck {
   if (result === undefined || result === null) return item;
   try {
-    const resultText = textOf(result, settings.asText);
+    const resultText = isChecked ? String(result) : textOf(result, settings.asText);
     return resultText.trim() === 'null' ? item : { resultText, resultTtlSeconds: settings.ttlSeconds, ...item };
   } catch (error) {
     logDropped(log, item, errorText(error));

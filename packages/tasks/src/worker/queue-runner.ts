@@ -157,9 +157,12 @@ export class QueueRunner {
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
     let mayStart: ReturnType<Lease['mayStart']>;
     do {
-      // In a turn of its own, no other handler can block the event loop between the check of the deadline and the start.
-      if (message.expiresAt !== undefined) await new Promise((resolve) => setImmediate(resolve));
       mayStart = (lease as Lease).mayStart();
+      if (mayStart === true && message.expiresAt !== undefined) {
+        // In a turn of its own, no other handler can block the event loop between the check of the deadline and the start.
+        await new Promise((resolve) => setImmediate(resolve));
+        mayStart = (lease as Lease).mayStart();
+      }
       if (typeof mayStart !== 'boolean') await mayStart;
     } while (typeof mayStart !== 'boolean');
     if (!mayStart || (message.expiresAt !== undefined && this.#lateJobs.mustReturn(message.id, message.expiresAt))) {

@@ -155,7 +155,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     };
     begin();
     if (prefers(this.call.request, binaryForms.popped)) {
-      if (popAnswers.blocks.write(outcome, this.#tellsLease)) {
+      if (popAnswers.blocks.write(outcome, this.#tellsLease, this.#arrivedUs !== null)) {
         this.#answerType = binaryForms.popped;
         return;
       }
