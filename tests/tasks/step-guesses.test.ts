@@ -1,9 +1,10 @@
 /** Where the worker has to guess what a task means, a wrong guess costs only time. `test_step_guesses.py` is its twin. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
+import { inspect, promisify } from 'node:util';
 import { App, type Job, type JobRef } from 'lanemq/tasks';
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker } from 'lanemq/tasks/worker';
@@ -56,6 +57,7 @@ const loops: [names: string, failing: RegExp, repeated: string][] = [
   ['pay-1-try-1 pay-2-try-1 pay-2-try-2', /2-try-1/, ''],
   ['pay-1-via-1 pay-2-via-1 pay-2-via-2', /2-via-1/, ''],
   ['turn-1 turn-2 turn-3', /2/, ''],
+  ['tool-1 tool-2 tool-3', /2/, ''],
   ['mail-ann mail-bob mail-cy', /bob/, 'mail-bob'],
 ];
 for (const [names, failing, expected] of loops) {
@@ -120,11 +122,40 @@ test('a state machine that has passed for a loop fails clearly', async () => {
   assert.match((await broker.drain()).errors[0], /act-3 had run only because it failed.*caughtErrors/);
 });
 
+for (const end of ['failing step', 'outage']) {
+  test(`an agent keeps the error that it has reacted to through a later ${end}`, async () => {
+    const { attempt, repeated } = flaky(end === 'outage' ? /2/ : /2|4/);
+    await enqueue([
+      async (job) => {
+        for (const n of [1, 2, 3, 4]) {
+          const error = await attempt(job, `act-${n}`);
+          if (error && n === 4) throw error;
+        }
+        if (job.attempt === 1) await readFile(new URL('missing', import.meta.url));
+      },
+    ]);
+    assert.deepEqual([(await broker.drain()).completed, repeated.includes('act-2')], [1, false]);
+  });
+}
+
+test('a loop over a query may have lost its last item by the retry', async () => {
+  const { attempt, repeated } = flaky(/17/);
+  await enqueue([
+    async (job) => {
+      let failed = 0;
+      for (const id of job.attempt === 1 ? [4, 17, 23] : [4, 17]) if (await attempt(job, `mail-${id}`)) failed += 1;
+      assert.equal(failed, 0);
+    },
+  ]);
+  assert.deepEqual([(await broker.drain()).completed, repeated], [1, ['mail-17']]);
+});
+
 class APIError extends Error {
   config = {
     url: 'https://user:secret@a.test/b?key=secret',
     data: '{"card":{"pin":"secret"}}',
     headers: { id: 'secret' },
+    params: { since: new Date() },
     agent: () => 'secret',
   };
   options = { key: 'secret' };
@@ -148,8 +179,12 @@ const subclass = () =>
 const [Ours, Theirs] = [subclass(), subclass()];
 const caught = (job: Job) => job.step('call', () => Promise.reject(new Ours())).catch((error) => error);
 
-test('the copy of an error takes the branch of the original, or fails the job before the other runs', async () => {
+test('the copy of an error takes the branch of the original, or the job gets a warning', async () => {
   const faithful = [
+    (e) => e instanceof APIError && e.delay(),
+    (e) => !(e instanceof Theirs) && e instanceof Ours,
+    (e) => e instanceof Ours && !(e instanceof Theirs),
+    (e) => [e.config?.params.since.toISOString()],
     (e) => e instanceof APIError && e.isRetryable(),
     (e) => e instanceof APIError && e instanceof Ours && e.delay(),
     (e) => e.config.url.includes('a.test/b'),
@@ -161,71 +196,48 @@ test('the copy of an error takes the branch of the original, or fails the job be
     ],
     (e) => ['options' in e && e.options.key, JSON.stringify(e)],
   ];
-  const unfaithful = [
-    (e) => e instanceof APIError && e.delay(),
-    (e) => e.options,
-    (e) => e.text.length === 20_000,
-    (e) => e.constructor === Ours,
-    (e) => !(e instanceof Theirs),
-  ];
-  let wrong = 0;
-  const others = [
-    (job: Job) => job.step('other', () => wrong++).catch(() => {}),
-    () => {},
-    (_, e) => Promise.reject(e),
-  ];
-  const handlerOf = (decide, other) => async (job: Job) => {
+  const unfaithful = [(e) => e.options, (e) => e.text.length === 20_000, (e) => e.constructor === Ours];
+  const handlerOf = (decide) => async (job: Job) => {
     const error = await caught(job);
     await job.step('log', () => {});
-    await (decide(error) ? job.sleep('nap', '1d') : other(job, error));
+    return decide(error) ? job.sleep('nap', '1d').then(() => 'same') : 'other';
   };
-  const [ref] = await enqueue(
-    [...faithful, ...unfaithful].flatMap((each) => others.map((other) => handlerOf(each, other))),
-  );
-  const { completed, retried, errors } = await broker.drain({ skipSleeps: true, concurrency: 30 });
-  assert.deepEqual([completed, retried, errors.length, wrong], [15, 0, 15, 0]);
-  for (const error of errors) assert.match(error, /called nap after the error of call, but not.*caughtErrors/);
+  const refs = await enqueue([...faithful, ...unfaithful].map(handlerOf));
+  const { retried, errors, warnings } = await broker.drain({ skipSleeps: true, concurrency: 30 });
+  assert.deepEqual([retried, errors, warnings.length], [0, [], unfaithful.length]);
+  for (const warning of warnings) assert.match(warning, /called nap after the error of call, but not/);
+  for (const n of faithful.keys()) assert.equal(await refs[n].result({ timeout: 0 }), 'same');
+  const [ref] = refs;
   const { queue, partition, key: id } = ref.address;
   assert.doesNotMatch(JSON.stringify(await app.client.jobs.readLog({ queue, partition, id })), /secret/);
 });
 
-test('nested steps, parallel branches and names with the attempt stay on the branch', async () => {
-  const failOnce = (job: Job) => assert.ok(job.attempt > 1);
-  let polls = 0;
-  const nexts: Handler[] = [
-    (job) => job.step('outer', () => job.step('inner', () => {})),
-    (job) => job.step('outer', () => job.step('inner', () => {}).then(() => failOnce(job))),
-    (job) =>
-      Promise.all([
-        job.step('a', () => sleep(300).then(() => failOnce(job))),
-        sleep(50).then(() => job.step('b', () => {})),
-      ]),
-    (job) => job.step(`poll-${job.attempt}`, () => Promise.reject(new Ours())).catch(() => {}),
-    (job) => job.step(`poll-${job.attempt}`, () => {}).then(() => polls++ > 0 || failOnce(job)),
-  ];
-  await enqueue(
-    nexts.map((next) => async (job) => {
-      await caught(job);
-      await job.step('fallback', () => {});
-      await next(job);
-      await job.sleep('nap', '1d');
-    }),
-  );
-  assert.deepEqual((await broker.drain()).errors, []);
-  assert.equal((await broker.drain({ skipSleeps: true })).completed, nexts.length);
-});
-
-test('the run that checks a copy waits for a slow branch, which may then lose a race', async () => {
+test('a task that only logs an error may make other calls in its retry, and runs once before a wait', async () => {
+  const lines: string[] = [];
   await enqueue([
     async (job) => {
-      await caught(job);
-      const pause = sleep(200);
-      const loser = pause.then(() => job.sleep('loser', '30d'));
-      await Promise.race([loser, job.step('a', () => pause).then(() => job.sleep('nap', '1d'))]);
+      const error = await caught(job);
+      lines.push(inspect([error, error.options, error.config?.data.length]));
+      await job.step(job.attempt === 1 ? 'old' : 'new', () => {});
+      assert.ok(job.attempt > 1);
     },
+    (job) => caught(job).then((error) => lines.push(error.message) && job.sleep('nap', '1d')),
   ]);
+  assert.deepEqual([(await broker.drain()).completed, lines.length], [1, 3]);
+});
+
+test('a deploy may give the class of a caught error another base class', async () => {
+  const version = (Base: new () => Error) => async (job: Job) => {
+    class Declined extends Base {}
+    const error = await job.step('call', () => Promise.reject(new Declined())).catch((error) => error);
+    await job.sleep('nap', '1d');
+    return error instanceof Declined;
+  };
+  const [ref] = await enqueue([version(Error)]);
   await broker.drain();
-  assert.equal((await broker.drain({ skipSleeps: true })).completed, 1);
+  declare([version(APIError)]);
+  await broker.drain({ skipSleeps: true });
+  assert.equal(await ref.result({ timeout: 0 }), true);
 });
 
 test('a deploy during a wait may change the calls after a caught error', async () => {
@@ -240,16 +252,6 @@ test('a deploy during a wait may change the calls after a caught error', async (
   declare([version('new')]);
   await broker.drain({ skipSleeps: true });
   assert.equal(await ref.result({ timeout: 0 }), 'new');
-});
-
-test('another branch is found before the wait ends, and a redrive accepts it', async (t) => {
-  const [ref] = await enqueue([async (job) => ((await caught(job)).options ? job.sleep('nap', '30d') : 'other')]);
-  const worker = new Worker(app, { grace: 0 });
-  t.after(() => worker.stop());
-  await worker.start();
-  await assert.rejects(ref.result({ timeout: '2m' }), /A redrive accepts/);
-  await ref.retry();
-  assert.equal(await ref.result({ timeout: '2m' }), 'other');
 });
 
 const wrappers: ((wait: Promise<unknown>) => Promise<unknown>)[] = [
@@ -340,3 +342,26 @@ test('a step that throws and was not awaited fails only its run', async () => {
   const running = promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);
   await assert.rejects(running, { code: 1, stdout: '[12,10]\n', stderr: /RangeError: of the application/ });
 });
+
+const neighbours = [
+  ['throw', "process.once('unhandledRejection', note)"],
+  // Vitest reports a rejection only if its listener is the only one.
+  ['throw', "process.on('unhandledRejection', (e) => process.listenerCount('unhandledRejection') > 1 || note(e))"],
+  ['throw', "process.on('uncaughtException', note)"],
+  ['strict', "process.on('uncaughtException', note)"],
+  ['warn', "process.on('warning', ({ message }) => /^\\w+$/.test(message) && note(message))"],
+];
+for (const [mode, setup] of neighbours) {
+  test(`beside two copies of the SDK, a rejection in mode ${mode} reaches ${setup} once`, async () => {
+    const module = new URL('../../../packages/tasks/dist/steps/stray-errors.js', import.meta.url);
+    const program = `
+      const note = (reason) => /own/.test(reason) && console.log('own');
+      ${setup};
+      const error = new Error('step');
+      for (const copy of 'ab') (await import('${module}?' + copy)).claimRejection(error, () => console.log(copy));
+      Promise.reject('own');
+      setImmediate(() => setImmediate(() => Promise.reject(error)));`;
+    const flags = [`--unhandled-rejections=${mode}`, '--input-type=module', '-e', program];
+    assert.equal((await promisify(execFile)(process.execPath, flags)).stdout, 'own\nb\n');
+  });
+}

@@ -15,7 +15,7 @@ export type EntryPrefix =
   | 'acted'
   | 'retried'
   | 'polling'
-  | 'checked'
+  | 'observed'
   | 'departed'
   | 'loop'
   // Children

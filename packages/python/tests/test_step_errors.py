@@ -1,7 +1,6 @@
-"""An `except` reads the same from the errors of real clients and from their copies, or the job fails clearly."""
+"""An `except` reads the same from the errors of real clients and from their copies."""
 
 import asyncio
-import contextlib
 import socket
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -41,6 +40,7 @@ def test_real_errors(lanemq: LaneMQ, app: App, url: str, database: str) -> None:
     def of_http(error: Any) -> Any:
         response, request = error.response, error.response.request
         assert request.headers["accept"] and getattr(request.url, "host", "127.0.0.1") == "127.0.0.1"
+        assert not isinstance(error, requests.HTTPError) or request.path_url == "/"
         return response.json(), response.text, response.headers["Retry-After"], str(response.url), error.request.method
 
     def with_psycopg() -> None:
@@ -133,27 +133,28 @@ def test_a_field_that_was_not_stored_may_be_logged(lanemq: LaneMQ, app: App, the
     assert ref.result(0) == ["-", None, "-", None]
 
 
-@pytest.mark.parametrize("then", ["step", "return", "raise"])
-def test_another_branch_for_lack_of_a_field_is_reported(lanemq: LaneMQ, app: App, then: str) -> None:
-    ran = []
-
+def test_another_branch_for_lack_of_a_field_is_reported(lanemq: LaneMQ, app: App) -> None:
     @app.queue("jobs").task
     async def work(job: Job) -> None:
-        error = await incomplete_error(job)
-        if hasattr(error, "config"):
+        if hasattr(await incomplete_error(job), "config"):
             await job.sleep("nap", "1d")
-        elif then == "raise":
-            raise error
-        elif then == "step":
-            with contextlib.suppress(Exception):
-                await job.step("new", ran.append, 1)
 
-    ref = work.enqueue()
-    assert "called nap after the error of call, but not" in lanemq.drain(app).errors[0]
-    assert ran == []
-    if then == "step":
-        ref.retry()
-        assert (lanemq.drain(app).completed, ran) == (1, [1])
+    work.enqueue()
+    assert "called nap after the error of call, but not" in lanemq.drain(app, skip_sleeps=True).warnings[0]
+
+
+@pytest.mark.parametrize("waits", [True, False])
+def test_logging_an_error_neither_fixes_the_calls_nor_adds_a_run(lanemq: LaneMQ, app: App, waits: bool) -> None:
+    lines = []
+
+    @app.queue("jobs").task(retries=1)
+    async def work(job: Job) -> None:
+        lines.append(repr(vars(await incomplete_error(job))))
+        await (job.sleep("nap", "1d") if waits else job.step("old" if job.attempt == 1 else "new", int))
+        assert job.attempt > 1
+
+    work.enqueue()
+    assert (lanemq.drain(app).errors, len(lines)) == ([], 1 if waits else 2)
 
 
 def test_a_class_that_is_created_on_first_use_costs_a_retry(lanemq: LaneMQ, app: App) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import errno
 import re
 import time
 from collections.abc import Awaitable
@@ -48,6 +49,7 @@ class Flaky:
         ("send-1-ses send-2-ses send-2-smtp send-3-ses", "2-ses", ""),
         ("mail-ann mail-bob mail-cy", "bob", "mail-bob"),
         ("7:reserve 7:charge 7:refund", "charge", ""),
+        ("tool-1 tool-2 tool-3", "2", ""),
         ("turn-1 turn-2 turn-3", "2", ""),
         ("order-reserve order-charge order-refund", "charge", ""),
         ("hold_a@b.org charge_a@b.org refund_a@b.org", "charge", ""),
@@ -85,6 +87,33 @@ def test_a_state_machine_that_has_passed_for_a_loop_fails_clearly(lanemq: LaneMQ
 
     work.enqueue()
     assert re.search("act-3 had run only because it failed.*caught_errors", lanemq.drain(app).errors[0])
+
+
+@pytest.mark.parametrize("failing", ["2", "2|4"])
+def test_an_agent_keeps_its_error_through_an_outage_or_a_failing_step(lanemq: LaneMQ, app: App, failing: str) -> None:
+    flaky = Flaky(failing)
+
+    @app.queue("jobs").task(retries=1)
+    async def work(job: Job) -> None:
+        for n in range(1, 5):
+            if (error := await flaky.attempt(job, f"act-{n}")) and n == 4:
+                raise error
+        if job.attempt == 1:
+            raise OSError(errno.ECONNRESET, "reset")
+
+    work.enqueue()
+    assert (lanemq.drain(app).completed, "act-2" in flaky.repeated) == (1, False)
+
+
+def test_a_loop_over_a_query_may_have_lost_its_last_item_by_the_retry(lanemq: LaneMQ, app: App) -> None:
+    flaky = Flaky("17")
+
+    @app.queue("jobs").task(retries=1)
+    async def work(job: Job) -> None:
+        assert not [n for n in [4, 17, 23][: 4 - job.attempt] if await flaky.attempt(job, f"mail-{n}")]
+
+    work.enqueue()
+    assert (lanemq.drain(app).completed, flaky.repeated) == (1, ["mail-17"])
 
 
 @pytest.mark.parametrize(("cleanup", "count"), [("cleanup", 30), ("fallback-7", 29)])

@@ -157,8 +157,6 @@ class _Suspensions:
                 if wait.ends_at <= first_end + _SIMULTANEOUS_SECONDS:
                     self.skipped.setdefault(jobs[lane].message_id, []).append(wait.name)
                     lanes.append(lane)
-        # A run that ends a wait also checks the copy of an error, so only the other jobs need a run for that.
-        lanes = lanes or [lane for lane, job in jobs.items() if any(wait.replays for wait in job.waits)]
         for lane in dict.fromkeys(lanes):
             self._jobs.pop(lane, None)
             try:

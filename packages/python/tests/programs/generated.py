@@ -15,8 +15,7 @@ app = App()
 
 class Declined(Exception):
     def __init__(self, *, code: str) -> None:
-        # No copy has a `config`, so each is checked against the recorded calls.
-        self.code, self.config = code, {}
+        self.code = code
 
 
 def trace(*line: object) -> None:

@@ -30,7 +30,6 @@ interface Run {
   readonly deadlineMs: number;
   /** The handler is running, and each call in progress is a blocked wait. */
   isIdle(): boolean;
-  needsReplay(): boolean;
   suspend(suspension: Suspension, name: string): void;
 }
 
@@ -143,9 +142,8 @@ export class BlockedWaits {
   }
 
   #suspend(used: readonly Wait[], delayMsMax: number): void {
-    const replays = this.#run.needsReplay();
-    const waits = [...this.#waits.keys()].map((wait) => ({ ...wait, replays }));
-    const delayMs = replays ? 0 : Math.min(delayMsMax, this.#delayMs());
+    const waits = [...this.#waits.keys()];
+    const delayMs = Math.min(delayMsMax, this.#delayMs());
     const drainDelayMs = Math.min(delayMsMax + drainDoubtMs, this.#delayMs());
     const [untilEvents] = waits.flatMap((wait) => wait.untilEvents ?? []).sort((a, b) => a - b);
     this.#run.suspend(

@@ -6,9 +6,8 @@ import { DeadLetter } from '../tasks/errors.ts';
 import { type Call, type Endings, type Failure, keptFailures } from './endings.ts';
 import type { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
-import { loopItems, type Site, type Work } from './loop-items.ts';
-import { RecordedBranch } from './recorded-branch.ts';
-import { isExact } from './restored-error.ts';
+import { isCounted, loopItems, type Site, type Work } from './loop-items.ts';
+import { isExact, type Observation, observe, restoredError } from './restored-error.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
@@ -33,24 +32,24 @@ export function withCauses(error: unknown, depth = causesMax): unknown[] {
   return [error, ...causes.flatMap((each) => withCauses(each, depth - 1))];
 }
 
+/** The operating system or an HTTP client has made this error, so it is no report of a loop's failed items. */
+const isOutage = (error: unknown): boolean => ['syscall', 'request', 'headers'].some((key) => key in Object(error));
+
 export class CaughtErrors {
-  readonly branch: RecordedBranch;
   readonly #log: JobLog;
   readonly #endings: Endings;
   readonly #job: JobRun;
   /** Those that the handler has got, by ascending `seq`. */
   readonly #errors: Caught[] = [];
-  readonly #unstored: Failure[] = [];
+  readonly #unstored: [name: string, value: unknown][] = [];
   /** In the order of their beginnings. */
   readonly #work = new Map<Call, Work>();
   /** Those of calls that cannot be repeated, such as the timeout of a wait. */
   readonly #finalErrors: unknown[] = [];
   #storing: Promise<unknown> | undefined;
   #actedSeq = 0;
-  #hasInexactCopy = false;
 
   constructor(log: JobLog, endings: Endings, job: JobRun) {
-    this.branch = new RecordedBranch(log, endings, job.message.deliveryAttempt);
     this.#log = log;
     this.#endings = endings;
     this.#job = job;
@@ -59,30 +58,50 @@ export class CaughtErrors {
   /** A task that now repeats every failed step may have kept errors before. */
   async load(): Promise<void> {
     if (this.#job.repeatsCaughtErrors) await this.#repeat(keptFailures(this.#log));
-    this.branch.load();
   }
 
   get isEmpty(): boolean {
     return this.#errors.length === 0;
   }
 
-  /** A suspension is then followed at once by the run that checks the copies. */
-  get needsReplay(): boolean {
-    return this.#hasInexactCopy && !this.branch.fault;
+  /** The copy of an earlier run's error. */
+  restore({ seq, error }: Failure): unknown {
+    const observations: Observation[] = [];
+    for (;;) {
+      const entry = this.#log.get(entryName('observed', seq, observations.length));
+      if (entry === undefined) return restoredError(error, observations);
+      observations.push(entry.value as Observation);
+    }
   }
 
-  /** For a run that makes no further recorded call: its error, if it should have. */
-  async depart(): Promise<string | undefined> {
-    const { fault } = this.branch;
-    if (fault !== undefined) return await this.branch.storeDeparture().then(() => `${fault}. ${cure}`);
+  /** A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query. So it only gets a warning. */
+  copyWarning(): string | undefined {
+    const copies = new Set(this.#errors.flatMap(({ seq, call }) => (call.failure?.inexact ? [seq] : [])));
+    let failed: string | undefined;
+    for (const [key, entry] of copies.size > 0 ? this.#log.checkpoints() : []) {
+      const [[prefix, name], value] = [splitEntryName(key), Object(entry.value)];
+      if (prefix === 'failed' && copies.has(value.seq)) failed = value.name;
+      const isCall =
+        prefix === 'sleep' || prefix === 'wait' || prefix === 'gather' || (prefix === 'step' && value.outer);
+      if (failed && isCall && !this.#endings.hasCalled(name))
+        return `the task called ${name} after the error of ${failed}, but not after the stored copy of that error. If a detail of the error decides that, catch it inside the step`;
+    }
+    return undefined;
+  }
+
+  /** For a run that has returned: its error, if a state machine has passed for a loop. In doubt, adds to `warnings`. */
+  async checkLoop(warnings: string[]): Promise<string | undefined> {
     if (this.#job.repeatsCaughtErrors) return;
     // A loop that queries what is left to do skips all its finished items.
-    const [repeated, first, last] = (this.#log.values('loop').at(-1) ?? []) as string[];
+    const [repeated, first, last, wasCounted] = (this.#log.values('loop').at(-1) ?? []) as string[];
     if (!this.#endings.hasCalled(first) || this.#endings.hasCalled(last)) return;
     const mark = entryName('departed', entryName('loop', repeated));
     if (this.#log.get(mark) !== undefined) return;
     await this.#log.store(mark, null);
-    return `${repeated} was repeated as an item of a loop, but ${last} had run only because it failed. ${cure}`;
+    const fault = `${repeated} was repeated as an item of a loop, but ${last}`;
+    if (wasCounted) return `${fault} had run only because it failed. ${cure}`;
+    warnings.push(`${fault} no longer followed it`);
+    return undefined;
   }
 
   /** For each step and gather, also if it is stored. */
@@ -106,22 +125,14 @@ export class CaughtErrors {
     if (call.isStored) return;
     const stored = storedError(error);
     const inexact = work?.site !== undefined && !isExact(error, stored);
-    this.#hasInexactCopy ||= inexact;
-    this.#unstored.push({
-      name: call.name,
-      ...ending,
-      error: stored,
-      ...(inexact && { inexact: this.#job.message.deliveryAttempt }),
-    });
+    const failure = { name: call.name, ...ending, error: stored, ...(inexact && { inexact }) };
+    this.#unstored.push([entryName('failed', ending.seq), failure]);
+    if (inexact) observe(error, (each, index) => this.#unstored.push([entryName('observed', ending.seq, index), each]));
   }
 
-  /** To be awaited before a new call, or with null before a suspension. A step or gather `acts` on the errors so far. */
-  store(call: Call | null, acts = false): Promise<unknown> | undefined {
-    const entries: [string, unknown][] = this.branch.takePass(call === null);
-    const last = this.#unstored.at(-1);
-    if (last && call && acts && this.#hasInexactCopy) last.next = call.name;
-    for (const failure of this.#unstored.splice(0)) entries.push([entryName('failed', failure.seq), failure]);
-    for (const [name, value] of entries) {
+  /** To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far. */
+  store(acts = false): Promise<unknown> | undefined {
+    for (const [name, value] of this.#unstored.splice(0)) {
       this.#storing = Promise.all([this.#storing, this.#log.store(name, value)]);
     }
     const seq = this.#errors.at(-1)?.seq ?? 0;
@@ -139,12 +150,6 @@ export class CaughtErrors {
   async allowRetry(thrown: unknown, place: number, attempt: number): Promise<string | DeadLetter | undefined> {
     if (this.isEmpty) return;
     const causes = new Set(withCauses(thrown));
-    const { fault } = this.branch;
-    if (fault !== undefined) {
-      // A retry would repeat the step, although an earlier run has taken its fallback.
-      const throwsCopy = this.#errors.some(({ call, error }) => call.failure?.inexact && causes.has(error));
-      if (throwsCopy) return new DeadLetter(await this.depart(), { cause: thrown });
-    } else for (const [name, seq] of this.branch.takePass(false)) await this.#log.store(name, seq);
     const repeated = await this.#chooseRepeated(causes);
     await this.#repeat(repeated);
     if (this.#finalErrors.some((error) => causes.has(error))) return;
@@ -154,8 +159,8 @@ export class CaughtErrors {
         !isRepeated.has(each) && !each.call.signal?.aborted && !this.#log.get(entryName('step', each.call.name)),
     );
     if (kept.length === 0) return;
-    if (fault && !isRetryLater(thrown))
-      return `A possible reason: ${fault}. Catch the error inside the step. ${optOut}`;
+    const warning = isRetryLater(thrown) ? undefined : this.copyWarning();
+    if (warning) return `A possible reason: ${warning}. ${optOut}`;
     const note = `The job keeps the caught error of ${kept.at(-1)?.call.name}, because a step or gather has followed it.`;
     if (!isRetryLater(thrown))
       return `${note} To repeat failed calls, throw with { cause: error }, or throw new AggregateError(errors). ${optOut}`;
@@ -180,11 +185,17 @@ export class CaughtErrors {
     // A run that has failed earlier than the last one has not seen all that followed its errors.
     const hasSeenAll = all.some(({ name }) => name === lastStored);
     const data = [this.#job.message.data, this.#log.values('step')];
-    const loop = hasSeenAll ? loopItems(all, thrown && this.#work.get(thrown.call), data) : [];
+    const mayReport = thrown !== undefined || ![...causes].some(isOutage);
+    const loop = hasSeenAll && mayReport ? loopItems(all, thrown && this.#work.get(thrown.call), data) : [];
     const items = new Set(loop.filter(({ hasFailed }) => hasFailed));
     const [[item], done] = [items, loop.filter(({ hasFailed }) => !hasFailed)];
-    if (item !== undefined && thrown === undefined && done.length > 1)
-      await this.#log.store(entryName('loop', item.name), [item.name, done[0].name, done.at(-1)?.name]);
+    if (item !== undefined && done.length > 1)
+      await this.#log.store(entryName('loop', item.name), [
+        item.name,
+        done[0].name,
+        done.at(-1)?.name,
+        isCounted(loop),
+      ]);
     const lastEffect = all.findLastIndex(({ hasFailed }) => !hasFailed);
     return this.#errors.filter(({ seq, call, error }) => {
       if (seq > actedSeq || causes.has(error)) return true;

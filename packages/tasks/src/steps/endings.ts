@@ -20,10 +20,8 @@ export interface Ending {
 export interface Failure extends Ending {
   readonly name: string;
   readonly error: StoredError;
-  /** If the copy may act otherwise than the original: the attempt that had the original. */
-  readonly inexact?: number;
-  /** The step that the task began next, which a crash may keep from being stored. */
-  next?: string;
+  /** The copy may act otherwise than the original. */
+  readonly inexact?: true;
 }
 
 export interface Call {

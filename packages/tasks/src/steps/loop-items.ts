@@ -24,8 +24,19 @@ const id = /[\da-f]{8}-[\da-f-]{27}|\b[\da-f]{12,}\b|(?:(?<=[-: /])[a-z\d.+]+|[a
 const idsOf = (name: string): string[] => name.match(id) ?? [];
 const wordsOf = (text: string): string[] => text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
 /** Such a number counts the turns of a state machine, each of which may react to the error before it. */
-const turn = /(?<![a-z])(turn|round|state|stage|phase|iteration|attempt|try|retry)[^a-z\d]?\d+/gi;
+const turn =
+  /(?<![a-z])(turn|round|state|stage|phase|iter|iteration|attempt|try|retry|step|action|tool|agent)[^a-z\d]?\d+/gi;
 const patternOf = ({ name }: Work): string => `${name.replace(id, '0')} ${name.match(turn)}`;
+
+/** A state machine numbers its steps from 0 or 1. Other IDs may come from a query, whose rows change between runs. */
+export const isCounted = (items: readonly Work[]): boolean =>
+  [0, 1].some((first) =>
+    items.every(({ name }, n) =>
+      idsOf(name)
+        .map(Number)
+        .includes(first + n),
+    ),
+  );
 
 export function siteOf(work: unknown, callee: CallableFunction): Site {
   const site = { source: typeof work === 'function' ? String(work) : '' };
@@ -86,6 +97,8 @@ export function loopItems(all: readonly Work[], thrown: Work | undefined, data: 
   if (items.length < 2) return [];
   // A loop over providers or attempts ends with its first success.
   if (thrown === undefined && items.slice(0, -1).every(({ hasFailed }) => hasFailed)) return [];
+  // That error may have cut an agent short, whose earlier turns have dealt with their own errors.
+  if (!isFixed && thrown === all.at(-1)) return [];
   // Another step has begun before that error, so it may be the fallback for an earlier one.
   if ((thrown?.begunAtError ?? 0) > end) return [];
   const ids = items.map(({ name }) => idsOf(name));

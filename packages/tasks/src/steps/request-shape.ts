@@ -24,7 +24,7 @@ export const hide = (owner: object, key: PropertyKey, value: unknown): boolean =
 
 function publicKeys(prototype: object | null): string[] {
   if (prototype === null || prototype === Object.prototype) return [];
-  const keys = Object.getOwnPropertyNames(prototype).filter((key) => !/^(_|constructor$|to[A-Z]|valueOf$)/.test(key));
+  const keys = Object.getOwnPropertyNames(prototype).filter((key) => !/^(_|constructor$|toString$|valueOf$)/.test(key));
   return [...keys, ...publicKeys(Object.getPrototypeOf(prototype))];
 }
 
@@ -42,7 +42,9 @@ export function requestShape(request: object, isBody = false): object {
     if (typeof value === 'string' || ArrayBuffer.isView(value)) return value && redacted;
     // A getter may have started it, and an unhandled rejection would end the worker.
     if (value instanceof Promise) value.catch(() => {});
-    return typeof value === 'object' && value ? add(value, Array.isArray(value) ? [] : {}, key === 'headers') : value;
+    if (typeof value !== 'object' || value === null) return value;
+    if (Array.isArray(value)) return add(value, [], false);
+    return add(value, {}, value instanceof Date || /^(headers|data|body|params|searchParams)$/.test(key));
   };
   add(request, shape, !isBody);
   for (const [original, copy, key] of todo) {

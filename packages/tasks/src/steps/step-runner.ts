@@ -20,7 +20,6 @@ import { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
 import { siteOf } from './loop-items.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
-import { restoredError } from './restored-error.ts';
 import { StepOutput } from './step-output.ts';
 import { decoded, storable } from './stored-values.ts';
 import { claimRejection } from './stray-errors.ts';
@@ -104,8 +103,7 @@ export class StepRunner {
     this.#caught = new CaughtErrors(this.#log, this.#endings, job);
     this.#waits = new BlockedWaits(this.#log, this.#endings, {
       deadlineMs: job.deadlineMs,
-      isIdle: () => this.#state === 'running' && this.#calls === 0 && !this.#caught.branch.isCatchingUp(),
-      needsReplay: () => this.#caught.needsReplay,
+      isIdle: () => this.#state === 'running' && this.#calls === 0,
       suspend: (suspension, name) => {
         this.#state = 'ending';
         this.suspension = suspension;
@@ -119,14 +117,14 @@ export class StepRunner {
     const site = siteOf(work, this.step);
     return this.#call(name, false, async (call) => {
       this.#caught.addWork(call, site);
-      if (call.failure) throw restoredError(call.failure.error);
+      if (call.failure) throw this.#caught.restore(call.failure);
       this.#checked(() => checkOptions('step()', options, ['schema']));
       if (typeof work !== 'function') throw this.#misused(`step ${name} needs a function, not its result`);
       const { schema } = options;
       const { tracing } = this.#app.options;
       if (this.#log.get(entryName('step', name)) === undefined) {
         this.#endings.reopen(call);
-        await this.#caught.store(call, !call.isInStep);
+        await this.#caught.store(!call.isInStep);
         if (this.#log.get(entryName('rejected', name)) !== undefined) await this.#recover(call, schema);
       }
       if (this.#log.get(entryName('step', name)) === undefined) {
@@ -172,7 +170,7 @@ export class StepRunner {
       const jobs = await prepared;
       if (!jobs.every((job) => job?.addressWith)) throw this.#misused(`gather ${name} needs jobs from task.prepare()`);
       return await this.#wait(call, options, async () => {
-        if (this.#log.get(entryName('gather', name)) === undefined) await this.#caught.store(call, true);
+        if (this.#log.get(entryName('gather', name)) === undefined) await this.#caught.store(true);
         const failed = call.failure?.error.children;
         const gather = await Gather.start(this.#log, this.#job.message, name, jobs, timeoutMs, failed);
         this.#gathers.set(name, gather);
@@ -207,7 +205,7 @@ export class StepRunner {
     await this.#finishCalls();
     const stray = hasReturned ? [...this.#strays].find(({ promise }) => !promise?.isCaught) : undefined;
     if (stray !== undefined) this.noteFailure(stray.error);
-    if (this.suspension !== null) await this.#caught.store(null);
+    if (this.suspension !== null) await this.#caught.store();
     else if (hasReturned && stray === undefined) await this.#storeSuccess();
     else await this.#prepareRetry();
     await this.#output?.flush();
@@ -228,8 +226,11 @@ export class StepRunner {
   }
 
   async #checkBranch(): Promise<void> {
-    const departure = this.#job.interruption === null && this.#misuse === null && (await this.#caught.depart());
-    if (departure) this.#misused(departure);
+    if (this.#job.interruption !== null || this.#misuse !== null) return;
+    const fault = await this.#caught.checkLoop(this.warnings);
+    if (fault) this.#misused(fault);
+    const warning = this.#caught.copyWarning();
+    if (warning && !this.warnings.includes(warning)) this.warnings.push(warning);
   }
 
   #addStray(error: unknown): () => void {
@@ -332,10 +333,6 @@ export class StepRunner {
       call = this.#admit(name, isWait);
       this.#loaded ??= this.#load();
       await this.#loaded;
-      if (this.#caught.branch.fault && (await this.#caught.branch.isLeftBy(call))) {
-        await this.#checkBranch();
-        this.throwIfMisused();
-      }
       const [outcome] = await Promise.allSettled([Promise.resolve(call).then(work)]);
       await this.#endings.turn(call);
       if (outcome.status === 'fulfilled') return outcome.value;
@@ -400,13 +397,13 @@ export class StepRunner {
     call.signal = signal;
     if (call.failure && !call.failure.error.children) {
       await this.#endings.turn(call);
-      throw signal?.aborted ? signal.reason : restoredError(call.failure.error);
+      throw signal?.aborted ? signal.reason : this.#caught.restore(call.failure);
     }
     for (;;) {
       this.#job.throwIfInterrupted();
       if (!call.isStored) signal?.throwIfAborted();
       this.#endings.setChecking(call, true);
-      if (!call.isStored) await this.#caught.store(call);
+      if (!call.isStored) await this.#caught.store();
       const state = await check();
       this.#endings.setChecking(call, false);
       if ('value' in state) return await (call.isStored ? state.value() : this.#endWait(call, state, signal));

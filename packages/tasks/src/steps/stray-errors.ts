@@ -18,10 +18,17 @@ const primitiveOwners = new Map<unknown, Owner>();
 function onUnhandled(reason: unknown, promise: Promise<unknown>): void {
   const [owner] = withCauses(reason).flatMap((each) => owners.get(Object(each)) ?? primitiveOwners.get(each) ?? []);
   if (owner !== undefined) withdrawals.set(promise, owner(reason));
-  else if (process.listenerCount('unhandledRejection') === 1) {
-    process.off('unhandledRejection', listener).off('rejectionHandled', onHandled);
-    void Promise.reject(reason);
-  }
+  else passOn(reason);
+}
+
+/** The runtime and some listeners act only if nothing else listens, so this listener leaves for one turn of the event loop. */
+function passOn(reason: unknown): void {
+  process.off('unhandledRejection', listener).off('rejectionHandled', onHandled);
+  setImmediate(listen);
+  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
+  const mode = /.*--unhandled-rejections[= ]([\w-]+)/.exec(flags)?.[1];
+  const isReported = mode === 'strict' || mode === 'warn' || process.listenerCount('unhandledRejection') > 0;
+  if (!isReported) void Promise.reject(reason);
 }
 
 const onHandled = (promise: Promise<unknown>): void => withdrawals.get(promise)?.();
@@ -36,9 +43,14 @@ function claim(error: unknown, owner: Owner): void {
 
 const listener = Object.assign(onUnhandled, { [claimKey]: claim });
 
+/** It goes first, since a listener that was added with `once` is gone after its turn. */
+function listen(): object {
+  const shared = process.listeners('unhandledRejection').find((each) => claimKey in each);
+  if (shared === undefined) process.prependListener('unhandledRejection', listener).on('rejectionHandled', onHandled);
+  return shared ?? listener;
+}
+
 /** Calls `owner` in place of ending the process, if this error or one that it has caused is not handled. */
 export function claimRejection(error: unknown, owner: Owner): void {
-  const shared = process.listeners('unhandledRejection').find((each) => claimKey in each);
-  if (shared === undefined) process.on('unhandledRejection', listener).on('rejectionHandled', onHandled);
-  Object(shared ?? listener)[claimKey](error, owner);
+  Object(listen())[claimKey](error, owner);
 }

@@ -14,7 +14,6 @@ interface WaitingJob {
   readonly waits: readonly Wait[];
   /** The names of the waits that are to end at the next run. */
   skipped: readonly string[];
-  replays: boolean;
 }
 
 export class WaitingJobs {
@@ -31,7 +30,7 @@ export class WaitingJobs {
   }
 
   add(message: Job['message'], waits: readonly Wait[]): void {
-    this.#jobs.set(message.id, { message, waits, skipped: [], replays: waits.some(({ replays }) => replays) });
+    this.#jobs.set(message.id, { message, waits, skipped: [] });
   }
 
   /** Only the holder of the lease can store that a wait was skipped. */
@@ -54,10 +53,7 @@ export class WaitingJobs {
       woken = jobs.filter((job) => due(job).length > 0);
       for (const job of woken) job.skipped = due(job).map(({ name }) => name);
     }
-    // A run that ends a wait also checks the copy of an error, so only the other jobs need a run for that.
-    if (woken.length === 0) woken = jobs.filter((job) => job.replays);
     for (const job of woken) {
-      job.replays = false;
       const { queue, partition, id } = job.message;
       const [{ suspension }] = await client.jobs.statuses([{ queue, partition, id }]);
       if (suspension !== undefined) await client.admin.tryNow(defaultGroup, queue, partition);

@@ -14,8 +14,6 @@ export interface Wait {
   /** By the broker's clock. */
   readonly endMs: number;
   readonly untilEvents?: number;
-  /** The job runs again at once, to check the copy of an error. */
-  readonly replays?: boolean;
 }
 
 export interface Over {

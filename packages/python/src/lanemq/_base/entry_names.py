@@ -20,7 +20,6 @@ class Prefix(StrEnum):
     ACTED = "acted"
     RETRIED = "retried"
     POLLING = "polling"
-    CHECKED = "checked"
     DEPARTED = "departed"
     LOOP = "loop"
     # Children

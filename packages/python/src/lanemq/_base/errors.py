@@ -88,9 +88,7 @@ class Wait(NamedTuple):
     until_events: int | None
     is_awaited: bool = True
     early_seconds: float = 0
-    """By how much `wake_at` was brought forward, as for a wait that may have lost a race."""
-    replays: bool = False
-    """The job runs again at once, to check the copy of an error."""
+    """By how much `wake_at` was brought forward, because the wait may have lost a race."""
 
 
 class Suspended(BaseException):

@@ -17,8 +17,7 @@ from .._client.message import Message, leaves
 from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings, kept_failures
 from .job_log import JobLog
-from .loop_items import Work, loop_items
-from .recorded_branch import RecordedBranch
+from .loop_items import Work, is_counted, loop_items
 from .restored_error import Restorer, is_exact
 from .stored_error import stored_error
 
@@ -61,12 +60,16 @@ def _is_withdrawn(call: Call, error: BaseException) -> bool:
     return isinstance(error, asyncio.CancelledError) and call.has_raced
 
 
+def _is_outage(error: BaseException) -> bool:
+    """The operating system or an HTTP client has made this error, so it is no report of a loop's failed items."""
+    has_errno = isinstance(error, OSError) and error.errno is not None
+    return has_errno or not vars(error).keys().isdisjoint(("request", "_request", "headers"))
+
+
 class CaughtErrors:
     def __init__(self, log: JobLog, endings: Endings, job: Message, *, repeats_all: bool) -> None:
         self._repeats_all = self._must_forget = repeats_all
-        self.branch = RecordedBranch(log, endings, job.attempt)
         self._job = job
-        self._has_inexact_copy = False
         self._works: dict[Call, Work] = {}
         """In the order of their beginnings."""
         self._unchecked: list[tuple[str, Restorer]] = []
@@ -85,26 +88,37 @@ class CaughtErrors:
         if self._must_forget:
             await self._repeat(kept_failures(self._log))
             self._must_forget = False
-        self.branch.load()
 
     def is_empty(self) -> bool:
         return not self._errors
 
-    def needs_replay(self) -> bool:
-        """A suspension is then followed at once by the run that checks the copies."""
-        return self._has_inexact_copy and not self.branch.fault()
+    def copy_warning(self) -> str | None:
+        """A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query."""
+        copies, failed = {seq for seq, (call, _) in self._errors.copy().items() if call.error}, None
+        for key, value in self._log.checkpoints() if copies else ():
+            prefix, _, name = key.partition(":")
+            if prefix == Prefix.FAILED and value.get("inexact") and value["seq"] in copies:
+                failed = value["name"]
+            is_wait = prefix in (Prefix.SLEEP, Prefix.WAIT, Prefix.GATHER)
+            is_call = is_wait or (prefix == Prefix.STEP and value.get("outer"))
+            if failed and is_call and not self._endings.has_called(name):
+                return (
+                    f"the task called {name} after the error of {failed}, but not after the stored copy of that error. "
+                    "If a detail of the error decides that, catch it inside the step"
+                )
+        return None
 
-    async def depart(self) -> str | None:
-        """For a run that makes no further recorded call: its error, if it should have."""
-        if fault := self.branch.fault():
-            await self.branch.store_departure()
-            return f"{fault}. {_CURE}"
-        for item, first, last in () if self._repeats_all else self._log.values(Prefix.LOOP)[-1:]:
+    async def check_loop(self, warnings: list[str]) -> str | None:
+        """For a run that has returned: its error, if a state machine has passed for a loop. In doubt, it warns."""
+        for item, first, last, was_counted in () if self._repeats_all else self._log.values(Prefix.LOOP)[-1:]:
             mark = Prefix.DEPARTED.of(Prefix.LOOP.of(item))
             # A loop that queries what is left to do skips all its finished items.
             if self._endings.has_called(first) and not (self._endings.has_called(last) or self._log.get(mark)):
                 await self._log.put(mark, b"null")
-                return f"{item} was repeated as an item of a loop, but {last} had run only because it failed. {_CURE}"
+                fault = f"{item} was repeated as an item of a loop, but {last}"
+                if was_counted:
+                    return f"{fault} had run only because it failed. {_CURE}"
+                warnings.append(f"{fault} no longer followed it")
         return None
 
     def restore(self, call: Call, stored: dict[str, Any]) -> Exception:
@@ -138,7 +152,7 @@ class CaughtErrors:
         elif not call.is_stored:
             failure["error"] = stored_error(error)
             if work and work.site is not None and not is_exact(error, failure["error"]):
-                self._has_inexact_copy, failure["inexact"] = True, self._job.attempt
+                failure["inexact"] = True
             self._unstored.append(failure)
         elif call.error is None:
             self._final_errors.append(error)
@@ -148,14 +162,9 @@ class CaughtErrors:
             work.begun_at_error = len(self._works)
             work.has_failed = not (call.has_returned or isinstance(error, RetryLater) or _is_withdrawn(call, error))
 
-    async def store(self, call: Call | None, *, acts: bool = False) -> None:
-        """Precedes a new call, or with None a suspension. A step or gather `acts` on the errors so far."""
+    async def store(self, *, acts: bool = False) -> None:
+        """Precedes a new call or a suspension. A step or gather `acts` on the errors so far."""
         seq = max(self._errors.copy(), default=0)
-        if call and acts and self._has_inexact_copy:
-            for last in self._unstored[-1:]:
-                # A crash may keep that step from being stored.
-                last.setdefault("next", call.name)
-        await self.branch.store_pass(is_ending=call is None)
         while self._unstored:
             if not self._storing.acquire(blocking=False):
                 await driver().sleep(POLL_SECONDS)
@@ -175,13 +184,9 @@ class CaughtErrors:
         Returns the error that ends a job which has polled for too long.
         """
         causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
-        if fault := self.branch.fault():
-            # A retry would repeat the step, although an earlier run has taken its fallback.
-            if any(seq in self.branch.unchecked and id(error) in causes for seq, (_, error) in self._errors.items()):
-                return DeadLetter(await self.depart())
-            thrown.add_note(f"A possible reason: {fault}. Catch the error inside the step.")
-        await self.branch.store_pass()
-        repeated = await self._choose_repeated(causes)
+        if warning := self.copy_warning():
+            thrown.add_note(f"A possible reason: {warning}.")
+        repeated = await self._choose_repeated(causes, any(map(_is_outage, _with_causes(thrown, _CAUSES_MAX))))
         kept = {
             seq: call.name
             for seq, (call, error) in self._errors.items()
@@ -205,7 +210,7 @@ class CaughtErrors:
             return None
         return DeadLetter(f"RetryLater has made no progress. {note} Then redrive the job.")
 
-    async def _choose_repeated(self, causes: set[int]) -> set[int]:
+    async def _choose_repeated(self, causes: set[int], is_outage: bool) -> set[int]:
         """The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors."""
         acted_seq = max(self._log.values(Prefix.ACTED), default=0)
         failed_seq, stored_seq, last_stored = 0, 0, ""
@@ -217,13 +222,14 @@ class CaughtErrors:
                 stored_seq, last_stored = failed_seq, name
         errors, works = sorted(self._errors.items()), list(self._works.values())
         thrown = next((self._works.get(call) for _, (call, error) in reversed(errors) if id(error) in causes), None)
+        may_report = errors and (thrown is not None or not is_outage)
         # A run that has failed earlier than the last one has not seen all that followed its errors.
         data = [self._job.data, self._log.values(Prefix.STEP)]
-        loop = loop_items(works, thrown, data) if errors and any(each.name == last_stored for each in works) else []
+        loop = loop_items(works, thrown, data) if may_report and any(each.name == last_stored for each in works) else []
         items = {each: each.name for each in loop if each.has_failed}
-        if items and thrown is None and len(done := [each.name for each in loop if not each.has_failed]) > 1:
+        if items and len(done := [each.name for each in loop if not each.has_failed]) > 1:
             item = next(iter(items.values()))
-            await self._log.put(Prefix.LOOP.of(item), json.dumps([item, done[0], done[-1]]).encode())
+            await self._log.put(Prefix.LOOP.of(item), json.dumps([item, done[0], done[-1], is_counted(loop)]).encode())
         last_effect = max((index for index, each in enumerate(works) if not each.has_failed), default=-1)
         repeated: set[int] = set()
         for seq, (call, error) in errors:

@@ -19,7 +19,10 @@ _ID = re.compile(
     r"[\da-f]{8}-[\da-f-]{27}|\b[\da-f]{12,}\b|(?:(?<=[-: /])[a-z\d.+]+|[a-z\d]+)@[a-z\d]+\.[a-z]+|\d+", re.I | re.A
 )
 # Such a number counts the turns of a state machine, each of which may react to the error before it.
-_TURN = re.compile(r"(?<![a-z])(?:turn|round|state|stage|phase|iteration|attempt|try|retry)[^a-z\d]?\d+", re.I)
+_TURN = re.compile(
+    r"(?<![a-z])(?:turn|round|state|stage|phase|iter|iteration|attempt|try|retry|step|action|tool|agent)[^a-z\d]?\d+",
+    re.I,
+)
 
 
 @dataclass(slots=True, eq=False)
@@ -40,6 +43,12 @@ def site_of(function: object) -> int:
     function = getattr(function, "func", function)
     code = getattr(function, "__code__", type(function))
     return hash((id(code), *[(id(frame.f_code), line) for frame, line in frames]))
+
+
+def is_counted(items: list[Work]) -> bool:
+    """A state machine numbers its steps from 0 or 1. Other IDs may come from a query, whose rows change."""
+    numbers = [[int(each) for each in _ID.findall(item.name) if each.isdigit()] for item in items]
+    return any(all(number in own for number, own in enumerate(numbers, first)) for first in (0, 1))
 
 
 def _words(value: object) -> set[str]:
@@ -79,6 +88,9 @@ def loop_items(works: list[Work], thrown: Work | None, data: object) -> list[Wor
         items, end = around(lambda work: (work.site, _ID.sub("0", work.name), _TURN.findall(work.name)))
     # A loop over providers or attempts ends with its first success.
     if thrown is None and all(item.has_failed for item in items[:-1]):
+        return []
+    # That error may have cut an agent short, whose earlier turns have dealt with their own errors.
+    if not is_fixed and thrown is works[-1]:
         return []
     # Another step has begun before that error, so it may be the fallback for an earlier one.
     if thrown is not None and thrown.begun_at_error > end:

@@ -104,7 +104,7 @@ def _create(kind: Any, args: list[Any]) -> Any:
 
 
 def is_exact(error: BaseException, stored: dict[str, Any]) -> bool:
-    """True for a plain error whose attributes are all stored. Its copy needs no check."""
+    """True for a plain error whose attributes are all stored."""
     with contextlib.suppress(Exception):
         copy = Restorer().error(stored)
         is_equal = (type(copy), copy.__reduce__(), vars(copy)) == (type(error), error.__reduce__(), vars(error))

@@ -159,7 +159,7 @@ class Steps:
             if entry := self.log.get(Prefix.STEP.of(name)):
                 return entry
             self._endings.reopen(ending)
-            await self._caught.store(ending, acts=not ending.is_in_step)
+            await self._caught.store(acts=not ending.is_in_step)
             value = self._recovered(name, converter, call) or await self._run(step, ending, call, converter)
             await self.flush()
             fields = self._endings.number(ending) | ({"adopted": step.adopted} if step.adopted else {})
@@ -299,7 +299,7 @@ class Steps:
         async def run(call: Call) -> Any:
             while True:
                 if not call.is_stored:
-                    await self._caught.store(call, acts=is_gather and not self.log.get(Prefix.GATHER.of(name)))
+                    await self._caught.store(acts=is_gather and not self.log.get(Prefix.GATHER.of(name)))
                 state = await check(call.error["children"] if call.error else None)
                 if isinstance(state, Over):
                     return await (state.value() if call.is_stored else self._end_wait(call, state))
@@ -366,7 +366,7 @@ class Steps:
             finished = await self._let_branches_run(wait, is_awaited=was_awaited)
             with self._lock:
                 self._check_running(None)
-                if self._busy == 0 and self._finished == finished and not self._expects_call():
+                if self._busy == 0 and self._finished == finished and not self._endings.expects_call():
                     if self._is_awaited(in_thread=True):
                         if was_awaited:
                             self._suspend(is_sure=True)
@@ -391,7 +391,7 @@ class Steps:
             await settle()
         elif not is_awaited:
             await driver().sleep(_DETACHED_SECONDS)
-        elif self._expects_call():
+        elif self._endings.expects_call():
             finished = -1
             await driver().sleep(_DETACHED_SECONDS)
         elif await self._is_idle_within(min(_WATCH_SECONDS, wait.wake_at - monotonic())):
@@ -402,9 +402,6 @@ class Steps:
             await settle()
         return finished
 
-    def _expects_call(self) -> bool:
-        return self._endings.expects_call() or self._caught.branch.is_catching_up()
-
     def _doubt_end(self) -> float:
         self._doubt_until = until = self._doubt_until or monotonic() + _doubtful_run_seconds(self.log.stalled_seconds())
         return min(until, self._deadline)
@@ -412,13 +409,11 @@ class Steps:
     def _suspend(self, *, is_sure: bool) -> None:
         self._state, main = _State.SUSPENDED, self._main_task()
         wake_at = math.inf if is_sure else monotonic() + _doubtful_delay_seconds(self.log.stalled_seconds())
-        if replays := self._caught.needs_replay():
-            wake_at = monotonic()
         for call, wait in self._waits.copy().items():
             is_loser = is_sure and isinstance(call.branch, asyncio.Task) and not is_awaited(call.branch, main)
             early = max(0, wait.wake_at - wake_at)
             self._waits[call] = wait._replace(
-                wake_at=wait.wake_at - early, early_seconds=early, is_awaited=not is_loser, replays=replays
+                wake_at=wait.wake_at - early, early_seconds=early, is_awaited=not is_loser
             )
         # No chain of awaits is known to carry Suspended to the task.
         if not is_sure and main is not None and main.get_loop() is asyncio.get_running_loop():
@@ -465,9 +460,6 @@ class Steps:
             await self._caught.load()
             self._endings.index()
             is_loaded = True
-            if await self._caught.branch.is_left_by(call):
-                await self._check_branch()
-                self.raise_if_misused()
             try:
                 if call.error and "cancelledMs" in call.error:
                     await self._await_cancellation(call, call.error["cancelledMs"] / 1000)
@@ -557,7 +549,7 @@ class Steps:
         # If the task has failed, an error of the log must not replace the task's.
         with contextlib.suppress(Exception) if causes and not suspends else contextlib.nullcontext():
             if suspends:
-                await self._caught.store(None)
+                await self._caught.store()
             elif error is None:
                 await self._store_success()
             elif self._job._stop_reason is None and self._misuse is None:
@@ -579,8 +571,11 @@ class Steps:
         self._job._has_ended = True
 
     async def _check_branch(self) -> None:
-        if self._job._stop_reason is None and self._misuse is None and (departure := await self._caught.depart()):
-            self.misused(departure)
+        if self._job._stop_reason is None and self._misuse is None:
+            if fault := await self._caught.check_loop(self.warnings):
+                self.misused(fault)
+            if warning := self._caught.copy_warning():
+                self.warnings.append(warning)
 
     async def _store_success(self) -> None:
         await self._check_branch()

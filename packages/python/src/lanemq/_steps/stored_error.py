@@ -90,6 +90,7 @@ def _request_shape(request: Any) -> dict[str, Any]:
     headers = {str(name)[:100]: _REDACTED for name in list(getattr(request, "headers", None) or ())[:_ITEMS_MAX]}
     url, body = _url_of(request), {"bytes": f'"{_REDACTED}"'}
     line = {"method": str(getattr(request, "method", None)), "url": url, "real_url": url}
+    line["path_url"] = str(getattr(request, "path_url", "")).partition("?")[0][:2000]
     return {
         "object": line | {"headers": {"headers": headers}, "content": body, "body": body, "extensions": {"dict": {}}}
     }
