@@ -7,7 +7,7 @@ import { BrokerClient } from '../e2e/broker-client.ts';
 import { BrokerProcess, brokerMain, soakTest } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 import { variablesOf } from '../fuzz/route-fuzzer.ts';
-import { buildRelease, latestRelease, mainOf, release07 } from '../install/release-build.ts';
+import { buildRelease, latestRelease, mainOf, release07, release08 } from '../install/release-build.ts';
 import { compare } from '../parity/compare.ts';
 import { type Correction, spreadCorrections } from '../parity/corrections.ts';
 import { peerCalls } from '../parity/peer-calls.ts';
@@ -181,6 +181,25 @@ for (const [name, mains, declare] of [
     );
   });
 }
+
+test('a time filter is refused beside 0.8, which would ignore it', { skip: withoutNats }, async (t) => {
+  const cluster = await BrokerCluster.start({ main: mainOf(await buildRelease(release08)), brokers: 1, shards: 3 });
+  t.after(() => cluster.dispose());
+  await cluster.addBroker(undefined, undefined, brokerMain);
+  await cluster.arrange([1, 0, 0], {});
+  const [{ client: old }, { client }] = cluster.brokers;
+  await client.configure('q', { spread: true });
+  await client.push(
+    Array.from({ length: 30 }, (_, n) => ({ queue: 'q', partition: `${n}:1`, payload: { task: 't' } })),
+  );
+  const [path, to] = ['/api/v1/resources/queues/q/jobs', '2020-01-01T00:00:00Z'];
+  for (const each of [old, client]) {
+    for (const action of ['cancel', 'retry'])
+      assert.equal((await each.request('POST', `${path}/${action}`, { json: { to } })).status, 400);
+  }
+  assert.match((await client.request('GET', `${path}?to=${to}`)).body.error, /to needs every member/);
+  assert.equal((await client.request('GET', `${path}/counts`)).body.counts.queued, 30);
+});
 
 for (const [name, index, declare] of [
   ['release 0.7', 1, test],

@@ -177,6 +177,10 @@ describe('on call', { skip: withoutBrowser }, () => {
       await page.getByLabel('to confirm').fill(account);
       await page.getByRole('button', { name: 'Erase the customer' }).click();
       await page.getByText('is erased in documents.').waitFor();
+      await page.goto(`${stage.broker.url}/#/changes`);
+      const deletions = page.getByRole('row', { name: /DELETE .*\/accounts\// });
+      await deletions.filter({ hasText: 'dry run' }).first().waitFor();
+      assert.equal(await deletions.filter({ hasText: 'done' }).count(), 1);
     });
     assert.equal((await job.status()).phase, 'unknown');
   });

@@ -153,6 +153,54 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     await queue.delete();
   });
 
+  it('covers a queue that has only schedules, and an empty one whose worker has gone', async () => {
+    const task = app.queue('later').declare({ name: 'work' });
+    for (const account of ['c:d', 'c']) await task.schedule(account, undefined, { every: '1d', account });
+    for (const flags of ['', ' --queue later']) assert.equal((await json(`schedules${flags}`)).length, 2);
+    assert.equal((await json('customer erase c:d --dry-run')).schedules, 1);
+    assert.deepEqual((await json('customer erase c:d --yes')).changed, ['later']);
+    assert.deepEqual(
+      (await json('schedules')).map(({ id }: JobRef) => id),
+      ['c'],
+    );
+    await assert.rejects(app.client.admin.getQueue('later'), { status: 404 });
+
+    const other = new App({ url: broker.url, bearerToken: adminToken, logger: null });
+    other.queue('idle', { options: { retentionSeconds: 86_400 } }).task({ name: 'work' }, () => {});
+    const gone = new Worker(other);
+    await gone.start();
+    await gone.stop();
+    await other.close();
+    for (const action of ['pause c', 'erase c --yes'])
+      assert.deepEqual((await json(`customer ${action}`)).changed, ['docs', 'idle', 'later', 'mail']);
+    assert.deepEqual(await json('schedules'), []);
+    for (const queue of ['idle', 'later']) await app.client.queue(queue).delete();
+  });
+
+  it('changes no plain queue, and fails where it cannot tell', async () => {
+    const queues = ['todos', 'drained', 'mixed'].map((name) => app.client.queue(name));
+    const [todos, drained, mixed] = queues;
+    await todos.partition('e').push({ task: 'buy milk' });
+    await drained.configure({ accountSeparator: ':', forgetAfterSeconds: 86_400 });
+    await app.client.timers.schedule(drained.partition('e:1'), 'schedule:invoice:e', 1, { every: '1d' });
+    await app.queue('mixed').declare({ name: 'work' }).enqueue(undefined, { account: 'e' });
+    await mixed.partition('e:1').push({ order: 1 });
+    const stored = async () => {
+      const { queues, timerRows } = await app.client.admin.listQueues();
+      return [timerRows, queues.map(({ setOptions, messages }) => [setOptions, messages.total])];
+    };
+    const before = await stored();
+    for (const action of ['pause e', 'erase e --yes']) {
+      assert.match(await lanemq(`customer ${action}`, 1), /only in docs, mail\. It failed in mixed \(it may be/);
+      assert.match(await lanemq(`customer ${action} --queue todos`, 5), /todos is not a queue of tasks/);
+    }
+    assert.equal((await json('customer erase e --queue mixed --dry-run')).jobs, 2);
+    assert.deepEqual(await stored(), before);
+    for (const name of ['mixed', 'drained'])
+      assert.deepEqual((await json(`customer erase e --queue ${name} --yes`)).changed, [name]);
+    for (const queue of queues) await queue.delete();
+  });
+
   it('lists and changes only the jobs of a period, in every shard', async () => {
     const [batches, times] = [[] as string[][], [] as string[]];
     for (let batch = 0; batch < 3; batch++) {

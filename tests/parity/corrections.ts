@@ -26,6 +26,11 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   { reason: 'The route is new', request: /^GET \S+\/pop\/queues/ },
+  {
+    reason: 'A status has its priority, and a queue tells whether it has tasks',
+    request: /\/(status|jobs|resources)/,
+    accepts: /\/(priority|isTaskQueue): was absent/,
+  },
   { reason: 'A heartbeat tells what to sweep', request: /workers\/heartbeat/, accepts: /^\/body\/sweeps/ },
   {
     reason: 'A rate and a delay need not be whole numbers, so their errors no longer say so',

@@ -2,7 +2,8 @@
 
 export { Admin, type Figures } from './admin/admin.ts';
 /** @internal */
-export { CustomerAdmin, type CustomerChange, customerQueues } from './admin/customer-admin.ts';
+export { CustomerAdmin, type CustomerChange } from './admin/customer-admin.ts';
+export { customerQueues, findCustomerQueues } from './admin/customer-queues.ts';
 /** @internal For the CLI and the dashboard. */
 export {
   isCountable,

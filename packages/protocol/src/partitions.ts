@@ -156,7 +156,7 @@ export interface DeliveryStatus {
   readonly finishedAt?: string;
   /** The consumer name of the latest attempt, kept like `startedAt`. */
   readonly worker?: string;
-  /** The job's priority, unless that is 0. A unique job has the highest of its calls. */
+  /** The job's priority, while its message is stored. A unique job has the highest of its calls. */
   readonly priority?: number;
   /** Of a unique job: the message ID that all its calls share. */
   readonly messageId?: string;

@@ -139,6 +139,8 @@ interface QueueFacts {
   readonly paused?: boolean;
   /** ISO time of the pause; null when not paused. */
   readonly pausedAt?: string | null;
+  /** Present once a worker of tasks has served the queue. */
+  readonly isTaskQueue?: true;
 }
 
 /** One row of the queue list. */

@@ -30,7 +30,7 @@ export interface QueueSeries {
   readonly queue: string | null;
   /** Length of an interval: 60 for the last 6 hours, 900 for the last 3 days. */
   readonly stepSeconds: 60 | 900;
-  /** Oldest first, without the current interval. Intervals in which the broker was down are omitted. */
+  /** Oldest first, up to the last whole minute, so the last quarter of an hour may be partial. Intervals in which the broker was down are omitted. */
   readonly points: readonly SeriesPoint[];
   /** False: 200 other queues have a series already, so this one has none. */
   readonly isKept: boolean;

@@ -1,8 +1,16 @@
 /** Pauses, resumes and erases a customer in several queues of tasks, for the CLI and the dashboard. */
-import { type Account, type AccountDeletion, counted, escapeAccount } from '@lanemq/protocol';
+import {
+  type Account,
+  type AccountDeletion,
+  counted,
+  escapeAccount,
+  type QueueDetail,
+  type TimerPage,
+} from '@lanemq/protocol';
 import { LaneError } from '../errors.ts';
 import { pathSegment } from '../transport/answers.ts';
 import type { Admin } from './admin.ts';
+import type { CustomerQueues } from './customer-queues.ts';
 import { Diagnosis } from './diagnosis.ts';
 import type { PauseTerms } from './groups.ts';
 import { JobAdmin, mapInTurns, queuePath } from './job-admin.ts';
@@ -23,23 +31,19 @@ export interface ErasurePlan extends CustomerChange {
 
 const conflict = (message: string): LaneError => new LaneError({ code: 'conflict', status: 409, message });
 
-/** The jobs of failure handlers belong to no customer. */
-export const customerQueues = (queues: readonly string[]): string[] =>
-  queues.filter((queue) => !queues.some((source) => queue === `${source}.on-failure`));
-
 export class CustomerAdmin extends Diagnosis {
   readonly #admin: Admin;
   readonly #customer: string;
   readonly #stored: string;
-  readonly #queues: readonly string[];
+  readonly #found: CustomerQueues;
 
   /** @param customer the name that is given to `enqueue` */
-  constructor(admin: Admin, customer: string, queues: readonly string[]) {
+  constructor(admin: Admin, customer: string, found: CustomerQueues) {
     super(Diagnosis.contextOf(admin));
     this.#admin = admin;
     this.#customer = customer;
     this.#stored = escapeAccount(customer);
-    this.#queues = queues;
+    this.#found = found;
   }
 
   /** Also in queues without a job of the customer, since one may come. */
@@ -53,7 +57,7 @@ export class CustomerAdmin extends Diagnosis {
 
   resume(): Promise<CustomerChange> {
     return this.#inEachQueue(async (queue) => {
-      if ((await this.#admin.getQueue(queue, { partitionsLimit: 1 })).options.accountSeparator !== ':') return false;
+      if ((await this.#read(queue))?.options.accountSeparator !== ':') return false;
       const { path, paused } = await this.#find(queue);
       if (paused) await this.send('POST', `${path}/resume`);
       return paused;
@@ -75,12 +79,14 @@ export class CustomerAdmin extends Diagnosis {
 
   erase(): Promise<CustomerChange> {
     return this.#inEachQueue(async (queue) => {
+      // Creating the queue would keep its first worker from spreading it.
+      const hadTimers = (await this.#read(queue)) === null && (await this.#cancelTimers(queue));
       if (!(await this.#hasAccounts(queue))) {
         const { jobs, schedules } = await this.#count(queue);
-        if (jobs + schedules === 0) return false;
+        if (jobs + schedules === 0) return hadTimers;
         await this.#addAccounts(queue);
       }
-      return (await this.#delete(queue, true)) && this.#delete(queue, false);
+      return (await this.#delete(queue, true)) ? this.#delete(queue, false) : hadTimers;
     });
   }
 
@@ -101,14 +107,19 @@ export class CustomerAdmin extends Diagnosis {
   }
 
   async #inEachQueue(change: (queue: string) => Promise<boolean>): Promise<CustomerChange> {
-    const queues = this.#queues;
+    const { queues, unclear } = this.#found;
     if (queues.length === 0)
       throw new LaneError({
         code: 'not_found',
         status: 404,
         message: 'no queue of tasks was found: nothing was changed',
       });
-    const results = await mapInTurns(queues, (queue) => change(queue).catch((error: LaneError) => ({ queue, error })));
+    const results = await mapInTurns(queues, (queue) =>
+      (unclear.includes(queue) ? this.#requireAbsence(queue) : change(queue)).catch((error: LaneError) => ({
+        queue,
+        error,
+      })),
+    );
     return {
       changed: queues.filter((_, at) => results[at] === true),
       unchanged: queues.filter((_, at) => results[at] === false),
@@ -116,9 +127,41 @@ export class CustomerAdmin extends Diagnosis {
     };
   }
 
+  async #requireAbsence(queue: string): Promise<boolean> {
+    const { jobs, schedules } = await this.#count(queue);
+    if (jobs + schedules === 0) return false;
+    throw conflict('it may be a queue of plain messages: if it has tasks, name it with `lanemq customer --queue`');
+  }
+
+  /** Null for a queue that has only timers so far. */
+  #read(queue: string): Promise<QueueDetail | null> {
+    return this.#admin
+      .getQueue(queue, { partitionsLimit: 1 })
+      .catch((error: LaneError) => (error.status === 404 ? null : Promise.reject(error)));
+  }
+
+  /** False if the customer had none. */
+  async #cancelTimers(queue: string): Promise<boolean> {
+    const admin = new JobAdmin(this.#admin);
+    let hadTimers = false;
+    for (let after: string | null | undefined; after !== null; ) {
+      const page: TimerPage = await admin.timers(queue, { after, partitionPrefix: `${this.#stored}:` });
+      // A broker before 0.8 ignores the prefix.
+      const own = page.rows.filter(({ partition }) => partition.startsWith(`${this.#stored}:`));
+      await mapInTurns(own, ({ timerKey }) =>
+        this.send('DELETE', `/api/v1/timers/${pathSegment(queue)}/${pathSegment(timerKey)}`),
+      );
+      hadTimers ||= own.length > 0;
+      after = page.nextAfter;
+    }
+    return hadTimers;
+  }
+
   /** False until the queue's first worker starts. */
   async #hasAccounts(queue: string): Promise<boolean> {
-    const { options, setOptions } = await this.#admin.getQueue(queue, { partitionsLimit: 1 });
+    const detail = await this.#read(queue);
+    if (detail === null) return false;
+    const { options, setOptions } = detail;
     if (options.accountSeparator === ':') return true;
     if (options.accountSeparator || setOptions?.includes('accountSeparator'))
       throw conflict("its accountSeparator is not ':', so it does not tell customers apart");

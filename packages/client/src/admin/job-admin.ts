@@ -18,9 +18,11 @@ import {
   limits,
   type MessageHeaders,
   messageNameOf,
+  parseScheduleKey,
   type QueueRow,
   type Statuses,
   type StatusesBody,
+  type TimerAgenda,
   type TimerPage,
   taskOf,
   type WorkerList,
@@ -100,13 +102,19 @@ function shownJob(row: ListedJob): ShownJob {
 }
 
 /** A plain message may have a field `task` too, but then it usually has others that no job has. */
-function isJob(payload: unknown): boolean {
+export function isJob(payload: unknown): boolean {
   return taskOf(payload) !== null && Object.keys(Object(payload)).every((key) => jobMembers.includes(key));
 }
 
 /** Workers set these options, but a queue of plain messages may have them too. */
 const hasWorkerOptions = ({ options }: QueueRow): boolean =>
   !!options.forgetAfterSeconds && options.accountSeparator === ':';
+
+/** The queues that a worker of tasks has served. A broker before 0.9 remembers that for an hour at most. */
+export function servedQueues(queues: readonly QueueRow[], { workers, tasks }: WorkerList): QueueRow[] {
+  const served = new Set([...workers.flatMap((worker) => worker.queues), ...tasks].map(({ queue }) => queue));
+  return queues.filter(({ name, isTaskQueue }) => isTaskQueue || served.has(name));
+}
 
 export async function mapInTurns<Item, Result>(
   items: readonly Item[],
@@ -180,11 +188,10 @@ export class JobAdmin extends Diagnosis {
    * The queues that a worker of tasks has served, those that hold jobs, and empty ones with a worker's options.
    * It reads the newest messages of up to `sampledMax` queues.
    */
-  async taskQueues(all: readonly QueueRow[], { workers, tasks }: WorkerList, sampledMax = 10): Promise<string[]> {
+  async taskQueues(all: readonly QueueRow[], workers: WorkerList, sampledMax = 10): Promise<string[]> {
     // A reading queue has only links to jobs, which the broker does not list.
     const queues = all.filter(({ route }) => !route?.from.length);
-    const served = new Set([...workers.flatMap((worker) => worker.queues), ...tasks].map(({ queue }) => queue));
-    for (const { id, name } of queues) if (served.has(name)) this.#hasJobs.set(id, true);
+    for (const { id } of servedQueues(queues, workers)) this.#hasJobs.set(id, true);
     const unread = queues.filter(
       ({ id, options, messages: { total, completed } }) =>
         total > 0 &&
@@ -208,13 +215,32 @@ export class JobAdmin extends Diagnosis {
 
   /** Like `taskQueues`, but it looks at every queue that the token may read. */
   async allTaskQueues(): Promise<string[]> {
+    const queues = await this.allQueues();
+    return this.taskQueues(queues, await this.workers(), queues.length);
+  }
+
+  async allQueues(): Promise<readonly QueueRow[]> {
     const { queues, queuesTruncated } = await this.#admin.listQueues();
     if (queuesTruncated)
       throw new LaneError({
         code: 'bad_argument',
         message: 'there are too many queues to search: name one with --queue',
       });
-    return this.taskQueues(queues, await this.workers(), queues.length);
+    return queues;
+  }
+
+  /** The queues that have schedules of tasks. Such a queue may not exist before the first run. */
+  async scheduledQueues(requestsMax = Number.POSITIVE_INFINITY): Promise<string[]> {
+    const queues = new Set<string>();
+    let after: string | null | undefined;
+    for (let requests = 0; after !== null && requests < requestsMax; requests++) {
+      const page: TimerAgenda = await this.get('/api/v1/timers', { after, limit: limits.timerPageMax });
+      // A plain timer may have such a key too, but the SDKs also use it as the transaction ID.
+      for (const { queue, timerKey, txn } of page.rows)
+        if (parseScheduleKey(timerKey) && txn === timerKey) queues.add(queue);
+      after = page.next;
+    }
+    return [...queues];
   }
 
   /** A customer has one entry for all queues in which its pause has the same terms. */

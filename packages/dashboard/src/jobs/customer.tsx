@@ -1,5 +1,11 @@
 /** A customer's pauses, and the actions that apply to it in all queues of tasks. */
-import { CustomerAdmin, type CustomerChange, customerQueues, pauseText } from '@lanemq/client/operator';
+import {
+  CustomerAdmin,
+  type CustomerChange,
+  customerQueues,
+  findCustomerQueues,
+  pauseText,
+} from '@lanemq/client/operator';
 import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act, say } from '../frame/notices.tsx';
@@ -8,7 +14,7 @@ import { isAllowed, useWhoAmI } from '../live/rights.tsx';
 import { Mark } from '../parts/mark.tsx';
 import { PauseFields, pauseTermsOf } from '../parts/pause-fields.tsx';
 import { Sentence } from '../parts/time.tsx';
-import { type Application, jobAdmin, usePauses } from './questions.ts';
+import { type Application, usePauses } from './questions.ts';
 
 interface Target {
   readonly name: string;
@@ -74,8 +80,9 @@ export function Customer({ name, application }: { readonly name: string; readonl
   const isAllPaused = known.every((queue) => pauses.some(({ queues }) => queues.includes(queue)));
   const start = async (action: (target: Target) => unknown): Promise<void> => {
     // The page's list of queues may be incomplete.
-    const queues = customerQueues(await jobAdmin.value.allTaskQueues());
-    await action({ name, queues, admin: new CustomerAdmin(broker.value.admin, name, queues) });
+    const found = await findCustomerQueues(broker.value.admin);
+    const queues = found.queues.filter((queue) => !found.unclear.includes(queue));
+    await action({ name, queues, admin: new CustomerAdmin(broker.value.admin, name, found) });
   };
   const button = (text: string, right: 'read-write' | 'admin', action: (target: Target) => unknown) =>
     known.some((on) => isAllowed(caller, { right, on })) && (

@@ -53,7 +53,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
     [job.phase === 'waiting' ? 'Waits at most until' : 'Next attempt']: job.nextDeliveryAt && (
       <Time at={job.nextDeliveryAt} />
     ),
-    Priority: job.priority,
+    Priority: job.priority || undefined,
     Parent: headers['lanemq-parent'] && <ParentLink header={headers['lanemq-parent']} />,
   };
   return (

@@ -15,6 +15,8 @@ import { type Application, jobAdmin, jobsLink } from './questions.ts';
 
 const pageRows = 100;
 const requestsMax = 100;
+/** The search for queues that have only schedules reads the timers of all queues. */
+const search = { requestsMax: 10, everyMillis: 60_000 };
 
 function TaskLink({ row: { queue, task, account } }: { readonly row: ScheduleRow }) {
   return <RowLink to={jobsLink({ queue, task, account: account ?? undefined })}>{task}</RowLink>;
@@ -22,11 +24,17 @@ function TaskLink({ row: { queue, task, account } }: { readonly row: ScheduleRow
 
 export function SchedulesView({ application }: { readonly application: Application }) {
   const { queue, account } = place.value.query;
-  const queues = queue ? [queue] : application.queues;
+  const scheduled = useLive(
+    'scheduled queues',
+    () => jobAdmin.value.scheduledQueues(search.requestsMax),
+    search.everyMillis,
+  );
+  const all = [...new Set([...application.queues, ...(scheduled.value.value ?? [])])].sort();
+  const queues = queue ? [queue] : all;
   return (
     <>
       <Heading title="Schedules">
-        <Choice name="queue" all="All queues" choices={application.queues} />
+        <Choice name="queue" all="All queues" choices={all} />
         <CustomerFilter />
       </Heading>
       <ScheduleTable key={JSON.stringify([queue, account])} queues={queues} account={account} />

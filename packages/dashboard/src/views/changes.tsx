@@ -16,6 +16,12 @@ function effectsText({ effects }: AuditEntry): string {
   return told.map(([kind, change]) => `${kind} ${change > 0 ? '+' : '−'}${count(Math.abs(change))}`).join(', ') || '–';
 }
 
+function outcomeText({ outcome, path, request, effects }: AuditEntry): string {
+  // The stored body may be cut off, so it cannot be parsed.
+  const isDryRun = /[?&]dryRun=true(&|$)/.test(path) || /"dryRun"\s*:\s*true/.test(request ?? '');
+  return outcome === 'done' && isDryRun && !effects['records'] ? 'dry run' : outcome;
+}
+
 export function ChangesView() {
   const { action } = place.value.query;
   const log = useLive(JSON.stringify(['audit', action]), ({ admin }) => admin.getAuditLog({ action, limit: pageSize }));
@@ -43,7 +49,7 @@ export function ChangesView() {
           { name: 'Action', cell: ({ action: done }: AuditEntry) => done },
           { name: 'When', cell: ({ at }) => <Time at={at} /> },
           { name: 'Who', cell: ({ subject, address }) => subject ?? address ?? 'unknown' },
-          { name: 'Outcome', cell: ({ outcome, reason }) => <span title={reason ?? ''}>{outcome}</span> },
+          { name: 'Outcome', cell: (entry) => <span title={entry.reason ?? ''}>{outcomeText(entry)}</span> },
           { name: 'Effect', cell: effectsText },
           {
             name: 'Request',

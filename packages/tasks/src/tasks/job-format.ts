@@ -57,8 +57,8 @@ export interface JobStatus {
   /** How it has ended. Null until it is final, and always null if the broker is older than 0.7. */
   readonly outcome: NonNullable<DeliveryStatus['outcome']> | null;
   readonly attempts: number;
-  /** A unique job has the highest of its calls. Always 0 if the broker is older than 0.9. */
-  readonly priority: number;
+  /** A unique job has the highest of its calls. Null if the broker does not have the job, or is older than 0.9. */
+  readonly priority: number | null;
   /** The error of the last failure. */
   readonly error: string | null;
   readonly progress: unknown;

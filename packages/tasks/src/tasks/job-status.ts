@@ -31,7 +31,7 @@ export function statusOf(row: DeliveryStatus): JobStatus {
     startedAt: dateOf(row.startedAt),
     finishedAt: dateOf(row.finishedAt),
     attempts: row.attempts ?? 0,
-    priority: row.priority ?? 0,
+    priority: row.priority ?? null,
     worker: row.worker ?? null,
     error: row.lastError,
     errors: (row.errors ?? []).map(({ attempt, error, at }) => ({ attempt, error: error ?? '', at: new Date(at) })),

@@ -1,10 +1,10 @@
 /** Pauses, resumes and erases a customer in all queues of tasks. */
 
-import { CustomerAdmin, type CustomerChange, customerQueues, JobAdmin } from '@lanemq/client/operator';
+import { CustomerAdmin, type CustomerChange, findCustomerQueues } from '@lanemq/client/operator';
 import { type Call, callCommand, destroyFlags, exitCodeOf, isWanted } from '../call.ts';
 import { type ExitCode, exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
-import { queueFlag, queuesOf } from './jobs.ts';
+import { queueFlag } from './jobs.ts';
 import { pauseFlags, pauseTerms } from './steering.ts';
 
 const actions = ['pause', 'resume', 'erase'];
@@ -14,7 +14,7 @@ export const customer = callCommand({
   topic: 'tasks',
   summary: 'Pause, resume or erase a customer in all queues of tasks.',
   details:
-    'Covers the queues that exist now and that the token may read, and names those that it has changed.\n' +
+    'Covers the queues that exist or have schedules now and that the token may read, and names those that it has changed.\n' +
     'If one fails, the others are still changed, and the exit code is not 0. It is safe to repeat.\n' +
     "`erase` deletes the customer's jobs, results, schedules, settings and pause, after a confirmation.",
   operands: [
@@ -36,11 +36,7 @@ export const customer = callCommand({
         action,
         pauseFlags.map(({ flag }) => flag),
       );
-    const admin = new CustomerAdmin(
-      client.admin,
-      name,
-      customerQueues(await queuesOf(call, new JobAdmin(client.admin))),
-    );
+    const admin = new CustomerAdmin(client.admin, name, await findCustomerQueues(client.admin, given.text('--queue')));
     if (action === 'pause') return report(call, admin, 'paused', await admin.pause(pauseTerms(call)));
     if (action === 'resume') return report(call, admin, 'resumed', await admin.resume());
     const plan = await admin.planErasure();

@@ -218,15 +218,16 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const hasOutcome = final && schedule.deferredOutcomes.isEmpty && recordsJobs(context);
     const outcome = hasOutcome ? (known ?? this.#outcome(view.state, logged)) : undefined;
     const message = view.offset === null ? null : this.#message;
-    const priority = message === null ? 0 : state.jobs.options.priorityAt(message.pid, message.offset);
     // On Node 20, a leading spread would give each of these objects a hidden class of its own.
     const status = {
       state: messageState,
       ...rest,
       final,
       ...(outcome && { outcome, phase: outcome }),
-      ...(message !== null && { enqueuedUs: message.stampUs }),
-      ...(priority !== 0 && { priority }),
+      ...(message !== null && {
+        enqueuedUs: message.stampUs,
+        priority: state.jobs.options.priorityAt(message.pid, message.offset),
+      }),
       ...(this.#message?.uniqueKey !== undefined && { messageId: this.#message.ids[1] }),
       ...(row >= 0 && logs.length[row] > 0 && { log: { length: logs.length[row], events: logs.events[row] } }),
     };

@@ -79,6 +79,7 @@ export function queueRowJson(queue: QueueSummary, times: Times): Json.QueueRow {
     createdAt: times.text(queue.createdAtUs),
     paused: queue.pausedAtUs > 0,
     pausedAt: times.textOrNull(queue.pausedAtUs),
+    ...(queue.isTaskQueue && { isTaskQueue: true }),
     ...(queue.route && { route: routeJson(queue.route, times) }),
   };
 }

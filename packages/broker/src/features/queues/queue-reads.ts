@@ -3,6 +3,7 @@
 import {
   type BrokerState,
   defaultGroup,
+  hasTaskWorker,
   isListed,
   leasedFrom,
   namesakeIn,
@@ -95,6 +96,7 @@ export function summarize(sight: Sight, queue: Queue, leased: ReadonlyMap<number
     options: queue.options,
     setOptions: queue.setOptions,
     pausedAtUs: queue.pausedAtUs,
+    ...(hasTaskWorker(sight.state, queue) && { isTaskQueue: true }),
     ...sight.routes?.summary(queue),
   };
 }

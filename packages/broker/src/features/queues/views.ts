@@ -41,6 +41,7 @@ export interface QueueSummary {
   readonly options: QueueOptions;
   /** Options that a client set, even to their default. */
   readonly setOptions: readonly QueueOptionName[];
+  readonly isTaskQueue?: true;
   /** Start of the pause; 0 = not paused. */
   readonly pausedAtUs: number;
 }

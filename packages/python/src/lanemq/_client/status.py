@@ -53,8 +53,8 @@ class Status:
     """The recent ones, oldest first."""
     log: dict[str, int] | None = field(default=None, compare=False, repr=False)
     """If it has a log: its `length`, and its number of `events` from outside."""
-    priority: int = field(default=0, compare=False)
-    """A unique job has the highest of its calls. Always 0 from a broker before 0.9."""
+    priority: int | None = field(default=None, compare=False)
+    """A unique job has the highest of its calls. None if the broker does not have the job, or is older than 0.9."""
 
     def __setstate__(self, state: list[Any]) -> None:
         """A pickle of an earlier release lacks the last fields."""
@@ -89,7 +89,7 @@ def status_of(row: dict[str, Any]) -> Status:
         finished_at=_time(row.get("finishedAt")),
         worker=row.get("worker"),
         log=row.get("log"),
-        priority=row.get("priority", 0),
+        priority=row.get("priority"),
         errors=tuple(
             FailedAttempt(each["attempt"], each["error"] or "", datetime.fromisoformat(each["at"]))
             for each in row.get("errors", ())

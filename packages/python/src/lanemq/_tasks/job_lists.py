@@ -58,7 +58,7 @@ class ListedJob:
     error: str | None
     errors: tuple[FailedAttempt, ...]
     progress: Any
-    priority: int = 0
+    priority: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

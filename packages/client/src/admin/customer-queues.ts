@@ -1,0 +1,70 @@
+/** Finds the queues in which a customer may be paused or erased. Options alone are no proof that a queue has tasks. */
+import type { QueueRow } from '@lanemq/protocol';
+import { LaneError } from '../errors.ts';
+import type { Admin } from './admin.ts';
+import { isJob, JobAdmin, mapInTurns, servedQueues } from './job-admin.ts';
+
+const sampledMessages = 10;
+
+/** `unclear`: no worker of tasks is known, and beside what look like jobs it has other messages, or another consumer. */
+type Kind = 'tasks' | 'plain' | 'empty' | 'unclear';
+
+export interface CustomerQueues {
+  readonly queues: readonly string[];
+  /** Those of `queues` that are only changed when the operator names them. */
+  readonly unclear: readonly string[];
+}
+
+/** The jobs of failure handlers belong to no customer. */
+export const customerQueues = (queues: readonly string[]): string[] =>
+  queues.filter((queue) => !queues.some((source) => queue === `${source}.on-failure`));
+
+async function kindOf(
+  admin: Admin,
+  { name: queue, options, messages: counts }: QueueRow,
+  hasSchedules: boolean,
+): Promise<Kind> {
+  const query = { queue, limit: sampledMessages };
+  const sample = [
+    ...(counts.total > 0 ? (await admin.listMessages({ ...query, from: '1970-01-01T00:00:00Z' })).messages : []),
+    // A failed job outlives the other messages of its lane.
+    ...(counts.deadLetter > 0 ? (await admin.listDeadLetters(query)).messages : []),
+  ];
+  const jobs = sample.filter(({ data, partition }) => isJob(data) && partition.includes(':')).length;
+  if (jobs === 0 && !hasSchedules) return sample.length === 0 ? 'empty' : 'plain';
+  const hasOtherConsumer = counts.completed && options.accountSeparator !== ':' && !options.forgetAfterSeconds;
+  return jobs < sample.length || hasOtherConsumer ? 'unclear' : 'tasks';
+}
+
+/** @param only a queue that the operator has named */
+export async function findCustomerQueues(admin: Admin, only?: string): Promise<CustomerQueues> {
+  const jobs = new JobAdmin(admin);
+  const rows = only === undefined ? await jobs.allQueues() : await rowsNamed(admin, only);
+  const served = new Set(servedQueues(rows, await jobs.workers()));
+  const scheduled = only !== undefined && served.size > 0 ? [] : await jobs.scheduledQueues();
+  const kinds = new Map<string, Kind>(scheduled.map((queue) => [queue, 'tasks']));
+  await mapInTurns(rows, async (row) => {
+    // A reading queue has only links to jobs.
+    if (row.route?.from.length) kinds.set(row.name, 'plain');
+    else kinds.set(row.name, served.has(row) ? 'tasks' : await kindOf(admin, row, kinds.has(row.name)));
+  });
+  if (only === undefined) {
+    const named = (wanted: Kind): string[] => [...kinds].flatMap(([queue, kind]) => (kind === wanted ? queue : []));
+    return { queues: customerQueues([...named('tasks'), ...named('unclear')].sort()), unclear: named('unclear') };
+  }
+  const kind = kinds.get(only);
+  if (kind === undefined || kind === 'plain' || (kind === 'empty' && rows[0].options.accountSeparator !== ':')) {
+    const message = `${only} is not a queue of tasks: nothing was changed`;
+    throw new LaneError({ code: 'not_found', status: 404, message });
+  }
+  return { queues: [only], unclear: [] };
+}
+
+async function rowsNamed(admin: Admin, name: string): Promise<QueueRow[]> {
+  for (let offset = 0; ; ) {
+    const { queues, queuesTruncated } = await admin.listQueues({ offset });
+    const rows = queues.filter((queue) => queue.name === name);
+    if (rows.length > 0 || !queuesTruncated) return rows;
+    offset += queues.length;
+  }
+}
