@@ -78,6 +78,8 @@ describe('a request with an idempotency key', { concurrency: true }, () => {
         const [method, target] = fill(step.line, variables).split(' ');
         const route = routeOf(method, target);
         if (!changing.includes(route) && step.binds === undefined) continue;
+        // This pop always waits, and the clock stands still.
+        if (route === 'GET /api/v1/pop/queues') continue;
         const bytes = bodyOf(step, variables);
         const headers = {
           'idempotency-key': keyForms[form](index, clock.nowMs()),
