@@ -200,3 +200,19 @@ test('jobs and results arrive if the broker refuses shared requests', async (t) 
   const refs = await app.enqueueMany(range(30).map((n) => tasks[n % 3].prepare({ n })));
   assert.deepEqual(await Promise.all(refs.map((ref) => ref.result())), range(30));
 });
+
+for (const [fault, respond] of Object.entries({
+  hides: async () => new Response('Not Found', { status: 404 }),
+  drops: () => Promise.reject(new TypeError('fetch failed')),
+})) {
+  test(`jobs and results arrive if a gateway ${fault} shared requests`, async (t) => {
+    const { createApp, parked } = await setUp(t);
+    const isShared = (url: string): boolean => /v1\/(pop\/queues|messages\/status)/.test(url);
+    fetch.mock.mockImplementation((url, init) => (isShared(url) ? respond() : send(url, init)));
+    const { app, tasks, start } = createApp('', 3);
+    await start();
+    await parked(3);
+    const refs = await app.enqueueMany(range(30).map((n) => tasks[n % 3].prepare({ n })));
+    assert.deepEqual(await Promise.all(refs.map((ref) => ref.result())), range(30));
+  });
+}

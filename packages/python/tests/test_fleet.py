@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from lanemq import App, Worker
+from lanemq import App, LaneError, Worker
 from lanemq._base.runtime import until
 from lanemq._transport.transport import Request, Transport
 
@@ -120,6 +120,28 @@ def test_a_broker_may_refuse_shared_requests(app: App, sent: list[str], monkeypa
         async with Worker(app):
             await until(lambda: "pop/other" in sent, math.inf)
             refs = await app.aenqueue_many([tasks[n % 3].prepare(n) for n in range(30)])
+            return await asyncio.gather(*(ref.aresult() for ref in refs))
+
+    assert asyncio.run(main()) == list(range(30))
+
+
+@pytest.mark.parametrize("cause", [LaneError("Not Found", "http_error", 404), ConnectionResetError()])
+def test_a_gateway_may_block_shared_waits(app: App, monkeypatch: pytest.MonkeyPatch, cause: Exception) -> None:
+    send = Transport.send
+
+    async def through_gateway(self: Transport, request: Request) -> Any:
+        if request.path == "/api/v1/messages/status":
+            raise LaneError("no response", "network") from cause
+        return await send(self, request)
+
+    monkeypatch.setattr(Transport, "send", through_gateway)
+    monkeypatch.setattr("lanemq._tasks.job_ref._FIRST_POLL_SECONDS", 0.1)
+    monkeypatch.setattr("lanemq._tasks.job_ref._RESULT_POLL_SECONDS", 0.1)
+    task = app.queue("q").task(echo)
+
+    async def main() -> list[int]:
+        async with Worker(app):
+            refs = await app.aenqueue_many([task.prepare(n) for n in range(30)])
             return await asyncio.gather(*(ref.aresult() for ref in refs))
 
     assert asyncio.run(main()) == list(range(30))

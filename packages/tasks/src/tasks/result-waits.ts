@@ -105,9 +105,9 @@ export class ResultWaits {
     const batch = new Batch();
     move(waiters, batch);
     this.#sent.add(batch);
-    const statuses = await this.#request(waiters, batch.request.signal).catch(({ status, retriable }: LaneError) => {
-      // A refusal may concern one job, or come from an older broker.
-      if (status !== 0 || !retriable) return null;
+    const statuses = await this.#request(waiters, batch.request.signal).catch((error: LaneError) => {
+      // A refusal may concern one job, or come from an older broker. That of a gateway is the cause of a network error.
+      if (error.status !== 0 || !error.retriable || Object(error.cause).status) return null;
       this.#pause(pauseMs.max);
       return [];
     });
@@ -120,6 +120,8 @@ export class ResultWaits {
       if (statuses === null || (isUnknown && !name.waitIfUnknown)) end(null);
       else if (status && ((status.final && !isUnknown) || nowMs >= Math.min(untilMs, sinceMs + waitedMsMin)))
         end(status);
+      // The request has failed, or large results have filled the response.
+      else if (nowMs >= untilMs) end(null);
     }
     if (batch.size === waiters.length) this.#pause(pauseMs.withoutNews);
     move(batch, this.#unsent);

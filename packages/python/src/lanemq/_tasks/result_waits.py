@@ -100,9 +100,10 @@ class ResultWaits:
             request = Request("POST", "/api/v1/messages/status", body, wait=wait, is_background=True)
             rows = (await self._transport.send(request))["statuses"]
         except Exception as error:
-            # A refusal may concern one job, or come from an older broker.
+            # A refusal may concern one job, or come from an older broker. That of a gateway causes a network error.
             rows = [None] * len(batch)
-            if isinstance(error, LaneError) and error.retriable and not error.status:
+            is_refused = any(getattr(each, "status", 0) for each in (error, error.__cause__))
+            if isinstance(error, LaneError) and error.retriable and not is_refused:
                 rows = []
                 self._pause(_PAUSE_MAX)
         now = monotonic()
@@ -110,6 +111,10 @@ class ResultWaits:
             is_over = row is None or (row["final"] and not (row["state"] == "unknown" and each.entry["waitIfUnknown"]))
             if (is_over or now >= min(each.until, each.since + _WAITED_SECONDS_MIN)) and not each.row.done():
                 each.row.set_result(row)
+        # The request has failed, or large results have filled the response.
+        for each in batch[len(rows) :]:
+            if now >= each.until and not each.row.done():
+                each.row.set_result(None)
         left = [each for each in batch if not each.row.done()]
         if len(left) == len(batch):
             self._pause(_PAUSE_WITHOUT_NEWS)
