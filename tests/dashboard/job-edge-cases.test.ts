@@ -308,6 +308,25 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
     });
   });
 
+  it('keeps the buttons of a long dialog in view on a phone', () =>
+    stage.show(
+      `#/jobs?account=${'W'.repeat(180)}`,
+      async (page) => {
+        await page.getByRole('button', { name: 'Pause customer' }).click();
+        const button = await page.getByRole('button', { name: 'Pause', exact: true }).boundingBox();
+        const dialog = await page.getByRole('dialog').boundingBox();
+        assert.ok(button && dialog && button.y + button.height <= dialog.y + dialog.height);
+      },
+      { viewport: { width: 375, height: 667 } },
+    ));
+
+  it('says when it has not searched all timers for schedules', () =>
+    stage.show('', async (page) => {
+      await page.route(/\/api\/v1\/timers\?/, (route) => route.fulfill({ json: { rows: [], next: 'more' } }));
+      await page.goto(`${stage.broker.url}/#/schedules`);
+      await page.getByText('too many timers to search').waitFor();
+    }));
+
   it('keeps the dialog open if a customer could not be paused in one queue', async () => {
     await call('configure', { queue: 'slashed', options: { accountSeparator: '/' } });
     await app.queue('slashed').declare({ name: 'work' }).enqueue({});

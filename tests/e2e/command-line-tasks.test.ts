@@ -91,7 +91,12 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       assert.equal((await json(`jobs show ${held.id}`)).why, `The customer ${name} is paused.`);
       assert.ok((await lanemq(`jobs --account ${name}`)).includes(`${name} is paused in docs, mail: unpaid.`));
       assert.deepEqual((await lanemq('status')).match(/is paused in .*: unpaid/g), ['is paused in docs, mail: unpaid']);
-      assert.deepEqual(await json(`customer resume ${name}`), { changed: ['docs', 'mail'], unchanged: [], failed: [] });
+      assert.deepEqual(await json(`customer resume ${name}`), {
+        changed: ['docs', 'mail'],
+        unchanged: [],
+        failed: [],
+        skipped: [],
+      });
       assert.equal(await held.result(), 'sent');
       await tasks.send.schedule('daily', undefined, { every: '1d', account: name });
       assert.match(await lanemq(`customer erase ${name}`, 2), /deletes [23] jobs, 1 schedule .*mail: add --yes/);
@@ -164,6 +169,8 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       ['c'],
     );
     await assert.rejects(app.client.admin.getQueue('later'), { status: 404 });
+    // The pause below creates the queue in one shard, to which its schedule has already tied it.
+    await assert.rejects(app.client.queue('later').configure({ spread: 3 }), /has pending timers/);
 
     const other = new App({ url: broker.url, bearerToken: adminToken, logger: null });
     other.queue('idle', { options: { retentionSeconds: 86_400 } }).task({ name: 'work' }, () => {});
@@ -194,11 +201,46 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       assert.match(await lanemq(`customer ${action}`, 1), /only in docs, mail\. It failed in mixed \(it may be/);
       assert.match(await lanemq(`customer ${action} --queue todos`, 5), /todos is not a queue of tasks/);
     }
+    assert.match(await lanemq('customer resume e'), /is not paused in docs, mail, mixed/);
     assert.equal((await json('customer erase e --queue mixed --dry-run')).jobs, 2);
     assert.deepEqual(await stored(), before);
     for (const name of ['mixed', 'drained'])
       assert.deepEqual((await json(`customer erase e --queue ${name} --yes`)).changed, [name]);
     for (const queue of queues) await queue.delete();
+  });
+
+  it("judges a queue by the customer's own messages, and names one that it skips", async () => {
+    const [buried, covered, orders] = ['buried', 'covered', 'orders'].map((name) => app.client.queue(name));
+    const [old, newer] = ['buried', 'covered'].map((name) => app.queue(name).declare({ name: 'work' }));
+    const job = await old.enqueue(undefined, { account: 'f:g' });
+    await buried.partition('f%3Ag:1').pushMany(Array.from({ length: 150 }, (_, value) => ({ value })));
+    for (const queue of [covered, orders]) await queue.partition('f%3Ag:1').push({ order: 1 });
+    for (let n = 0; n < 11; n++) await newer.enqueue(undefined, { account: 'other' });
+    assert.match(await lanemq('customer erase f:g --yes', 1), /failed in buried .* and in covered .* skipped orders,/);
+    assert.deepEqual((await json('customer erase f:g --queue buried --yes')).changed, ['buried']);
+    assert.equal(await phaseOf(job), 'unknown');
+    await covered.delete();
+    await tasks.send.enqueue(undefined, { account: 'f:g', delay: '1h' });
+    assert.match(await lanemq('customer erase f:g --dry-run'), /in mail\. It would skip orders,/);
+    assert.deepEqual((await json('customer erase f:g --yes')).skipped, ['orders']);
+    assert.doesNotMatch(await lanemq('customer erase f --yes', 5), /orders/);
+    for (const queue of [buried, orders]) await queue.delete();
+  });
+
+  it("erases a customer's own job in a queue of failure handlers", async () => {
+    const other = new App({ url: broker.url, bearerToken: adminToken, logger: null });
+    await other.queue('mail.on-failure').declare({ name: 'work' }).enqueue(undefined, { account: 'i', delay: '1h' });
+    await other.close();
+    assert.deepEqual((await json('customer erase i --yes')).changed, ['mail.on-failure']);
+  });
+
+  it('reports a pause that it leaves in an empty queue without a known worker', async () => {
+    await lanemq('configure emptied accountSeparator=:');
+    await lanemq('customer pause h --queue emptied');
+    assert.match(await lanemq('customer resume h', 1), /failed in emptied .*--queue/);
+    assert.deepEqual((await json('customer resume h --queue emptied')).changed, ['emptied']);
+    await lanemq('customer resume h');
+    await app.client.queue('emptied').delete();
   });
 
   it('lists and changes only the jobs of a period, in every shard', async () => {

@@ -17,7 +17,7 @@ import { JobAdmin, mapInTurns, queuePath } from './job-admin.ts';
 import { readSchedules } from './task-lists.ts';
 
 /** Every queue is tried, whether or not another has failed. */
-export interface CustomerChange {
+export interface CustomerChange extends Pick<CustomerQueues, 'skipped'> {
   readonly changed: readonly string[];
   /** The queues in which there was nothing to do. */
   readonly unchanged: readonly string[];
@@ -61,7 +61,7 @@ export class CustomerAdmin extends Diagnosis {
       const { path, paused } = await this.#find(queue);
       if (paused) await this.send('POST', `${path}/resume`);
       return paused;
-    });
+    }, false);
   }
 
   /** What `erase` would do. */
@@ -90,7 +90,11 @@ export class CustomerAdmin extends Diagnosis {
     });
   }
 
-  describe(done: 'paused' | 'resumed' | 'erased', { changed, unchanged, failed }: CustomerChange): string {
+  describe(done: 'paused' | 'resumed' | 'erased', change: CustomerChange): string {
+    return this.#outcomeText(done, change) + skippedText('skipped', change.skipped);
+  }
+
+  #outcomeText(done: string, { changed, unchanged, failed }: CustomerChange): string {
     const success = `The customer ${this.#customer} is ${done} ${failed.length > 0 ? 'only ' : ''}in ${changed.join(', ')}.`;
     if (failed.length > 0) return `${changed.length > 0 ? `${success} ` : ''}It failed ${failuresText(failed)}`;
     if (changed.length > 0) return success;
@@ -103,33 +107,38 @@ export class CustomerAdmin extends Diagnosis {
     if (changed.length === 0) return this.describe('erased', change);
     const loss = `${counted(jobs, 'job')}, ${counted(schedules, 'schedule')} and the customer's results, settings and pause`;
     const warning = failed.length > 0 ? ` It would fail ${failuresText(failed)}` : '';
-    return `Erasing ${this.#customer} permanently deletes ${loss} in ${changed.join(', ')}.${warning}`;
+    return `Erasing ${this.#customer} permanently deletes ${loss} in ${changed.join(', ')}.${warning}${skippedText('would skip', change.skipped)}`;
   }
 
-  async #inEachQueue(change: (queue: string) => Promise<boolean>): Promise<CustomerChange> {
-    const { queues, unclear } = this.#found;
+  async #inEachQueue(change: (queue: string) => Promise<boolean>, affectsJobs = true): Promise<CustomerChange> {
+    const { queues, unclear, skipped } = this.#found;
     if (queues.length === 0)
       throw new LaneError({
         code: 'not_found',
         status: 404,
-        message: 'no queue of tasks was found: nothing was changed',
+        message: `no queue of tasks was found: nothing was changed.${skippedText('skipped', skipped)}`,
       });
     const results = await mapInTurns(queues, (queue) =>
-      (unclear.includes(queue) ? this.#requireAbsence(queue) : change(queue)).catch((error: LaneError) => ({
-        queue,
-        error,
-      })),
+      (unclear.includes(queue) ? this.#requireAbsence(queue, affectsJobs) : change(queue)).catch(
+        (error: LaneError) => ({
+          queue,
+          error,
+        }),
+      ),
     );
     return {
       changed: queues.filter((_, at) => results[at] === true),
       unchanged: queues.filter((_, at) => results[at] === false),
       failed: results.filter((result) => typeof result === 'object'),
+      skipped,
     };
   }
 
-  async #requireAbsence(queue: string): Promise<boolean> {
-    const { jobs, schedules } = await this.#count(queue);
-    if (jobs + schedules === 0) return false;
+  async #requireAbsence(queue: string, affectsJobs: boolean): Promise<boolean> {
+    const { jobs, schedules } = affectsJobs ? await this.#count(queue) : { jobs: 0, schedules: 0 };
+    const hasAccounts = (await this.#read(queue))?.options.accountSeparator === ':';
+    const pauses = hasAccounts ? await new JobAdmin(this.#admin).pausedCustomers([queue]) : [];
+    if (jobs + schedules === 0 && !pauses.some(({ customer }) => customer === this.#customer)) return false;
     throw conflict('it may be a queue of plain messages: if it has tasks, name it with `lanemq customer --queue`');
   }
 
@@ -196,6 +205,12 @@ export class CustomerAdmin extends Diagnosis {
     const names = readers.map((reader) => reader.queue).join(', ');
     throw conflict(`its jobs would also disappear from ${names}: delete the account in this queue with force`);
   }
+}
+
+function skippedText(verb: string, queues: readonly string[]): string {
+  return queues.length === 0
+    ? ''
+    : ` It ${verb} ${queues.join(', ')}, where the customer has lanes but no job was found.`;
 }
 
 function failuresText(failed: CustomerChange['failed']): string {

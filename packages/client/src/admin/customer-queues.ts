@@ -1,10 +1,12 @@
 /** Finds the queues in which a customer may be paused or erased. Options alone are no proof that a queue has tasks. */
-import type { QueueRow } from '@lanemq/protocol';
+import { escapeAccount, type QueueRow } from '@lanemq/protocol';
 import { LaneError } from '../errors.ts';
 import type { Admin } from './admin.ts';
 import { isJob, JobAdmin, mapInTurns, servedQueues } from './job-admin.ts';
 
 const sampledMessages = 10;
+/** Of one customer, in a queue that the operator has not named. */
+const searchedMessagesMax = 1000;
 
 /** `unclear`: no worker of tasks is known, and beside what look like jobs it has other messages, or another consumer. */
 type Kind = 'tasks' | 'plain' | 'empty' | 'unclear';
@@ -13,6 +15,8 @@ export interface CustomerQueues {
   readonly queues: readonly string[];
   /** Those of `queues` that are only changed when the operator names them. */
   readonly unclear: readonly string[];
+  /** Queues that have lanes of the customer, in which no job was found. */
+  readonly skipped: readonly string[];
 }
 
 /** The jobs of failure handlers belong to no customer. */
@@ -37,27 +41,51 @@ async function kindOf(
 }
 
 /** @param only a queue that the operator has named */
-export async function findCustomerQueues(admin: Admin, only?: string): Promise<CustomerQueues> {
+export async function findCustomerQueues(admin: Admin, customer: string, only?: string): Promise<CustomerQueues> {
   const jobs = new JobAdmin(admin);
   const rows = only === undefined ? await jobs.allQueues() : await rowsNamed(admin, only);
   const served = new Set(servedQueues(rows, await jobs.workers()));
-  const scheduled = only !== undefined && served.size > 0 ? [] : await jobs.scheduledQueues();
+  const scheduled = only !== undefined && served.size > 0 ? [] : (await jobs.scheduledQueues()).queues;
   const kinds = new Map<string, Kind>(scheduled.map((queue) => [queue, 'tasks']));
-  await mapInTurns(rows, async (row) => {
+  const skipped: string[] = [];
+  const hasLanes = async (queue: string): Promise<boolean> =>
+    (await admin.rankLanes(queue, { prefix: `${escapeAccount(customer)}:`, limit: 1 })).lanes.length > 0;
+  const judge = async (row: QueueRow): Promise<Kind> => {
     // A reading queue has only links to jobs.
-    if (row.route?.from.length) kinds.set(row.name, 'plain');
-    else kinds.set(row.name, served.has(row) ? 'tasks' : await kindOf(admin, row, kinds.has(row.name)));
-  });
+    const isReader = !!row.route?.from.length;
+    if (served.has(row) && !isReader) return 'tasks';
+    const kind = isReader ? 'plain' : await kindOf(admin, row, kinds.has(row.name));
+    if (kind === 'empty' && row.options.accountSeparator === ':') {
+      const pauses = await jobs.pausedCustomers([row.name]);
+      if (pauses.some((pause) => pause.customer === customer)) return 'unclear';
+    }
+    if (!(await hasLanes(row.name))) return kind;
+    const limit = only === undefined ? searchedMessagesMax : Number.POSITIVE_INFINITY;
+    const own = await jobs.contentsOf(row.name, customer, limit).catch((error: LaneError) =>
+      // The broker lists no links, and may lack the memory to index a large queue.
+      kind === 'plain' ? { hasJobs: false, hasOthers: true } : Promise.reject(error),
+    );
+    if (kind === 'tasks') return own.hasOthers ? 'unclear' : kind;
+    if (own.hasJobs || (kind === 'unclear' && own.hasOthers)) return 'unclear';
+    skipped.push(row.name);
+    return kind;
+  };
+  await mapInTurns(rows, async (row) => kinds.set(row.name, await judge(row)));
   if (only === undefined) {
     const named = (wanted: Kind): string[] => [...kinds].flatMap(([queue, kind]) => (kind === wanted ? queue : []));
-    return { queues: customerQueues([...named('tasks'), ...named('unclear')].sort()), unclear: named('unclear') };
+    const all = [...named('tasks'), ...named('unclear')];
+    const queues = customerQueues(all);
+    // An application may also declare tasks of its own in a queue of failure handlers.
+    for (const queue of all)
+      if (!queues.includes(queue) && (scheduled.includes(queue) || (await hasLanes(queue)))) queues.push(queue);
+    return { queues: queues.sort(), unclear: named('unclear'), skipped: skipped.sort() };
   }
   const kind = kinds.get(only);
   if (kind === undefined || kind === 'plain' || (kind === 'empty' && rows[0].options.accountSeparator !== ':')) {
     const message = `${only} is not a queue of tasks: nothing was changed`;
     throw new LaneError({ code: 'not_found', status: 404, message });
   }
-  return { queues: [only], unclear: [] };
+  return { queues: [only], unclear: [], skipped: [] };
 }
 
 async function rowsNamed(admin: Admin, name: string): Promise<QueueRow[]> {

@@ -230,7 +230,7 @@ export class JobAdmin extends Diagnosis {
   }
 
   /** The queues that have schedules of tasks. Such a queue may not exist before the first run. */
-  async scheduledQueues(requestsMax = Number.POSITIVE_INFINITY): Promise<string[]> {
+  async scheduledQueues(requestsMax = Number.POSITIVE_INFINITY): Promise<{ queues: string[]; isComplete: boolean }> {
     const queues = new Set<string>();
     let after: string | null | undefined;
     for (let requests = 0; after !== null && requests < requestsMax; requests++) {
@@ -240,7 +240,24 @@ export class JobAdmin extends Diagnosis {
         if (parseScheduleKey(timerKey) && txn === timerKey) queues.add(queue);
       after = page.next;
     }
-    return [...queues];
+    return { queues: [...queues], isComplete: after === null };
+  }
+
+  /** Whether a customer's newest messages include jobs, and plain messages. */
+  async contentsOf(
+    queue: string,
+    account: string,
+    messagesMax: number,
+  ): Promise<{ hasJobs: boolean; hasOthers: boolean }> {
+    const found = new Set<boolean>();
+    let after: string | null | undefined;
+    for (let read = 0; after !== null && read < messagesMax && found.size < 2; ) {
+      const page: JobPage = await this.get(`${queuePath(queue)}/jobs`, { ...filterOf({ account }), after, limit: 100 });
+      for (const { data } of page.jobs) found.add(isJob(data));
+      read += page.jobs.length;
+      after = page.next;
+    }
+    return { hasJobs: found.has(true), hasOthers: found.has(false) };
   }
 
   /** A customer has one entry for all queues in which its pause has the same terms. */

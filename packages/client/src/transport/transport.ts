@@ -594,7 +594,7 @@ export class Transport {
   #passOnWarning(call: Call, header: string | null): void {
     const warning = header
       ?.split('; ')
-      .filter((part) => !isAboutNewAckField(call, part))
+      .filter((part) => !isAboutOptionalInput(call, part))
       .join('; ');
     if (!warning || this.#warnings.has(warning) || this.#warnings.size >= warningsMax) return;
     this.#warnings.add(warning);
@@ -825,7 +825,8 @@ function nameOf({ method, path }: Call): string {
   return `${method} ${path.split('?')[0]}`;
 }
 
-/** The SDK adds these fields by itself, and acks work on a broker of 0.7 without them. */
-function isAboutNewAckField({ path }: Call, warning: string): boolean {
+/** The SDK adds these by itself, and the calls work on an older broker without them. */
+function isAboutOptionalInput({ path }: Call, warning: string): boolean {
+  if (warning.startsWith('the parameter onlyPaused ')) return true;
   return /^\/api\/v1\/(ack|transaction)/.test(path) && /^the field (offset|waitsFor) /.test(warning);
 }

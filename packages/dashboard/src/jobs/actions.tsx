@@ -60,7 +60,7 @@ export function JobButtons({ job, isInList = false }: { readonly job: ShownJob; 
             This job{job.account !== null && ` of ${job.account}`} {texts.cancel.effect}.
           </p>
           <p>
-            <code>{JSON.stringify(job.args)?.slice(0, argsLengthMax)}</code>
+            The job's arguments: <code>{JSON.stringify(job.args)?.slice(0, argsLengthMax)}</code>
           </p>
         </>
       ),
@@ -95,10 +95,11 @@ export function EventButtons({ job }: { readonly job: ShownJob }) {
         <>
           <p>
             The job {job.task}
-            {job.account !== null && ` of ${job.account}`} continues with this value. An event cannot be taken back.
+            {job.account !== null && ` of ${job.account}`} continues with the value that you enter. An event cannot be
+            taken back.
           </p>
           <p>
-            <code>{JSON.stringify(job.args)?.slice(0, argsLengthMax)}</code>
+            The job's arguments: <code>{JSON.stringify(job.args)?.slice(0, argsLengthMax)}</code>
           </p>
           <label>
             Value, as JSON

@@ -29,7 +29,7 @@ export function SchedulesView({ application }: { readonly application: Applicati
     () => jobAdmin.value.scheduledQueues(search.requestsMax),
     search.everyMillis,
   );
-  const all = [...new Set([...application.queues, ...(scheduled.value.value ?? [])])].sort();
+  const all = [...new Set([...application.queues, ...(scheduled.value.value?.queues ?? [])])].sort();
   const queues = queue ? [queue] : all;
   return (
     <>
@@ -37,6 +37,12 @@ export function SchedulesView({ application }: { readonly application: Applicati
         <Choice name="queue" all="All queues" choices={all} />
         <CustomerFilter />
       </Heading>
+      {!queue && scheduled.value.value?.isComplete === false && (
+        <p>
+          There are too many timers to search, so a queue that has only schedules may be missing.{' '}
+          <code>lanemq schedules</code> searches them all.
+        </p>
+      )}
       <ScheduleTable key={JSON.stringify([queue, account])} queues={queues} account={account} />
     </>
   );

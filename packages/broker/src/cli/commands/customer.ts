@@ -36,7 +36,11 @@ export const customer = callCommand({
         action,
         pauseFlags.map(({ flag }) => flag),
       );
-    const admin = new CustomerAdmin(client.admin, name, await findCustomerQueues(client.admin, given.text('--queue')));
+    const admin = new CustomerAdmin(
+      client.admin,
+      name,
+      await findCustomerQueues(client.admin, name, given.text('--queue')),
+    );
     if (action === 'pause') return report(call, admin, 'paused', await admin.pause(pauseTerms(call)));
     if (action === 'resume') return report(call, admin, 'resumed', await admin.resume());
     const plan = await admin.planErasure();

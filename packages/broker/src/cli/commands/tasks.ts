@@ -46,7 +46,7 @@ export const schedules = callCommand({
     // A queue may not exist before its first schedule has run.
     const hasTimers = queue && (await admin.timers(queue, { limit: 1 })).rows.length > 0;
     const queues = hasTimers ? [queue] : await queuesOf(call, admin);
-    if (queue === undefined) queues.push(...(await admin.scheduledQueues()));
+    if (queue === undefined) queues.push(...(await admin.scheduledQueues()).queues);
     const selection = { queues: [...new Set(queues)].sort(), account: given.text('--account') };
     const { rows } = await readSchedules(admin, selection, limit + 1);
     printer.rows(rows.slice(0, limit), {
