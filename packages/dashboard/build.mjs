@@ -118,6 +118,19 @@ const withoutUnused = {
   },
 };
 
+/** The first view loads every module that `operator.js` exports, so only the customer's view gets the customer's modules. */
+const customerLater = {
+  name: 'customer-later',
+  setup(builder) {
+    builder.onResolve({ filter: /^@lanemq\/client\/operator$/ }, ({ importer }) =>
+      basename(importer) === 'customer.tsx' ? { path: join(here, '../client/dist/operator.js'), suffix: '?all' } : null,
+    );
+    builder.onLoad({ filter: /client[\\/]dist[\\/]operator\.js$/ }, ({ path, suffix }) =>
+      suffix ? null : { contents: readFileSync(path, 'utf8').replace(/^export .*\/customer-.*$/gm, '') },
+    );
+  },
+};
+
 const options = {
   absWorkingDir: here,
   entryPoints: { main: 'src/main.tsx', style: 'src/style/main.css', icon: 'src/icon.svg' },
@@ -143,7 +156,7 @@ const options = {
   metafile: true,
   write: false,
   logLevel: 'warning',
-  plugins: [withoutUnused, writeFiles],
+  plugins: [withoutUnused, customerLater, writeFiles],
 };
 
 if (process.argv.includes('--watch')) await (await context(options)).watch();
