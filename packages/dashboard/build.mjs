@@ -72,7 +72,7 @@ const withoutUnused = {
   name: 'without-unused',
   setup(builder) {
     const emptied =
-      /client[\\/]dist[\\/](arguments[\\/]|consumer[\\/](ack|ack-sender|lease|results)\.js$|transactions[\\/]transaction\.js$|keys[\\/]lock\.js$|transport[\\/](address-check|redirects)\.js$|queue-v1[\\/]queue-v1-consumer\.js$)/;
+      /client[\\/]dist[\\/](arguments[\\/]|consumer[\\/](ack|ack-sender|lease|results)\.js$|transactions[\\/]transaction(-sender)?\.js$|keys[\\/]lock\.js$|transport[\\/](address-check|redirects)\.js$|queue-v1[\\/]queue-v1-consumer\.js$)/;
     builder.onLoad({ filter: emptied }, ({ path }) => ({
       contents: [...readFileSync(path, 'utf8').matchAll(/^export (?:const|class|(?:async )?function) (\w+)/gm)]
         .map(

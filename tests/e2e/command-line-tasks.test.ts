@@ -227,6 +227,49 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     for (const queue of [buried, orders]) await queue.delete();
   });
 
+  it("reads all of a customer's messages before an erasure, and names a queue that a list skips", async () => {
+    const [deep, under] = ['deep', 'under'].map((name) => app.client.queue(name));
+    try {
+      await app.queue('deep').declare({ name: 'work' }).enqueue(undefined, { account: 'j' });
+      await deep.partition('j:1').pushMany(Array.from({ length: 1000 }, (_, value) => ({ value })));
+      await under.partition('j:1').push({ order: 1 });
+      await under.partition('j:2').pushMany(Array.from({ length: 1000 }, () => ({ value: { task: 'work' } })));
+      assert.match(await lanemq('customer erase j --yes', 1), /failed in deep .* and in under /);
+      for (const line of ['jobs', 'jobs cancel --account j --dry-run'])
+        assert.match(await lanemq(line), /^warning: skipped 1 queue .*--queue\): deep$/m);
+    } finally {
+      for (const queue of [deep, under]) await queue.delete();
+    }
+  });
+
+  it('shows a pause in a queue that has only schedules, and names it behind plain messages', async () => {
+    const [queue, task] = [app.client.queue('planned'), app.queue('planned').declare({ name: 'work' })];
+    await task.schedule('daily', undefined, { every: '1d', account: 'l' });
+    try {
+      await lanemq('customer pause k --queue planned');
+      for (const line of ['status', 'jobs --account k']) assert.match(await lanemq(line), /k is paused in planned/);
+      await lanemq('customer erase l --yes');
+      await queue.push({ order: 1 });
+      assert.deepEqual((await json('customer resume k')).skipped, ['planned']);
+    } finally {
+      await queue.delete();
+    }
+  });
+
+  it("finds a lane that is named after a job's ID, also when the job is gone", async () => {
+    const [job, long] = await Promise.all(
+      ['m', 'm'.repeat(180)].map((account) => tasks.send.enqueue(undefined, { account, delay: '1h' })),
+    );
+    const kinds = async ({ id }: JobRef) => (await json(`find ${id}`)).map(({ kind }: { kind: string }) => kind);
+    const queue = app.client.queue('progress');
+    await queue.partition(job.id).push({ percent: 1 });
+    assert.deepEqual([await kinds(job), await kinds(long)], [['lane', 'job'], ['job']]);
+    await lanemq('customer erase m --yes');
+    assert.deepEqual(await kinds(job), ['lane']);
+    await queue.delete();
+    assert.match(await lanemq(`find ${job.id}`, 5), /has no such job/);
+  });
+
   it("erases a customer's own job in a queue of failure handlers", async () => {
     const other = new App({ url: broker.url, bearerToken: adminToken, logger: null });
     await other.queue('mail.on-failure').declare({ name: 'work' }).enqueue(undefined, { account: 'i', delay: '1h' });

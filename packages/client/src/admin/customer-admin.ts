@@ -210,7 +210,7 @@ export class CustomerAdmin extends Diagnosis {
 function skippedText(verb: string, queues: readonly string[]): string {
   return queues.length === 0
     ? ''
-    : ` It ${verb} ${queues.join(', ')}, where the customer has lanes but no job was found.`;
+    : ` It ${verb} ${queues.join(', ')}, where the customer has lanes or a pause but no job was found.`;
 }
 
 function failuresText(failed: CustomerChange['failed']): string {

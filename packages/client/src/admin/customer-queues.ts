@@ -5,7 +5,7 @@ import type { Admin } from './admin.ts';
 import { isJob, JobAdmin, mapInTurns, servedQueues } from './job-admin.ts';
 
 const sampledMessages = 10;
-/** Of one customer, in a queue that the operator has not named. */
+/** Of one customer, in a queue that the operator has not named. A pause must not wait for a long search. */
 const searchedMessagesMax = 1000;
 
 /** `unclear`: no worker of tasks is known, and beside what look like jobs it has other messages, or another consumer. */
@@ -15,7 +15,7 @@ export interface CustomerQueues {
   readonly queues: readonly string[];
   /** Those of `queues` that are only changed when the operator names them. */
   readonly unclear: readonly string[];
-  /** Queues that have lanes of the customer, in which no job was found. */
+  /** Queues that have lanes or a pause of the customer, in which no job was found. */
   readonly skipped: readonly string[];
 }
 
@@ -41,7 +41,13 @@ async function kindOf(
 }
 
 /** @param only a queue that the operator has named */
-export async function findCustomerQueues(admin: Admin, customer: string, only?: string): Promise<CustomerQueues> {
+export async function findCustomerQueues(
+  admin: Admin,
+  customer: string,
+  isErasure: boolean,
+  only?: string,
+): Promise<CustomerQueues> {
+  const searchesAll = isErasure || only !== undefined;
   const jobs = new JobAdmin(admin);
   const rows = only === undefined ? await jobs.allQueues() : await rowsNamed(admin, only);
   const served = new Set(servedQueues(rows, await jobs.workers()));
@@ -55,16 +61,17 @@ export async function findCustomerQueues(admin: Admin, customer: string, only?: 
     const isReader = !!row.route?.from.length;
     if (served.has(row) && !isReader) return 'tasks';
     const kind = isReader ? 'plain' : await kindOf(admin, row, kinds.has(row.name));
-    if (kind === 'empty' && row.options.accountSeparator === ':') {
-      const pauses = await jobs.pausedCustomers([row.name]);
-      if (pauses.some((pause) => pause.customer === customer)) return 'unclear';
-    }
-    if (!(await hasLanes(row.name))) return kind;
-    const limit = only === undefined ? searchedMessagesMax : Number.POSITIVE_INFINITY;
-    const own = await jobs.contentsOf(row.name, customer, limit).catch((error: LaneError) =>
-      // The broker lists no links, and may lack the memory to index a large queue.
-      kind === 'plain' ? { hasJobs: false, hasOthers: true } : Promise.reject(error),
-    );
+    const pauses = row.options.accountSeparator === ':' ? await jobs.pausedCustomers([row.name]) : [];
+    const isPaused = pauses.some((pause) => pause.customer === customer);
+    if (kind === 'empty' && isPaused) return 'unclear';
+    if (!(kind === 'plain' && isPaused) && !(await hasLanes(row.name))) return kind;
+    const limit = searchesAll ? Number.POSITIVE_INFINITY : searchedMessagesMax;
+    const own = await jobs.contentsOf(row.name, customer, limit).catch((error: LaneError) => {
+      // The broker lists no links, and may lack the memory to index a large queue, which may then hold jobs.
+      const hasJobs = searchesAll && !isReader && error.code !== 'reading_queue';
+      if (kind !== 'plain' || (hasJobs && only !== undefined)) throw error;
+      return { hasJobs, hasOthers: true };
+    });
     if (kind === 'tasks') return own.hasOthers ? 'unclear' : kind;
     if (own.hasJobs || (kind === 'unclear' && own.hasOthers)) return 'unclear';
     skipped.push(row.name);

@@ -24,6 +24,7 @@ import {
   type StatusesBody,
   type TimerAgenda,
   type TimerPage,
+  type TimerRow,
   taskOf,
   type WorkerList,
 } from '@lanemq/protocol';
@@ -110,6 +111,9 @@ export function isJob(payload: unknown): boolean {
 const hasWorkerOptions = ({ options }: QueueRow): boolean =>
   !!options.forgetAfterSeconds && options.accountSeparator === ':';
 
+/** A plain timer may have such a key too, but the SDKs also use it as the transaction ID. */
+const isSchedule = ({ timerKey, txn }: TimerRow): boolean => !!parseScheduleKey(timerKey) && txn === timerKey;
+
 /** The queues that a worker of tasks has served. A broker before 0.9 remembers that for an hour at most. */
 export function servedQueues(queues: readonly QueueRow[], { workers, tasks }: WorkerList): QueueRow[] {
   const served = new Set([...workers.flatMap((worker) => worker.queues), ...tasks].map(({ queue }) => queue));
@@ -167,6 +171,8 @@ export class JobAdmin extends Diagnosis {
   readonly #admin: Admin;
   /** By the ID of a queue: whether it is a queue of tasks. */
   readonly #hasJobs = new Map<string, boolean>();
+  /** By the ID of an empty queue. */
+  readonly #hasSchedules = new Map<string, boolean>();
 
   constructor(admin: Admin) {
     super(Diagnosis.contextOf(admin));
@@ -185,7 +191,7 @@ export class JobAdmin extends Diagnosis {
   }
 
   /**
-   * The queues that a worker of tasks has served, those that hold jobs, and empty ones with a worker's options.
+   * The queues that a worker of tasks has served, those that hold jobs, and empty ones with a worker's options or schedules.
    * It reads the newest messages of up to `sampledMax` queues.
    */
   async taskQueues(all: readonly QueueRow[], workers: WorkerList, sampledMax = 10): Promise<string[]> {
@@ -207,16 +213,38 @@ export class JobAdmin extends Diagnosis {
         messages.length === 0 ? hasWorkerOptions(queue) : messages.some(({ data }) => isJob(data)),
       );
     });
+    // Pausing a customer creates a queue that has only schedules so far.
+    const empty = queues.filter(
+      ({ id, options, messages }) =>
+        messages.total === 0 &&
+        options.accountSeparator === ':' &&
+        !this.#hasJobs.has(id) &&
+        !this.#hasSchedules.has(id),
+    );
+    await mapInTurns(empty.slice(0, sampledMax), async ({ id, name }) => {
+      const { rows } = await this.timers(name, { keyPrefix: 'schedule:', limit: sampledMessages }).catch(
+        (error: LaneError) => (error.retriable ? Promise.reject(error) : { rows: [] }),
+      );
+      this.#hasSchedules.set(id, rows.some(isSchedule));
+    });
     return queues
-      .filter((queue) => this.#hasJobs.get(queue.id) ?? (queue.messages.total === 0 && hasWorkerOptions(queue)))
+      .filter(
+        (queue) =>
+          this.#hasJobs.get(queue.id) ??
+          (queue.messages.total === 0 && (hasWorkerOptions(queue) || this.#hasSchedules.get(queue.id))),
+      )
       .map(({ name }) => name)
       .sort();
   }
 
-  /** Like `taskQueues`, but it looks at every queue that the token may read. */
-  async allTaskQueues(): Promise<string[]> {
-    const queues = await this.allQueues();
-    return this.taskQueues(queues, await this.workers(), queues.length);
+  /** Like `taskQueues`, but it looks at every queue that the token may read. `skipped` ones may have jobs behind their newest messages. */
+  async allTaskQueues(): Promise<{ queues: string[]; skipped: string[] }> {
+    const all = await this.allQueues();
+    const queues = await this.taskQueues(all, await this.workers(), all.length);
+    const skipped = all.filter(
+      ({ id, messages }) => this.#hasJobs.get(id) === false && messages.total > sampledMessages,
+    );
+    return { queues, skipped: skipped.map(({ name }) => name).sort() };
   }
 
   async allQueues(): Promise<readonly QueueRow[]> {
@@ -235,9 +263,7 @@ export class JobAdmin extends Diagnosis {
     let after: string | null | undefined;
     for (let requests = 0; after !== null && requests < requestsMax; requests++) {
       const page: TimerAgenda = await this.get('/api/v1/timers', { after, limit: limits.timerPageMax });
-      // A plain timer may have such a key too, but the SDKs also use it as the transaction ID.
-      for (const { queue, timerKey, txn } of page.rows)
-        if (parseScheduleKey(timerKey) && txn === timerKey) queues.add(queue);
+      for (const { queue } of page.rows.filter(isSchedule)) queues.add(queue);
       after = page.next;
     }
     return { queues: [...queues], isComplete: after === null };

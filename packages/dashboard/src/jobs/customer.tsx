@@ -80,7 +80,7 @@ export function Customer({ name, application }: { readonly name: string; readonl
   const isAllPaused = known.every((queue) => pauses.some(({ queues }) => queues.includes(queue)));
   const start = async (action: (target: Target) => unknown): Promise<void> => {
     // The page's list of queues may be incomplete.
-    const found = await findCustomerQueues(broker.value.admin, name);
+    const found = await findCustomerQueues(broker.value.admin, name, action === askToErase);
     const queues = found.queues.filter((queue) => !found.unclear.includes(queue));
     await action({ name, queues, admin: new CustomerAdmin(broker.value.admin, name, found) });
   };

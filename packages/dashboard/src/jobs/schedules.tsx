@@ -86,7 +86,7 @@ function ScheduleTable({
               ),
           },
           {
-            name: 'Last run',
+            name: 'Last triggered',
             cell: ({ lastRunAt, lastError }) => (lastRunAt ? <Ago at={lastRunAt} /> : <Name text={lastError ?? '–'} />),
           },
           { name: 'Next run', cell: ({ nextRunAt }) => <Time at={nextRunAt} /> },

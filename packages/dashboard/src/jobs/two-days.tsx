@@ -30,11 +30,11 @@ const peak = (day: Day, figure: SeriesFigure): number => Math.max(...day.map((po
 
 const figures: Readonly<Record<string, (day: Day) => string>> = {
   Enqueued: (day) => count(sum(day, 'pushed')),
-  Completed: (day) => count(sum(day, 'completed')),
+  'Done or cancelled': (day) => count(sum(day, 'completed')),
   Retries: (day) => count(sum(day, 'failed')),
   Failed: (day) => count(sum(day, 'dead')),
-  'Peak backlog': (day) => count(peak(day, 'pending')),
-  'Longest wait': (day) => millis(peak(day, 'lagMs')),
+  'Sampled peak backlog': (day) => count(peak(day, 'pending')),
+  'Longest wait or delay': (day) => millis(peak(day, 'lagMs')),
   // A day has fewer hours if the queue is new, or the broker was down.
   Covers: (day) => `${Math.ceil(day.length / 4)} h`,
 };

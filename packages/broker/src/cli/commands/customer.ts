@@ -39,7 +39,7 @@ export const customer = callCommand({
     const admin = new CustomerAdmin(
       client.admin,
       name,
-      await findCustomerQueues(client.admin, name, given.text('--queue')),
+      await findCustomerQueues(client.admin, name, action === 'erase', given.text('--queue')),
     );
     if (action === 'pause') return report(call, admin, 'paused', await admin.pause(pauseTerms(call)));
     if (action === 'resume') return report(call, admin, 'resumed', await admin.resume());

@@ -1,7 +1,7 @@
 /** Why does it not move, which lanes are stuck, and who works? */
 
 import type { ConsumerRow, LaneSort, LaneStanding, RankedLane } from '@lanemq/client';
-import { JobAdmin, lacksHandler } from '@lanemq/client/operator';
+import { JobAdmin, type LaneError, lacksHandler, type ShownJob } from '@lanemq/client/operator';
 import { decodeJobId, defaultGroupName, taskOf } from '@lanemq/protocol';
 import { type Call, callCommand, countText, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
 import { age, count, groupText } from '../printer.ts';
@@ -183,23 +183,29 @@ export const workers = callCommand({
   },
 });
 
-/** False if the text is not the ID of a job. */
-async function findJob({ client, printer }: Call, id: string): Promise<boolean> {
+/** Null if the text is not the ID of a job. */
+async function findJob({ admin }: Call['client'], id: string): Promise<ShownJob | null> {
   try {
     decodeJobId(id);
   } catch {
-    return false;
+    return null;
   }
-  printer.rows([{ kind: 'job', ...(await new JobAdmin(client.admin).show(id)) }], {
-    KIND: ({ kind }) => kind,
-    QUEUE: ({ queue }) => queue,
-    TASK: ({ task }) => task,
-    ACCOUNT: ({ account }) => account,
-    PHASE: ({ phase }) => phase,
-    LANE: ({ partition }) => partition,
-  });
-  printer.say(`for details: lanemq jobs show ${id}`);
-  return true;
+  return new JobAdmin(admin).show(id);
+}
+
+type Found = Readonly<Record<string, unknown>>;
+
+async function findNames({ admin }: Call['client'], text: string): Promise<{ rows: Found[]; isComplete: boolean }> {
+  const { queues, groups, lanes: found, message, isComplete } = await admin.find(text);
+  const named = await admin.listMessages({ transactionId: text, from: '1970-01-01T00:00:00Z', limit: 20 });
+  const messages = message === null ? named.messages : [message];
+  const rows = [
+    ...queues.map((queue) => ({ kind: 'queue', queue })),
+    ...groups.map((row) => ({ kind: 'group', ...row })),
+    ...found.map((row) => ({ kind: 'lane', ...row })),
+    ...messages.map((row) => ({ kind: 'message', ...row })),
+  ];
+  return { rows, isComplete };
 }
 
 export const find = callCommand({
@@ -214,26 +220,29 @@ export const find = callCommand({
       meaning: 'Part of a queue or group name, a full lane name, a job ID, a message ID or a transactionId.',
     },
   ],
-  run: async (call) => {
-    const { client, given, printer } = call;
+  run: async ({ client, given, printer }) => {
     const text = given.required('text');
-    if (await findJob(call, text)) return exitCode.done;
-    const { queues, groups, lanes: found, message, isComplete } = await client.admin.find(text);
-    const named = await client.admin.listMessages({ transactionId: text, from: '1970-01-01T00:00:00Z', limit: 20 });
-    const messages = message === null ? named.messages : [message];
-    const rows = [
-      ...queues.map((queue) => ({ kind: 'queue', queue })),
-      ...groups.map((row) => ({ kind: 'group', ...row })),
-      ...found.map((row) => ({ kind: 'lane', ...row })),
-      ...messages.map((row) => ({ kind: 'message', ...row })),
-    ] as readonly Readonly<Record<string, unknown>>[];
+    const [search, lookup] = await Promise.allSettled([findNames(client, text), findJob(client, text)]);
+    const job = lookup.status === 'fulfilled' ? lookup.value : null;
+    const { rows, isComplete } =
+      search.status === 'fulfilled' ? search.value : { rows: [] as Found[], isComplete: true };
+    if (job !== null) rows.push({ kind: 'job', ...job });
+    // A lane may be named after a job that is gone, and a job's ID may be too long for a name.
+    for (const each of [lookup, search])
+      if (each.status === 'rejected' && (rows.length === 0 || (each.reason as LaneError).retriable)) throw each.reason;
     printer.rows(rows, {
       KIND: ({ kind }) => kind,
       QUEUE: ({ queue }) => queue,
+      ...(job && {
+        TASK: ({ task }: Found) => task,
+        ACCOUNT: ({ account }: Found) => account,
+        PHASE: ({ phase }: Found) => phase,
+      }),
       GROUP: ({ group }) => group && groupText(String(group)),
       LANE: ({ partition }) => partition,
       OFFSET: ({ offset }) => offset,
     });
+    if (job !== null) printer.say(`for details: lanemq jobs show ${text}`);
     if (rows.length === 0) printer.say('no matches');
     if (!isComplete) printer.say('there are more matches: narrow the search');
     return rows.length === 0 ? exitCode.nothing : exitCode.done;

@@ -105,7 +105,7 @@ function ignoreForbidden(error: LaneError): undefined {
 /** The queue of `--queue`, or else all queues of tasks. */
 export async function queuesOf({ client, given }: Call, admin: JobAdmin): Promise<string[]> {
   const queue = given.text('--queue');
-  if (queue === undefined) return admin.allTaskQueues();
+  if (queue === undefined) return (await admin.allTaskQueues()).queues;
   await client.admin.getQueue(queue, { partitionsLimit: 1 }).catch(ignoreForbidden);
   return [queue];
 }
@@ -119,7 +119,15 @@ async function selectionOf(call: Call, admin: JobAdmin): Promise<JobSelection> {
     throw new UsageError(`--phase must be one of ${jobPhases.join(', ')}`);
   const [from, to] = [given.time('--from', 'ago'), given.time('--to', 'ago')];
   if (from !== undefined && to !== undefined && from > to) throw new UsageError('--from is later than --to');
-  return { queues: await queuesOf(call, admin), account, task, phase, from, to };
+  const { queues, skipped } = given.has('--queue')
+    ? { queues: await queuesOf(call, admin), skipped: [] }
+    : await admin.allTaskQueues();
+  // Including such a queue would let `cancel` remove its plain messages.
+  if (skipped.length > 0)
+    call.terminal.err(
+      `warning: skipped ${count(skipped.length, 'queue')} whose newest messages are not jobs (use --queue): ${cut(skipped.join(', '), 200)}`,
+    );
+  return { queues, account, task, phase, from, to };
 }
 
 async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSelection): Promise<undefined> {

@@ -55,7 +55,7 @@ export const schedules = callCommand({
       ACCOUNT: ({ account }) => shortName(account),
       QUEUE: ({ queue }) => shortName(queue),
       RUNS: ({ cron, timeZone, everyMs }) => (everyMs === null ? `${cron} ${timeZone}` : `every ${everyMs / 1000}s`),
-      LAST: ({ lastRunAt }) => lastRunAt && `${age(lastRunAt)} ago`,
+      TRIGGERED: ({ lastRunAt }) => lastRunAt && `${age(lastRunAt)} ago`,
       NEXT: ({ nextRunAt }) => `${nextRunAt.slice(0, 19)}Z`,
       ...(rows.some(({ lastError }) => lastError) && { ERROR: ({ lastError }: ScheduleRow) => lastError }),
     });
