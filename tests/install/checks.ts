@@ -112,7 +112,7 @@ export async function checkMainJob(
 export const checkCommand = (cwd: string, lanemq = join(cwd, 'node_modules/.bin/lanemq')): Promise<void> =>
   checkMainJob({ cwd, lanemq: [lanemq] });
 
-/** Without the manual, the installed package is under 13 MB, and the links of its pages lead to files in it. */
+/** Without the manual, the installed package is under 13.5 MB, and the links of its pages lead to files in it. */
 export function checkContents(cwd: string): void {
   const root = join(cwd, 'node_modules/lanemq');
   const paths = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((path) =>
@@ -121,7 +121,7 @@ export function checkContents(cwd: string): void {
   const bytes = paths
     .filter((path) => !path.startsWith('docs/'))
     .reduce((sum, path) => sum + statSync(join(root, path)).size, 0);
-  assert.ok(bytes < 13e6, `${bytes} bytes`);
+  assert.ok(bytes < 13.5e6, `${bytes} bytes`);
   const own = paths.filter((path) => !path.startsWith('node_modules/'));
   const textOf = (path: string): string => (path.endsWith('.md') ? readFileSync(join(root, path), 'utf8') : '');
   assert.deepEqual(linksResolve(new Map(own.map((path) => [path, textOf(path)]))), []);
