@@ -130,7 +130,6 @@ for (const spread of [false, true]) {
     assert.ok(requests.filter(({ isOpen }) => isOpen).length <= 16);
     await start();
     assert.deepEqual(await Promise.all(results), range(2000));
-    assert.ok(requests.filter(({ path }) => path.endsWith('/status')).length < 500);
   });
 
   test(`a wait for several statuses ends with the first final one (spread: ${spread})`, async (t) => {

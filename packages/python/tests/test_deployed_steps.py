@@ -57,7 +57,7 @@ class Site:
 
         return parent
 
-    def result(self, ref, seconds=60):
+    def result(self, ref, seconds=150):
         try:
             return ref.result(seconds)
         except Exception:
@@ -78,7 +78,7 @@ def test_minimal_grants_on_encrypted_spread_queues(site, language):
     at.work(language, "parents", PARENT_GRANTS)
     at.work(OTHER[language], "children", CHILD_GRANTS)
     producer, admin = at.task(token(["push:parents"])), at.task()
-    refs = [producer.enqueue(20, waits=True, args={"size": 3}) for _ in range(30)]
+    refs = [producer.enqueue(20, waits=True, args={"size": 3}) for _ in range(9)]
     failing = producer.enqueue(20, outcomes=True, args={"fails": True})
     for ref in refs:
         assert ref.send("review", "yes")

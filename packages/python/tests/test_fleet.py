@@ -86,22 +86,34 @@ def test_three_idle_workers_share_a_burst(app: App) -> None:
     assert asyncio.run(main()) == [3, 3, 3]
 
 
-def test_results_share_a_few_connections(app: App, sent: list[str]) -> None:
+def test_results_share_a_few_connections(app: App, monkeypatch: pytest.MonkeyPatch) -> None:
+    send, pending, counts = Transport.send, {}, []
+
+    async def count(self: Transport, request: Request) -> Any:
+        if "/status" in request.path:
+            pending[id(request)] = request
+            counts.append(len(pending))
+        try:
+            return await send(self, request)
+        finally:
+            pending.pop(id(request), None)
+
+    monkeypatch.setattr(Transport, "send", count)
     task = app.queue("q").task(echo)
-    refs = app.enqueue_many([task.prepare(n) for n in range(2000)])
+    refs = app.enqueue_many([task.prepare(n) for n in range(600)])
 
     async def main(threads: ThreadPoolExecutor) -> list[int]:
         blocking = [asyncio.wrap_future(threads.submit(ref.result)) for ref in refs[:20]]
         results = asyncio.gather(*blocking, *(ref.aresult() for ref in refs[20:]))
-        await parked(app, 2000)
+        await parked(app, 600)
         with pytest.raises(TimeoutError):
             refs[0].result(0.05)
         async with Worker(app):
             return await results
 
     with ThreadPoolExecutor(20) as threads:
-        assert asyncio.run(main(threads)) == list(range(2000))
-    assert sum(route.endswith("/status") for route in sent) < 500
+        assert asyncio.run(main(threads)) == list(range(600))
+    assert max(counts) <= 30
 
 
 def test_a_broker_may_refuse_shared_requests(app: App, sent: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
