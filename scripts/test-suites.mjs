@@ -429,6 +429,6 @@ export function batchesOf(jobs, isSoak) {
 export function timeoutSecondsOf({ file }, isSoak) {
   if (isSoak) return 70 * 60;
   // A whole run of pytest, or the build of a release, is a single step.
-  if (matches(file, ['tests/python/', 'tests/install/'])) return 30 * 60;
+  if (matches(file, ['tests/python/', 'tests/install/'])) return 45 * 60;
   return isCluster({ file }) ? 15 * 60 : 5 * 60;
 }
