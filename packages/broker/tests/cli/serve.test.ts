@@ -9,6 +9,8 @@ import { type StartBroker, serve } from '../../src/cli/serve.ts';
 it('--log-format json covers start-up, logs and fatal errors', async (context) => {
   const directory = await mkdtemp(join(tmpdir(), 'lanemq-log-'));
   context.after(() => rm(directory, { recursive: true }));
+  // An earlier file of this process may have left a listener that exits.
+  process.removeAllListeners('SIGTERM');
   const lines: string[] = [];
   const err = (text: string) => lines.push(...text.split('\n'));
   const out = (text: string): void => {
