@@ -18,7 +18,7 @@ import { emitKv, type KvLost, type KvOperation, type KvResult, type PlannedKeys,
 import { isLiveLease } from './decisions/lease.ts';
 import { type AckOutcome, ackError, itemStatus, type PushOutcome, type Refusal } from './decisions/outcomes.ts';
 import { Overlay } from './decisions/overlay.ts';
-import { PushDecider } from './decisions/push.ts';
+import { isLink, PushDecider } from './decisions/push.ts';
 import { tooManyRefusal, tooMuchMetadataRefusal } from './decisions/quota.ts';
 import {
   footprintOf,
@@ -30,7 +30,6 @@ import {
 } from './decisions/spread.ts';
 import { streamGroupRefusal } from './decisions/streams.ts';
 import { type PlannedTimers, planTimers, type TimerOperation, type TimerOutcome } from './decisions/timers.ts';
-import { hasMessageId } from './message-key.ts';
 
 const encoder = new TextEncoder();
 
@@ -246,9 +245,8 @@ class PushOperation implements Operation {
       if (outcome.statuses[item] === itemStatus.error) {
         return { reason: 'too_large', item };
       }
-      // A duplicate link commits. Only links bring their message IDs.
-      const { links, messageIds } = this.#items;
-      if (links !== undefined && messageIds && hasMessageId(messageIds, item)) continue;
+      // A duplicate link commits.
+      if (isLink(this.#items, item)) continue;
       return { reason: 'duplicate', item, offset: outcome.offsets[item] };
     }
     this.outcome = outcome;
@@ -409,7 +407,11 @@ class TimerOperations implements Operation {
 /** Decides transactions. The buffers of its operations are reused from one transaction to the next. */
 export class TransactionDecider {
   readonly #ackDeciders: AckDecider[] = [];
-  readonly #pushDecider = new PushDecider();
+  readonly #pushDecider: PushDecider;
+
+  constructor(entryBytesMax?: number) {
+    this.#pushDecider = new PushDecider(entryBytesMax);
+  }
 
   decide(context: DecisionContext, command: TransactionCommand): Committed | RolledBack | Refusal | NeedsLoad {
     const footprint = context.state.spreadQueues.size === 0 || command.isCycle ? null : footprintOf(context, command);

@@ -52,6 +52,7 @@ export function shardOptions(config: BrokerConfig, shards: () => number): ShardO
     stateShareBytes: stateLimitBytes(config) / config.shards,
     snapshotLogBytes: config.snapshotLogBytes,
     isQueenMode: config.compat === 'queen',
+    entryBytesMax: config.maxEntryBytes,
     parkedPopsMax: config.maxParkedPops,
     tenancy: {
       tenantsMax: config.maxTenants,

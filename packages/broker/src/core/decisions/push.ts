@@ -83,11 +83,14 @@ export class PushDecider {
   readonly #messageKey = newMessageKey();
   readonly #idParts: IdParts = { stampUs: 0, number: 0, index: 0 };
 
-  /** Largest append in bytes; the items of a larger group get the status `error`. */
-  readonly #appendBytesMax: number;
+  readonly #entryBytesMax: number;
 
-  constructor(appendBytesMax: number = limits.appendBytesMax) {
-    this.#appendBytesMax = appendBytesMax;
+  /**
+   * @param entryBytesMax most new bytes for one partition; the items of a larger group get the status `error`. Timers and
+   * replays keep the default, so that a lower setting cannot hold back what is already stored.
+   */
+  constructor(entryBytesMax: number = limits.appendBytesMax) {
+    this.#entryBytesMax = entryBytesMax;
   }
 
   /** Decides a push that is the only operation of its command. */
@@ -696,16 +699,19 @@ export class PushDecider {
       const fresh = this.#groupFresh[group];
       if (fresh === 0) continue;
       let size = 0;
+      let linkedBytes = 0;
       let end = placed;
       for (let item = this.#groupHead[group]; item >= 0; item = this.#nextOfGroup[item]) {
         if (this.#repeats[item] >= 0 || outcome.statuses[item] === itemStatus.duplicate) continue;
         numbers[end++] = item;
         const s = item * pushSlice.stride;
+        const before = size;
         size += slices[s + pushSlice.payloadEnd] - slices[s + pushSlice.payloadStart] + frameBytes;
         size += slices[s + pushSlice.headersEnd] - slices[s + pushSlice.headersStart];
         if (slices[s + pushSlice.idStart] >= 0) size += slices[s + pushSlice.idEnd] - slices[s + pushSlice.idStart];
+        if (isLink(items, item)) linkedBytes += size - before;
       }
-      if (size > this.#appendBytesMax || fresh >= idIndexMax) {
+      if (size - linkedBytes > this.#entryBytesMax || size > limits.appendBytesMax || fresh >= idIndexMax) {
         this.#groupFresh[group] = 0;
         for (let i = placed; i < end; i++) {
           const item = numbers[i];
@@ -750,6 +756,11 @@ export class PushDecider {
       }
     }
   }
+}
+
+/** In a transaction, only links bring their message IDs. */
+export function isLink({ links, messageIds }: PushItems, item: number): boolean {
+  return links !== undefined && messageIds != null && hasMessageId(messageIds, item);
 }
 
 /** Answers a duplicate with the position and id of the stored record. */

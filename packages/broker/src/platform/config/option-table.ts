@@ -643,6 +643,20 @@ export const optionTable = {
     max: limits.appendBytesMax,
     meaning: 'Maximum request body size, after decompression.',
   },
+  maxEntryBytes: {
+    kind: 'bytes',
+    flag: '--max-entry-bytes',
+    variable: 'LANEMQ_MAX_ENTRY_BYTES',
+    alias: 'QUEEN_RAFT_ENTRY_MAX_BYTES',
+    unit: 'bytes',
+    default: limits.appendBytesMax,
+    min: kiB,
+    // An environment that was written for Queen MQ may have a higher value.
+    max: 64 * giB,
+    meaning:
+      'Maximum size of a log entry: the new messages of one push or transaction for one partition. Timers, ' +
+      'replays and links are exempt. A value above 96 MiB counts as 96 MiB.',
+  },
   admissionBytes: {
     kind: 'bytes',
     flag: '--admission-bytes',

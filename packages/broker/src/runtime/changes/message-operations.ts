@@ -57,9 +57,9 @@ export class MessageOperations implements LargePushHost {
   readonly hasher: Hasher;
   readonly turnBudget: TurnBudget;
   readonly #session: Session;
-  readonly #pushDecider = new PushDecider();
+  readonly #pushDecider: PushDecider;
   readonly #ackDecider = new AckDecider();
-  readonly #transactionDecider = new TransactionDecider();
+  readonly #transactionDecider: TransactionDecider;
   /**
    * Names of the queues whose payloads are stored encrypted, by tenant; replaced as a whole whenever a queue is
    * configured.
@@ -68,6 +68,8 @@ export class MessageOperations implements LargePushHost {
 
   constructor(session: Session) {
     this.#session = session;
+    this.#pushDecider = new PushDecider(session.options.entryBytesMax);
+    this.#transactionDecider = new TransactionDecider(session.options.entryBytesMax);
     this.hasher = session.hasher;
     this.turnBudget = session.turns.budget;
     this.noteEncrypted();

@@ -28,6 +28,8 @@ export interface ShardOptions {
   /** Log bytes after which a snapshot is taken; more when the last snapshot was larger. */
   readonly snapshotLogBytes: number;
   readonly parkedPopsMax: number;
+  /** `--max-entry-bytes`. */
+  readonly entryBytesMax?: number;
   /** `--compat queen`. */
   readonly isQueenMode?: boolean;
   /** Missing: the state may grow without limit. */

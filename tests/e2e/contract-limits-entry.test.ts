@@ -1,0 +1,34 @@
+/** `--max-entry-bytes`, lowered on a broker that already holds larger messages. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { BrokerProcess } from './broker-process.ts';
+
+it('refuses new groups above the largest entry, and still moves stored messages', async (t) => {
+  const env = { QUEEN_RAFT_ENTRY_MAX_BYTES: '134217728' };
+  const broker = await BrokerProcess.start({ env });
+  t.after(() => broker.dispose());
+  const { client } = broker;
+  const post = async (path: string, json: object) =>
+    (await client.request<{ success?: boolean; reason?: string }>('POST', `/api/v1/${path}`, { json })).body;
+  const large = 'x'.repeat(5000);
+  await client.push([{ queue: 'old', payload: large, transactionId: 'large' }]);
+  env.QUEEN_RAFT_ENTRY_MAX_BYTES = '4096';
+  await broker.killAndRestart();
+
+  const items = ['a', 'b', 'a', 'c'].map((partition) => ({ queue: 'new', partition, payload: 'x'.repeat(3000) }));
+  const statuses = (await client.push(items)).map(({ status }) => status);
+  assert.deepEqual(statuses, ['error', 'queued', 'error', 'queued']);
+  assert.equal((await post('transaction', { operations: [{ type: 'push', items }] })).reason, 'too_large');
+  assert.deepEqual(await client.pop('new', { partition: 'a' }), []);
+
+  const [message] = await client.pop('old');
+  const from = { partitionId: message.partitionId, offset: 0, transactionId: 'large' };
+  assert.equal((await post('transaction', { operations: [{ type: 'link', queue: 'linked', from }] })).success, true);
+  await client.ackOne(message, 'dlq');
+  await post(`messages/${message.partitionId}/large/retry`, {});
+  const timer = { op: 'schedule', queue: 'timed', timerKey: 'k', delayMs: 1, payload: btoa(`"${large}"`) };
+  await post('timers', { operations: [timer] });
+  for (const queue of ['linked', 'old', 'timed']) {
+    assert.equal((await client.pop(queue, { wait: true }))[0]?.data, large, queue);
+  }
+});
