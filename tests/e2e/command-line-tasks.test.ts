@@ -131,6 +131,10 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     assert.match(await lanemq('customer erase acme --yes', 4, token), /is erased only in mail\. It failed in docs/);
     assert.deepEqual(await Promise.all(jobs.map(phaseOf)), ['delayed', 'unknown']);
     assert.match(await lanemq('customer pause acme', 5, await tokenFor('--grant read:other')), /no queue of tasks/);
+    const narrow = await tokenFor('--grant manage:mail');
+    assert.match(await lanemq('customer erase acme --yes', 4, narrow), /cannot read all queues/);
+    await lanemq('customer resume acme --queue mail', 0, narrow);
+    await lanemq('customer resume acme', 0, await tokenFor('--grant manage:*'));
   });
 
   it('covers a queue that has never had a worker, and erases nothing from its readers', async () => {

@@ -111,7 +111,7 @@ export class CustomerAdmin extends Diagnosis {
   }
 
   async #inEachQueue(change: (queue: string) => Promise<boolean>, affectsJobs = true): Promise<CustomerChange> {
-    const { queues, unclear, skipped } = this.#found;
+    const { queues, unclear, skipped, isPartial } = this.#found;
     if (queues.length === 0)
       throw new LaneError({
         code: 'not_found',
@@ -126,6 +126,11 @@ export class CustomerAdmin extends Diagnosis {
         }),
       ),
     );
+    if (isPartial)
+      results.push({
+        queue: 'any other queue',
+        error: new LaneError({ code: 'forbidden', status: 403, message: 'this token cannot read all queues' }),
+      });
     return {
       changed: queues.filter((_, at) => results[at] === true),
       unchanged: queues.filter((_, at) => results[at] === false),

@@ -17,6 +17,8 @@ export interface CustomerQueues {
   readonly unclear: readonly string[];
   /** Queues that have lanes or a pause of the customer, in which no job was found. */
   readonly skipped: readonly string[];
+  /** The token's grants hide some queues, which may have jobs of the customer too. */
+  readonly isPartial?: boolean;
 }
 
 /** The jobs of failure handlers belong to no customer. */
@@ -85,7 +87,9 @@ export async function findCustomerQueues(
     // An application may also declare tasks of its own in a queue of failure handlers.
     for (const queue of all)
       if (!queues.includes(queue) && (scheduled.includes(queue) || (await hasLanes(queue)))) queues.push(queue);
-    return { queues: queues.sort(), unclear: named('unclear'), skipped: skipped.sort() };
+    const { grants = ['read:*'] } = await admin.whoAmI();
+    const isPartial = !grants.some((grant) => /^(read|consume|manage):\*$/.test(grant));
+    return { queues: queues.sort(), unclear: named('unclear'), skipped: skipped.sort(), isPartial };
   }
   const kind = kinds.get(only);
   if (kind === undefined || kind === 'plain' || (kind === 'empty' && rows[0].options.accountSeparator !== ':')) {

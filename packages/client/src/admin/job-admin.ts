@@ -237,14 +237,23 @@ export class JobAdmin extends Diagnosis {
       .sort();
   }
 
-  /** Like `taskQueues`, but it looks at every queue that the token may read. `skipped` ones may have jobs behind their newest messages. */
-  async allTaskQueues(): Promise<{ queues: string[]; skipped: string[] }> {
-    const all = await this.allQueues();
-    const queues = await this.taskQueues(all, await this.workers(), all.length);
-    const skipped = all.filter(
-      ({ id, messages }) => this.#hasJobs.get(id) === false && messages.total > sampledMessages,
-    );
-    return { queues, skipped: skipped.map(({ name }) => name).sort() };
+  /**
+   * Like `taskQueues`, but it looks at every queue that the token may read. `skipped` ones may have jobs too. A queue without
+   * a recent worker may have a consumer of plain messages by now, so one that `isChanged` needs more evidence.
+   */
+  async allTaskQueues(isChanged = false): Promise<{ queues: string[]; skipped: string[] }> {
+    const workers = await this.workers();
+    const listed = await this.allQueues();
+    const all = isChanged ? listed.map(({ isTaskQueue: _, ...queue }) => queue) : listed;
+    const found = new Set(await this.taskQueues(all, workers, all.length));
+    const served = new Set(servedQueues(all, workers));
+    const skipped = all.filter((queue) => {
+      const { id, name, messages, options } = queue;
+      if (!found.has(name)) return this.#hasJobs.get(id) === false && messages.total > sampledMessages;
+      return isChanged && !served.has(queue) && messages.completed && !options.forgetAfterSeconds;
+    });
+    for (const { name } of skipped) found.delete(name);
+    return { queues: [...found], skipped: skipped.map(({ name }) => name).sort() };
   }
 
   async allQueues(): Promise<readonly QueueRow[]> {

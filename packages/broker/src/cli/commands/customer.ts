@@ -14,8 +14,9 @@ export const customer = callCommand({
   topic: 'tasks',
   summary: 'Pause, resume or erase a customer in all queues of tasks.',
   details:
-    'Covers the queues that exist or have schedules now and that the token may read, and names those that it has changed.\n' +
+    'Covers the queues that exist or have schedules now, and names those that it has changed.\n' +
     'If one fails, the others are still changed, and the exit code is not 0. It is safe to repeat.\n' +
+    'A token that cannot read all queues also gets that code, unless you give --queue.\n' +
     "`erase` deletes the customer's jobs, results, schedules, settings and pause, after a confirmation.",
   operands: [
     { name: 'action', required: true, meaning: `${actions.join(', ')}.` },

@@ -82,7 +82,7 @@ export const jobs = callCommand({
       // In `lanemq jobs cancel $ID --yes`, the shell drops a variable that is not set.
       if (action !== 'list' && !isSelection && given.has('--yes'))
         throw new UsageError('nothing was changed: with --yes, give a job ID, a filter or --all');
-      const selection = await selectionOf(call, admin);
+      const selection = await selectionOf(call, admin, action !== 'list');
       return action === 'list' ? list(call, admin, selection) : changeAll(call, admin, action as JobAction, selection);
     }
     if (action === 'list' || isSelection) throw new UsageError('a job ID cannot go with a list, a filter or --all');
@@ -110,7 +110,7 @@ export async function queuesOf({ client, given }: Call, admin: JobAdmin): Promis
   return [queue];
 }
 
-async function selectionOf(call: Call, admin: JobAdmin): Promise<JobSelection> {
+async function selectionOf(call: Call, admin: JobAdmin, isChange: boolean): Promise<JobSelection> {
   const { given } = call;
   const empty = filters.find((flag) => given.text(flag) === '');
   if (empty !== undefined) throw new UsageError(`${empty} is empty: give it a value, or omit it`);
@@ -121,11 +121,11 @@ async function selectionOf(call: Call, admin: JobAdmin): Promise<JobSelection> {
   if (from !== undefined && to !== undefined && from > to) throw new UsageError('--from is later than --to');
   const { queues, skipped } = given.has('--queue')
     ? { queues: await queuesOf(call, admin), skipped: [] }
-    : await admin.allTaskQueues();
+    : await admin.allTaskQueues(isChange);
   // Including such a queue would let `cancel` remove its plain messages.
   if (skipped.length > 0)
     call.terminal.err(
-      `warning: skipped ${count(skipped.length, 'queue')} whose newest messages are not jobs (use --queue): ${cut(skipped.join(', '), 200)}`,
+      `warning: skipped ${count(skipped.length, 'queue')} that may have plain messages (use --queue): ${cut(skipped.join(', '), 200)}`,
     );
   return { queues, account, task, phase, from, to };
 }
