@@ -116,11 +116,23 @@ for (const { jobs, error, warning, ...row } of table.calls) {
   });
 }
 
+for (const option of ['key', 'unique', 'debounce']) {
+  test(`a template as ${option} is refused for a value that differs from that of another process`, async (t) => {
+    const [name, options] = [randomUUID(), optionsOf({ [option]: '{doc}', account: 'acme' })];
+    const enqueue = (doc: string) => open(t).app.queue(name).declare<object>({ name }).enqueue({ doc }, options);
+    await enqueue('d1');
+    await enqueue('d1');
+    await assert.rejects(enqueue('d2'), /pass the value itself/);
+  });
+}
+
 test("a declared key and a schedule's ID are no templates either, and a form is no object", async (t) => {
   const { queue } = open(t);
   const keyed = queue.declare<object>({ name: 'keyed', unique: { key: '{doc.id}' } });
+  await keyed.enqueue({ doc: { id: 6 } });
   await assert.rejects(keyed.enqueue({ doc: { id: 7 } }), /not filled in/);
   const task = queue.declare<object>({ name: 'plain' });
+  await task.schedule('{doc}', { doc: 6 }, { every: '1h' });
   await assert.rejects(task.schedule('{doc}', { doc: 7 }, { every: '1h' }), /not filled in/);
   await assert.rejects(task.enqueue({ form: new URLSearchParams('a=1') }), /URLSearchParams/);
 });

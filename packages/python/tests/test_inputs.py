@@ -33,6 +33,7 @@ from lanemq import (
 )
 from lanemq.__main__ import main
 from lanemq._base.warn import warn_once
+from lanemq._tasks.templates import _first_values
 
 TABLE = json.loads((ROOT / "tests/tasks/inputs.json").read_text())
 ID = UUID(int=1)
@@ -128,8 +129,19 @@ def test_calls(app, caplog, row):
         assert_warned(caplog, row.get("warning"))
 
 
+@pytest.mark.parametrize("option", ["key", "unique", "debounce"])
+def test_a_template_is_refused_for_a_value_that_differs_from_that_of_another_process(queue, option):
+    task = queue.task(lambda doc: None).using(**options_of({option: "{doc}", "account": "acme"}))
+    for _ in range(2):
+        task.enqueue("d1")
+        _first_values.cache_clear()
+    with pytest.raises(ValueError, match="pass the value itself"):
+        task.enqueue("d2")
+
+
 def test_the_id_of_a_schedule_is_no_template(queue):
     task = queue.task(lambda doc: None)
+    task.schedule("{doc[id]}", Every("1h"), {"id": 6})
     with pytest.raises(ValueError, match="not filled in"):
         task.schedule("{doc[id]}", Every("1h"), {"id": 7})
 

@@ -1,51 +1,73 @@
 /** Finds keys and names that look like templates, such as `{doc}`. They are never filled in, since they can be a user's text. */
+import type { LaneClient } from '@lanemq/client';
+
+/** A placeholder in a key: the path of its argument, and the error for a second value. */
+export type Suspect = readonly [path: string, message: string];
 
 interface Job {
   readonly args: unknown;
   /** The payload. */
   readonly json: string;
-  /** Its account and lane, as one text, which is blank if it has neither. */
+  /** Its account and lane, as one text. */
   readonly place: string;
 }
 
 const placeholder = /\{(\w+(?:\.\w+)*)\}/g;
-/** Only fixed words, as in `index-{doc}`. A digit or a space suggests a value that tells the jobs apart. */
-const fixedWords = /^[a-z$:_.-]*$/i;
 const valuesMax = 1000;
+
+function argumentAt(args: unknown, path: string): string | undefined {
+  const value = path
+    .split('.')
+    .reduce((at, name) => (Object.hasOwn(Object(at), name) ? Object(at)[name] : undefined), args);
+  return JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? String(part) : part));
+}
+
+/** Another process may have used the key. Throws if the job that would absorb this one has another value. */
+export async function checkStoredJob(
+  client: LaneClient,
+  name: { readonly queue: string; readonly partition: string; readonly id: string },
+  isUnique: boolean,
+  json: string,
+  suspects: readonly Suspect[],
+): Promise<void> {
+  const read = async (): Promise<unknown> => {
+    const [{ offset, final }] = await client.jobs.statuses([name]);
+    if (offset === null || (isUnique && final)) return undefined;
+    const { records } = await client.admin.peek(name.queue, name.partition, { offset, limit: 1 });
+    return Object(records.find((record) => record.offset === offset)?.data).args;
+  };
+  // The token may only allow pushes.
+  const stored = await read().catch(() => undefined);
+  for (const [path, message] of stored === undefined ? [] : suspects)
+    if (argumentAt(stored, path) !== argumentAt(JSON.parse(json).args, path)) throw new TypeError(message);
+}
 
 export class Placeholders {
   /** The value that each recent key was first used for. */
   readonly #values = new Map<string, string>();
 
-  /**
-   * Jobs with different values must not share one of the `keys`, since one would be dropped. If an account, a lane or the rest
-   * of the key may tell them apart, this only warns until it has seen two such jobs. Otherwise it throws at once.
-   */
+  /** Warns of each. Throws once jobs with different values share one of the `keys`, since one would be dropped. */
   check(
     task: string,
     keys: readonly unknown[],
     names: readonly unknown[],
     { args, json, place }: Job,
     warn: (text: string) => void,
-  ): void {
+  ): Suspect[] {
+    const suspects: Suspect[] = [];
     for (const text of [...keys, ...names]) {
       if (typeof text !== 'string' || !text.includes('{')) continue;
       for (const [found, path] of text.matchAll(placeholder)) {
-        const value = path
-          .split('.')
-          .reduce((at, name) => (Object.hasOwn(Object(at), name) ? Object(at)[name] : undefined), args);
+        const value = argumentAt(args, path);
         if (value === undefined || json.includes(found)) continue;
         const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
-        const shown = JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? String(part) : part));
-        // The key of a schedule also has the name of its task.
-        const rest = text.replace(placeholder, '').replace(task, '');
-        const isShared =
-          place.trim() === '' && fixedWords.test(rest) && !(typeof value === 'string' && rest.includes(value));
-        if (keys.includes(text) && (isShared || this.#firstValue(`${place} ${found} ${text}`, shown) !== shown))
+        if (keys.includes(text) && this.#firstValue(`${place} ${found} ${text}`, value) !== value)
           throw new TypeError(message);
         warn(message);
+        if (keys.includes(text)) suspects.push([path, message]);
       }
     }
+    return suspects;
   }
 
   #firstValue(key: string, value: string): string {

@@ -7,7 +7,7 @@ import {
   type StandardSchema,
   type Transaction,
 } from '@lanemq/client';
-import { jobHeaders, jobIdHeader } from '@lanemq/protocol';
+import { jobHeaders, jobIdHeader, uniqueIdPrefix } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { encode } from '../values/encoder.ts';
 import { isObject, restored } from '../values/hints.ts';
@@ -40,7 +40,7 @@ import {
 } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
-import { Placeholders } from './placeholders.ts';
+import { checkStoredJob, Placeholders } from './placeholders.ts';
 import type { Queue } from './queue.ts';
 import {
   headersOfRuns,
@@ -391,7 +391,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
       const place = `${ownAccount ?? ''} ${ownLane ?? ''}`;
-      this.#placeholders.check(
+      const suspects = this.#placeholders.check(
         this.name,
         [given, options.key, timerKey],
         [account, lane],
@@ -404,7 +404,12 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       return andThen(naming, (laneName) => {
         const address = { queue: queue.name, partition: prefix + laneName, key, outboxUntil };
         const job = { address, json, timing, headers, isUnique, prefix, hasLane, hasGeneratedKey: given === undefined };
-        return andThen(isPushed ? queue.app.client.jobs.requireOptions(own) : undefined, () => job);
+        return andThen(isPushed ? queue.app.client.jobs.requireOptions(own) : undefined, () => {
+          if (suspects.length === 0 || outboxUntil !== 0 || timerKey !== undefined) return job;
+          const id = isUnique ? uniqueIdPrefix + own[jobHeaders.unique] : key;
+          const name = { queue: queue.name, partition: address.partition, id };
+          return checkStoredJob(queue.app.client, name, isUnique, json, suspects).then(() => job);
+        });
       });
     });
   }

@@ -48,6 +48,8 @@ class Push:
     """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
 
     _task_name: str | None = None
+    _placeholders: Sequence[tuple[str, object, str]] = ()
+    """Each one in a job's keys, with its value, and the error for another value."""
     _id: str | None = None
     """The message ID, once it is stored."""
     _unsent_key: object = None  # An instance that release 0.6 has pickled lacks it.

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
+
+from .._base.errors import LaneError
 from .._client.client import Client
 from .._client.shared_keys import collision, read_record
 from .._steps.parents import read_statuses
@@ -37,3 +40,14 @@ async def find_job(
         return None
     # The headers tell the form of the job's ID.
     return address_of(queue, of_key, key, record.get("headers") or {}, record.get("id"))
+
+
+async def absorbing_payload(client: Client, queue: str, partition: str, key: str, unique_key: str | None) -> object:
+    """That of the job which a new one with these keys would be merged with, or None."""
+    name = JobName(queue, partition, key if unique_key is None else f"{UNIQUE_HEADER}{SEPARATOR}{unique_key}")
+    # The token may only allow pushes.
+    with contextlib.suppress(LaneError):
+        [status] = await read_statuses(client, [name])
+        if status["offset"] is not None and not (unique_key and status["final"]):
+            return (await read_record(client, queue, partition, status["offset"], is_background=False)).get("data")
+    return None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import json
 import os
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -65,13 +66,20 @@ from .._values.job_options import (
 )
 from . import outbox
 from .errors import Failure
-from .find_job import find_job, lane_of_unique
+from .find_job import absorbing_payload, find_job, lane_of_unique
 from .job import Job, current_job, without_own_options
 from .job_ref import JobRef
 from .retry_policy import RetryPolicy
 from .schedules import Cron, Every, headers_of_runs, put_timer, remove_timer, schedule_key
 from .signature import Signature, parameters_of
-from .templates import check_placeholders, format_template, has_placeholder, template_fields, warn_of_constants
+from .templates import (
+    argument_at,
+    check_placeholders,
+    format_template,
+    has_placeholder,
+    template_fields,
+    warn_of_constants,
+)
 
 if TYPE_CHECKING:
     from .queue import Queue
@@ -288,6 +296,9 @@ class PreparedJob(ChildJob[R_co]):
 
 
 async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
+    for job in jobs:
+        if job._placeholders:
+            await _check_stored_job(client, job)
     unnamed = [(job, job.headers[ID_HEADER]) for job in jobs if job.ref._takes_message_id]
     for job, _ in unnamed:
         job.headers[ID_HEADER] = "message"
@@ -315,6 +326,14 @@ async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
                     client._unreadable_queues.add(job.queue)
                 elif error.retriable:
                     return
+
+
+async def _check_stored_job(client: Client, job: PreparedJob[Any]) -> None:
+    """Another process may have used the key. Raises if the job that would absorb this one has another value."""
+    stored = await absorbing_payload(client, job.queue, job.partition, job.key, job.headers.get(UNIQUE_HEADER))
+    for placeholder, value, error in job._placeholders:
+        if stored is not None and argument_at(stored, placeholder) != value:
+            raise ValueError(error)
 
 
 async def _name_as_original(client: Client, job: PreparedJob[Any], offset: int) -> None:
@@ -416,14 +435,15 @@ class Enqueuer(Generic[P, R]):
             lane = lane_of_unique(headers[UNIQUE_HEADER]) if UNIQUE_HEADER in headers else lane_of_key(timer_key or key)
         return f"{escape_account(self._account_of(named))}{SEPARATOR}{lane}", key
 
-    def _check_placeholders(self, named: dict[str, Any], timer_key: str | None) -> None:
+    def _check_placeholders(self, named: dict[str, Any], timer_key: str | None) -> dict[str, str]:
         task, keyed = self._task, self._options.get("unique") or self._options.get("debounce")
         keys = (self._key, keyed and keyed.key, timer_key)
         if any(map(has_placeholder, (*keys, self._account, self._lane))):
             lane = task._format("lane", named) if self._lane is None else name_text(self._lane)
-            check_placeholders(
+            return check_placeholders(
                 task.queue, task.name, keys, [self._account_of(named), lane], task._arguments_by_name(named)
             )
+        return {}
 
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:
         task = self._task
@@ -432,7 +452,7 @@ class Enqueuer(Generic[P, R]):
         if self._key is not None and not name_text(self._key):
             raise ValueError("a deduplication key cannot be empty")
         headers, delay = self._encode_options(named)
-        self._check_placeholders(named, timer_key)
+        suspects = self._check_placeholders(named, timer_key)
         partition, key = self._place(named, headers, None, timer_key)
         if may_collide(key):
             check_key(task.name, key, task.queue.tasks)
@@ -458,6 +478,7 @@ class Enqueuer(Generic[P, R]):
             job.headers[ID_HEADER] = str(int(time.time() * 1000))
             address = address.dated(job.headers[ID_HEADER])
         job._task_name = task.name
+        job._placeholders = [(each, argument_at(json.loads(payload), each), error) for each, error in suspects.items()]
         job.ref = task._ref(address)
         job.ref._takes_message_id = self._key is not None or UNIQUE_HEADER in headers
         job._decode_result = job.ref._decode

@@ -13,8 +13,6 @@ from typing import Any
 from .._base.warn import warn_once
 
 _PLACEHOLDER = re.compile(r"\{(\w+)(?:\.[a-zA-Z]\w*|\[\w+\])*\}")
-# Only fixed words, as in `index-{doc}`. A digit or a space suggests a value that tells the jobs apart.
-_FIXED_WORDS = re.compile(r"[a-zA-Z$:_.-]*")
 
 
 @functools.cache
@@ -58,12 +56,13 @@ def _first_values(_scope: tuple[object, ...]) -> dict[str, str]:
 
 def check_placeholders(
     queue: object, task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
-) -> None:
+) -> dict[str, str]:
     """The keys of a call, and the `names` of its account and lane, are never filled in: they can be a user's text.
 
-    Jobs with different values must not share a key, since one would be dropped. If an account, a lane or the rest of
-    the key may tell them apart, this only warns until it has seen two such jobs. Otherwise it raises at once.
+    Warns of each. Raises once jobs with different values share a key, since one would be dropped.
+    Returns that error for each placeholder in a key.
     """
+    suspects = {}
     for text in map(str, filter(has_placeholder, [*keys, *names])):
         for found in _PLACEHOLDER.finditer(text):
             value = None
@@ -75,10 +74,16 @@ def check_placeholders(
                 f"task {task!r}: {found[0]} in a key, account or lane is not filled in outside the task's declaration: "
                 f'pass the value itself, as in f"{found[0]}"'
             )
-            # The key of a schedule also has the name of its task.
-            rest = _PLACEHOLDER.sub("", text).replace(task, "", 1)
-            first = _first_values((queue, task, text, *names))
-            is_shared = not any(names) and _FIXED_WORDS.fullmatch(rest) and value not in rest
-            if text in keys and (is_shared or first.setdefault(found[0], value) != value):
+            if text in keys and _first_values((queue, task, text, *names)).setdefault(found[0], value) != value:
                 raise ValueError(message)
             warn_once(message)
+            if text in keys:
+                suspects[found[0]] = message
+    return suspects
+
+
+def argument_at(payload: Any, placeholder: str) -> object:
+    """The value of a placeholder in a job's JSON."""
+    for name in ["args", *re.findall(r"\w+", placeholder)]:
+        payload = payload.get(name) if isinstance(payload, dict) else None
+    return payload
