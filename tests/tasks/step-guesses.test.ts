@@ -110,28 +110,17 @@ for (const way of ['option', 'variable']) {
   });
 }
 
-test('a state machine that has passed for a loop fails clearly', async () => {
-  const { attempt } = flaky(/2/);
-  await enqueue([
-    async (job) => {
-      let count = 2;
-      for (let n = 1; n <= count; n += 1) if (await attempt(job, `act-${n}`)) count = 3;
-      assert.equal(count, 2);
-    },
-  ]);
-  assert.match((await broker.drain()).errors[0], /act-3 had run only because it failed.*caughtErrors/);
-});
-
-for (const end of ['failing step', 'outage']) {
+for (const end of ['failing step', 'outage', 'error of its own']) {
   test(`an agent keeps the error that it has reacted to through a later ${end}`, async () => {
-    const { attempt, repeated } = flaky(end === 'outage' ? /2/ : /2|4/);
+    const { attempt, repeated } = flaky(end === 'failing step' ? /2|4/ : /2/);
     await enqueue([
       async (job) => {
         for (const n of [1, 2, 3, 4]) {
           const error = await attempt(job, `act-${n}`);
           if (error && n === 4) throw error;
         }
-        if (job.attempt === 1) await readFile(new URL('missing', import.meta.url));
+        if (job.attempt === 1 && end !== 'outage') throw new Error('the archive responded with 503');
+        if (job.attempt === 1) await readFile(new URL('missing-1', import.meta.url));
       },
     ]);
     assert.deepEqual([(await broker.drain()).completed, repeated.includes('act-2')], [1, false]);
@@ -139,22 +128,22 @@ for (const end of ['failing step', 'outage']) {
 }
 
 test('a loop over a query may have lost its last item by the retry', async () => {
-  const { attempt, repeated } = flaky(/17/);
+  const { attempt, repeated } = flaky(/2/);
   await enqueue([
     async (job) => {
       let failed = 0;
-      for (const id of job.attempt === 1 ? [4, 17, 23] : [4, 17]) if (await attempt(job, `mail-${id}`)) failed += 1;
+      for (const id of job.attempt === 1 ? [1, 2, 3] : [1, 2]) if (await attempt(job, `mail-${id}`)) failed += 1;
       assert.equal(failed, 0);
     },
   ]);
-  assert.deepEqual([(await broker.drain()).completed, repeated], [1, ['mail-17']]);
+  assert.deepEqual([(await broker.drain()).completed, repeated], [1, ['mail-2']]);
 });
 
 class APIError extends Error {
   config = {
     url: 'https://user:secret@a.test/b?key=secret',
     data: '{"card":{"pin":"secret"}}',
-    headers: { id: 'secret' },
+    headers: { id: 'Bearer secret' },
     params: { since: new Date() },
     agent: () => 'secret',
   };
@@ -191,7 +180,8 @@ test('the copy of an error takes the branch of the original, or the job gets a w
     (e) => [
       e.config?.data.length,
       JSON.parse(e.config.data).card.pin.length,
-      e.config?.headers.id,
+      e.config?.headers.id.split(' ')[1].length,
+      new URL(e.config.url).searchParams.get('key').length,
       e.config?.agent().length,
     ],
     (e) => ['options' in e && e.options.key, JSON.stringify(e)],
@@ -318,7 +308,7 @@ test('a wait that nothing has touched is named in drain, in the log of the worke
   assert.equal((await app.client.jobs.readLog({ queue, partition, id })).entries.at(-1).name, 'unused:approval');
 });
 
-test('a step that throws and was not awaited fails only its run', async () => {
+test('a step that throws and was not awaited fails only its run, unless the application handles such errors', async () => {
   // The test runner listens for unhandled rejections, which a worker does not.
   const program = `
     import { App } from 'lanemq/tasks';
@@ -343,10 +333,17 @@ test('a step that throws and was not awaited fails only its run', async () => {
     for (const n of ways.keys()) for (const text of ['', '503']) await task.enqueue({ n, text });
     const { completed, retried } = await broker.drain();
     console.log(JSON.stringify([completed, retried]));
+    let reported = 0;
+    const report = () => reported++;
+    process.on('unhandledRejection', report);
+    for (const n of [0, 3]) await task.enqueue({ n });
+    const optional = await broker.drain();
+    console.log(JSON.stringify([optional.completed, optional.retried, optional.warnings.length, reported]));
+    process.off('unhandledRejection', report);
     await broker.stop();
     Promise.reject(new RangeError('of the application'));`;
   const running = promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);
-  await assert.rejects(running, { code: 1, stdout: '[12,10]\n', stderr: /RangeError: of the application/ });
+  await assert.rejects(running, { code: 1, stdout: '[12,10]\n[2,0,2,2]\n', stderr: /RangeError: of the application/ });
 });
 
 const neighbours = [

@@ -16,8 +16,6 @@ export type EntryPrefix =
   | 'retried'
   | 'polling'
   | 'observed'
-  | 'departed'
-  | 'loop'
   // Children
   | 'gather'
   | 'enqueued'

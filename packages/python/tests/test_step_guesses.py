@@ -2,13 +2,14 @@
 
 import asyncio
 import contextlib
-import errno
+import json
 import re
 import time
 from collections.abc import Awaitable
 from datetime import datetime
 from typing import Any
 
+import httpx
 import pytest
 from servers import beside
 
@@ -69,51 +70,40 @@ def test_a_retry_after_a_loop(
         for name in names.split():
             with contextlib.suppress(ConnectionError):
                 sent.append(job.sync.step(name, flaky.work, name))
-        assert len(sent) == len(names.split())
+        if failed := len(names.split()) - len(sent):
+            raise RuntimeError(f"{failed} mails were not sent")
 
     app.queue("jobs").task(retries=1)(in_loop if is_async else in_thread).enqueue(["Ann", "Bob", "Cy"])
     assert (lanemq.drain(app).completed, flaky.repeated) == (bool(repeated), repeated.split())
-
-
-def test_a_state_machine_that_has_passed_for_a_loop_fails_clearly(lanemq: LaneMQ, app: App) -> None:
-    flaky = Flaky("2")
-
-    @app.queue("jobs").task(retries=1)
-    async def work(job: Job) -> None:
-        names = ["act-1", "act-2"]
-        for name in names:
-            names += ["act-3"] if await flaky.attempt(job, name) else []
-        assert len(names) == 2
-
-    work.enqueue()
-    assert re.search("act-3 had run only because it failed.*caught_errors", lanemq.drain(app).errors[0])
 
 
 @pytest.mark.parametrize("failing", ["2", "2|4"])
 def test_an_agent_keeps_its_error_through_an_outage_or_a_failing_step(lanemq: LaneMQ, app: App, failing: str) -> None:
     flaky = Flaky(failing)
 
-    @app.queue("jobs").task(retries=1)
+    @app.queue("jobs").task(retries=2)
     async def work(job: Job) -> None:
         for n in range(1, 5):
             if (error := await flaky.attempt(job, f"act-{n}")) and n == 4:
                 raise error
         if job.attempt == 1:
-            raise OSError(errno.ECONNRESET, "reset")
+            raise RuntimeError("the archive responded with 503")
+        if job.attempt == 2:
+            json.loads("")
 
     work.enqueue()
     assert (lanemq.drain(app).completed, "act-2" in flaky.repeated) == (1, False)
 
 
 def test_a_loop_over_a_query_may_have_lost_its_last_item_by_the_retry(lanemq: LaneMQ, app: App) -> None:
-    flaky = Flaky("17")
+    flaky = Flaky("2")
 
     @app.queue("jobs").task(retries=1)
     async def work(job: Job) -> None:
-        assert not [n for n in [4, 17, 23][: 4 - job.attempt] if await flaky.attempt(job, f"mail-{n}")]
+        assert not [n for n in [1, 2, 3][: 4 - job.attempt] if await flaky.attempt(job, f"mail-{n}")]
 
     work.enqueue()
-    assert (lanemq.drain(app).completed, flaky.repeated) == (1, ["mail-17"])
+    assert (lanemq.drain(app).completed, flaky.repeated) == (1, ["mail-2"])
 
 
 @pytest.mark.parametrize(("cleanup", "count"), [("cleanup", 30), ("fallback-7", 29)])
@@ -203,3 +193,23 @@ def test_a_wait_that_nothing_has_touched_is_named(lanemq: LaneMQ, app: App, capl
     assert (drained.completed, drained.warnings) == (1, ["approval was never awaited, so the job did not wait for it"])
     assert drained.warnings[0] in caplog.text
     assert app.client.request("GET", log_route(*ref._address[:3]))["entries"][-1]["name"] == "unused:approval"
+
+
+def test_the_copy_of_a_request_can_be_parsed_and_has_no_secret(lanemq: LaneMQ, app: App) -> None:
+    def call() -> None:
+        headers, body = {"authorization": "Bearer secret"}, {"card": {"pin": "secret"}}
+        request = httpx.Request("POST", "http://u:secret@a.test/b?key=secret", headers=headers, json=body)
+        raise httpx.ConnectError("refused", request=request)
+
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job) -> None:
+        with pytest.raises(httpx.ConnectError) as caught:
+            await job.step("call", call)
+        request = caught.value.request
+        assert json.loads(request.content)["card"]["pin"] and request.url.params["key"]
+        assert request.headers["authorization"].split()[1]
+        await job.sleep("nap", "1d")
+
+    ref = work.enqueue()
+    assert lanemq.drain(app, skip_sleeps=True).completed == 1
+    assert "secret" not in str(app.client.request("GET", log_route(*ref._address[:3])))

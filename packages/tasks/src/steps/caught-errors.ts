@@ -6,14 +6,13 @@ import { DeadLetter } from '../tasks/errors.ts';
 import { type Call, type Endings, type Failure, keptFailures } from './endings.ts';
 import type { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
-import { isCounted, loopItems, type Site, type Work } from './loop-items.ts';
+import { loopItems, type Site, type Work } from './loop-items.ts';
 import { isExact, type Observation, observe, restoredError } from './restored-error.ts';
 import { storedError } from './stored-error.ts';
 
 const causesMax = 10;
 const dayMs = 86_400_000;
 const optOut = "To repeat every failed step, declare caughtErrors: 'repeat', or set LANEMQ_CAUGHT_ERRORS=repeat.";
-const cure = `Catch the error inside the step, and keep what differs between runs in steps. A redrive accepts the new branch. ${optOut}`;
 
 interface Caught {
   readonly seq: number;
@@ -31,9 +30,6 @@ export function withCauses(error: unknown, depth = causesMax): unknown[] {
   const causes = depth === 0 ? [] : [cause, ...(Array.isArray(errors) ? errors : [])].filter(Boolean);
   return [error, ...causes.flatMap((each) => withCauses(each, depth - 1))];
 }
-
-/** The operating system or an HTTP client has made this error, so it is no report of a loop's failed items. */
-const isOutage = (error: unknown): boolean => ['syscall', 'request', 'headers'].some((key) => key in Object(error));
 
 export class CaughtErrors {
   readonly #log: JobLog;
@@ -89,21 +85,6 @@ export class CaughtErrors {
     return undefined;
   }
 
-  /** For a run that has returned: its error, if a state machine has passed for a loop. In doubt, adds to `warnings`. */
-  async checkLoop(warnings: string[]): Promise<string | undefined> {
-    if (this.#job.repeatsCaughtErrors) return;
-    // A loop that queries what is left to do skips all its finished items.
-    const [repeated, first, last, wasCounted] = (this.#log.values('loop').at(-1) ?? []) as string[];
-    if (!this.#endings.hasCalled(first) || this.#endings.hasCalled(last)) return;
-    const mark = entryName('departed', entryName('loop', repeated));
-    if (this.#log.get(mark) !== undefined) return;
-    await this.#log.store(mark, null);
-    const fault = `${repeated} was repeated as an item of a loop, but ${last}`;
-    if (wasCounted) return `${fault} had run only because it failed. ${cure}`;
-    warnings.push(`${fault} no longer followed it`);
-    return undefined;
-  }
-
   /** For each step and gather, also if it is stored. */
   addWork(call: Call, site?: Site): void {
     if (!call.isInStep) this.#work.set(call, { name: call.name, site });
@@ -150,7 +131,7 @@ export class CaughtErrors {
   async allowRetry(thrown: unknown, place: number, attempt: number): Promise<string | DeadLetter | undefined> {
     if (this.isEmpty) return;
     const causes = new Set(withCauses(thrown));
-    const repeated = await this.#chooseRepeated(causes);
+    const repeated = this.#chooseRepeated(thrown, causes);
     await this.#repeat(repeated);
     if (this.#finalErrors.some((error) => causes.has(error))) return;
     const isRepeated = new Set(repeated);
@@ -171,7 +152,7 @@ export class CaughtErrors {
   }
 
   /** The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors. */
-  async #chooseRepeated(causes: ReadonlySet<unknown>): Promise<Caught[]> {
+  #chooseRepeated(failure: unknown, causes: ReadonlySet<unknown>): Caught[] {
     let [actedSeq, failedSeq, storedSeq, lastStored] = [0, 0, 0, ''];
     for (const [key, { value }] of this.#log.checkpoints()) {
       const [prefix, name] = splitEntryName(key);
@@ -185,17 +166,8 @@ export class CaughtErrors {
     // A run that has failed earlier than the last one has not seen all that followed its errors.
     const hasSeenAll = all.some(({ name }) => name === lastStored);
     const data = [this.#job.message.data, this.#log.values('step')];
-    const mayReport = thrown !== undefined || ![...causes].some(isOutage);
-    const loop = hasSeenAll && mayReport ? loopItems(all, thrown && this.#work.get(thrown.call), data) : [];
+    const loop = hasSeenAll ? loopItems(all, thrown && this.#work.get(thrown.call), failure, data) : [];
     const items = new Set(loop.filter(({ hasFailed }) => hasFailed));
-    const [[item], done] = [items, loop.filter(({ hasFailed }) => !hasFailed)];
-    if (item !== undefined && done.length > 1)
-      await this.#log.store(entryName('loop', item.name), [
-        item.name,
-        done[0].name,
-        done.at(-1)?.name,
-        isCounted(loop),
-      ]);
     const lastEffect = all.findLastIndex(({ hasFailed }) => !hasFailed);
     return this.#errors.filter(({ seq, call, error }) => {
       if (seq > actedSeq || causes.has(error)) return true;

@@ -28,23 +28,13 @@ const turn =
   /(?<![a-z])(turn|round|state|stage|phase|iter|iteration|attempt|try|retry|step|action|tool|agent)[^a-z\d]?\d+/gi;
 const patternOf = ({ name }: Work): string => `${name.replace(id, '0')} ${name.match(turn)}`;
 
-/** A state machine numbers its steps from 0 or 1. Other IDs may come from a query, whose rows change between runs. */
-export const isCounted = (items: readonly Work[]): boolean =>
-  [0, 1].some((first) =>
-    items.every(({ name }, n) =>
-      idsOf(name)
-        .map(Number)
-        .includes(first + n),
-    ),
-  );
-
 export function siteOf(work: unknown, callee: CallableFunction): Site {
   const site = { source: typeof work === 'function' ? String(work) : '' };
   Error.captureStackTrace(site, callee);
   return site;
 }
 
-const framesOf = (site: Site | undefined): { isAsync: boolean; place: string }[] =>
+const framesOf = (site: Pick<Site, 'stack'> | undefined): { isAsync: boolean; place: string }[] =>
   [...String(site?.stack).matchAll(/^\s+at (async )?(?:.*\()?(.*:\d+:\d+)\)?$/gm)]
     .map(([, mark, place]) => ({ isAsync: mark !== undefined, place }))
     .filter(({ place }) => !place.startsWith('node:'));
@@ -56,6 +46,21 @@ function isSameSite(a: Work, b: Work): boolean {
   const shared = end < 0 ? ours : ours.slice(0, end);
   const isSameStack = shared.length > 0 && shared.every(({ place }, index) => place === theirs[index].place);
   return isSameStack && a.site?.source === b.site?.source;
+}
+
+/** An error of a library, the operating system or an HTTP client is an outage. Only the task's own error can report its loop. */
+function isOwnError(error: unknown, { site }: Work): boolean {
+  const fileOf = ({ place }: { place: string }): string => place.replace(/:\d+:\d+$/, '');
+  const [file] = framesOf(Object(error)).map(fileOf);
+  const isOutage = ['syscall', 'request', 'headers', 'cause'].some((key) => key in Object(error));
+  return !isOutage && framesOf(site).map(fileOf).includes(file);
+}
+
+/** Whether the error's message has the number of the failed items, or the ID of each. */
+function isReport(error: unknown, items: readonly Work[]): boolean {
+  const mentioned = new Set(idsOf(String(Object(error).message)));
+  const failed = distinct(items.map(({ name }) => idsOf(name))).filter((_, n) => items[n].hasFailed);
+  return mentioned.has(String(failed.length)) || failed.every((ids) => ids.some((each) => mentioned.has(each)));
 }
 
 /** Whether the data has a list with one element for each item, in order, which contains that item's words. */
@@ -77,10 +82,12 @@ function distinct(parts: readonly string[][]): string[][] {
 
 /**
  * The items of the loop whose error the run has `thrown`, or else of the loop with which it has ended, apart from those with a fallback.
+ * @param error what the run has failed with
  * @param data the job's arguments and the values of its steps
  */
-export function loopItems(all: readonly Work[], thrown: Work | undefined, data: unknown): Work[] {
+export function loopItems(all: readonly Work[], thrown: Work | undefined, error: unknown, data: unknown): Work[] {
   const at = thrown === undefined ? all.length - 1 : all.indexOf(thrown);
+  if (thrown === undefined && !isOwnError(error, all[at])) return [];
   const around = (isSibling: (work: Work) => boolean): [items: Work[], end: number] => {
     let [start, end] = [at, at + 1];
     while (start > 0 && isSibling(all[start - 1])) start -= 1;
@@ -97,6 +104,8 @@ export function loopItems(all: readonly Work[], thrown: Work | undefined, data: 
   if (items.length < 2) return [];
   // A loop over providers or attempts ends with its first success.
   if (thrown === undefined && items.slice(0, -1).every(({ hasFailed }) => hasFailed)) return [];
+  // An agent numbers its steps too, and may have dealt with their errors. Then it does not report them.
+  if (!isFixed && thrown === undefined && !isReport(error, items)) return [];
   // That error may have cut an agent short, whose earlier turns have dealt with their own errors.
   if (!isFixed && thrown === all.at(-1)) return [];
   // Another step has begun before that error, so it may be the fallback for an earlier one.

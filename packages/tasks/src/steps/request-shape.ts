@@ -16,6 +16,18 @@ export const withoutCredentials = (url: unknown): string =>
     .replace(/(?<=\/\/)[^/]*@|\?.*/g, '')
     .slice(0, 2000);
 
+/** A task may take a query, a form or `Bearer TOKEN` apart, so the copy has the same parts. */
+function redactedText(text: string): string {
+  const pairs = [...text.slice(0, 2000).matchAll(/(?:^|&)([\w.%[\]-]{1,30})=(?![=&]|$)/g)];
+  if (pairs.length > 0) return pairs.map(([, name]) => `${name}=${redacted}`).join('&');
+  return text.includes(' ') ? `${redacted} ${redacted}` : text && redacted;
+}
+
+function redactedUrl(url: unknown): string {
+  const [, query] = String(url).split('?');
+  return withoutCredentials(url) + (query ? `?${redactedText(query)}` : '');
+}
+
 export const isRequest = (key: string, value: unknown): value is object =>
   typeof value === 'object' && value !== null && (key.startsWith('req') || 'url' in value || 'method' in value);
 
@@ -39,7 +51,8 @@ export function requestShape(request: object, isBody = false): object {
   const shapeOf = (value: unknown, key: string): unknown => {
     if (typeof value === 'function') return method;
     if (typeof value === 'number' || typeof value === 'bigint') return 0;
-    if (typeof value === 'string' || ArrayBuffer.isView(value)) return value && redacted;
+    if (typeof value === 'string') return redactedText(value);
+    if (ArrayBuffer.isView(value)) return redacted;
     // A getter may have started it, and an unhandled rejection would end the worker.
     if (value instanceof Promise) value.catch(() => {});
     if (typeof value !== 'object' || value === null) return value;
@@ -52,7 +65,7 @@ export function requestShape(request: object, isBody = false): object {
       const value = Reflect.get(original, key);
       const isTop = copy === shape && !isBody;
       if (isTop && value && keptField.test(key))
-        Reflect.set(copy, key, typeof value === 'number' ? value : withoutCredentials(value));
+        Reflect.set(copy, key, typeof value === 'number' ? value : redactedUrl(value));
       else Reflect.set(copy, key, shapeOf(value, key));
       if (isTop && typeof value === 'string' && /^[[{]/.test(value))
         Reflect.set(copy, key, JSON.stringify(requestShape(JSON.parse(value), true)));

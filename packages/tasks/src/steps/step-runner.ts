@@ -22,7 +22,7 @@ import { siteOf } from './loop-items.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
 import { StepOutput } from './step-output.ts';
 import { decoded, storable } from './stored-values.ts';
-import { claimRejection } from './stray-errors.ts';
+import { claimRejection, toleratesRejections } from './stray-errors.ts';
 import { checkEvent, checkSleep, type Over, type Wait } from './waits.ts';
 import { WatchedPromise, watchWait } from './watched-promise.ts';
 
@@ -203,7 +203,7 @@ export class StepRunner {
   /** Hooks may write output later, so it is called again after them. */
   async end(hasReturned: boolean): Promise<void> {
     await this.#finishCalls();
-    const stray = hasReturned ? [...this.#strays].find(({ promise }) => !promise?.isCaught) : undefined;
+    const stray = hasReturned ? this.#fatalStray() : undefined;
     if (stray !== undefined) this.noteFailure(stray.error);
     if (this.suspension !== null) await this.#caught.store();
     else if (hasReturned && stray === undefined) await this.#storeSuccess();
@@ -225,12 +225,22 @@ export class StepRunner {
     this.#state = 'ended';
   }
 
-  async #checkBranch(): Promise<void> {
+  #checkBranch(): void {
     if (this.#job.interruption !== null || this.#misuse !== null) return;
-    const fault = await this.#caught.checkLoop(this.warnings);
-    if (fault) this.#misused(fault);
     const warning = this.#caught.copyWarning();
     if (warning && !this.warnings.includes(warning)) this.warnings.push(warning);
+  }
+
+  /** An application that handles unhandled rejections may leave optional steps to that handler, so those only get a warning. */
+  #fatalStray(): { readonly error: unknown } | undefined {
+    const strays = [...this.#strays].filter(({ promise }) => !promise?.isCaught);
+    if (strays.length === 0 || !toleratesRejections()) return strays[0];
+    this.#strays.clear();
+    for (const { error, promise } of strays) {
+      this.warnings.push(`the task did not await a call, which threw ${error}`);
+      if (promise !== undefined) process.emit('unhandledRejection', error, promise);
+    }
+    return undefined;
   }
 
   #addStray(error: unknown): () => void {
@@ -241,7 +251,7 @@ export class StepRunner {
   }
 
   async #storeSuccess(): Promise<void> {
-    await this.#checkBranch();
+    this.#checkBranch();
     if (this.#job.message.hasLog) await this.#writer().finish();
     await this.#output?.flush();
     if (this.#misuse === null && !this.#job.mayHaveStopped) {

@@ -21,12 +21,20 @@ function onUnhandled(reason: unknown, promise: Promise<unknown>): void {
   else passOn(reason);
 }
 
+function rejectionMode(): string {
+  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
+  return /.*--unhandled-rejections[= ]([\w-]+)/.exec(flags)?.[1] ?? 'throw';
+}
+
+/** Whether the application has chosen that an unhandled rejection does not end its process. */
+export const toleratesRejections = (): boolean =>
+  /^(warn|none)/.test(rejectionMode()) || process.listeners('unhandledRejection').some((each) => !(claimKey in each));
+
 /** The runtime and some listeners act only if nothing else listens, so this listener leaves for one turn of the event loop. */
 function passOn(reason: unknown): void {
   process.off('unhandledRejection', listener).off('rejectionHandled', onHandled);
   setImmediate(listen);
-  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
-  const mode = /.*--unhandled-rejections[= ]([\w-]+)/.exec(flags)?.[1];
+  const mode = rejectionMode();
   const isReported = mode === 'strict' || mode === 'warn' || process.listenerCount('unhandledRejection') > 0;
   if (!isReported) void Promise.reject(reason);
 }

@@ -20,8 +20,6 @@ class Prefix(StrEnum):
     ACTED = "acted"
     RETRIED = "retried"
     POLLING = "polling"
-    DEPARTED = "departed"
-    LOOP = "loop"
     # Children
     GATHER = "gather"
     ENQUEUED = "enqueued"

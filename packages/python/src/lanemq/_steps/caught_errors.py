@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import dis
 import json
 import threading
 from collections.abc import Iterable
@@ -17,17 +16,13 @@ from .._client.message import Message, leaves
 from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings, kept_failures
 from .job_log import JobLog
-from .loop_items import Work, is_counted, loop_items
+from .loop_items import Site, Work, loop_items, raising_frame
 from .restored_error import Restorer, is_exact
 from .stored_error import stored_error
 
 _CAUSES_MAX = 10
 _DAY_SECONDS = 86_400
 _OPT_OUT = "To repeat every failed step, declare caught_errors='repeat', or set LANEMQ_CAUGHT_ERRORS=repeat."
-_CURE = (
-    "Catch the error inside the step, and keep what differs between runs in steps. "
-    f"A redrive accepts the new branch. {_OPT_OUT}"
-)
 
 
 def _polls_max(delay: float) -> float:
@@ -40,12 +35,9 @@ def _replaced_by(error: BaseException) -> BaseException | None:
     # The block may have taken a fallback, and now poll for its end.
     if isinstance(error, RetryLater):
         return None
-    caught, origin = error.__context__, error.__traceback__
-    while origin and origin.tb_next:
-        origin = origin.tb_next
-    if caught is None or not (origin and caught.__traceback__) or caught.__traceback__.tb_frame is not origin.tb_frame:
-        return None
-    return caught if dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] == "RAISE_VARARGS" else None
+    caught = error.__context__
+    trace = None if caught is None else caught.__traceback__
+    return caught if trace and trace.tb_frame is raising_frame(error) else None
 
 
 def _with_causes(error: BaseException | None, depth: int) -> list[BaseException]:
@@ -58,12 +50,6 @@ def _with_causes(error: BaseException | None, depth: int) -> list[BaseException]
 def _is_withdrawn(call: Call, error: BaseException) -> bool:
     """It has lost a race, or a TaskGroup has cancelled it because of the failure before it."""
     return isinstance(error, asyncio.CancelledError) and call.has_raced
-
-
-def _is_outage(error: BaseException) -> bool:
-    """The operating system or an HTTP client has made this error, so it is no report of a loop's failed items."""
-    has_errno = isinstance(error, OSError) and error.errno is not None
-    return has_errno or not vars(error).keys().isdisjoint(("request", "_request", "headers"))
 
 
 class CaughtErrors:
@@ -108,19 +94,6 @@ class CaughtErrors:
                 )
         return None
 
-    async def check_loop(self, warnings: list[str]) -> str | None:
-        """For a run that has returned: its error, if a state machine has passed for a loop. In doubt, it warns."""
-        for item, first, last, was_counted in () if self._repeats_all else self._log.values(Prefix.LOOP)[-1:]:
-            mark = Prefix.DEPARTED.of(Prefix.LOOP.of(item))
-            # A loop that queries what is left to do skips all its finished items.
-            if self._endings.has_called(first) and not (self._endings.has_called(last) or self._log.get(mark)):
-                await self._log.put(mark, b"null")
-                fault = f"{item} was repeated as an item of a loop, but {last}"
-                if was_counted:
-                    return f"{fault} had run only because it failed. {_CURE}"
-                warnings.append(f"{fault} no longer followed it")
-        return None
-
     def restore(self, call: Call, stored: dict[str, Any]) -> Exception:
         """The copy of an earlier run's error."""
         restorer = Restorer()
@@ -137,7 +110,7 @@ class CaughtErrors:
                 return RuntimeError(f"{fault}: use that class before the step. {_OPT_OUT}")
         return None
 
-    def add_work(self, call: Call, site: int | None = None) -> None:
+    def add_work(self, call: Call, site: Site | None = None) -> None:
         """For each step and gather, also if it is stored."""
         if not call.is_in_step:
             self._works[call] = Work(call.name, site)
@@ -186,7 +159,7 @@ class CaughtErrors:
         causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
         if warning := self.copy_warning():
             thrown.add_note(f"A possible reason: {warning}.")
-        repeated = await self._choose_repeated(causes, any(map(_is_outage, _with_causes(thrown, _CAUSES_MAX))))
+        repeated = self._choose_repeated(thrown, causes)
         kept = {
             seq: call.name
             for seq, (call, error) in self._errors.items()
@@ -210,7 +183,7 @@ class CaughtErrors:
             return None
         return DeadLetter(f"RetryLater has made no progress. {note} Then redrive the job.")
 
-    async def _choose_repeated(self, causes: set[int], is_outage: bool) -> set[int]:
+    def _choose_repeated(self, failure: BaseException, causes: set[int]) -> set[int]:
         """The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors."""
         acted_seq = max(self._log.values(Prefix.ACTED), default=0)
         failed_seq, stored_seq, last_stored = 0, 0, ""
@@ -222,14 +195,11 @@ class CaughtErrors:
                 stored_seq, last_stored = failed_seq, name
         errors, works = sorted(self._errors.items()), list(self._works.values())
         thrown = next((self._works.get(call) for _, (call, error) in reversed(errors) if id(error) in causes), None)
-        may_report = errors and (thrown is not None or not is_outage)
         # A run that has failed earlier than the last one has not seen all that followed its errors.
+        has_seen_all = any(each.name == last_stored for each in works)
         data = [self._job.data, self._log.values(Prefix.STEP)]
-        loop = loop_items(works, thrown, data) if may_report and any(each.name == last_stored for each in works) else []
-        items = {each: each.name for each in loop if each.has_failed}
-        if items and len(done := [each.name for each in loop if not each.has_failed]) > 1:
-            item = next(iter(items.values()))
-            await self._log.put(Prefix.LOOP.of(item), json.dumps([item, done[0], done[-1], is_counted(loop)]).encode())
+        loop = loop_items(works, thrown, failure, data) if errors and has_seen_all else []
+        items = {each for each in loop if each.has_failed}
         last_effect = max((index for index, each in enumerate(works) if not each.has_failed), default=-1)
         repeated: set[int] = set()
         for seq, (call, error) in errors:

@@ -6,12 +6,17 @@ which ends in an error that says how to repeat it.
 
 from __future__ import annotations
 
+import dis
 import inspect
 import itertools
 import re
 import traceback
 from collections.abc import Callable
 from dataclasses import dataclass
+from types import FrameType
+
+Site = tuple[tuple[int, int], ...]
+"""The ID of a code object and a line, for a step's function and for each of its callers."""
 
 _FRAMES_MAX = 12
 # A UUID, a hash, a mail address or a number. `charge.ann@a.org` starts with an action, so a dot needs a prefix.
@@ -30,25 +35,43 @@ class Work:
     """A step or gather of this run, outside other steps."""
 
     name: str
-    site: int | None
+    site: Site | None
     has_failed: bool = False
     """The step's function has raised, so the task assumes that it had no effect."""
     begun_at_error: int = 0
     """If it has ended with an error: how many had begun by then."""
 
 
-def site_of(function: object) -> int:
+def site_of(function: object) -> Site:
     """Stands for where a step is called, and with which function."""
     frames = itertools.islice(traceback.walk_stack(inspect.currentframe()), _FRAMES_MAX)
     function = getattr(function, "func", function)
     code = getattr(function, "__code__", type(function))
-    return hash((id(code), *[(id(frame.f_code), line) for frame, line in frames]))
+    return ((id(code), 0), *[(id(frame.f_code), line) for frame, line in frames])
 
 
-def is_counted(items: list[Work]) -> bool:
-    """A state machine numbers its steps from 0 or 1. Other IDs may come from a query, whose rows change."""
-    numbers = [[int(each) for each in _ID.findall(item.name) if each.isdigit()] for item in items]
-    return any(all(number in own for number, own in enumerate(numbers, first)) for first in (0, 1))
+def raising_frame(error: BaseException) -> FrameType | None:
+    """The frame with the `raise` statement, or None if the interpreter or an extension has raised the error."""
+    origin = error.__traceback__
+    while origin and origin.tb_next:
+        origin = origin.tb_next
+    if origin and dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] == "RAISE_VARARGS":
+        return origin.tb_frame
+    return None
+
+
+def _is_own_error(error: BaseException, work: Work) -> bool:
+    """An error of another function may be an outage. Only the task's own error can report its loop."""
+    frame = raising_frame(error)
+    return frame is not None and error.__cause__ is None and id(frame.f_code) in dict(work.site or ())
+
+
+def _is_report(error: BaseException, items: list[Work]) -> bool:
+    """Whether the error's message has the number of the failed items, or the ID of each."""
+    mentioned = set(_ID.findall(str(error)))
+    common = set.intersection(*(set(_ID.findall(item.name)) for item in items))
+    failed = [set(_ID.findall(item.name)) - common for item in items if item.has_failed]
+    return str(len(failed)) in mentioned or all(ids & mentioned for ids in failed)
 
 
 def _words(value: object) -> set[str]:
@@ -63,12 +86,14 @@ def _has_list(data: object, words: list[set[str]]) -> bool:
     return fits or any(_has_list(part, words) for part in data)
 
 
-def loop_items(works: list[Work], thrown: Work | None, data: object) -> list[Work]:
+def loop_items(works: list[Work], thrown: Work | None, error: BaseException, data: object) -> list[Work]:
     """Those of the loop whose error the run has `thrown`, or else with which it has ended, that have no fallback.
 
-    `data` has the job's arguments and the values of its steps.
+    `error` is what the run has failed with. `data` has the job's arguments and the values of its steps.
     """
     at = len(works) - 1 if thrown is None else works.index(thrown)
+    if thrown is None and not _is_own_error(error, works[at]):
+        return []
 
     def around(key: Callable[[Work], object]) -> tuple[list[Work], int]:
         start, end = at, at + 1
@@ -88,6 +113,9 @@ def loop_items(works: list[Work], thrown: Work | None, data: object) -> list[Wor
         items, end = around(lambda work: (work.site, _ID.sub("0", work.name), _TURN.findall(work.name)))
     # A loop over providers or attempts ends with its first success.
     if thrown is None and all(item.has_failed for item in items[:-1]):
+        return []
+    # An agent numbers its steps too, and may have dealt with their errors. Then it does not report them.
+    if not is_fixed and thrown is None and not _is_report(error, items):
         return []
     # That error may have cut an agent short, whose earlier turns have dealt with their own errors.
     if not is_fixed and thrown is works[-1]:

@@ -15,7 +15,7 @@ from datetime import timedelta
 from enum import Enum
 from types import SimpleNamespace
 from typing import Any, cast
-from urllib.parse import urlsplit
+from urllib.parse import parse_qsl, urlsplit
 
 from pydantic_core import PydanticCustomError, ValidationError
 
@@ -27,7 +27,8 @@ class _Url(str):
 
     def __getattr__(self, name: str) -> Any:
         parts = urlsplit(str(self))
-        members: dict[str, Any] = parts._asdict() | {"host": parts.hostname, "port": parts.port, "params": {}}
+        members: dict[str, Any] = parts._asdict() | {"host": parts.hostname, "port": parts.port}
+        members["params"] = dict(parse_qsl(parts.query))
         if name not in members:
             raise AttributeError(name)
         return members[name]

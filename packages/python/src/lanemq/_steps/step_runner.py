@@ -39,6 +39,7 @@ from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task,
 from .gather import Gather, release_children
 from .grace_clock import GraceClock
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
+from .loop_items import Site
 from .output_writer import CHUNK_BYTES_MAX, Writer
 from .step_output import StepOutput
 from .waits import Over
@@ -151,7 +152,7 @@ class Steps:
 
     # Steps and output
 
-    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any, site: int) -> Any:
+    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any, site: Site) -> Any:
         converter, call = converter_of(function), functools.partial(function, *args, **kwargs)
         step = _Step(self, name, self._running_step())
 
@@ -570,15 +571,9 @@ class Steps:
             await self._until_idle()
         self._job._has_ended = True
 
-    async def _check_branch(self) -> None:
-        if self._job._stop_reason is None and self._misuse is None:
-            if fault := await self._caught.check_loop(self.warnings):
-                self.misused(fault)
-            if warning := self._caught.copy_warning():
-                self.warnings.append(warning)
-
     async def _store_success(self) -> None:
-        await self._check_branch()
+        if self._job._stop_reason is None and self._misuse is None and (warning := self._caught.copy_warning()):
+            self.warnings.append(warning)
         await self._output.finish()
         if self._misuse is None:
             await release_children(self._job, self.log, self.gathers.values())

@@ -17,6 +17,7 @@ from uuid import UUID
 from pydantic_core import ValidationError
 
 from .gather import ChildrenFailed
+from .request_shape import request_shape, url_of
 
 _DEPTH_MAX = 12
 _LENGTH_MAX = 48_000
@@ -29,8 +30,6 @@ _CHILD_ERRORS_LENGTH_MAX = 100_000
 # The errors of HTTP clients hold their requests, with the credentials.
 _SKIPPED = re.compile(r"__.*|_?(config|connection|raw|auth(orization)?|(set-)?cookies?)", re.I)
 _REQUEST = re.compile(r"_?request(_info)?", re.I)
-_REDACTED = "[redacted]"
-_URL_CREDENTIALS = re.compile(r"(?<=//)[^/]*@|\?.*")
 _SECRET = re.compile(
     r"(authorization|password|secret|(api|secret|access|private)[-_]?key"
     r"|(^|access|auth|api|refresh|session|security)[-_]?token)$",
@@ -80,22 +79,6 @@ def _slots(owner: object) -> list[str]:
     return [name for name in names if name not in ("obj", "exceptions") and not name.startswith("_")]
 
 
-def _url_of(owner: Any) -> str | dict[str, str]:
-    text = _URL_CREDENTIALS.sub("", str(owner.url))[:2000]
-    return text if isinstance(owner.url, str) else {"text": text, "of": "url"}
-
-
-def _request_shape(request: Any) -> dict[str, Any]:
-    """Tasks log a request, so it keeps its members. Only the method and the URL keep their values."""
-    headers = {str(name)[:100]: _REDACTED for name in list(getattr(request, "headers", None) or ())[:_ITEMS_MAX]}
-    url, body = _url_of(request), {"bytes": f'"{_REDACTED}"'}
-    line = {"method": str(getattr(request, "method", None)), "url": url, "real_url": url}
-    line["path_url"] = str(getattr(request, "path_url", "")).partition("?")[0][:2000]
-    return {
-        "object": line | {"headers": {"headers": headers}, "content": body, "body": body, "extensions": {"dict": {}}}
-    }
-
-
 class _Encoder:
     """Makes a copy of limited size, in which each JSON object says what it stands for."""
 
@@ -137,7 +120,7 @@ class _Encoder:
                 stored[name] = None
             elif _REQUEST.fullmatch(name):
                 if hasattr(value, "url"):
-                    stored[name] = _request_shape(value)
+                    stored[name] = request_shape(value)
                     self._length += len(str(stored[name]))
             elif not (_SKIPPED.fullmatch(name) or (isinstance(value, str | bytes) and _SECRET.search(str(key)))):
                 self._length += len(name)
@@ -205,5 +188,5 @@ class _Encoder:
         stored = self._items(fields, depth) | self._fields(value, depth)
         # httpx has these as properties, which raise if there is no request.
         with contextlib.suppress(Exception):
-            stored = {"request": _request_shape(value.request), "url": _url_of(value)} | stored
+            stored = {"request": request_shape(value.request), "url": url_of(value)} | stored
         return {"response": stored}
