@@ -1,6 +1,7 @@
 /** `--max-entry-bytes`, lowered on a broker that already holds larger messages. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { LaneClient } from '@lanemq/client';
 import { BrokerProcess } from './broker-process.ts';
 
 it('refuses new groups above the largest entry, and still moves stored messages', async (t) => {
@@ -20,6 +21,19 @@ it('refuses new groups above the largest entry, and still moves stored messages'
   assert.deepEqual(statuses, ['error', 'queued', 'error', 'queued']);
   assert.equal((await post('transaction', { operations: [{ type: 'push', items }] })).reason, 'too_large');
   assert.deepEqual(await client.pop('new', { partition: 'a' }), []);
+
+  // The SDK merges these calls into one request. Each fits, and is stored once.
+  const sdk = new LaneClient({ url: broker.url, handleSignals: false });
+  await client.configure('merged', { dedupWindowSeconds: 0 });
+  const texts = ['a', 'b', 'c'].map((letter) => letter.repeat(3000));
+  const merged = sdk.queue('merged');
+  await Promise.all(
+    texts.flatMap((text, i) => [merged.push(text, { partition: 'large' }), merged.push(i, { partition: 'small' })]),
+  );
+  await sdk.close();
+  const stored = async (partition: string) =>
+    (await client.pop('merged', { partition, batch: 9 })).map(({ data }) => data);
+  assert.deepEqual([await stored('large'), await stored('small')], [texts, [0, 1, 2]]);
 
   const [message] = await client.pop('old');
   const from = { partitionId: message.partitionId, offset: 0, transactionId: 'large' };

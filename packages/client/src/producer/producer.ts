@@ -27,6 +27,7 @@ export class Producer {
     isPipelined: true,
     send: (items, options, facts) => this.#shared.send(items, options, facts),
     mayHaveCaused,
+    isRefusal,
     knownResult: (item) => this.#storedResult(item),
   });
   /** Items that were stored although their request was refused. They are never sent again. */
@@ -108,7 +109,7 @@ export class Producer {
     return this.#tracing.push(
       items,
       (headers) => send(items.map((item) => withHeaders(item, headers))),
-      (results) => ({ isRefused: results.some(({ status }) => status === 'error'), id: results[0].message_id }),
+      (results) => ({ isRefused: results.some(isRefusal), id: results[0].message_id }),
     );
   }
 
@@ -129,6 +130,13 @@ export class Producer {
     return this.#stored?.get(item.original ?? item);
   }
 
+  #noteStored(items: readonly OutgoingItem[], results: readonly PushResult[]): void {
+    this.#stored ??= new WeakMap();
+    for (const [index, item] of items.entries()) {
+      if (!isRefusal(results[index])) this.#stored.set(item.original ?? item, outcomeOf(item, results[index]));
+    }
+  }
+
   async #request(items: readonly OutgoingItem[], options: PushRequestOptions): Promise<PushResult[]> {
     const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
     try {
@@ -140,6 +148,7 @@ export class Producer {
           : arrayIn<PushResult>(answer, answer.body, unsent.length).map((result, index) =>
               outcomeOf(unsent[index], result),
             );
+      if (results.some(isRefusal)) this.#noteStored(unsent, results);
       if (unsent.length === items.length) return results;
       let next = 0;
       return items.map((item, index) => ({ ...(this.#storedResult(item) ?? results[next++]), index }));
@@ -150,11 +159,7 @@ export class Producer {
       if (error.outcomeUnknown && !(hasResults && error.code === 'outcome_unknown'))
         for (const item of unsent) this.#unconfirmed.add(item);
       if (!hasResults) throw error;
-      this.#stored ??= new WeakMap();
-      for (const [index, item] of unsent.entries()) {
-        const result = outcomeOf(item, error.results[index]);
-        if (result.status !== 'error') this.#stored.set(item.original ?? item, result);
-      }
+      this.#noteStored(unsent, error.results);
       if (options.handlesError?.(error, error.outcomeUnknown)) throw error;
       return await this.#request(items, options).catch((next: unknown) => {
         const mayBeStored = error.outcomeUnknown || options.callerRepeats === true;
@@ -196,6 +201,11 @@ export class Producer {
 /** Only an earlier attempt can have stored a generated ID. The broker knows that only if it honours the idempotency key. */
 function outcomeOf({ hasGeneratedId }: OutgoingItem, result: PushResult): PushResult {
   return hasGeneratedId && result.status === 'duplicate' ? { ...result, status: 'queued' } : result;
+}
+
+/** Merged calls may exceed the broker's largest log entry although each of them fits. */
+function isRefusal({ status }: PushResult): boolean {
+  return status === 'error';
 }
 
 function mayHaveCaused(error: unknown, { items }: MergedCall<OutgoingItem>): boolean {
