@@ -71,6 +71,7 @@ const extended = [
   'tests/e2e/message-logs',
   'tests/e2e/narrowing',
   'tests/e2e/queen-mode',
+  'tests/e2e/queue-tables',
   'tests/e2e/read-filters',
   'tests/e2e/recreated-',
   'tests/e2e/restored-positions',

@@ -373,7 +373,6 @@ describe('edge tables', () => {
     await client.refused(['POST', `${table}/edges`, mutation(tooLong), 400, 'mutations[0] is too large']);
     const queue = await client.newQueue(1);
     const asTable = `/graph/v3/databases/${queue.split('/')[4]}/tables/q`;
-    await client.refused(['POST', `${asTable}/edges`, mutation(good), 400, 'is a queue/v1 table']);
     await client.refused(['PUT', asTable, JSON.stringify({ schema: logSchema }), 400, 'schema of a queue']);
     const withoutIndex = await newTable({ ...logSchema, indexes: [] });
     await client.refused(['POST', `${withoutIndex}/edges`, mutation(good), 400, 'has no index']);

@@ -120,7 +120,7 @@ export interface EnqueuedV1 {
 export interface MessageV1<T = unknown, Long = number | string> {
   /** The partition, from 0. */
   readonly partition: number;
-  /** A ULID, which distinguishes messages with the same seq. */
+  /** A ULID, or the target of an inserted edge. It distinguishes messages with the same seq. */
   readonly id: string;
   /** The producer's number. */
   readonly seq: Long;

@@ -1,6 +1,5 @@
 /** Writers and readers of the records of edge tables that are not JSON. Layouts in docs/internals/formats.md. */
 import {
-  type EdgeBound,
   type EdgeItems,
   type EdgeJournal,
   type EdgePut,
@@ -8,6 +7,7 @@ import {
   edgeRecordType,
   edgeRow,
   type KeyRange,
+  type UlidBound,
 } from '../core/mod.ts';
 import { readU64, recordHeaderBytes, writeU64 } from './format.ts';
 import { type ReadRecord, type RecordOutput, type RecordSpace, recordCodec, writeHeader } from './record-layout.ts';
@@ -109,7 +109,7 @@ function writeEdgeRangeDeleted(
   { space }: RecordOutput,
   table: number,
   source: number,
-  bound: EdgeBound,
+  bound: UlidBound,
   watermark: number,
 ): void {
   const length = rangeBytes + (bound.target === null ? 0 : targetBytes);
@@ -137,6 +137,7 @@ function readTarget(view: DataView, at: number): Uint32Array {
 
 /** Layout: header | u32 table | u32 count | u64 stampUs | per edge u32 key length, value length, checksum | keys | values. */
 function writeEdgesPut(
+  type: number,
   { space, hasher }: RecordOutput,
   table: number,
   stampUs: number,
@@ -146,7 +147,7 @@ function writeEdgesPut(
   for (const { key, value } of edges) length += key.length + value.length;
   space.require(length);
   const { view, bytes, position: start } = space;
-  writeHeader(view, start, length, edgeRecordType.edgesPut, 0);
+  writeHeader(view, start, length, type, 0);
   view.setUint32(start + 8, table, true);
   view.setUint32(start + 12, edges.length, true);
   writeU64(view, start + 16, stampUs);
@@ -258,6 +259,7 @@ export const { writers: edgeWriters, readers: edgeReaders } = recordCodec<
 >(edgeRecordType, {
   rows: { write: writeEdgeRows, read: readRows },
   rangeDeleted: { write: writeEdgeRangeDeleted, read: readRangeDeleted },
-  edgesPut: { write: writeEdgesPut, read: readPuts },
+  edgesPut: { write: writeEdgesPut.bind(null, edgeRecordType.edgesPut), read: readPuts },
+  rowsPut: { write: writeEdgesPut.bind(null, edgeRecordType.rowsPut), read: readPuts },
   edgesDeleted: { write: writeEdgesDeleted, read: readEdgesDeleted },
 });

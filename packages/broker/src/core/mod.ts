@@ -301,8 +301,9 @@ export {
   type EdgeTableMode,
   type EdgeTableRecord,
   edgeRecordType,
+  type UlidBound,
 } from './edges/edge-records.ts';
-export { type EdgeBound, type EdgePage, EdgeRows, edgeRow, seqText } from './edges/edge-rows.ts';
+export { type EdgeBound, type EdgePage, EdgeRows, edgeRow, seqText, storedValues } from './edges/edge-rows.ts';
 export { edgeTableLimits } from './edges/edge-schema.ts';
 export {
   decideInsertEdges,
@@ -316,6 +317,8 @@ export {
 } from './edges/edge-table.ts';
 export { type JsonNode, readJsonNode } from './edges/json-node.ts';
 export { type KeyedRow, KeyedRows, type KeyRange } from './edges/keyed-rows.ts';
+export { type EdgeTarget, readTarget, ulidCharCode, ulidLength } from './edges/message-ids.ts';
+export { queueSchema, type ScannedRow } from './edges/queue-keys.ts';
 export {
   escapeRefusal,
   type GrantList,

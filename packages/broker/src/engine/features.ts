@@ -54,6 +54,8 @@ export const features = [
   'attempts',
   // Applies the headers of job options, and reads the records `jobOptions` and `messagesWithdrawn`.
   'job-options',
+  // Reads the records `edges.rowsPut` and `edges.rowsDeleted`.
+  'queue-edges',
   // Decrypts the errors of dead letters, cursors and failure entries.
   'encrypted-errors',
   // Serves the calls `sweepHints` and `awaitFinal`.

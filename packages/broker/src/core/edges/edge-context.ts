@@ -2,21 +2,22 @@
 import type { DecisionContext } from '../decisions/decision.ts';
 import type { Refusal } from '../decisions/outcomes.ts';
 import type { EdgeJournal } from './edge-records.ts';
-import type { EdgeState } from './edge-state.ts';
+import type { EdgeState, EdgeTable } from './edge-state.ts';
 
 export interface EdgeContext {
   readonly edges: EdgeState;
   /** Number of the tenant whose command it is: databases named in it are those of this tenant. */
   readonly tenant: number;
   readonly journal: EdgeJournal;
+  readonly fanOut?: DecisionContext['fanOut'];
   readonly nowUs: number;
   /** The time at `nowUs`, compared with `seq` values that are times. */
   readonly timeUs: number;
 }
 
 /** Valid for the decision that is being made. */
-export function edgeContextOf({ state, journal, tenant, nowUs }: DecisionContext): EdgeContext {
-  return { edges: state.edges, journal: journal.edges, tenant, nowUs, timeUs: state.timeline.timeOf(nowUs) };
+export function edgeContextOf({ state, journal, fanOut, tenant, nowUs }: DecisionContext): EdgeContext {
+  return { edges: state.edges, journal: journal.edges, fanOut, tenant, nowUs, timeUs: state.timeline.timeOf(nowUs) };
 }
 
 /** Where names of databases and tables are looked up. */
@@ -24,6 +25,12 @@ export type EdgeScope = Pick<EdgeContext, 'edges' | 'tenant'>;
 
 export function refusal(code: Refusal['code'], message: string): Refusal {
   return { ok: false, code, message };
+}
+
+/** Refuses the records `rowsPut` and `rowsDeleted` while a member of the cluster could not read them. */
+export function queueEdgesRefusal({ fanOut }: EdgeContext, table: EdgeTable): Refusal | null {
+  if (table.hasInserts || fanOut?.requireFeature('queue-edges') !== false) return null;
+  return refusal('retry', 'this change of a queue needs every member of the cluster to be upgraded: nothing was done');
 }
 
 export const edgeNameRule = /^[a-zA-Z][a-zA-Z0-9_-]{0,63}$/;

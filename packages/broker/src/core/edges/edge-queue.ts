@@ -1,12 +1,13 @@
 /** queue/v1: decisions over edge tables of one fixed schema (partition → source, seq → index value, ULID → target). */
 import type { Refusal } from '../decisions/outcomes.ts';
 import { storageRefusal } from '../decisions/quota.ts';
-import { type EdgeContext, type EdgeScope, refusal } from './edge-context.ts';
+import { type EdgeContext, type EdgeScope, queueEdgesRefusal, refusal } from './edge-context.ts';
 import { refuseNewTable } from './edge-metadata.ts';
-import type { EdgeItems, EdgeTableRecord } from './edge-records.ts';
+import type { EdgeItems, EdgeTableRecord, UlidBound } from './edge-records.ts';
 import type { EdgeBound, EdgePage, EdgeRange } from './edge-rows.ts';
 import { edgeRow } from './edge-rows.ts';
 import type { EdgeTable, KnownMessage } from './edge-state.ts';
+import { type EdgeTarget, targetText } from './message-ids.ts';
 
 export const edgeQueueLimits = {
   partitionsDefault: 30,
@@ -292,7 +293,7 @@ export interface PollCommand {
   readonly limit: number;
   readonly after: Seq | null;
   /** When set, the page starts after this id of the seq `after`, and may end between messages of one seq. */
-  readonly afterTarget: Uint32Array | null;
+  readonly afterTarget: EdgeTarget | null;
   /** `now`: the broker's time in milliseconds. */
   readonly until: Seq | 'now' | null;
 }
@@ -306,7 +307,13 @@ export interface PollOutcome {
   readonly dueMs: number;
 }
 
-const noRows: EdgePage = { count: 0, words: new Uint32Array(0), numbers: new Float64Array(0), hasNext: false };
+const noRows: EdgePage = {
+  count: 0,
+  words: new Uint32Array(0),
+  numbers: new Float64Array(0),
+  names: [],
+  hasNext: false,
+};
 const two32 = 0x1_0000_0000;
 const signBit = 0x8000_0000;
 
@@ -319,6 +326,8 @@ export function decidePoll(context: EdgeContext, command: PollCommand): PollOutc
   const { timeUs } = context;
   const table = pinnedQueue(context, command.database, command.queue, command.partition);
   if ('ok' in table) return table;
+  if (!mayBeId(table, command.afterTarget))
+    return refusal('bad_request', 'the id of after must be the id of a message');
   const nowMs = Math.floor(timeUs / 1000);
   const until = command.until === 'now' ? seqOfMs(nowMs) : command.until;
   const after = command.after === null ? null : boundOf(command.after, command.afterTarget);
@@ -343,7 +352,11 @@ export function decidePoll(context: EdgeContext, command: PollCommand): PollOutc
   return { ...outcome, page, dueMs };
 }
 
-function boundOf([high, low]: Seq, target: Uint32Array | null): EdgeBound {
+function mayBeId({ hasInserts }: EdgeTable, target: EdgeTarget | null): boolean {
+  return typeof target !== 'string' || (hasInserts && target !== '');
+}
+
+function boundOf([high, low]: Seq, target: EdgeTarget | null): EdgeBound {
   return { high, low, target };
 }
 
@@ -353,23 +366,48 @@ export interface CommitCommand {
   readonly partition: number;
   readonly offset: Seq;
   /** Of the messages with that seq, only those up to this id are committed; null = all. */
-  readonly target: Uint32Array | null;
+  readonly target: EdgeTarget | null;
   /** Only messages taken in up to this watermark are committed; Infinity = all. */
   readonly watermark: number;
 }
 
 export function decideCommit(context: EdgeContext, command: CommitCommand): { readonly committed: number } | Refusal {
-  const { journal } = context;
   const { partition, watermark } = command;
   const table = pinnedQueue(context, command.database, command.queue, partition);
   if ('ok' in table) return table;
+  if (!mayBeId(table, command.target)) return refusal('bad_request', 'id must be the id of a message');
   const bound = boundOf(command.offset, command.target);
   const committed = table.sources.get(partition)?.countThrough(bound, watermark) ?? 0;
-  if (committed > 0) journal.rangeDeleted(table.record.number, partition, bound, watermark);
-  return { committed };
+  if (committed === 0) return { committed };
+  return deleteRows(context, table, partition, { after: null, until: bound }, watermark) ?? { committed };
 }
 
-const lastSeq: EdgeBound = { high: 0xffff_ffff, low: 0xffff_ffff, target: null };
+/** Writes the removal of a commit or scan-delete, in the older record where that can express it. */
+export function deleteRows(
+  context: EdgeContext,
+  table: EdgeTable,
+  source: number,
+  { after, until }: EdgeRange & { readonly until: EdgeBound },
+  watermark = Number.POSITIVE_INFINITY,
+): Refusal | null {
+  const { high, low, target } = until;
+  if (after === null && typeof target !== 'string') {
+    context.journal.rangeDeleted(table.record.number, source, { high, low, target }, watermark);
+    return null;
+  }
+  const refused = queueEdgesRefusal(context, table);
+  if (refused !== null) return refused;
+  context.journal.rowsDeleted({
+    table: table.record.number,
+    source,
+    after,
+    until: { high, low, target: target === null ? null : targetText(target) },
+    watermark: Number.isFinite(watermark) ? watermark : null,
+  });
+  return null;
+}
+
+const lastSeq: UlidBound = { high: 0xffff_ffff, low: 0xffff_ffff, target: null };
 
 /** Removes all messages of the queue. */
 export function decidePurge(

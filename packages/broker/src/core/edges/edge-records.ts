@@ -50,6 +50,21 @@ export interface EdgeTableDeletedRecord {
   readonly number: number;
 }
 
+/** A bound that fits the record `rangeDeleted`. */
+export type UlidBound = EdgeBound & { readonly target: Uint32Array | null };
+
+/** A removal from a queue that `rangeDeleted` cannot express: from the middle, or up to an ID that is no ULID. */
+export interface EdgeRowsDeletedRecord {
+  readonly table: number;
+  readonly source: number;
+  /** Exclusive, without a target; null = from the first row. */
+  readonly after: EdgeBound | null;
+  /** Inclusive. Its target is text. */
+  readonly until: EdgeBound;
+  /** Only without `after`; null = all rows. */
+  readonly watermark: number | null;
+}
+
 /** Messages of one enqueue. Values are ranges of `bytes`; an empty range is JSON null. */
 export interface EdgeItems {
   readonly bytes: Uint8Array;
@@ -80,6 +95,8 @@ export const edgeRecordType = {
   rangeDeleted: 37,
   edgesPut: 38,
   edgesDeleted: 39,
+  rowsPut: 120,
+  rowsDeleted: json<EdgeRowsDeletedRecord>(121),
 } as const;
 
 export interface EdgeRecordHandlers extends JsonMethods<typeof edgeRecordType> {
@@ -94,7 +111,7 @@ export interface EdgeRecordHandlers extends JsonMethods<typeof edgeRecordType> {
   dedupId(id: string, source: number, words: Uint32Array): void;
   /** Removes the rows of a source up to a bound that were added at or before `watermark` (Infinity = all). */
   rangeDeleted(tableNumber: number, source: number, bound: EdgeBound, watermark: number): void;
-  /** Puts a row into a table with a schema; the address is relative to `recordBase`. */
+  /** Puts an edge into a table or queue; the address is relative to `recordBase`. */
   edgePut(tableNumber: number, stampUs: number, row: KeyedRow): void;
   /** Removes the first `limit` rows of a range. */
   edgesDeleted(tableNumber: number, range: KeyRange, limit: number): void;
@@ -103,7 +120,9 @@ export interface EdgeRecordHandlers extends JsonMethods<typeof edgeRecordType> {
 export interface EdgeJournal extends JsonMethods<typeof edgeRecordType> {
   /** `sources`: one per message; `targets`: 4 words per message. */
   rows(tableNumber: number, stampUs: number, items: EdgeItems, sources: Int32Array, targets: Uint32Array): void;
-  rangeDeleted(tableNumber: number, source: number, bound: EdgeBound, watermark: number): void;
+  rangeDeleted(tableNumber: number, source: number, bound: UlidBound, watermark: number): void;
+  /** `edgesPut` for a queue. It has its own number, so that older releases refuse it. */
+  rowsPut(tableNumber: number, stampUs: number, edges: readonly EdgePut[]): void;
   edgesPut(tableNumber: number, stampUs: number, edges: readonly EdgePut[]): void;
   edgesDeleted(tableNumber: number, range: KeyRange, limit: number): void;
 }

@@ -19,10 +19,10 @@ function removeQueueRows(table: EdgeTable, lost: ReadonlySet<number>): string[] 
   const targets = new Set<string>();
   for (const [source, rows] of table.sources) {
     const kept = new EdgeRows();
-    rows.visit(null, all, (allWords, w, numbers, n) => {
+    rows.visit(null, all, (allWords, w, numbers, n, name) => {
       const words = allWords.subarray(w, w + edgeRow.words);
       if (words[edgeRow.lengthAt] === 0 || !lost.has(numbers[n + edgeRow.addressAt])) {
-        kept.add(words, numbers.subarray(n, n + edgeRow.numbers));
+        kept.add(words, numbers.subarray(n, n + edgeRow.numbers), name);
         return;
       }
       targets.add(words.subarray(edgeRow.targetAt, edgeRow.targetAt + 4).join());

@@ -8,8 +8,13 @@
  *   row = 8 words   0 high half of the value (sign bit flipped, so that halves compare as unsigned numbers) | 1 low half
  *                   | 2 … 5 target, 128 bits | 6 bytes of the stored value | 7 checksum of the stored value
  *       + 2 numbers 0 log address of the stored value | 1 number of the row among all rows ever added to the table
+ *
+ * A row that was inserted as an edge also has a name, the text of its target. Its target words then hold only the time of
+ * the insert, and its stored value is the whole edge.
  */
 import { grownFloat64, grownUint32 } from '../state/columns.ts';
+import type { StoredEdge } from './keyed-rows.ts';
+import { compareTexts, type EdgeTarget, targetText } from './message-ids.ts';
 
 export const edgeRow = {
   words: 8,
@@ -29,6 +34,8 @@ const runRowsAtFirst = 8;
 class Run {
   words: Uint32Array<ArrayBuffer>;
   numbers: Float64Array<ArrayBuffer>;
+  /** Null until a row has a name. */
+  names: (string | undefined)[] | null = null;
   /** Rows [start, end) are in use. */
   start = 0;
   end = 0;
@@ -46,9 +53,22 @@ class Run {
     const rows = Math.min(runRowsMax, this.capacity * 2);
     this.words = grownUint32(this.words, rows * edgeRow.words);
     this.numbers = grownFloat64(this.numbers, rows * edgeRow.numbers);
+    if (this.names !== null) this.names.length = rows;
+  }
+
+  set(row: number, words: Uint32Array, numbers: Float64Array, name: string | undefined): void {
+    this.words.set(words, row * edgeRow.words);
+    this.numbers.set(numbers, row * edgeRow.numbers);
+    this.#setName(row, name);
+  }
+
+  #setName(row: number, name: string | undefined): void {
+    if (name !== undefined) this.names ??= new Array(this.capacity);
+    if (this.names !== null) this.names[row] = name;
   }
 
   move(to: number, from: number, end: number): void {
+    this.names?.copyWithin(to, from, end);
     this.words.copyWithin(to * edgeRow.words, from * edgeRow.words, end * edgeRow.words);
     this.numbers.copyWithin(to * edgeRow.numbers, from * edgeRow.numbers, end * edgeRow.numbers);
   }
@@ -57,7 +77,7 @@ class Run {
     const { words, numbers } = edgeRow;
     this.words.set(other.words.subarray(from * words, end * words), this.end * words);
     this.numbers.set(other.numbers.subarray(from * numbers, end * numbers), this.end * numbers);
-    this.end += end - from;
+    for (let row = from; row < end; row++) this.#setName(this.end++, other.names?.[row]);
   }
 }
 
@@ -66,6 +86,8 @@ export interface EdgePage {
   readonly count: number;
   readonly words: Uint32Array;
   readonly numbers: Float64Array;
+  /** Has entries only for the rows with a name. */
+  readonly names: readonly (string | undefined)[];
   readonly hasNext: boolean;
 }
 
@@ -73,8 +95,7 @@ export interface EdgePage {
 export interface EdgeBound {
   readonly high: number;
   readonly low: number;
-  /** 4 words. */
-  readonly target: Uint32Array | null;
+  readonly target: EdgeTarget | null;
 }
 
 export interface EdgeRange {
@@ -92,22 +113,37 @@ interface Place {
 
 export class EdgeRows {
   #runs: Run[] = [];
+  #hasNames = false;
   count = 0;
   /** Bytes of the stored values. */
   valueBytes = 0;
 
-  /** Adds a row behind all rows with the same value: its target must be greater than theirs. */
-  add(words: Uint32Array, numbers: Float64Array): void {
+  /**
+   * Adds a row, or replaces the one with the same value and target. Targets without a name must rise.
+   * Returns the bytes of the stored value that was replaced.
+   */
+  add(words: Uint32Array, numbers: Float64Array, name?: string): number {
+    this.#hasNames ||= name !== undefined;
+    const target = this.#hasNames ? (name ?? words.subarray(edgeRow.targetAt, edgeRow.targetAt + 4)) : null;
     const high = words[edgeRow.seqHighAt];
     const low = words[edgeRow.seqLowAt];
-    let number = this.#runAfter(high, low, null);
+    let number = this.#runAfter(high, low, target);
     if (number > 0) number--;
     let run = this.#runs[number];
     if (run === undefined) {
       run = new Run(runRowsAtFirst);
       this.#runs.push(run);
     }
-    let at = firstAfter(run, high, low, null);
+    let at = firstAfter(run, high, low, target);
+    if (target !== null && at > run.start) {
+      const w = (at - 1) * edgeRow.words;
+      if (run.words[w] === high && run.words[w + 1] === low && compareTarget(run, at - 1, target) === 0) {
+        const replaced = run.words[w + edgeRow.lengthAt];
+        run.set(at - 1, words, numbers, name);
+        this.valueBytes += words[edgeRow.lengthAt] - replaced;
+        return replaced;
+      }
+    }
     if (run.end === run.capacity) {
       if (run.start > 0) {
         run.move(0, run.start, run.end);
@@ -130,15 +166,15 @@ export class EdgeRows {
       }
     }
     run.move(at + 1, at, run.end);
-    run.words.set(words, at * edgeRow.words);
-    run.numbers.set(numbers, at * edgeRow.numbers);
+    run.set(at, words, numbers, name);
     run.end++;
     this.count++;
     this.valueBytes += words[edgeRow.lengthAt];
+    return 0;
   }
 
   /** Number of runs whose first row is at or below the bound. */
-  #runAfter(high: number, low: number, target: Uint32Array | null): number {
+  #runAfter(high: number, low: number, target: EdgeTarget | null): number {
     let from = 0;
     let to = this.#runs.length;
     while (from < to) {
@@ -245,17 +281,19 @@ export class EdgeRows {
     const words = new Uint32Array(count * edgeRow.words);
     const numbers = new Float64Array(count * edgeRow.numbers);
     const place = { ...start };
+    const names: (string | undefined)[] = [];
     let done = 0;
     while (done < count) {
       const run = this.#runs[place.run];
       const end = Math.min(run.end, place.row + count - done);
       words.set(run.words.subarray(place.row * edgeRow.words, end * edgeRow.words), done * edgeRow.words);
       numbers.set(run.numbers.subarray(place.row * edgeRow.numbers, end * edgeRow.numbers), done * edgeRow.numbers);
+      for (let row = place.row; run.names !== null && row < end; row++) names[done + row - place.row] = run.names[row];
       done += end - place.row;
       place.run++;
       place.row = this.#runs[place.run]?.start ?? 0;
     }
-    return { count, words, numbers, hasNext };
+    return { count, words, numbers, names, hasNext };
   }
 
   /** Removes the rows up to and including a bound that were added at or before `watermark`. Returns how many. */
@@ -279,6 +317,24 @@ export class EdgeRows {
     const partial = this.#runs[place.run];
     if (partial !== undefined && place.row > partial.start) this.#keepLater(partial, place.row, watermark);
     this.#runs.splice(0, place.run, ...kept);
+    return before - this.count;
+  }
+
+  /** Removes the rows behind `after`, up to and including `until`. Returns how many. */
+  removeBetween(after: EdgeBound, until: EdgeBound): number {
+    const before = this.count;
+    const first = this.#placeAfter(after);
+    const end = this.#placeAfter(until);
+    for (let i = Math.min(end.run, this.#runs.length - 1); i >= first.run; i--) {
+      const run = this.#runs[i];
+      const from = i === first.run ? first.row : run.start;
+      const to = i === end.run ? end.row : run.end;
+      for (let row = from; row < to; row++) this.valueBytes -= run.words[row * edgeRow.words + edgeRow.lengthAt];
+      run.move(from, to, run.end);
+      run.end -= to - from;
+      this.count -= to - from;
+      if (run.start === run.end) this.#runs.splice(i, 1);
+    }
     return before - this.count;
   }
 
@@ -319,32 +375,49 @@ export class EdgeRows {
   visit(
     after: EdgeBound | null,
     limit: number,
-    row: (words: Uint32Array, wordAt: number, numbers: Float64Array, numberAt: number) => void,
+    row: (words: Uint32Array, wordAt: number, numbers: Float64Array, numberAt: number, name?: string) => void,
   ): EdgeBound | null {
     const place = this.#placeAfter(after);
     for (let left = limit; !this.#isEnd(place); this.#step(place)) {
       const run = this.#runs[place.run];
       const w = place.row * edgeRow.words;
-      row(run.words, w, run.numbers, place.row * edgeRow.numbers);
+      row(run.words, w, run.numbers, place.row * edgeRow.numbers, run.names?.[place.row]);
       if (--left > 0) continue;
-      const target = run.words.slice(w + edgeRow.targetAt, w + edgeRow.targetAt + 4);
-      return { high: run.words[w], low: run.words[w + 1], target };
+      return boundAt(run, place.row);
     }
     return null;
   }
+}
+
+export function boundAt({ words, names }: EdgePage | Run, row: number): EdgeBound & { readonly target: EdgeTarget } {
+  const w = row * edgeRow.words;
+  const target = names?.[row] ?? words.slice(w + edgeRow.targetAt, w + edgeRow.targetAt + 4);
+  return { high: words[w], low: words[w + 1], target };
+}
+
+export function storedValues({ count, words, numbers }: EdgePage): StoredEdge[] {
+  return Array.from({ length: count }, (_, i) => ({
+    address: numbers[i * edgeRow.numbers + edgeRow.addressAt],
+    length: words[i * edgeRow.words + edgeRow.lengthAt],
+    checksum: words[i * edgeRow.words + edgeRow.checksumAt],
+  }));
 }
 
 function appendedOf(run: Run, row: number): number {
   return run.numbers[row * edgeRow.numbers + edgeRow.appendedAt];
 }
 
-function compareTarget(run: Run, row: number, target: Uint32Array): number {
+function compareTarget(run: Run, row: number, target: EdgeTarget): number {
   const w = row * edgeRow.words + edgeRow.targetAt;
+  const name = run.names?.[row];
+  if (name !== undefined || typeof target === 'string') {
+    return compareTexts(name ?? targetText(run.words, w), targetText(target));
+  }
   for (let i = 0; i < 4; i++) if (run.words[w + i] !== target[i]) return run.words[w + i] < target[i] ? -1 : 1;
   return 0;
 }
 
-function isAfter(run: Run, row: number, high: number, low: number, target: Uint32Array | null): boolean {
+function isAfter(run: Run, row: number, high: number, low: number, target: EdgeTarget | null): boolean {
   const w = row * edgeRow.words;
   if (run.words[w] !== high) return run.words[w] > high;
   if (run.words[w + 1] !== low) return run.words[w + 1] > low;
@@ -352,7 +425,7 @@ function isAfter(run: Run, row: number, high: number, low: number, target: Uint3
 }
 
 /** First row of the run behind the bound, or its end. */
-function firstAfter(run: Run, high: number, low: number, target: Uint32Array | null): number {
+function firstAfter(run: Run, high: number, low: number, target: EdgeTarget | null): number {
   let from = run.start;
   let to = run.end;
   while (from < to) {

@@ -5,6 +5,7 @@
  *   edge-known    JSON array of {table, id, source, target, stampUs}: remembered dedupIds, by table and age
  *   edge-rows     rows of queues, by table number, partition and order: u32 table | u32 partition | 8 u32 and 2 f64 as in
  *                 edge-rows.ts
+ *   edge-named    JSON array of the rows of queues that have a name, which `edge-rows` leaves out
  *   edge-keyed    rows of tables with a schema, by table number and key: u32 table | u32 key length | u32 value length
  *                 | u32 checksum | f64 address | the key
  */
@@ -18,10 +19,16 @@ import type { KeyedRow } from './keyed-rows.ts';
 const rowBytes = 8 + edgeRow.words * 4 + edgeRow.numbers * 8;
 const keyedFixedBytes = 24;
 const pieceRows = 16_384;
+/** A name may have thousands of bytes. */
+const namedPieceRows = 256;
 
 interface Tables {
   readonly databases: readonly EdgeDatabaseRecord[];
-  readonly tables: readonly { readonly record: EdgeTableRecord; readonly appended: number }[];
+  readonly tables: readonly {
+    readonly record: EdgeTableRecord;
+    readonly appended: number;
+    readonly hasInserts?: true;
+  }[];
   readonly lastTarget: readonly number[];
   readonly nextTableNumber: number;
 }
@@ -34,8 +41,11 @@ interface Known {
   readonly stampUs: number;
 }
 
+type NamedRow = [table: number, source: number, words: number[], numbers: number[], name: string];
+
 export const edgeSection: Section = {
   position: 7,
+  formats: { 16: ({ edges }) => [...edges.tables.values()].some(({ hasInserts }) => hasInserts) },
   save: ({ edges }) => saveEdges(edges),
   load: {
     'edge-tables': ({ edges }, bytes) => loadTables(edges, parsePiece(bytes)),
@@ -45,6 +55,13 @@ export const edgeSection: Section = {
       }
     },
     'edge-rows': ({ edges }, bytes) => loadRows(edges, bytes),
+    'edge-named': ({ edges }, bytes) => {
+      for (const [number, source, words, numbers, name] of parsePiece<NamedRow[]>(bytes)) {
+        const table = tableOf(edges, number);
+        rowsOf(table, source).add(Uint32Array.from(words), Float64Array.from(numbers), name);
+        table.owner.bytes += words[edgeRow.lengthAt];
+      }
+    },
     'edge-keyed': ({ edges }, bytes) => loadKeyed(edges, bytes),
   },
 };
@@ -54,7 +71,7 @@ function* saveEdges(state: EdgeState): Generator<StatePiece> {
   const tables = [...state.tables.values()].sort((a, b) => a.record.number - b.record.number);
   const facts: Tables = {
     databases: [...state.databases.values()].sort((a, b) => a.tenant - b.tenant || (a.name < b.name ? -1 : 1)),
-    tables: tables.map(({ record, appended }) => ({ record, appended })),
+    tables: tables.map(({ record, appended, hasInserts }) => ({ record, appended, ...(hasInserts && { hasInserts }) })),
     lastTarget: [...state.lastTarget],
     nextTableNumber: state.nextTableNumber,
   };
@@ -84,7 +101,13 @@ function* rowPieces({ record, sources }: EdgeTable): Generator<StatePiece> {
       const bytes = new Uint8Array(Math.min(rows.count, pieceRows) * rowBytes);
       const view = new DataView(bytes.buffer);
       let p = 0;
-      after = rows.visit(after, pieceRows, (words, w, numbers, n) => {
+      const named: NamedRow[] = [];
+      after = rows.visit(after, pieceRows, (words, w, numbers, n, name) => {
+        if (name !== undefined) {
+          const own = [...words.subarray(w, w + edgeRow.words)];
+          named.push([record.number, source, own, [...numbers.subarray(n, n + edgeRow.numbers)], name]);
+          return;
+        }
         view.setUint32(p, record.number, true);
         view.setUint32(p + 4, source, true);
         p += 8;
@@ -92,6 +115,7 @@ function* rowPieces({ record, sources }: EdgeTable): Generator<StatePiece> {
         for (let i = 0; i < edgeRow.numbers; i++, p += 8) view.setFloat64(p, numbers[n + i], true);
       });
       if (p > 0) yield { name: 'edge-rows', bytes: bytes.subarray(0, p) };
+      while (named.length > 0) yield jsonPiece('edge-named', named.splice(0, namedPieceRows));
     } while (after !== null);
   }
 }
@@ -124,7 +148,9 @@ function keyedBytes(table: number, rows: readonly KeyedRow[]): Uint8Array {
 
 function loadTables(state: EdgeState, facts: Tables): void {
   for (const database of facts.databases) state.databases.set(database.tenant, database.name, database);
-  for (const { record, appended } of facts.tables) state.addTable(record).appended = appended;
+  for (const { record, appended, hasInserts = false } of facts.tables) {
+    Object.assign(state.addTable(record), { appended, hasInserts });
+  }
   state.lastTarget.set(facts.lastTarget);
   state.nextTableNumber = facts.nextTableNumber;
 }

@@ -8,11 +8,13 @@ import type {
   EdgeDatabaseDeletedRecord,
   EdgeDatabaseRecord,
   EdgeRecordHandlers,
+  EdgeRowsDeletedRecord,
   EdgeTableDeletedRecord,
   EdgeTableRecord,
 } from './edge-records.ts';
 import { type EdgeBound, EdgeRows, edgeRow } from './edge-rows.ts';
 import { type KeyedRow, KeyedRows, type KeyRange } from './keyed-rows.ts';
+import { boundOfKey, partitionOfKey } from './queue-keys.ts';
 
 /** The message to which a dedupId belongs. */
 export interface KnownMessage {
@@ -30,6 +32,8 @@ export class EdgeTable {
   readonly sources = new Map<number, EdgeRows>();
   /** Number of rows ever added; a watermark is a value of this counter. */
   appended = 0;
+  /** True once an edge was inserted into this queue. Until then, all its IDs are ULIDs. */
+  hasInserts = false;
   /** Messages of a queue by dedupId, oldest first. */
   readonly known = new Map<string, KnownMessage>();
   /** Rows of a table with a schema. */
@@ -159,9 +163,13 @@ export class EdgeState implements EdgeRecordHandlers {
     if (isGreater(words, edgeRow.targetAt, this.lastTarget)) {
       for (let i = 0; i < 4; i++) this.lastTarget[i] = words[edgeRow.targetAt + i];
     }
+    this.#addRow(table, source, words, numbers);
+  }
+
+  #addRow(table: EdgeTable, source: number, words: Uint32Array, numbers: Float64Array, name?: string): void {
     numbers[edgeRow.addressAt] += this.#state.recordBase;
     numbers[edgeRow.appendedAt] = ++table.appended;
-    rowsOf(table, source).add(words, numbers);
+    this.#dropped(table, rowsOf(table, source).add(words, numbers, name));
     table.owner.bytes += words[edgeRow.lengthAt];
     this.#state.mix(words[edgeRow.seqLowAt] ^ words[edgeRow.checksumAt]);
     this.#state.mix(table.appended);
@@ -187,19 +195,34 @@ export class EdgeState implements EdgeRecordHandlers {
   }
 
   rangeDeleted(tableNumber: number, source: number, bound: EdgeBound, watermark: number): void {
+    this.rowsDeleted({ table: tableNumber, source, after: null, until: bound, watermark });
+  }
+
+  rowsDeleted({ table: tableNumber, source, after, until, watermark }: EdgeRowsDeletedRecord): void {
     const table = this.#known(tableNumber);
     const rows = table.sources.get(source);
     const bytesBefore = rows?.valueBytes ?? 0;
-    const removed = rows?.removeThrough(bound, watermark) ?? 0;
+    const removed =
+      after === null
+        ? rows?.removeThrough(until, watermark ?? Number.POSITIVE_INFINITY)
+        : rows?.removeBetween(after, until);
     this.#dropped(table, bytesBefore - (rows?.valueBytes ?? 0));
     if (rows?.count === 0) table.sources.delete(source);
-    this.#state.mix(removed);
+    this.#state.mix(removed ?? 0);
   }
 
   edgePut(tableNumber: number, stampUs: number, row: KeyedRow): void {
     const table = this.#known(tableNumber);
     const { edges } = table;
     this.#state.seen(stampUs);
+    if (table.record.queue !== null) {
+      const { high, low, target } = boundOfKey(row.key);
+      const ms = Math.floor(stampUs / 1000);
+      const words = Uint32Array.of(high, low, ms / 65_536, (ms % 65_536) * 65_536, 0, 0, row.length, row.checksum);
+      table.hasInserts = true;
+      this.#addRow(table, partitionOfKey(row.key), words, Float64Array.of(row.address, 0), target);
+      return;
+    }
     this.#dropped(table, edges.find(row.key)?.length ?? 0);
     table.owner.bytes += row.length;
     edges.put(row.key, { ...row, address: row.address + this.#state.recordBase });

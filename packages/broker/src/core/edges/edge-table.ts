@@ -1,15 +1,18 @@
-/** Decisions about tables with a schema: edges are inserted, scanned, and deleted by ranges of their index. */
+/** Decisions about tables, queues included: edges are inserted, scanned, and deleted by ranges of their index. */
 import type { Refusal } from '../decisions/outcomes.ts';
 import { storageRefusal } from '../decisions/quota.ts';
-import { type EdgeContext, type EdgeScope, refusal } from './edge-context.ts';
+import { type EdgeContext, type EdgeScope, queueEdgesRefusal, refusal } from './edge-context.ts';
 import { castEdgeValue, compareBytes, edgeKeyBytes, joinBytes } from './edge-keys.ts';
 import { findTable } from './edge-metadata.ts';
+import { deleteRows } from './edge-queue.ts';
 import type { EdgePut } from './edge-records.ts';
+import { boundAt } from './edge-rows.ts';
 import { BadScan, type EdgeFields, edgeFilter, scanRange, startKey } from './edge-scan.ts';
 import { type EdgeIndex, type EdgeSchema, fieldType } from './edge-schema.ts';
 import { type EdgeTable, keyBehind } from './edge-state.ts';
 import type { JsonNode } from './json-node.ts';
 import type { KeyedPage, KeyRange } from './keyed-rows.ts';
+import { checkQueueKey, partitionOfKey, queueSchema, rowRange, type ScannedRow, scannedRows } from './queue-keys.ts';
 
 export const edgeLimits = {
   mutationsMax: 1000,
@@ -29,18 +32,12 @@ interface SchemaTable {
   readonly schema: EdgeSchema;
 }
 
-/** Finds an active table with a schema. */
+/** Finds an active table. */
 function schemaTable(scope: EdgeScope, database: string, name: string): SchemaTable | Refusal {
   const table = findTable(scope, database, name);
   if ('ok' in table) return table;
-  const { schema, active } = table.record;
-  if (schema === null) {
-    return refusal(
-      'bad_request',
-      `\`${database}.${name}\` is a queue/v1 table: use the queue/v1 routes for its messages`,
-    );
-  }
-  return active ? { table, schema } : refusal('conflict', `table ${database}.${name} is inactive`);
+  const schema = table.record.schema ?? queueSchema;
+  return table.record.active ? { table, schema } : refusal('conflict', `table ${database}.${name} is inactive`);
 }
 
 /** Reads the fields of an edge in a request, cast to their types; null = the value is absent. Throws BadScan. */
@@ -101,6 +98,7 @@ function edgeKey(schema: EdgeSchema, index: EdgeIndex, reader: EdgeReader): Uint
 }
 
 export interface InsertOutcome {
+  readonly table: number;
   /** Source and target of each mutation, in order, as JSON text. */
   readonly edges: readonly { readonly source: string; readonly target: string }[];
 }
@@ -119,6 +117,7 @@ export function decideInsertEdges(
     context.edges.tenants.memory.admit(0, mutations.length * 64);
   if (full !== null) return full;
   const { table, schema } = found;
+  const { queue } = table.record;
   const [index] = schema.indexes;
   if (index === undefined) return refusal('bad_request', 'the table has no index, so it cannot store edges');
   const puts: EdgePut[] = [];
@@ -138,6 +137,7 @@ export function decideInsertEdges(
           `mutations[${number}] is too large: at most ${keyBytesMax} bytes of key and ${edgeBytesMax} bytes in all`,
         );
       }
+      if (queue !== null) checkQueueKey(put.key, queue.partitions, `mutations[${number}].edge`);
       puts.push(put);
       edges.push({ source: reader.field('source') ?? '', target: reader.field('target') ?? '' });
     });
@@ -145,8 +145,14 @@ export function decideInsertEdges(
     if (!(error instanceof BadScan)) throw error;
     return refusal('bad_request', error.message);
   }
-  if (puts.length > 0) context.journal.edgesPut(table.record.number, context.nowUs, puts);
-  return { edges };
+  if (queue !== null) {
+    const nameBytes = puts.reduce((sum, { key }) => sum + key.length * 2, 0);
+    const refused = queueEdgesRefusal(context, table) ?? context.edges.tenants.memory.admit(nameBytes, 0);
+    if (refused !== null) return refused;
+  }
+  if (puts.length > 0)
+    context.journal[queue === null ? 'edgesPut' : 'rowsPut'](table.record.number, context.nowUs, puts);
+  return { table: table.record.number, edges };
 }
 
 export interface ScanCommand {
@@ -160,7 +166,7 @@ export interface ScanCommand {
 }
 
 export interface ScanOutcome {
-  readonly page: KeyedPage;
+  readonly page: { readonly rows: readonly ScannedRow[]; readonly hasNext: boolean };
   /** Selects the rows to show by their stored text; null = all rows. */
   readonly filter: ((fields: EdgeFields) => boolean) | null;
 }
@@ -212,9 +218,32 @@ export function decideScan(scope: EdgeScope, command: ScanPageCommand): ScanOutc
     if (after !== null && compareBytes(after.subarray(0, start.length), start) !== 0) {
       throw new BadScan('offset must come from a scan with the same start');
     }
+    if (table.record.queue !== null) {
+      const selected = rowRange(start, range, after);
+      const rows = table.sources.get(partitionOfKey(start));
+      if (selected === null || rows === undefined) return { page: noRows, filter };
+      const page = rows.compoundPage(selected, command.limit, edgeLimits.pageBytesMax);
+      return { page: { rows: scannedRows(start, page), hasNext: page.hasNext }, filter };
+    }
     const from = after === null ? range.from : keyBehind(after);
     return { page: table.edges.page({ from, to: range.to }, command.limit, edgeLimits.pageBytesMax), filter };
   });
+}
+
+function deleteMessages(
+  context: EdgeContext,
+  { table, start, range }: Scan,
+  limit: number,
+): { deleted: number } | Refusal {
+  const partition = partitionOfKey(start);
+  const selected = range && rowRange(start, range, null);
+  const rows = table.sources.get(partition);
+  if (selected === null || rows === undefined) return { deleted: 0 };
+  const page = rows.compoundPage(selected, limit, Number.POSITIVE_INFINITY);
+  if (page.count === 0) return { deleted: 0 };
+  const after = rows.first({ after: null, until: selected.after }) === null ? null : selected.after;
+  const until = boundAt(page, page.count - 1);
+  return deleteRows(context, table, partition, { after, until }) ?? { deleted: page.count };
 }
 
 export function decideScanDelete(context: EdgeContext, command: ScanCommand): { readonly deleted: number } | Refusal {
@@ -222,6 +251,7 @@ export function decideScanDelete(context: EdgeContext, command: ScanCommand): { 
     const scan = scanOf(context, command);
     if ('ok' in scan) return scan;
     const { range, table } = scan;
+    if (table.record.queue !== null) return deleteMessages(context, scan, command.limit);
     const deleted = range === null ? 0 : table.edges.countIn(range, command.limit);
     if (range !== null && deleted > 0) context.journal.edgesDeleted(table.record.number, range, deleted);
     return { deleted };

@@ -25,6 +25,7 @@ type GatedFeature =
   | 'forget-after'
   | 'attempts'
   | 'job-options'
+  | 'queue-edges'
   | 'jobs';
 
 export interface FanOut {

@@ -4,13 +4,15 @@ import type * as Json from '@lanemq/protocol';
 import { asciiBytes, type ByteWriter } from '../../codec/mod.ts';
 import {
   type EdgeTableRecord,
+  type EdgeTarget,
   type EnqueueOutcome,
   edgeRow,
   type QueueDepth,
   type Seq,
   seqText,
+  ulidCharCode,
+  ulidLength,
 } from '../../core/mod.ts';
-import { writeUlid } from './ulid.ts';
 import type { PolledPage } from './views.ts';
 
 const createdIs = asciiBytes('","status":"CREATED"}');
@@ -32,6 +34,24 @@ const quoteCloseBrace = asciiBytes('"}');
 const comma = 44;
 const quote = 34;
 const closeBrace = 125;
+const decoder = new TextDecoder();
+
+/** Writes the ID of a message without quotes. */
+function writeId(writer: ByteWriter, id: EdgeTarget, at: number): void {
+  if (typeof id === 'string') writer.text(JSON.stringify(id).slice(1, -1));
+  else for (let i = 0; i < ulidLength; i++) writer.byte(ulidCharCode(id, at, i));
+}
+
+/** The value of a message that was inserted as an edge. As in Actionbase, text that is not JSON is a string. */
+function insertedValue(edge: Uint8Array): string {
+  const value: string = JSON.parse(`{${decoder.decode(edge)}}`).properties.value ?? 'null';
+  try {
+    JSON.parse(value);
+    return value;
+  } catch {
+    return JSON.stringify(value);
+  }
+}
 
 export function queueV1Json(record: EdgeTableRecord): Json.QueueV1Description {
   return {
@@ -105,7 +125,7 @@ export function writeEnqueued(writer: ByteWriter, outcome: EnqueueOutcome): void
     writer.raw(partitionIs);
     writer.integer(sources[i]);
     writer.raw(idIs);
-    writeUlid(writer, targets, i * 4);
+    writeId(writer, targets, i * 4);
     writer.raw(duplicates?.[i] === 1 ? duplicateIs : createdIs);
   }
   writer.raw(endOfList);
@@ -117,14 +137,14 @@ export interface PageForm {
   /** `offset` of an empty page. */
   readonly offset: Seq | null;
   /** `lastId` of an empty page, for polls that continue after a message; null for other polls. */
-  readonly lastId: Uint32Array | null;
+  readonly lastId: EdgeTarget | null;
   readonly writeSeq: SeqWriter;
 }
 
 /** Writes a {@link Json.PolledPageV1}. */
 export function writePageV1(writer: ByteWriter, outcome: PolledPage, form: PageForm): void {
   const { page, values, ends } = outcome;
-  const { words, count } = page;
+  const { words, names, count } = page;
   writer.raw(messagesAre);
   for (let i = 0; i < count; i++) {
     const w = i * edgeRow.words;
@@ -132,12 +152,13 @@ export function writePageV1(writer: ByteWriter, outcome: PolledPage, form: PageF
     writer.raw(partitionIs);
     writer.integer(form.partition);
     writer.raw(idIs);
-    writeUlid(writer, words, w + edgeRow.targetAt);
+    writeId(writer, names[i] ?? words, w + edgeRow.targetAt);
     writer.raw(seqIs);
     form.writeSeq(writer, words[w], words[w + 1]);
     writer.raw(valueIs);
     const length = words[w + edgeRow.lengthAt];
     if (length === 0) writer.raw(nullText);
+    else if (names[i] !== undefined) writer.text(insertedValue(values.subarray(ends[i] - length, ends[i])));
     else writer.copy(values, ends[i] - length, ends[i]);
     writer.byte(closeBrace);
   }
@@ -148,8 +169,8 @@ export function writePageV1(writer: ByteWriter, outcome: PolledPage, form: PageF
   else writer.raw(nullText);
   if (form.lastId !== null) {
     writer.raw(lastIdIs);
-    if (count === 0) writeUlid(writer, form.lastId, 0);
-    else writeUlid(writer, words, last + edgeRow.targetAt);
+    if (count === 0) writeId(writer, form.lastId, 0);
+    else writeId(writer, names[count - 1] ?? words, last + edgeRow.targetAt);
     writer.byte(quote);
   }
   writer.raw(hasNextIs);

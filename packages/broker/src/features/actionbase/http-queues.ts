@@ -4,11 +4,13 @@ import type { CommittedV1, PurgedV1 } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { ScannedEnqueue } from '../../codec/mod.ts';
 import {
+  type EdgeTarget,
   type EnqueueOutcome,
   edgeQueueLimits,
   isListed,
   type QueueDepth,
   type Refusal,
+  readTarget,
   type Seq,
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
@@ -42,7 +44,6 @@ import {
   writeQuotedSeq,
 } from './http-queue-json.ts';
 import * as operations from './operations.ts';
-import { readUlid } from './ulid.ts';
 import type { PolledPage } from './views.ts';
 
 const whole = field.integer('{name} must be a whole number');
@@ -196,20 +197,14 @@ function optionalSeq(parameters: QueryParameters, name: string): Seq | null {
   return text === null ? null : seqOf(text, name);
 }
 
-function ulidOf(text: string, name: string): Uint32Array {
-  const target = readUlid(text);
-  if (target === null) throw new BadParameter(`${name} must be the id of a message`);
-  return target;
-}
-
 /** `after=<seq>,<id>`; null when it was not sent. */
-function compoundOf(parameters: QueryParameters): { readonly seq: Seq; readonly target: Uint32Array } | null {
+function compoundOf(parameters: QueryParameters): { readonly seq: Seq; readonly target: EdgeTarget } | null {
   const text = parameters.name('after');
   if (text === null) return null;
   if (parameters.name('offset') !== null) throw new BadParameter('after and offset exclude each other');
   const comma = text.indexOf(',');
   const [seq, id] = comma < 0 ? [text, ''] : [text.slice(0, comma), text.slice(comma + 1)];
-  return { seq: seqOf(seq, 'the seq of after'), target: ulidOf(id, 'the id of after') };
+  return { seq: seqOf(seq, 'the seq of after'), target: readTarget(id) };
 }
 
 function waitOf(parameters: QueryParameters): number {
@@ -259,7 +254,7 @@ export const commitQueue = endpoint({
     if (mark !== null && !/^\d{1,15}$/.test(mark)) throw new BadParameter('watermark must come from an earlier poll');
     const watermark = mark === null ? Number.POSITIVE_INFINITY : Number(mark);
     const id = query.name('id');
-    const target = id === null ? null : ulidOf(id, 'id');
+    const target = id === null ? null : readTarget(id);
     return { database, queue, partition, offset, target, watermark };
   },
   operation: operations.commit,

@@ -2,7 +2,14 @@
 
 import type { Times } from '../../answers/iso-time.ts';
 import { asciiBytes, type ByteWriter } from '../../codec/mod.ts';
-import { type EdgeDatabaseRecord, type EdgeTableRecord, type JsonNode, readJsonNode } from '../../core/mod.ts';
+import {
+  type EdgeDatabaseRecord,
+  type EdgeTableRecord,
+  type JsonNode,
+  queueSchema,
+  readJsonNode,
+  type ScannedRow,
+} from '../../core/mod.ts';
 import type { ScannedPage } from './views.ts';
 
 /** The fields for who created and changed something are always the same: the broker does not record them. */
@@ -14,20 +21,6 @@ function descriptor(active: boolean, comment: string, createdAtUs: number, times
 export function databaseJson({ name, active, comment, createdAtUs }: EdgeDatabaseRecord, times: Times): object {
   return { tenant: 'local', database: name, ...descriptor(active, comment, createdAtUs, times) };
 }
-
-/** Schema of every queue/v1 queue. */
-const queueSchema = {
-  type: 'IMMUTABLE_EDGE',
-  source: { type: 'LONG', comment: 'partition' },
-  target: { type: 'STRING', comment: 'message id' },
-  properties: [
-    { name: 'seq', type: 'LONG', comment: '', nullable: false },
-    { name: 'value', type: 'STRING', comment: '', nullable: true },
-  ],
-  direction: 'OUT',
-  indexes: [{ index: 'seq', fields: [{ field: 'seq', order: 'ASC' }] }],
-  groups: [],
-} as const;
 
 export function tableJson(record: EdgeTableRecord, times: Times): object {
   const { database, name: table, active, comment, createdAtUs, storage, mode } = record;
@@ -70,12 +63,12 @@ export function writeEdges(
   const { rows, hasNext } = page;
   let count = 0;
   writer.raw(edgesAre);
-  rows.forEach(({ length }, i) => {
-    const start = ends[i] - length;
-    if (filter !== null && !filter(fieldsOf(values.subarray(start, ends[i])))) return;
+  rows.forEach((row, i) => {
+    const edge = edgeOf(row, values.subarray(ends[i] - row.length, ends[i]));
+    if (filter !== null && !filter(fieldsOf(edge))) return;
     if (count++ > 0) writer.byte(comma);
     writer.byte(openBrace);
-    writer.copy(values, start, ends[i]);
+    writer.copy(edge, 0, edge.length);
     writer.raw(contextIs);
   });
   writer.raw(countIs);
@@ -86,6 +79,14 @@ export function writeEdges(
   writer.raw(hasNextIs);
   writer.raw(asciiBytes(`${hasNext}`));
   writer.raw(contextIs);
+}
+
+/** A row's edge as JSON text without the outer braces. */
+function edgeOf({ message }: ScannedRow, stored: Uint8Array): Uint8Array {
+  if (message === undefined) return stored;
+  const { partition, seq, id } = message;
+  const properties = `{"seq":${seq},"value":${JSON.stringify(decoder.decode(stored) || 'null')}}`;
+  return Buffer.from(`"version":${seq},"source":${partition},"target":"${id}","properties":${properties}`);
 }
 
 /** The fields of a stored edge. */

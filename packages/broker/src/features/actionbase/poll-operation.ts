@@ -3,19 +3,12 @@
  * range, or the queue was removed.
  */
 
-import {
-  decidePoll,
-  type EdgePage,
-  edgeContextOf,
-  edgeRow,
-  type PollCommand,
-  type PollOutcome,
-} from '../../core/mod.ts';
+import { decidePoll, edgeContextOf, type PollCommand, type PollOutcome, storedValues } from '../../core/mod.ts';
 import type { ReadReply } from '../../engine/mod.ts';
 import { Wait } from '../../runtime/loop/parked.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import type { WaitingPoll } from '../../runtime/reads/poll-waiters.ts';
-import { type ValuePlace, ValueReadOperation } from '../../runtime/reads/value-read.ts';
+import { ValueReadOperation } from '../../runtime/reads/value-read.ts';
 import type { PolledPage } from './views.ts';
 
 export class PollOperation extends ValueReadOperation<PollOutcome> implements WaitingPoll {
@@ -25,7 +18,12 @@ export class PollOperation extends ValueReadOperation<PollOutcome> implements Wa
   readonly #wait: Wait<WaitingPoll>;
 
   constructor(session: Session, command: PollCommand, waitMs: number, reply: ReadReply<PolledPage>) {
-    super(session, () => decidePoll(edgeContextOf(session.context), command), placesOf, reply);
+    super(
+      session,
+      () => decidePoll(edgeContextOf(session.context), command),
+      ({ page }) => storedValues(page),
+      reply,
+    );
     this.partition = command.partition;
     this.#wait = new Wait(session, session.parkedPolls, this, waitMs);
   }
@@ -41,12 +39,4 @@ export class PollOperation extends ValueReadOperation<PollOutcome> implements Wa
   cancel(): void {
     this.#wait.cancel();
   }
-}
-
-function placesOf({ page }: { readonly page: EdgePage }): ValuePlace[] {
-  return Array.from({ length: page.count }, (_, i) => ({
-    address: page.numbers[i * edgeRow.numbers + edgeRow.addressAt],
-    length: page.words[i * edgeRow.words + edgeRow.lengthAt],
-    checksum: page.words[i * edgeRow.words + edgeRow.checksumAt],
-  }));
 }

@@ -90,7 +90,11 @@ export const insert: Operation<TableName & { readonly mutations: readonly JsonNo
     }
     session.decide<InsertOutcome>(() => {
       if (session.host.isDiskFull()) return edgeDiskFull;
-      return decideInsertEdges(edgeContextOf(session.context), database, table, mutations);
+      const outcome = decideInsertEdges(edgeContextOf(session.context), database, table, mutations);
+      if (isRefusal(outcome)) return outcome;
+      const partitions = outcome.edges.map(({ source }) => Number(source));
+      session.parkedPolls.wake(outcome.table, partitions);
+      return outcome;
     }, reply);
   },
 };

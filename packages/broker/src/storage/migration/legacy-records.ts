@@ -105,7 +105,7 @@ function moveRow({ edges }: BrokerState, { address }: LegacyRecord, view: DataVi
   const moved = rows?.visit({ high, low, target }, 1, (_words, _wordAt, numbers, numberAt) => {
     numbers[numberAt + edgeRow.addressAt] = address + 48;
   });
-  if (moved?.target?.join() !== id.join()) throw new Error(`the record at log address ${address} moves an unknown row`);
+  if (String(moved?.target) !== id.join()) throw new Error(`the record at log address ${address} moves an unknown row`);
 }
 
 /** Layout: header | u32 table, key length, length, checksum | the key | the value. */
