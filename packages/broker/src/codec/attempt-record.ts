@@ -42,7 +42,7 @@ export function writeAttempt({ space, hasher }: RecordOutput, message: GroupMess
   hasher.checksum(bytes, at, end);
   view.setUint32(start + 28, hasher.low, true);
   view.setUint32(start + 32, valueAt - at, true);
-  hasher.checksum(bytes, at, valueAt);
+  if (valueAt < end) hasher.checksum(bytes, at, valueAt);
   view.setUint32(start + 36, hasher.low, true);
   space.position = end;
 }

@@ -25,6 +25,12 @@ export function utf8BytesMax(text: string): number {
 
 /** Writes a text in UTF-8 at `at`, where there is room for `utf8BytesMax`. Returns the position behind it. */
 export function writeUtf8(bytes: Uint8Array, at: number, text: string): number {
+  // For a short ASCII text, the call into the encoder costs more than the copy.
+  if (text.length <= shortTextBytes) {
+    let i = 0;
+    for (; i < text.length && text.charCodeAt(i) < 128; i++) bytes[at + i] = text.charCodeAt(i);
+    if (i === text.length) return at + i;
+  }
   // `encode` takes six times as long.
   return at + encoder.encodeInto(text, bytes.subarray(at)).written;
 }
