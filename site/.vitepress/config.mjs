@@ -1,5 +1,5 @@
 /** Builds the Markdown files of the repository into a site with search. The sidebar follows the links of each index page. */
-import { cpSync, readFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { slug } from 'github-slugger';
@@ -8,6 +8,7 @@ import { defineConfig } from 'vitepress';
 const root = fileURLToPath(new URL('../../', import.meta.url));
 /** Files other than pages and images that the manual links to. */
 const linkedFiles = new Set();
+const briefs = ['packages/tasks/README.md', 'packages/python/README.md'];
 
 /** @type {(page: string) => { text: string, link: string }} */
 function entry(page) {
@@ -51,16 +52,28 @@ export default defineConfig({
   vite: { resolve: { alias: { vue: `${root}site/node_modules/vue` } } },
   buildEnd({ outDir }) {
     for (const path of linkedFiles) cpSync(root + path, `${outDir}/${path}`);
+    writeFileSync(`${outDir}/llms.txt`, briefs.map((page) => readFileSync(root + page, 'utf8')).join('\n'));
   },
   themeConfig: {
     search: { provider: 'local' },
     outline: [2, 3],
     sidebar: [
-      ...['docs/tutorial.md', 'docs/tutorial-python.md', 'docs/concepts.md', 'docs/comparison.md'].map(entry),
-      ...['guides', 'operations', 'reference', 'reference/http'].map((name) => section(`docs/${name}/README.md`)),
-      section('packages/client/README.md', 'docs/reference/sdk'),
-      section('ARCHITECTURE.md', 'docs/internals'),
-      ...['docs/benchmarks.md', 'CHANGELOG.md', 'CONTRIBUTING.md'].map(entry),
+      {
+        text: 'For users',
+        items: [
+          ...['docs/tutorial.md', 'docs/tutorial-python.md', 'docs/concepts.md', 'docs/comparison.md'].map(entry),
+          ...['guides', 'operations', 'reference', 'reference/http'].map((name) => section(`docs/${name}/README.md`)),
+          section('packages/client/README.md', 'docs/reference/sdk'),
+          ...[...briefs, 'docs/benchmarks.md', 'CHANGELOG.md'].map(entry),
+        ],
+      },
+      {
+        text: 'For contributors',
+        items: [
+          ...['CONTRIBUTING.md', 'docs/testing.md', 'docs/dependencies.md', 'benchmarks/README.md'].map(entry),
+          section('ARCHITECTURE.md', 'docs/internals'),
+        ],
+      },
     ],
   },
 });

@@ -34,7 +34,9 @@ it('lists no error that an unrelated failure would match', () => {
 });
 
 it('quotes the upgrade guide for each difference', () => {
-  const guide = readFileSync(join(checkout, 'docs/operations/upgrade.md'), 'utf8');
+  const guide = ['upgrade', 'older-upgrades']
+    .map((page) => readFileSync(join(checkout, `docs/operations/${page}.md`), 'utf8'))
+    .join();
   assert.deepEqual(
     listed.filter(({ documented }) => !guide.includes(documented)),
     [],

@@ -5,15 +5,19 @@ import { join } from 'node:path';
 import { compile, whileRunning, withBroker } from './checks.ts';
 import { checkout, run } from './sandbox.ts';
 
+async function writeExamples(cwd: string): Promise<void> {
+  const readme = await readFile(join(cwd, 'node_modules/@lanemq/tasks/README.md'), 'utf8');
+  for (const [, name, code] of readme.matchAll(/^\/\/ (\S+\.mjs)\n(.*?)^```/gms))
+    await writeFile(join(cwd, name), code);
+}
+
 /** Runs the example of the package's README. */
 export async function checkTasksAlone(cwd: string): Promise<void> {
   const manifests = (await readdir(join(cwd, 'node_modules'), { recursive: true })).filter(
     (path) => path.endsWith('package.json') && !path.includes('/dist/'),
   );
   assert.deepEqual(manifests.map((path) => path.split('/').at(-2)).sort(), ['client', 'protocol', 'tasks']);
-  const readme = await readFile(join(cwd, 'node_modules/@lanemq/tasks/README.md'), 'utf8');
-  for (const [, name, code] of readme.matchAll(/^\/\/ (\S+\.mjs)\n(.*?)^```/gms))
-    await writeFile(join(cwd, name), code);
+  await writeExamples(cwd);
   await withBroker({ cwd, lanemq: [join(checkout, 'bin/lanemq.js')] }, async (env) => {
     await whileRunning(cwd, [join(cwd, 'node_modules/.bin/lanemq-worker'), 'tasks.mjs'], env, /ready/, async () =>
       assert.equal(await run(cwd, [process.execPath, 'web.mjs'], env), '3'),
@@ -37,6 +41,8 @@ startTestBroker(app).then(async (broker) => {
 });`;
 
 export async function checkMixedImports(cwd: string): Promise<void> {
+  await writeExamples(cwd);
+  await run(cwd, [process.execPath, 'example.mjs']);
   await writeFile(join(cwd, 'first.mts'), mixed('@lanemq/tasks', 'lanemq/tasks'));
   await writeFile(join(cwd, 'second.cts'), mixed('lanemq/tasks', '@lanemq/tasks'));
   await run(cwd, [...compile, 'first.mts', 'second.cts']);

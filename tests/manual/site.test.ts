@@ -46,6 +46,12 @@ describe('the site', { skip: withoutBrowser }, () => {
     );
   });
 
+  it('serves the briefs of both SDKs as llms.txt', () => {
+    const text = readFileSync(fileOf(new URL('/llms.txt', origin)), 'utf8');
+    for (const name of ['tasks', 'python'])
+      assert.ok(text.includes(readFileSync(join(checkout, 'packages', name, 'README.md'), 'utf8')));
+  });
+
   it('leads from the start page to the tutorial, and finds a term, without any other server', async (t) => {
     const browser = await chromium.launch({ executablePath: browserPath(), args: ['--no-sandbox'] });
     t.after(() => browser.close());

@@ -34,8 +34,9 @@ def test_a_guide_prints_the_same_as_in_typescript(lanemq, own, tmp_path, capsys,
     assert [capsys.readouterr().out] == blocks(guide, "text")
 
 
-def test_the_guide_on_testing(own, tmp_path):
-    (tmp_path / "test_tasks.py").write_text(*blocks("guides/testing-your-application"))
+@pytest.mark.parametrize("page", ["guides/testing-your-application", "../packages/python/README"])
+def test_the_test_of_a_page(own, tmp_path, page):
+    (tmp_path / "test_tasks.py").write_text(blocks(page)[-1])
     program = own(Process([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path))
     assert program.wait(300) == 0, program.output()
     assert "1 passed" in program.output()
