@@ -39,3 +39,15 @@ it('holds no partition for an outage, a proxy without a route, backpressure or a
     assert.deepEqual(result, { sent: rowsOf('up', ['a']), refused: [], failure });
   }
 });
+
+it('sends no row again that was stored beside a partition above the entry limit', async () => {
+  const stored: object[] = [];
+  const push = async (_, rows) => {
+    const fitting = rows.filter((row) => rows.filter(({ partition }) => partition === row.partition).length < 3);
+    stored.push(...fitting);
+    const results = rows.map((row) => ({ status: fitting.includes(row) ? 'queued' : 'error' }));
+    if (fitting.length < rows.length) throw new LaneError({ code: 'items_refused', message: 'too large', results });
+  };
+  assert.deepEqual(await sendRows(rowsOf('q', [...'abacada']), push, 8), { sent: stored, refused: [] });
+  assert.equal(stored.length, 7);
+});

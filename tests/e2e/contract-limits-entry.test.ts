@@ -46,3 +46,19 @@ it('refuses new groups above the largest entry, and still moves stored messages'
     assert.equal((await client.pop(queue, { wait: true }))[0]?.data, large, queue);
   }
 });
+
+it('a buffer gives up only a message that is too large by itself', async (t) => {
+  const broker = await BrokerProcess.pooled({ args: ['--max-entry-bytes', '4KiB'] });
+  t.after(() => broker.dispose());
+  await broker.client.configure('q', { dedupWindowSeconds: 0 });
+  const sdk = new LaneClient({ url: broker.url, handleSignals: false, logger: null });
+  const buffered = sdk.queue('q').buffer({ messageCount: 100 });
+  for (const [n, size] of [3000, 3000, 5000, 1, 3000].entries()) {
+    await buffered.push([n, 'x'.repeat(size)], { partition: 'large' });
+    await buffered.push([n], { partition: 'small' });
+  }
+  await sdk.close();
+  const stored = async (partition: string) =>
+    (await broker.client.pop('q', { partition, batch: 99 })).map(({ data }) => Object(data)[0]).join('');
+  assert.deepEqual([await stored('large'), await stored('small')], ['0134', '01234']);
+});

@@ -328,6 +328,30 @@ test('output is stored in parts that fit a low body limit', async (t) => {
   assert.deepEqual(updates, chunks);
 });
 
+test('the jobs of a lane are pushed in parts that fit a low entry limit', async (t) => {
+  const small = await BrokerProcess.pooled({ args: ['--max-entry-bytes', '4KiB'] });
+  const limited = new App({ url: small.url, logger });
+  const worker = new Worker(limited, { grace: 0 });
+  t.after(async () => {
+    await worker.stop();
+    await limited.close();
+    await small.dispose();
+  });
+  const docs = limited.queue('docs');
+  const inLane: number[] = [];
+  const child = docs.task({ name: 'child' }, ({ n }) => (n % 2 ? inLane.push(n) : 0));
+  const children = (size: number) =>
+    range(8).map((n) => child.prepare({ n, pad: 'x'.repeat(size) }, n % 2 ? { lane: 'a' } : { key: `${size} ${n}` }));
+  const parent = docs.task({ name: 'parent', retries: 0 }, ({ size }, job) => job.gather('all', children(size)));
+  await worker.start();
+  assert.deepEqual(await (await parent.enqueue({ size: 2000 })).result(), [0, 1, 0, 2, 0, 3, 0, 4]);
+  const refs = await limited.enqueueMany(children(3000));
+  assert.ok(refs.every(({ isNew }) => isNew));
+  await refs[7].result();
+  assert.deepEqual(inLane, [1, 3, 5, 7, 1, 3, 5, 7]);
+  await assert.rejects((await parent.enqueue({ size: 5000 })).result(), /--max-entry-bytes/);
+});
+
 test('a worker that was frozen past its lease starts no step', async (t) => {
   const docs = await fresh({ lease: '1s' });
   const attempts: number[] = [];

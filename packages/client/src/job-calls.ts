@@ -209,7 +209,8 @@ export class JobCalls {
     }));
     const results = await this.#context.producer.sendBatch(items, undefined);
     if (results.every(({ status }) => status !== 'error')) return results;
-    throw new LaneError({ code: 'retry', message: 'some of the messages were not stored: see results', results });
+    const message = "some of the messages exceed the broker's --max-entry-bytes, and were not stored: see results";
+    throw new LaneError({ code: 'items_refused', status: 201, message, results });
   }
 }
 checkMethods(JobCalls, signatures.JobCalls);

@@ -636,6 +636,16 @@ def test_a_retry_follows_the_schedule_although_the_broker_is_busy_with_reads(bro
     beside([Worker(app)], test)
 
 
+def test_enqueue_many_splits_a_lane_under_a_lowered_entry_limit(own, tmp_path):
+    app = App(own(Broker(tmp_path, "--max-entry-bytes", "2KiB")).url)
+    task = app.queue("docs").task(name="work", lane="{lane}")(lambda lane, text: None)
+    jobs = app.enqueue_many(task.using(key=n).prepare(n % 2, "x" * (n % 2 * 900)) for n in range(10))
+    assert [(job.is_new, job.status().offset) for job in jobs] == [(True, n // 2) for n in range(10)]
+    with pytest.raises(LaneError, match="--max-entry-bytes") as failure:
+        app.enqueue_many(task.prepare(0, "x" * size) for size in (1, 3000, 1))
+    assert list(map(bool, failure.value.stored)) == [True, False, False]
+
+
 def test_enqueue_many_keeps_its_order_under_a_lowered_body_limit(own, tmp_path):
     app = App(own(Broker(tmp_path, "--max-body-bytes", "2KiB")).url)
     task = app.queue("docs").task(name="work", lane="a")(lambda text: None)

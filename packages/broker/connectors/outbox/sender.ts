@@ -23,13 +23,27 @@ function isRefusal(error: unknown): error is LaneError {
   return [400, 403, 409, 413, 422].includes(error.status) || refusalCodes.includes(error.code);
 }
 
+/** The rows of the partitions that a refused push has stored whole. */
+function storedRows(rows: readonly Row[], error: unknown): Row[] {
+  if (!isRefusal(error) || error.code !== 'items_refused') return [];
+  const refused = new Set(rows.filter((_, at) => error.results[at]?.status === 'error').map((row) => row.partition));
+  return refused.size === 0 ? [] : rows.filter(({ partition }) => !refused.has(partition));
+}
+
 /** @param probesMax refused requests per queue, after which the partitions still under suspicion count as refused. */
 export async function sendRows(rows: readonly Row[], push: Push, probesMax: number): Promise<SendResult> {
   const result: SendResult = { sent: [], refused: [] };
+  /** Rows that were stored although another partition of their request was too large for one log entry. */
+  const stored = new Set<Row>();
+  const unsent = (all: readonly Row[]): Row[] => all.filter((row) => !stored.has(row));
   const attempt = async (part: readonly Row[]): Promise<string | null> => {
     try {
       await push(part[0].queue, part);
     } catch (error) {
+      for (const row of storedRows(part, error)) {
+        stored.add(row);
+        result.sent.push(row);
+      }
       // The response of a proxy may have characters that PostgreSQL cannot store.
       if (isRefusal(error)) return `${error.code}: ${error.message}`.replace(/[\p{Cc}\p{Cs}]/gu, ' ');
       throw error;
@@ -54,7 +68,7 @@ export async function sendRows(rows: readonly Row[], push: Push, probesMax: numb
   const sendQueue = async (all: readonly Row[]): Promise<void> => {
     const error = await attempt(all);
     if (error === null) return;
-    const byName = groupBy(all, 'partition').sort(([a], [b]) => (a.partition < b.partition ? -1 : 1));
+    const byName = groupBy(unsent(all), 'partition').sort(([a], [b]) => (a.partition < b.partition ? -1 : 1));
     const suspects = [suspectsOf(byName, error)];
     for (let probes = 0; suspects.length > 0 && probes < probesMax; probes++) {
       const [{ partitions, cut, error }] = suspects.sort((a, b) => a.shared - b.shared).splice(0, 1);
@@ -64,7 +78,7 @@ export async function sendRows(rows: readonly Row[], push: Push, probesMax: numb
       }
       for (const half of [partitions.slice(0, cut), partitions.slice(cut)]) {
         const refusal = await attempt(half.flat());
-        if (refusal !== null) suspects.push(suspectsOf(half, refusal));
+        if (refusal !== null) suspects.push(suspectsOf(groupBy(unsent(half.flat()), 'partition'), refusal));
       }
     }
     for (const { partitions, error } of suspects) result.refused.push({ rows: partitions.flat(), error });

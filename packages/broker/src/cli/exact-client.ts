@@ -10,7 +10,7 @@ export class ExactClient extends LaneClient {
     const results = await this.#post<PushResult>('/api/v1/push', { items }, items.length);
     const refused = results.filter(({ status }) => !['queued', 'buffered', 'duplicate'].includes(status)).length;
     if (refused === 0) return results;
-    const message = `${refused} of ${results.length} pushed items were not stored`;
+    const message = `${refused} of ${results.length} pushed items were not stored: they exceed --max-entry-bytes`;
     throw new LaneError({ code: 'items_refused', status: 201, message, results });
   }
 

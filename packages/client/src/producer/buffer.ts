@@ -375,8 +375,14 @@ class MessageBuffer {
       this.flushes += 1;
       this.#batchMax = Math.min(messageCount, this.#batchMax * 2);
       this.#fullAccounts.accepted(partitions, messageCount);
-      this.#remove(batch);
-      await this.#report(batch, results);
+      // The messages of a partition may exceed the broker's largest log entry although each of them fits.
+      const isRefused = (index: number): boolean => results[index].status === 'error';
+      const isSplit = batch.filter((_, index) => isRefused(index)).length > 1;
+      if (isSplit) this.#batchMax = Math.ceil(batch.length / 2);
+      const isDone = (_: unknown, index: number): boolean => !(isSplit && isRefused(index));
+      const done = batch.filter(isDone);
+      if (done.length > 0) this.#remove(done);
+      await this.#report(done, results.filter(isDone));
     } catch (error) {
       if (this.#end.signal.aborted) return;
       const account = fullAccountOf(error, this.#queue);

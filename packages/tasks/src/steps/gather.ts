@@ -419,12 +419,12 @@ export class Gather {
       return { ...entry, headers, partition, transactionId: id };
     });
     const results: PushResult[] = [];
-    const push = async (batch: readonly PushEntry<unknown>[]): Promise<void> => {
+    const push = async (batch: readonly PushEntry<unknown>[]): Promise<PushResult[]> => {
       // After a freeze, another worker may have enqueued these children, and their keys may be forgotten.
       while (this.#log.mayHaveLostLease) await this.#log.confirmLease();
-      results.push(...(await this.#log.client.jobs.pushAwaited(queue, batch)));
+      return await this.#log.client.jobs.pushAwaited(queue, batch);
     };
-    await this.#log.throughOutage(() => pushInBatches(entries, push));
+    await this.#log.throughOutage(() => pushInBatches(entries, push, results));
     return new Set(indexes.filter((_, at) => results[at].status !== 'duplicate'));
   }
 

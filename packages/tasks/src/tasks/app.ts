@@ -1,5 +1,5 @@
 /** An application's queues, hooks and connection. */
-import { LaneClient, type LaneClientOptions, type PushEntry } from '@lanemq/client';
+import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } from '@lanemq/client';
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
@@ -132,17 +132,19 @@ export class App {
       byQueue.get(ref.address.queue)?.push(sent);
     }
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
-    const pushes = [...byQueue].map(([queue, entries]) =>
-      pushInBatches(entries, async (batch) => {
-        const results = await this.client.queue(queue).pushMany(batch);
-        const pending = batch.entries();
-        const nameJobs = async (): Promise<void> => {
-          for (const [index, entry] of pending)
-            await refs.get(entry)?.onPushed(Object(entry.value).task, results[index], entry.headers);
-        };
+    const pushes = [...byQueue].map(async ([queue, entries]) => {
+      const stored: PushResult[] = [];
+      const pending = entries.entries();
+      const nameJobs = async (): Promise<void> => {
+        for (const [index, entry] of pending)
+          if (stored[index]) await refs.get(entry)?.onPushed(Object(entry.value).task, stored[index], entry.headers);
+      };
+      try {
+        await pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch), stored);
+      } finally {
         await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));
-      }),
-    );
+      }
+    });
     for (const push of await Promise.allSettled(pushes)) if (push.status === 'rejected') throw push.reason;
     return prepared.map(({ ref }) => ref);
   }

@@ -144,7 +144,7 @@ async def _push_items(
 ) -> None:
     """Each round stores some of the items, or raises."""
     has_lost_response = False
-    while indexes:
+    while indexes := [index for index in indexes if stored[index] is None]:
         body = b'{%s"items":[%s]}' % (options, b",".join([items[index] for index in indexes]))
         request = Request("POST", "/api/v1/push", body)
         try:
@@ -160,10 +160,9 @@ async def _push_items(
                 is_duplicate = row["status"] == "duplicate" and not (has_lost_response and is_new[index])
                 stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
                 pushes[index]._id = row.get("message_id")
-        rest = [index for index in indexes if stored[index] is None]
-        if indexes == rest:
-            raise LaneError(f"the broker refused the messages: {rows[0].get('error')}", "items_refused")
-        indexes = rest
+        if all(stored[index] is None for index in indexes):
+            reason = rows[0].get("error", "they exceed its --max-entry-bytes")
+            raise LaneError(f"the broker refused the messages: {reason}", "items_refused")
 
 
 def _requests_for(items: list[bytes]) -> Iterator[list[int]]:

@@ -14,7 +14,7 @@ T = TypeVar("T")
 def is_too_large(error: BaseException | None) -> bool:
     if isinstance(error, DeadLetter):
         error = error.__cause__
-    return isinstance(error, LaneError) and (error.code == "body_too_large" or error.status == 413)
+    return isinstance(error, LaneError) and (error.code in ("body_too_large", "items_refused") or error.status == 413)
 
 
 async def in_parts(
