@@ -146,6 +146,9 @@ const untrackedThreads = { privateDetail: 'step_runner._UNTRACKED_SECONDS' };
 
 const reservedHeader = 'Reserved headers of a call are now left out';
 
+const sharedKey = 'is no longer refused beside a task';
+const childWithSharedKey = 'a child is not taken for the job of another task with the same stored key';
+
 const of08: Readonly<Record<string, Entries>> = {
   'packages/python/tests/test_options.py': {
     test_each_option_that_acts_in_the_process_is_used_by_a_test: {
@@ -154,15 +157,26 @@ const of08: Readonly<Record<string, Entries>> = {
   },
   'tests/client/retry-later.test.ts': negativeAckDelay,
   'tests/tasks/job-options.test.ts': {
+    'a key is refused if a job of another task has the same stored key': {
+      documented: sharedKey,
+      error: /Missing expected rejection.*like one of task/s,
+    },
     'a bad value or combination is refused with its reason': {
       documented: reservedHeader,
       error: /Missing expected rejection.*reserved/s,
     },
   },
   'packages/python/tests/test_job_options.py': {
+    test_a_key_is_refused_if_a_job_of_another_task_has_the_same_stored_key: {
+      documented: sharedKey,
+      error: /like one of task.*DID NOT RAISE/s,
+    },
     test_a_bad_value_or_combination_is_refused: { documented: reservedHeader, error: /DID NOT RAISE/ },
   },
-  'tests/tasks/scenarios.test.ts': { [keptBranch]: { documented: failedFallback, error: /0 !== 1/ } },
+  'tests/tasks/scenarios.test.ts': {
+    [childWithSharedKey]: { documented: sharedKey, error: /0 !== 1/ },
+    [keptBranch]: { documented: failedFallback, error: /0 !== 1/ },
+  },
   'tests/tasks/step-decisions.test.ts': {
     'a job polls behind a caught error without filling its log, and repeats a throttled step': {
       documented: failedFallback,
@@ -175,6 +189,7 @@ const of08: Readonly<Record<string, Entries>> = {
   },
   'packages/python/tests/test_tasks.py': negativeDelay,
   'packages/python/tests/test_task_scenarios.py': {
+    [`test_scenario[${childWithSharedKey}]`]: { documented: sharedKey, error: /assert 0 == 1/ },
     [`test_scenario[${keptBranch}]`]: { documented: failedFallback, error: /assert 0 == 1/ },
   },
   'packages/python/tests/test_step_decisions.py': {

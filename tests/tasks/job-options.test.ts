@@ -165,9 +165,39 @@ test('a key is refused if a job of another task has the same stored key', async 
     .enqueue();
   assert.match((await broker.drain()).errors.join(), /collides/);
   assert.equal((await long.enqueue(undefined, { key: 'c', account: 'other' })).isNew, true);
-  for (const call of [short.enqueue, short.prepare, short.using({ query: assert.fail }).enqueue])
-    await assert.rejects(Reflect.apply(call, short, [undefined, { key: 'b:d' }]), /like one of task a:b/);
-  assert.equal((await short.enqueue(undefined, { key: 'bb:d' })).isNew, true);
+  assert.equal((await short.enqueue(undefined, { key: 'b:c' })).id, first.id);
+  assert.equal((await short.find('b:c'))?.id, first.id);
+});
+
+test('two tasks with the same plain key keep their own jobs, on each way to the broker', async () => {
+  const [short, long] = ['x', 'x:y'].map((name) => queue.task({ name }, () => name));
+  for (const place of [{}, { lane: 'one' }]) {
+    const options = { key: 'y:z', ...place };
+    const other = await long.enqueue(undefined, { key: 'z', ...place });
+    const prepared = await short.prepare(undefined, options);
+    await prepared.addTo(app.client.transaction()).commit();
+    assert.equal((await short.enqueue(undefined, options)).isNew, false);
+    assert.equal((await broker.drain()).completed, 2);
+    const refs = [other, prepared.ref, await short.find('y:z', place)];
+    assert.deepEqual(await Promise.all(refs.map((ref) => ref?.result())), ['x:y', 'x', 'x']);
+  }
+  const row: string[] = [];
+  await short.using({ query: async (_, values) => row.push(...values) }).enqueue(undefined, { key: 'y:z' });
+  assert.deepEqual([row[1], row[3]], ['_:x%3Ay%3Az', 'x%3Ay%3Az']);
+});
+
+test('a gather keeps the child that it enqueued before its key had to be escaped', async () => {
+  const child = queue.task({ name: 'm' }, () => 'done');
+  handle = async (_, job) => {
+    const results = await job.gather('all', [child.prepare(undefined, { key: 'n:o', delay: '1h' })]);
+    return results[0];
+  };
+  const ref = await work.enqueue({ n: 1 });
+  await broker.drain();
+  queue.task({ name: 'm:n' }, () => {});
+  await (await child.find('n:o'))?.runNow();
+  assert.equal((await broker.drain()).completed, 2);
+  assert.equal(await ref.result(), 'done');
 });
 
 test('a job has its own timeout, and a bad one from HTTP dead-letters it', async () => {

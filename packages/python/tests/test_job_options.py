@@ -76,11 +76,35 @@ def test_a_key_is_refused_if_a_job_of_another_task_has_the_same_stored_key(app, 
     parent.enqueue()
     assert "collides" in lanemq.drain(app).errors[0]
     assert long.using(key="c", account="other").enqueue().is_new
-    ambiguous = short.using(key="b:d")
-    for enqueue in (ambiguous.enqueue, ambiguous.prepare, short.using("default", key="b:d").enqueue):
-        with pytest.raises(ValueError, match="like one of task 'a:b'"):
-            enqueue()
-    assert short.using(key="bb:d").enqueue().is_new
+    assert short.using(key="b:c").enqueue().id == short.find("b:c").id == first.id
+
+
+@pytest.mark.parametrize("lane", [None, "one"])
+def test_two_tasks_with_the_same_plain_key_keep_their_own_jobs(app, lanemq, lane):
+    short = app.queue("docs").task(name="x")(lambda: "x")
+    other = app.queue("docs").task(name="x:y")(lambda: "x:y").using(key="z", lane=lane).enqueue()
+    keyed = short.using(key="y:z", lane=lane)
+    app.client.transaction().push(prepared := keyed.prepare()).commit()
+    assert (prepared.partition, prepared.key) == (f"_:{lane or prepared.key}", "x%3Ay%3Az")
+    assert keyed.enqueue().is_new is False
+    assert lanemq.drain(app).completed == 2
+    assert [ref.result() for ref in (other, prepared.ref, short.find("y:z", lane=lane))] == ["x:y", "x", "x"]
+
+
+def test_a_gather_keeps_the_child_that_it_enqueued_before_its_key_had_to_be_escaped(app, lanemq):
+    docs = app.queue("docs")
+    child = docs.task(name="m")(lambda: "done")
+
+    @docs.task
+    async def parent(job: Job) -> list:
+        return await job.gather("all", [child.using(key="n:o", delay="1h").prepare()])
+
+    ref = parent.enqueue()
+    lanemq.drain(app)
+    docs.task(name="m:n")(lambda: None)
+    child.find("n:o").run_now()
+    assert lanemq.drain(app).completed == 2
+    assert ref.result() == ["done"]
 
 
 @pytest.mark.parametrize("kind", ["one call", "early event", "extended deadline"])

@@ -145,7 +145,6 @@ export class Gather {
     caught?: readonly Ending[],
   ): Promise<Gather> {
     const held = log.get(entryName('gather', name)) === undefined ? heldLanes(parent) : [];
-    const hash = createHash('sha256');
     for (const job of jobs) {
       const address = job.addressWith('');
       // A generated lane is nobody else's.
@@ -155,25 +154,24 @@ export class Gather {
         throw new DeadLetter(
           'a child cannot be debounced, since a later call would replace it: give it debounce: false',
         );
-      // A getter may have another value in each run, so the hints do not count.
-      const { js: _hints, ...payload } = Object(job.entry.value);
-      hash.update(JSON.stringify([address, withSortedKeys(payload)]));
     }
-    const js = hash.digest('hex').slice(0, 32);
+    const js = hashOf(jobs);
     const notifying = Math.min(jobs.length, Math.floor((limits.logEntriesMax - log.length) / 4));
     const id = randomBytes(8).toString('hex');
     const redriven = parent.redriven === true;
     const first: Plan = { id, count: jobs.length, notifying, ms: timeoutMs, js, redriven };
     const { at, value } = await log.store(entryName('gather', name), first);
     const plan = value as Plan;
-    const gather = new Gather(log, name, jobs, plan, Date.parse(at));
+    // Release 0.7, or code with fewer tasks, has not escaped the keys of its children.
+    const hasPlainKeys = plan.js !== js && plan.js === hashOf(jobs.map(withPlainKey));
+    const gather = new Gather(log, name, hasPlainKeys ? jobs.map(withPlainKey) : jobs, plan, Date.parse(at));
     for (const ending of caught ?? []) if (ending[1] !== 'succeeded') gather.#endings.set(ending[0], ending);
     const isDecided = caught !== undefined || log.get(entryName('ended', name)) !== undefined;
     // Release 0.7 did not store that a gather had returned, but a later checkpoint shows it.
     const hasGoneOn = (): boolean =>
       log.checkpoints().findLast(([key]) => !key.includes(plan.id))?.[0] !== entryName('enqueued', name);
     const hasEnded = isDecided || (plan.redriven === undefined && gather.#unfinished().length === 0 && hasGoneOn());
-    if (plan.count !== jobs.length || (!hasEnded && (plan.js ?? js) !== js)) {
+    if (plan.count !== jobs.length || (!hasEnded && !hasPlainKeys && (plan.js ?? js) !== js)) {
       throw new DeadLetter(`gather ${name} has other jobs than in its first run: compute their arguments in a step`);
     }
     if (log.get(gather.#enqueuedName) === undefined) await gather.#enqueue(parent, plan.id === id);
@@ -498,3 +496,18 @@ export class Gather {
     }
   }
 }
+
+function hashOf(jobs: readonly PreparedJob[]): string {
+  const hash = createHash('sha256');
+  for (const job of jobs) {
+    // A getter may have another value in each run, so the hints do not count.
+    const { js: _hints, ...payload } = Object(job.entry.value);
+    hash.update(JSON.stringify([job.addressWith(''), withSortedKeys(payload)]));
+  }
+  return hash.digest('hex').slice(0, 32);
+}
+
+const withPlainKey = (job: PreparedJob): PreparedJob => ({
+  ...job,
+  addressWith: (key) => job.plainAddress ?? job.addressWith(key),
+});

@@ -3,7 +3,7 @@ import type { LaneClient } from '@lanemq/client';
 import { uniqueIdPrefix } from '@lanemq/protocol';
 import { addressOf, type JobAddress, laneOfKey, separator } from './job-format.ts';
 import { uniqueKeyOf } from './job-options.ts';
-import { collision } from './shared-keys.ts';
+import { collision, escapedKey, plainKey } from './shared-keys.ts';
 
 /** The lane of a unique job that names none. */
 export const laneOfUnique = (key: string): string | Promise<string> => laneOfKey(`unique${separator}${key}`);
@@ -17,19 +17,38 @@ export async function findJob(
   task: string,
   given: string,
 ): Promise<JobAddress | null> {
-  const [uniqueKey, key] = [uniqueKeyOf(task, given), task + separator + given];
+  const uniqueKey = uniqueKeyOf(task, given);
   const names = [
     { queue, partition: prefix + (lane ?? (await laneOfUnique(uniqueKey))), id: uniqueIdPrefix + uniqueKey },
-    { queue, partition: prefix + (lane ?? (await laneOfKey(key))), id: key },
   ];
-  const [unique, keyed] = await client.jobs.statuses(names);
+  for (const id of [...(given.includes(separator) ? [escapedKey(task, given)] : []), plainKey(task, given)])
+    names.push({ queue, partition: prefix + (lane ?? (await laneOfKey(id))), id });
+  const [unique, ...keyed] = await client.jobs.statuses(names);
   const { messageId } = unique;
   if (messageId) return { queue, partition: names[0].partition, key: messageId, outboxUntil: 0 };
-  if (keyed.state === 'unknown') return null;
-  const { partition } = names[1];
-  const { offset } = keyed;
+  const found = keyed.findIndex(({ state }) => state !== 'unknown');
+  if (found < 0) return null;
+  const { partition, id: key } = names[found + 1];
+  const { offset } = keyed[found];
   // The headers tell the form of the job's ID.
   const records = offset === null ? [] : (await client.admin.peek(queue, partition, { offset, limit: 1 })).records;
   if (collision(task, key, records[0])) return null;
   return addressOf({ ...records.find((record) => record.offset === offset), queue, partition, transactionId: key });
+}
+
+/** That of the job which a new one with this name would be merged with, or undefined. */
+export async function absorbingPayload(
+  client: LaneClient,
+  name: { readonly queue: string; readonly partition: string; readonly id: string },
+  isUnique: boolean,
+): Promise<unknown> {
+  try {
+    const [{ offset, final }] = await client.jobs.statuses([name]);
+    if (offset === null || (isUnique && final)) return undefined;
+    const { records } = await client.admin.peek(name.queue, name.partition, { offset, limit: 1 });
+    return records.find((record) => record.offset === offset)?.data;
+  } catch {
+    // The token may only allow pushes.
+    return undefined;
+  }
 }

@@ -1,5 +1,6 @@
 /** Finds keys and names that look like templates, such as `{doc}`. They are never filled in, since they can be a user's text. */
 import type { LaneClient } from '@lanemq/client';
+import { absorbingPayload } from './find-job.ts';
 
 /** A placeholder in a key: the path of its argument, and the error for a second value. */
 export type Suspect = readonly [path: string, message: string];
@@ -30,14 +31,7 @@ export async function checkStoredJob(
   json: string,
   suspects: readonly Suspect[],
 ): Promise<void> {
-  const read = async (): Promise<unknown> => {
-    const [{ offset, final }] = await client.jobs.statuses([name]);
-    if (offset === null || (isUnique && final)) return undefined;
-    const { records } = await client.admin.peek(name.queue, name.partition, { offset, limit: 1 });
-    return Object(records.find((record) => record.offset === offset)?.data).args;
-  };
-  // The token may only allow pushes.
-  const stored = await read().catch(() => undefined);
+  const stored = Object(await absorbingPayload(client, name, isUnique)).args;
   for (const [path, message] of stored === undefined ? [] : suspects)
     if (argumentAt(stored, path) !== argumentAt(JSON.parse(json).args, path)) throw new TypeError(message);
 }

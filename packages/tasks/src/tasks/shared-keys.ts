@@ -1,5 +1,5 @@
-/** Task `a` with the key `b:c` and task `a:b` with the key `c` both store `a:b:c`. Job IDs depend on that format. */
-import { separator } from './job-format.ts';
+/** Task `a` with the key `b:c` and task `a:b` with the key `c` both have the plain key `a:b:c`. Job IDs depend on that format. */
+import { escapeAccount, separator } from './job-format.ts';
 
 export const mayCollide = (key: string): boolean => key.indexOf(separator) < key.lastIndexOf(separator);
 
@@ -11,9 +11,15 @@ export function collision(task: string, key: string, record: object | undefined)
   return `a key of task ${task} collides with one of task ${other}, as both are stored as '${key}': change it`;
 }
 
-/** Refuses a key that another task of the queue could store too. The outbox and transactions could not report the collision. */
-export function checkKey(task: string, key: string, tasks: Iterable<string>): void {
-  for (const other of tasks)
-    if (other.length > task.length && key.startsWith(other + separator))
-      throw new TypeError(`a key of task ${task} is stored as '${key}', like one of task ${other}: change it`);
+export const plainKey = (task: string, given: string): string => task + separator + given;
+
+/** It has no separator, so it differs from every plain key. */
+export const escapedKey = (task: string, given: string): string => escapeAccount(plainKey(escapeAccount(task), given));
+
+/** If two of the queue's tasks could have the same plain key, the one with the longer name keeps it. */
+export function storedKey(task: string, given: string, tasks: Iterable<string>): string {
+  const key = plainKey(task, given);
+  for (const other of given.includes(separator) ? tasks : [])
+    if (other.length > task.length && key.startsWith(other + separator)) return escapedKey(task, given);
+  return key;
 }

@@ -17,13 +17,14 @@ import { type Duration, millis } from '../values/time.ts';
 import { andThen } from './call-order.ts';
 import { successorHeaders } from './current-job.ts';
 import { variable } from './environment.ts';
-import { findJob, laneOfUnique } from './find-job.ts';
+import { absorbingPayload, findJob, laneOfUnique } from './find-job.ts';
 import {
   accountOf,
   escapeAccount,
   idHeaders,
   type JobAddress,
   laneOfKey,
+  messageNameOf,
   outboxHeader,
   separator,
 } from './job-format.ts';
@@ -51,7 +52,7 @@ import {
   type TimerJob,
   timeOf,
 } from './schedules.ts';
-import { checkKey, mayCollide } from './shared-keys.ts';
+import { plainKey, storedKey } from './shared-keys.ts';
 import type { Steps } from './steps.ts';
 
 /** The job that is running. */
@@ -137,12 +138,15 @@ export interface PreparedJob<Result = unknown> {
   readonly forgetSeconds: number;
   /** @internal Its address if `key` takes the place of a generated key. */
   addressWith(key: string): JobAddress;
+  /** @internal Its address with the plain key, if its key is escaped. */
+  readonly plainAddress?: JobAddress | undefined;
   /** Makes the job a push of a broker transaction. */
   addTo(transaction: Transaction): Transaction;
 }
 
 interface CheckedJob {
   readonly address: JobAddress;
+  readonly plainAddress?: JobAddress;
   /** The payload. */
   readonly json: string;
   readonly timing: Timing;
@@ -154,8 +158,9 @@ interface CheckedJob {
   readonly hasGeneratedKey: boolean;
 }
 
-/** How a job reaches the broker, unless it is pushed. */
+/** How a job reaches the broker. */
 interface Route {
+  readonly isDirect?: boolean;
   readonly outboxUntil?: number;
   readonly timerKey?: string;
 }
@@ -282,7 +287,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
 
   /** Checks the arguments, and resolves once the job is durable. */
   async enqueue(input: Input, options: EnqueueOptions = {}): Promise<JobRef<Result>> {
-    const { address, json, timing, headers: own, isUnique, hasGeneratedKey } = await this.#check(input, options, {});
+    const job = await this.#check(input, options, { isDirect: true });
+    const { address, json, timing, headers: own, isUnique, hasGeneratedKey } = job;
     const { app } = this.queue;
     const { queue, partition, key: transactionId } = address;
     const headers = hasGeneratedKey
@@ -364,8 +370,21 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     checkOptions('a job', options, jobOptionNames);
     const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil), this.queue.app.warnOnce);
     const hasLane = encoded.isUnique || (options.lane ?? this.declaration.lane) !== undefined;
-    const job = this.#build(input, options, route, encoded, hasLane);
+    const { key } = options;
+    const job = andThen(this.#build(input, options, route, encoded, hasLane), (built) =>
+      key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
+    );
     return hasLane ? this.queue.callOrder.keep(job) : job;
+  }
+
+  /** For a job with an escaped key. Release 0.7, or an app with fewer tasks, may have enqueued it with the plain one. */
+  async #withPlainKey(job: CheckedJob, given: string, { isDirect }: Route): Promise<CheckedJob> {
+    const key = plainKey(this.name, given);
+    const partition = job.hasLane ? job.address.partition : job.prefix + (await laneOfKey(key));
+    const plainAddress = { ...job.address, partition, key };
+    if (!isDirect || successorHeaders(plainAddress)) return { ...job, plainAddress };
+    const { task } = Object(await absorbingPayload(this.queue.app.client, messageNameOf(plainAddress), false));
+    return task === this.name ? { ...job, address: plainAddress } : job;
   }
 
   /** Synchronous if it can be, since keeping the order of promises costs a timer for each job. */
@@ -383,8 +402,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     }
     const [json, checking] = this.#encode(input);
     return andThen(checking, (args) => {
-      const key = given === undefined ? newTransactionId() : `${this.name}${separator}${given}`;
-      if (mayCollide(key)) checkKey(this.name, key, queue.tasks.keys());
+      const key = given === undefined ? newTransactionId() : storedKey(this.name, given, queue.tasks.keys());
       const ownAccount = this.#nameOf('account', account, args);
       const prefix = escapeAccount(ownAccount) + separator;
       const own = options.headersFor(this.name, args);
@@ -478,6 +496,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       forgetSeconds: queue.forgetSeconds,
       addressWith: (other) =>
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
+      plainAddress: job.plainAddress,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };

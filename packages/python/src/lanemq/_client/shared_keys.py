@@ -1,4 +1,4 @@
-"""Task `a` with the key `b:c` and task `a:b` with the key `c` both store `a:b:c`. Job IDs depend on that format."""
+"""Task `a` with the key `b:c` and task `a:b` with the key `c` both have the plain key `a:b:c`. Job IDs need it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 from .._transport.transport import Request
 from .._values.encoding import path
-from .._values.job_format import SEPARATOR
+from .._values.job_format import SEPARATOR, escape_account
 from .client import Client
 
 
@@ -32,8 +32,14 @@ def collision(task: str | None, key: str, record: dict[str, Any]) -> str | None:
     return f"a key of task {task!r} collides with one of task {other!r}, as both are stored as {key!r}: change it"
 
 
-def check_key(task: str, key: str, tasks: Iterable[str]) -> None:
-    """Refuses a key that another task could store too. The outbox and transactions could not report the collision."""
-    for other in tasks:
-        if len(other) > len(task) and key.startswith(other + SEPARATOR):
-            raise ValueError(f"a key of task {task!r} is stored as {key!r}, like one of task {other!r}: change it")
+def escaped_key(task: str, given: str) -> str:
+    """It has no separator, so it differs from every plain key."""
+    return escape_account(escape_account(task) + SEPARATOR + given)
+
+
+def stored_key(task: str, given: str, tasks: Iterable[str]) -> str:
+    """If two of the queue's tasks could have the same plain key, the one with the longer name keeps it."""
+    key = task + SEPARATOR + given
+    if SEPARATOR in given and any(len(other) > len(task) and key.startswith(other + SEPARATOR) for other in tasks):
+        return escaped_key(task, given)
+    return key

@@ -92,10 +92,12 @@ class ChildJob(Push, Generic[R_co]):
     _forget_seconds: int
     _legacy_place: tuple[str, str] | None = None
     """The partition and key by release 0.7, which named an enum `Class.MEMBER`."""
+    _plain_place: tuple[str, str] | None = None
+    """Those with the plain key, if its key is escaped."""
 
-    def _in_legacy_place(self) -> ChildJob[R_co]:
+    def _in_place(self, place: tuple[str, str] | None) -> ChildJob[R_co]:
         job = copy.copy(self)
-        job.partition, job.key = self._legacy_place or (self.partition, self.key)
+        job.partition, job.key = place or (self.partition, self.key)
         return job
 
     @property
@@ -155,7 +157,12 @@ class Gather:
         entry = self._log.get(Prefix.GATHER.of(self._name))
         # Only the plans of release 0.7 lack this field.
         if entry and "redriven" not in entry.value:
-            self._jobs = [job._in_legacy_place() for job in self._jobs]
+            self._jobs = [job._in_place(job._legacy_place or job._plain_place) for job in self._jobs]
+        elif entry and any(job._plain_place for job in self._jobs):
+            # Code with fewer tasks has not escaped the keys of its children.
+            escaped, self._jobs = self._jobs, [job._in_place(job._plain_place) for job in self._jobs]
+            if self._digest() not in (entry.value.get("py"), entry.value.get("py2")):
+                self._jobs = escaped
         log, count, digest = self._log, len(self._jobs), self._digest()
         is_first_run = entry is None
         if entry is None:

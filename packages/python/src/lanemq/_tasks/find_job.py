@@ -6,7 +6,7 @@ import contextlib
 
 from .._base.errors import LaneError
 from .._client.client import Client
-from .._client.shared_keys import collision, read_record
+from .._client.shared_keys import collision, escaped_key, read_record
 from .._steps.parents import read_statuses
 from .._steps.watches import JobName
 from .._values.job_format import SEPARATOR, JobAddress, address_of, lane_of_key
@@ -22,15 +22,18 @@ async def find_job(
     client: Client, queue: str, prefix: str, lane: str | None, task: str, given: str
 ) -> JobAddress | None:
     """`prefix` is the account's part of the partition's name."""
-    unique_key, key = unique_key_of(task, given), task + SEPARATOR + given
+    unique_key = unique_key_of(task, given)
+    keys = [*([escaped_key(task, given)] if SEPARATOR in given else []), task + SEPARATOR + given]
     of_unique = prefix + (lane_of_unique(unique_key) if lane is None else lane)
-    of_key = prefix + (lane_of_key(key) if lane is None else lane)
-    names = [JobName(queue, of_unique, f"{UNIQUE_HEADER}{SEPARATOR}{unique_key}"), JobName(queue, of_key, key)]
-    unique, keyed = await read_statuses(client, names)
+    names = [JobName(queue, prefix + (lane_of_key(key) if lane is None else lane), key) for key in keys]
+    unique_name = JobName(queue, of_unique, f"{UNIQUE_HEADER}{SEPARATOR}{unique_key}")
+    unique, *rows = await read_statuses(client, [unique_name, *names])
     if "messageId" in unique:
         return JobAddress(queue, of_unique, unique["messageId"])
-    if keyed["state"] == "unknown":
+    found = [(name, row) for name, row in zip(names, rows, strict=True) if row["state"] != "unknown"]
+    if not found:
         return None
+    (_, of_key, key), keyed = found[0]
     record = (
         {}
         if keyed["offset"] is None

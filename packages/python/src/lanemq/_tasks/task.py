@@ -7,7 +7,7 @@ import inspect
 import json
 import os
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
@@ -34,7 +34,7 @@ from .._base.runtime import log
 from .._client.client import Client
 from .._client.message import Ack, Handler, Message, RunIn, leaves
 from .._client.push import EncodedJson, Push, new_key
-from .._client.shared_keys import check_key, collision, may_collide, read_record
+from .._client.shared_keys import collision, may_collide, read_record, stored_key
 from .._steps.gather import ChildJob
 from .._values.conversion import without_values
 from .._values.encoding import check_options
@@ -328,6 +328,19 @@ async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
                     return
 
 
+async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
+    """If its key is escaped, release 0.7 or an app with fewer tasks may have enqueued it with the plain one."""
+    running = current_job.get()
+    if job._plain_place and not (
+        running and (running.queue, (running.partition, running.key)) == (job.queue, job._plain_place)
+    ):
+        stored = await absorbing_payload(client, job.queue, *job._plain_place, None)
+        if isinstance(stored, dict) and stored.get("task") == job._task_name:
+            job.partition, job.key = job._plain_place
+            job.ref._address = JobAddress(job.queue, *job._plain_place)
+    await push_jobs(client, [job])
+
+
 async def _check_stored_job(client: Client, job: PreparedJob[Any]) -> None:
     """Another process may have used the key. Raises if the job that would absorb this one has another value."""
     stored = await absorbing_payload(client, job.queue, job.partition, job.key, job.headers.get(UNIQUE_HEADER))
@@ -361,7 +374,7 @@ class Enqueuer(Generic[P, R]):
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
         job, client = self._build(args, kwargs), self._task.queue.app.client
         if self._database is None:
-            run_blocking(push_jobs(client, [job]))
+            run_blocking(_push_job(client, job))
         else:
             with client._send_span([job]) as trace_headers:
                 outbox.write(self._database, job, trace_headers)
@@ -370,7 +383,7 @@ class Enqueuer(Generic[P, R]):
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
         job, client = self._build(args, kwargs), self._task.queue.app.client
         if self._database is None:
-            await push_jobs(client, [job])
+            await _push_job(client, job)
         else:
             with client._send_span([job]) as trace_headers:
                 await outbox.awrite(self._database, job, trace_headers)
@@ -426,10 +439,17 @@ class Enqueuer(Generic[P, R]):
         return self._task._format("account", named) if self._account is None else self._account
 
     def _place(
-        self, named: dict[str, Any], headers: Mapping[str, str], random_key: str | None, timer_key: str | None = None
+        self,
+        named: dict[str, Any],
+        headers: Mapping[str, str],
+        random_key: str | None,
+        timer_key: str | None = None,
+        tasks: Iterable[str] = (),
     ) -> tuple[str, str]:
-        """The job's partition and key."""
-        key = (random_key or new_key()) if self._key is None else f"{self._task.name}{SEPARATOR}{name_text(self._key)}"
+        """The job's partition and key. Without the queue's `tasks`, the key is the plain one."""
+        key = (
+            (random_key or new_key()) if self._key is None else stored_key(self._task.name, name_text(self._key), tasks)
+        )
         lane = self._task._format("lane", named) if self._lane is None else name_text(self._lane)
         if lane is None:
             lane = lane_of_unique(headers[UNIQUE_HEADER]) if UNIQUE_HEADER in headers else lane_of_key(timer_key or key)
@@ -453,9 +473,7 @@ class Enqueuer(Generic[P, R]):
             raise ValueError("a deduplication key cannot be empty")
         headers, delay = self._encode_options(named)
         suspects = self._check_placeholders(named, timer_key)
-        partition, key = self._place(named, headers, None, timer_key)
-        if may_collide(key):
-            check_key(task.name, key, task.queue.tasks)
+        partition, key = self._place(named, headers, None, timer_key, task.queue.tasks)
         until = 0 if self._database is None else int(time.time()) + task.queue._forget_seconds
         address = JobAddress(task.queue.name, partition, key, until)
         job: PreparedJob[R] = PreparedJob(
@@ -477,6 +495,8 @@ class Enqueuer(Generic[P, R]):
         if self._key is not None and UNIQUE_HEADER not in headers:
             job.headers[ID_HEADER] = str(int(time.time() * 1000))
             address = address.dated(job.headers[ID_HEADER])
+        if self._key is not None and SEPARATOR not in key:
+            job._plain_place = self._place(named, headers, None)
         job._task_name = task.name
         job._placeholders = [(each, argument_at(json.loads(payload), each), error) for each, error in suspects.items()]
         job.ref = task._ref(address)
