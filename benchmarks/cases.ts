@@ -33,7 +33,9 @@ import { singlePushes } from './cases/single-pushes.ts';
 import { soak } from './cases/soak.ts';
 import { steps } from './cases/steps.ts';
 import { streams } from './cases/streams.ts';
+import { sustained } from './cases/sustained.ts';
 import { syncedBatches, syncedScatter } from './cases/synced-streams.ts';
+import { throughput } from './cases/throughput.ts';
 import { tieredHistory } from './cases/tiered-history.ts';
 import { transactions } from './cases/transactions.ts';
 import { waitingPop } from './cases/waiting-pop.ts';
@@ -85,10 +87,11 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...outbox, name: 'outbox', summary: 'the PostgreSQL outbox, beside a plain insert and pg-boss' },
   { ...deliver, name: 'deliver', summary: 'lanemq deliver, beside a consumer that calls the same endpoint' },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
-  { ...cluster, name: 'cluster', summary: 'one broker beside a cluster of three' },
+  { ...cluster, name: 'cluster', summary: 'one broker and a cluster of three, beside JetStream and Kafka' },
   { ...idle, name: 'idle', summary: 'CPU and disk writes of a cluster without clients, with 1 and 12 shards' },
   { ...replicatedBytes, name: 'replication', summary: 'pushes to a cluster: order events, random text and encrypted' },
   { ...headline, name: 'headline', summary: "Queen MQ's published workload on three replicas, at a fixed rate" },
+  { ...sustained, name: 'sustained', summary: 'the same at full speed, with 10,000,000 partitions and retention' },
   { ...distance, name: 'distance', summary: 'pushes to a cluster with a round trip of 2 ms between its servers' },
   { ...failover, name: 'failover', summary: 'how long writes stop when a broker or NATS server of a cluster fails' },
   { ...streams, name: 'streams', summary: 'a windowed count; 1,000,000 keys with an open window' },
@@ -97,5 +100,6 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...embeddedStart, name: 'embedded-start', summary: 'start-up time, disk use and package size of startBroker()' },
   { ...baseline, name: 'baseline', summary: 'broker CPU beside the build in --baseline, with one shard and three' },
   { ...scopedTokens, name: 'grants', summary: 'broker CPU with a scoped token, beside a role' },
+  { ...throughput, name: 'throughput', summary: 'CPU of a busy broker, cluster and SDK, beside --baseline' },
   { ...scaling, name: 'scaling', summary: 'CPU by thread for a spread queue: one broker and three, 1 to 12 shards' },
 ];

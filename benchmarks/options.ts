@@ -49,16 +49,16 @@ options
   --partitions N     instead of the case's own number of partitions
   --messages N       instead of the case's own number of messages
   --rate N           cases fleet, isolation, outbox, soak and headline: messages per second
-  --minutes N        length of the case soak, and of outbox's steady load (30)
+  --minutes N        length of the cases soak and sustained, and of outbox's steady load (30)
   --scale N          cases fairness and fleet: factor on all sizes and durations (1)
   --chart FILE       case fairness: also write the flood's chart there, as SVG
   --payload N        bytes of each payload (256); the case application always has 200
-  --only WORD        cases application, fleet, idle, replication, sdk, tasks, python, steps, backlog, fairness, filters, outbox, scaling, tier, job-logs, job-records, job-options: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases application, fleet, idle, replication, sdk, tasks, python, steps, backlog, fairness, filters, outbox, scaling, throughput, tier, job-logs, job-records, job-options: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases baseline, filters and *-vs-redis: send JSON instead of the binary encoding
   --tokens           the broker asks for tokens, and each request carries one
   --folder DIR       where data directories are created (.bench-data)
-  --baseline DIR     cases application, baseline, fleet, idle, replication, sdk, backlog, fairness and embedded-start: the built checkout to compare with; scaling: the one to measure
+  --baseline DIR     cases application, baseline, fleet, idle, replication, sdk, backlog, fairness, throughput and embedded-start: the built checkout to compare with; scaling: the one to measure
   --json FILE        also write the results there
   --broker-args=STR  more arguments of "lanemq serve", separated by spaces
   --node-args=STR    arguments of the broker's node, such as --cpu-prof

@@ -35,7 +35,8 @@ export const cluster: BenchCase = {
       itemsPerPush,
       isScattered: false,
       popPartitions,
-      isBinary: false,
+      isBinary: !options.withJson,
+      hasOrders: true,
     };
     const folder = mkdtempSync(join(options.folder, 'cluster-'));
     const brokers = await BenchCluster.start(options, folder);
@@ -58,7 +59,9 @@ export const cluster: BenchCase = {
       round: await laneRounds(brokers.owner.port, load, watch),
       end: () => brokers.end(),
     });
-    const all = [solo, three, new ContenderFigures(await jetStreamContender(brokers.nats, load))];
+    const all = [solo, three];
+    for (const replicas of [1, 3])
+      all.push(new ContenderFigures(await jetStreamContender(brokers.nats, load, replicas)));
     if (kafkaLibs !== '') {
       const batchBytes = itemsPerPush * (load.payloadBytes + kafkaRecordBytes);
       all.push(new ContenderFigures(await kafkaContender(folder, { ...load, batchBytes })));

@@ -53,19 +53,27 @@ export const headline: BenchCase = {
 };
 
 /** Gives every partition one consumed message, so that the run finds partitions and cursors in place. */
-async function createPartitions(consuming: Omit<ConsumeLoad, 'mayContinue'>, partitions: number): Promise<void> {
-  const { port } = consuming;
+export async function createPartitions(consuming: Omit<ConsumeLoad, 'mayContinue'>, partitions: number): Promise<void> {
+  const { port, queue } = consuming;
   const items = Math.min(setUpItems, partitions);
-  let next = 0;
+  let [next, consumed] = [0, 0];
   const pushing = pushLoop({
     port,
-    shape: { queue: workload.queue, items, payloadBytes: payloadBytesMin, withIds: false },
-    connections: 2,
+    shape: { queue, items, payloadBytes: payloadBytesMin, withIds: false },
+    connections: 1,
     chooserOf: () => (request, i, timeUs) => request.set(i, next++ % partitions, 0, timeUs),
-    mayContinue: () => next < partitions,
+    async mayContinue(pushed) {
+      // A longer backlog would be read from disk, which takes several times as long.
+      while (next - consumed > 20 * setUpItems) await sleep(5);
+      return pushed < partitions;
+    },
   });
   const total = Math.ceil(partitions / items) * items;
-  await Promise.all([pushing, consumeLoop({ ...consuming, partitions: 64, mayContinue: (acked) => acked < total })]);
+  const mayContinue = (acked: number): boolean => {
+    consumed = acked;
+    return acked < total;
+  };
+  await Promise.all([pushing, consumeLoop({ ...consuming, connections: 48, partitions: 64, mayContinue })]);
 }
 
 async function measure(

@@ -1,5 +1,5 @@
 /**
- * A stream of JetStream with three copies that does what the brokers of case r do, with what NATS has for it: 100 messages in an atomic batch to one
+ * A stream of JetStream that does what the brokers of case r do, with what NATS has for it: 100 messages in an atomic batch to one
  * of many subjects; one consumer, which gets them all and acknowledges each. It knows no order per subject while several programs consume, no
  * leases of lanes and no groups that begin later; its acknowledgements are not confirmed.
  */
@@ -8,8 +8,8 @@ import { connect } from '@nats-io/transport-node';
 import type { Contender, RoundWork } from './contender.ts';
 import { Latency } from './latency.ts';
 import type { NatsServers } from './nats-servers.ts';
+import { orderText } from './order-events.ts';
 
-const stream = 'contender';
 const itemsPerBatch = 100;
 const fetchMessages = 1000;
 
@@ -21,22 +21,25 @@ export interface StreamLoad {
   readonly payloadBytes: number;
 }
 
-export async function jetStreamContender(servers: NatsServers, load: StreamLoad): Promise<Contender> {
+export async function jetStreamContender(servers: NatsServers, load: StreamLoad, replicas: number): Promise<Contender> {
+  const stream = `contender${replicas}`;
   const connection = await connect({ servers: [...servers.addresses] });
   const manager = await jetstreamManager(connection);
-  await manager.streams.add({ name: stream, subjects: [`${stream}.*`], num_replicas: 3, allow_atomic: true });
+  await manager.streams.add({ name: stream, subjects: [`${stream}.*`], num_replicas: replicas, allow_atomic: true });
   await manager.consumers.add(stream, { durable_name: stream, ack_policy: AckPolicy.Explicit });
   const client = jetstream(connection);
   const consumer = await client.consumers.get(stream, stream);
-  const payload = new Uint8Array(load.payloadBytes).fill(120);
+  const payloads = Array.from({ length: 2000 }, () => Buffer.from(orderText(load.payloadBytes)));
+  let sent = 0;
+  const payload = (): Buffer => payloads[sent++ % payloads.length];
   let next = 0;
 
   const publish = async (latency: Latency): Promise<void> => {
     const subject = `${stream}.p${next++ % load.partitions}`;
     const startedMs = performance.now();
-    const batch = await client.startBatch(subject, payload);
-    for (let i = 2; i < itemsPerBatch; i++) batch.add(subject, payload);
-    await batch.commit(subject, payload);
+    const batch = await client.startBatch(subject, payload());
+    for (let i = 2; i < itemsPerBatch; i++) batch.add(subject, payload());
+    await batch.commit(subject, payload());
     latency.record((performance.now() - startedMs) * 1000);
   };
 
@@ -51,7 +54,7 @@ export async function jetStreamContender(servers: NatsServers, load: StreamLoad)
   };
 
   return {
-    name: 'JetStream',
+    name: `JetStream R${replicas}`,
     processes: { 'NATS servers': servers.pids },
     round: async (): Promise<RoundWork> => {
       const latency = new Latency();

@@ -12,6 +12,7 @@ import { promisify } from 'node:util';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { killAtExit } from '../../scripts/lib/kill-at-exit.ts';
 import type { Contender, RoundWork } from './contender.ts';
+import { orderText } from './order-events.ts';
 
 const run = promisify(execFile);
 const topic = 'contender';
@@ -37,6 +38,8 @@ export async function kafkaContender(folder: string, load: TopicLoad): Promise<C
   };
   const home = join(folder, 'kafka');
   mkdirSync(home);
+  const payloads = join(home, 'payloads');
+  writeFileSync(payloads, Array.from({ length: 2000 }, () => orderText(load.payloadBytes)).join('\n'));
   const settings = join(home, 'server.properties');
   writeFileSync(settings, serverSettings(join(home, 'data'), address, `127.0.0.1:${controller}`));
   await java('kafka.tools.StorageTool', 'format', '-t', 'bGFuZW1xLWJlbmNobWFyaw', '-c', settings);
@@ -60,7 +63,7 @@ export async function kafkaContender(folder: string, load: TopicLoad): Promise<C
       const count = String(load.messages);
       const output = await java(
         'org.apache.kafka.tools.ProducerPerformance',
-        ...['--topic', topic, '--num-records', count, '--record-size', String(load.payloadBytes), '--throughput', '-1'],
+        ...['--topic', topic, '--num-records', count, '--payload-file', payloads, '--throughput', '-1'],
         ...[
           '--producer-props',
           `bootstrap.servers=${address}`,
@@ -70,7 +73,7 @@ export async function kafkaContender(folder: string, load: TopicLoad): Promise<C
         ],
       );
       const perSecond = Number(/([\d.]+) records\/sec/.exec(output.trimEnd().split('\n').at(-1) ?? '')?.[1]);
-      await java(
+      const report = await java(
         'org.apache.kafka.tools.ConsumerPerformance',
         ...[
           '--bootstrap-server',
@@ -85,6 +88,8 @@ export async function kafkaContender(folder: string, load: TopicLoad): Promise<C
           '60000',
         ],
       );
+      const consumed = Number(report.trimEnd().split('\n').at(-1)?.split(',')[4]);
+      if (!(consumed >= load.messages)) throw new Error(`Kafka did not deliver every message: ${report}`);
       return { messages: load.messages, pushSeconds: load.messages / perSecond, latency: null };
     },
     end: async () => {
@@ -103,6 +108,7 @@ function serverSettings(data: string, address: string, controller: string): stri
     `listeners=PLAINTEXT://${address},CONTROLLER://${controller}`,
     'controller.listener.names=CONTROLLER',
     `log.dirs=${data}`,
+    'log.flush.interval.messages=1',
     'offsets.topic.replication.factor=1',
   ].join('\n');
 }

@@ -22,6 +22,7 @@ export interface LaneLoad {
   readonly popPartitions: number;
   /** True: in the forms that the client uses; false: in JSON. */
   readonly isBinary: boolean;
+  readonly hasOrders?: boolean;
 }
 
 /** Makes the queue, and returns a round of work for the broker at a port. */
@@ -39,7 +40,7 @@ export async function laneRounds(port: number, load: LaneLoad, watch: OrderWatch
         items: itemsPerPush,
         payloadBytes,
         withIds: true,
-        ...(isBinary ? { binaryGroup } : {}),
+        ...(isBinary ? { binaryGroup, hasOrders: load.hasOrders === true } : {}),
       },
       connections,
       chooserOf: () => {

@@ -3,6 +3,7 @@
  * width, so another 1,000 messages cost a few thousand byte writes and no allocation.
  */
 import { binaryForms } from '@lanemq/protocol';
+import { orderText } from './order-events.ts';
 import { requestHead } from './raw-connection.ts';
 
 export interface PushShape {
@@ -15,6 +16,8 @@ export interface PushShape {
   readonly withIds: boolean;
   /** The form in which the client sends large pushes: so many items at a time are of one partition. Absent: JSON. */
   readonly binaryGroup?: number;
+  /** For the binary form: payloads are order events, and IDs begin with the time of their push, like those of the SDK. */
+  readonly hasOrders?: boolean;
   /** Name of the tenant whose queue it is; missing = the default one. */
   readonly tenant?: string;
 }
@@ -32,6 +35,7 @@ const runSalt = Math.floor(Math.random() * 0xfff)
   .toString(16)
   .padStart(3, '0');
 const idPrefix = `${runStart.slice(0, 8)}-${runStart.slice(8)}-7${runSalt}-8${runSalt}-`;
+const timeOriginMs = performance.timeOrigin;
 let nextId = 0;
 
 export class PushRequest {
@@ -42,11 +46,13 @@ export class PushRequest {
   readonly #idAt: Int32Array;
   readonly #timeAt: Int32Array;
   readonly #numberAt: Int32Array;
+  readonly #hasOrders: boolean;
 
   constructor(shape: PushShape) {
     if (shape.payloadBytes < payloadBytesMin) throw new RangeError(`a payload has at least ${payloadBytesMin} bytes`);
     const { items } = shape;
     this.items = items;
+    this.#hasOrders = shape.hasOrders === true;
     this.#partitionAt = new Int32Array(items);
     this.#idAt = new Int32Array(items);
     this.#timeAt = new Int32Array(items);
@@ -93,7 +99,8 @@ export class PushRequest {
       this.#timeAt[i] = body.length;
       body += `${'0'.repeat(timeDigits)}","n":"`;
       this.#numberAt[i] = body.length;
-      body += `${'0'.repeat(numberDigits)}","x":"${padding}"}`;
+      const rest = `{"x":"${padding}"}`;
+      body += `${'0'.repeat(numberDigits)}",${(this.#hasOrders ? orderText(rest.length) : rest).slice(1)}`;
     }
     const { push: type, pushed: accept } = binaryForms;
     return this.#whole(requestHead('POST', '/api/v1/push', body.length, { type, accept, tenant }), body);
@@ -115,6 +122,10 @@ export class PushRequest {
     writeDecimal(this.bytes, this.#numberAt[i] + numberDigits, number, numberDigits);
     const idAt = this.#idAt[i];
     if (idAt > 0) writeHex(this.bytes, idAt + idTextLength, id, idTextLength - idPrefix.length);
+    if (idAt === 0 || !this.#hasOrders) return;
+    const nowMs = Math.floor(timeOriginMs + timeUs / 1000);
+    writeHex(this.bytes, idAt + 8, Math.floor(nowMs / 0x10000), 8);
+    writeHex(this.bytes, idAt + 13, nowMs, 4);
   }
 }
 

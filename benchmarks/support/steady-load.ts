@@ -1,7 +1,7 @@
 /** Queen MQ's published workload through the SDK with default settings. Each producer and each consumer is a client of its own. */
 import type * as Sdk from '@lanemq/client';
 import { shardOfPartition } from '@lanemq/protocol';
-import { orderEvent } from './order-events.ts';
+import { fullOrderEvent } from './order-events.ts';
 
 export const steadyQueue = 'events';
 export const steadyShape = { itemsPerPush: 100, payloadBytes: 290, popBatch: 1000, popPartitions: 10 } as const;
@@ -20,11 +20,12 @@ export interface SteadyLoadOptions {
 const popsBehindMax = 4;
 /** A prime, so that consecutive pushes visit every partition. */
 const stride = 7919;
-const events = Array.from({ length: 2000 }, (_, number) => {
-  const event = orderEvent(number);
-  const padding = steadyShape.payloadBytes - JSON.stringify({ event, sequence: 1000, note: '' }).length;
-  return { event, note: 'x'.repeat(padding) };
-});
+/** The SDK serializes at the call, so these are reused, and the load adds next to nothing to the SDK's CPU. */
+const batches = Array.from({ length: 40 }, (_, batch) =>
+  Array.from({ length: steadyShape.itemsPerPush }, (_, i) => ({
+    value: fullOrderEvent(batch * steadyShape.itemsPerPush + i),
+  })),
+);
 
 /** The first name of the form `p12.0` that is in the last of `width` shards. */
 function partitionName(index: number, width: number): string {
@@ -68,8 +69,9 @@ export class SteadyLoad {
   }
 
   #handle(messages: readonly Sdk.Message<{ sequence: number }>[]): void {
+    let [name, index] = ['', 0];
     for (const { partition, data } of messages) {
-      const index = Number.parseInt(partition.slice(1), 10);
+      if (partition !== name) [name, index] = [partition, Number.parseInt(partition.slice(1), 10)];
       if (data.sequence === this.#consumedTo[index]) {
         this.#consumedTo[index]++;
         this.#lag--;
@@ -102,10 +104,8 @@ export class SteadyLoad {
     const { itemsPerPush } = steadyShape;
     const push = this.#pushes++;
     const index = (push * stride) % this.#pushedTo.length;
-    const values = Array.from({ length: itemsPerPush }, (_, i) => {
-      const { event, note } = events[(push * itemsPerPush + i) % events.length];
-      return { value: { event, note, sequence: this.#pushedTo[index]++ } };
-    });
+    const values = batches[push % batches.length];
+    for (const { value } of values) value.sequence = this.#pushedTo[index]++;
     this.#lag += itemsPerPush;
     return client.queue(steadyQueue).partition(this.#names[index]).pushMany(values);
   }
