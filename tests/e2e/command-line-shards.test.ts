@@ -52,6 +52,8 @@ describe('the command line with three shards', { skip: isOverTls }, () => {
     assert.equal(rows.length, 4);
     assert.equal(warn.mock.callCount(), 0);
     assert.ok(total('push') > 0);
+    const audited = (name: string) => rows.reduce((sum, row) => sum + (row[name] ?? 0), 0);
+    assert.equal(audited('misordered'), 0);
     await using client = new LaneClient({ url: broker.url });
     const queue = client.queue('lanemq-bench');
     assert.equal((await queue.create()).options.spread, 3);
@@ -59,6 +61,7 @@ describe('the command line with three shards', { skip: isOverTls }, () => {
     let unread = 0;
     for (let messages = await left.pop(); messages.length > 0; messages = await left.pop()) unread += messages.length;
     assert.equal(total('pop and ack') + unread, total('push'));
+    assert.equal(audited('missing') - audited('foreign'), unread);
   });
 
   it('reads, writes and deletes partition-scoped keys', async () => {

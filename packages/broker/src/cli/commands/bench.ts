@@ -1,9 +1,12 @@
 /** `lanemq bench`: what a broker does for a program that pushes and consumes, over the same client. */
 
-import { randomBytes, randomInt, randomUUID } from 'node:crypto';
+import { randomInt, randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import { LaneClient, type QueueBuilder } from '@lanemq/client';
+import type { QueueBuilder } from '@lanemq/client';
+import type { Audit } from '../bench/audit.ts';
+import { Batch, sharedQueue } from '../bench/batches.ts';
+import { LoadClient } from '../bench/load-client.ts';
 import { type Call, callCommand } from '../call.ts';
 import { UsageError } from '../values.ts';
 
@@ -23,12 +26,13 @@ interface Measured {
   readonly p99Ms: number;
 }
 
-type Row = Measured & { readonly work: string };
+type Row = Measured & { readonly work: string } & Partial<Pick<Audit, 'misordered' | 'missing' | 'foreign'>>;
 
 /** Runs requests side by side until each has answered 0; `request` returns how many messages it handled. */
 async function measure(parallel: number, request: (worker: number) => Promise<number>): Promise<Measured> {
   const times: number[] = [];
   const begin = performance.now();
+  let end = begin + 1;
   let messages = 0;
   const worker = async (_: unknown, number: number) => {
     for (;;) {
@@ -36,13 +40,14 @@ async function measure(parallel: number, request: (worker: number) => Promise<nu
       const handled = await request(number);
       if (handled === 0) return;
       messages += handled;
-      times.push(performance.now() - sent);
+      end = performance.now();
+      times.push(end - sent);
     }
   };
   await Promise.all(Array.from({ length: parallel }, worker));
   times.sort((a, b) => a - b);
   const at = (share: number) => Number((times[Math.floor(share * (times.length - 1))] ?? 0).toFixed(2));
-  const seconds = (performance.now() - begin) / 1000;
+  const seconds = (end - begin) / 1000;
   return { messages, perSecond: Math.round(messages / seconds), p50Ms: at(0.5), p99Ms: at(0.99) };
 }
 
@@ -92,62 +97,61 @@ async function inPhases({ client, terminal }: Call, load: Load): Promise<Row[]> 
   }
 }
 
-const sharedQueue = 'lanemq-bench';
 /** A pop takes up to so many pushes. */
 const popLanes = 10;
 /** Producers pause while each consumer is this many pops behind, so that the load is a stream and not a backlog. */
 const popsBehindMax = 4;
+/** How long consumers go on after the last push, if other processes keep the queue from running empty. */
+const sharedDrainMs = 2000;
 
 /** Pushes and consumes at the same time, on a queue that other processes may share. */
-async function steadily({ target }: Call, { lanes, parallel, batch, bytes }: Load, seconds: number): Promise<Row[]> {
-  // A client would merge the requests of several producers. Unlike that of the other commands, these retry.
-  const settings = { url: target.url, bearerToken: target.token, handleSignals: false };
-  const producers = Array.from({ length: parallel }, () => new LaneClient(settings));
-  // Each consumer would warn that its group is new and starts with a backlog.
-  const consumers = Array.from(
-    { length: Math.ceil(parallel / 2) },
-    () => new LaneClient({ ...settings, logger: null }),
-  );
-  const lagMax = popsBehindMax * popLanes * batch * consumers.length;
-  // Equal payloads would compress to nothing.
-  const text = randomBytes(1_000_000).toString('hex');
-  const payload = (): string => {
-    const at = Math.floor(Math.random() * (text.length - bytes));
-    return text.slice(at, at + bytes);
-  };
+async function steadily(
+  { target, terminal }: Call,
+  { lanes, parallel, batch, bytes }: Load,
+  seconds: number,
+): Promise<Row[]> {
+  // Unlike that of the other commands, this client retries. It would warn that its group is new and starts with a backlog.
+  const client = new LoadClient({ url: target.url, bearerToken: target.token, handleSignals: false, logger: null });
+  const { audit } = client;
+  const batches = Array.from({ length: parallel }, () => new Batch(batch, bytes));
+  const consumers = Math.ceil(parallel / 2);
+  const lagMax = popsBehindMax * popLanes * batch * consumers;
   let lag = 0;
   let endMs = 0;
+  let producers = parallel;
   const push = async (worker: number): Promise<number> => {
     while (lag > lagMax && performance.now() < endMs) await delay(5);
-    if (performance.now() >= endMs) return 0;
-    lag += batch;
-    const lane = producers[worker].queue(sharedQueue).partition(`lane-${randomInt(lanes)}`);
-    return (await lane.pushMany(Array.from({ length: batch }, () => ({ value: payload() })))).length;
-  };
-  const consume = async (worker: number): Promise<number> => {
-    const group = consumers[worker].queue(sharedQueue).group('bench').subscriptionMode('all');
-    const pops = group.partitions(popLanes).batch(popLanes * batch);
-    while (performance.now() < endMs) {
-      const messages = await pops.wait(true).timeoutMillis(250).pop();
-      // After an empty pop, other processes have consumed what is missing.
-      lag = messages.length === 0 ? 0 : lag - messages.length;
-      if (messages.length === 0) continue;
-      await consumers[worker].ack(messages);
-      return messages.length;
+    if (performance.now() >= endMs) {
+      producers--;
+      return 0;
     }
-    return 0;
+    lag += batch;
+    await client.pushBatch(batches[worker], `lane-${randomInt(lanes)}`);
+    return batch;
+  };
+  const consume = async (): Promise<number> => {
+    for (;;) {
+      const isDraining = producers === 0;
+      if (isDraining && audit.foreign > 0 && performance.now() > endMs + sharedDrainMs) return 0;
+      const count = await client.consumeBatch(popLanes, popLanes * batch);
+      // After an empty pop, other processes have consumed what is missing.
+      lag = count === 0 ? 0 : lag - count;
+      if (count > 0 || isDraining) return count;
+    }
   };
   try {
-    await producers[0].queue(sharedQueue).config({ spread: true }).create();
+    await client.queue(sharedQueue).config({ spread: true }).create();
     endMs = performance.now() + seconds * 1000;
-    const [pushed, consumed] = await Promise.all([measure(parallel, push), measure(consumers.length, consume)]);
+    const [pushed, consumed] = await Promise.all([measure(parallel, push), measure(consumers, consume)]);
+    const { misordered, missing, foreign } = audit;
+    terminal.err(`audit: ${misordered} out of order, ${missing} not received, ${foreign} from other processes`);
     return [
       { work: 'push', ...pushed },
-      { work: 'pop and ack', ...consumed },
+      { work: 'pop and ack', ...consumed, misordered, missing, foreign },
     ];
   } finally {
     endMs = 0;
-    await Promise.all([...producers, ...consumers].map((each) => each.close()));
+    await client.close();
   }
 }
 

@@ -1,0 +1,90 @@
+/** Sends the batches of `lanemq bench` with the SDK's routing, authentication and retries, but without its work per message. */
+import { LaneClient, LaneError } from '@lanemq/client';
+import { binaryForms, type Delivery, shardHints } from '@lanemq/protocol';
+import { Audit, hex } from './audit.ts';
+import { type Batch, type Popped, readPopped, readPushed, sharedQueue } from './batches.ts';
+
+const group = 'bench';
+const pushHeaders = { 'content-type': binaryForms.push };
+const pushed = { type: binaryForms.pushed, read: readPushed };
+const popped = { type: binaryForms.popped, read: readPopped };
+/** With these, a broker or a proxy refuses the form or the size of a body. */
+const refusalsOfBody = [400, 403, 413, 415];
+
+export class LoadClient extends LaneClient {
+  readonly audit = new Audit();
+  #sendsBinary = true;
+
+  async pushBatch(batch: Batch, partition: string): Promise<void> {
+    const prefix = this.audit.newPrefix();
+    let offset = this.#sendsBinary ? await this.#pushBinary(batch.body(partition, prefix), partition) : undefined;
+    if (offset === undefined || offset < 0) {
+      // The SDK falls back to JSON, or words the error.
+      this.#sendsBinary = false;
+      const entries = batch.payloads.map((value, i) => ({ value, partition, transactionId: prefix + hex(i, 3) }));
+      [{ offset }] = await this.queue(sharedQueue).pushMany(entries);
+    }
+    this.audit.pushed(prefix, offset as number, batch.payloads.length);
+  }
+
+  /** Resolves with the first offset, unless the body is refused. */
+  async #pushBinary(bodyBytes: Uint8Array<ArrayBuffer>, partition: string): Promise<number | undefined> {
+    const { transport } = this.context;
+    try {
+      const answer = await transport.send({
+        method: 'POST',
+        path: '/api/v1/push',
+        headers: pushHeaders,
+        bodyBytes,
+        accepts: pushed,
+        shard: transport.shards.ofPartition(sharedQueue, partition),
+      });
+      transport.shards.learn(sharedQueue, answer);
+      return (answer.body as { offset?: number }[])[0].offset;
+    } catch (error) {
+      if (error instanceof LaneError && refusalsOfBody.includes(error.status)) return undefined;
+      throw error;
+    }
+  }
+
+  /** Pops and acks. Resolves with the number of messages, which is 0 after a quarter of a second without any. */
+  async consumeBatch(partitions: number, batch: number): Promise<number> {
+    const { transport } = this.context;
+    const [firstShard, shard = transport.shards.ofPartition(sharedQueue, '')] = transport.shards.takeTurn(
+      sharedQueue,
+      group,
+    );
+    const query = `consumerGroup=${group}&subscriptionMode=all&partitions=${partitions}&batch=${batch}`;
+    const answer = await transport.send({
+      method: 'GET',
+      path: `/api/v1/pop/queue/${sharedQueue}?${query}&wait=true&timeout=250`,
+      headers: firstShard === undefined ? {} : { [shardHints.firstShard.toLowerCase()]: String(firstShard) },
+      accepts: popped,
+      waiting: true,
+      shard,
+    });
+    // Encrypted messages, for example, come as JSON.
+    const body = (answer.body ?? { messages: [] }) as Popped | Pick<Delivery, 'messages'>;
+    const { runs, last } =
+      'runs' in body ? body : { runs: body.messages.map((message) => ({ ...message, count: 1 })), last: body.messages };
+    if (runs.length === 0) return 0;
+    for (const run of runs) this.audit.received(run);
+    const [{ partition, leaseId }] = last;
+    transport.shards.delivered(sharedQueue, group, partition, leaseId, firstShard);
+    const acknowledgments = last.map(({ partitionId, transactionId, offset }) => ({
+      partitionId,
+      transactionId,
+      offset,
+      leaseId,
+      status: 'completed',
+    }));
+    await transport.send({
+      method: 'POST',
+      path: '/api/v1/ack/batch',
+      body: { consumerGroup: group, acknowledgments },
+      hasKey: false,
+      shard: transport.shards.ofLease(leaseId),
+    });
+    return runs.reduce((sum, { count }) => sum + count, 0);
+  }
+}

@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { Audit, hex } from '../../../src/cli/bench/audit.ts';
+
+type Delivered = readonly [push: number, position: number, offset: number, count: number, attempt?: number];
+
+/** After two pushes of ten messages to one partition. Push 2 is from another process. */
+function audited(...deliveries: Delivered[]): number[] {
+  const audit = new Audit();
+  const prefixes = [audit.newPrefix(), audit.newPrefix(), new Audit().newPrefix()];
+  audit.pushed(prefixes[0], 0, 10);
+  for (const [push, position, offset, count, deliveryAttempt = 1] of deliveries)
+    audit.received({
+      partitionId: '1',
+      transactionId: prefixes[push] + hex(position, 3),
+      offset,
+      count,
+      deliveryAttempt,
+    });
+  audit.pushed(prefixes[1], 10, 10);
+  return [audit.misordered, audit.missing, audit.foreign];
+}
+
+it('passes split batches, redeliveries and messages of other processes', () => {
+  assert.deepEqual(audited([0, 0, 0, 4], [0, 0, 0, 6, 2], [0, 6, 6, 4], [1, 0, 10, 10], [2, 0, 20, 3]), [0, 0, 3]);
+});
+
+it('counts lost, late and swapped messages', () => {
+  assert.deepEqual(audited([0, 0, 0, 9], [1, 0, 10, 10]), [0, 1, 0]);
+  assert.equal(audited([1, 0, 10, 10], [0, 0, 0, 10])[0], 10);
+  assert.deepEqual(audited([1, 0, 0, 10], [0, 0, 10, 10]), [20, 0, 0]);
+});
