@@ -24,6 +24,8 @@ export type Shape =
 type Composite = Exclude<Shape, string>;
 type Fields = Record<string, unknown>;
 
+const recordTags = ['[object Object]', '[object Module]'];
+
 /** Collects the path to the value on its way up, so that valid arguments build no strings. */
 class Mismatch {
   path = '';
@@ -53,9 +55,9 @@ export function described(shape: Shape): string {
 }
 
 function read(value: unknown, shape: Shape): unknown {
-  if (value === undefined || value === null) return value;
+  if (value === undefined || value === null || shape === 'any') return value;
   const kinds = typeof shape === 'string' ? shape : (shape.or ?? '');
-  if (kinds.includes('any')) return value;
+  if (kinds !== '' && kinds.includes('any')) return value;
   const found =
     typeof shape === 'string' ? scalar(value, kinds) : (scalar(value, kinds) ?? composite(value as Fields, shape));
   if (found === undefined) throw new Mismatch(value, shape);
@@ -107,7 +109,7 @@ function composite(value: Fields, { list, fields, values, has }: Composite): unk
     const object = Object.fromEntries(items as [string, unknown][]);
     return Object.keys(object).length === items.length ? readFields(object, fields, values) : undefined;
   }
-  const isRecord = ['Object', 'Module'].includes(tagOf(value));
+  const isRecord = recordTags.includes(Object.prototype.toString.call(value));
   return fields !== undefined && isRecord ? readFields(value, fields, values) : undefined;
 }
 

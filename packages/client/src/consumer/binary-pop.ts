@@ -13,6 +13,42 @@ const encoder = new TextEncoder();
 /** A message whose texts and payload are still to be read. */
 type OpenMessage = { -readonly [Name in keyof WireMessage]: WireMessage[Name] } & { payloadText?: string };
 
+type BlockFields = Pick<
+  WireMessage,
+  'createdAt' | 'partitionId' | 'partition' | 'leaseId' | 'consumerGroup' | 'deliveryAttempt'
+>;
+
+/**
+ * Messages live until their ack. V8 would notice that of an object literal, and allocate it in the old generation, from where it
+ * keeps its payload alive until a full collection. It does not do so for a class.
+ */
+class PoppedMessage implements OpenMessage {
+  id: string;
+  transactionId: string;
+  traceId = null;
+  data = null;
+  producerSub = null;
+  createdAt: string;
+  partitionId: string;
+  partition: string;
+  leaseId: string;
+  consumerGroup: BlockFields['consumerGroup'];
+  deliveryAttempt: number;
+  offset: number;
+
+  constructor(block: BlockFields, id: string, offset: number) {
+    this.id = id;
+    this.transactionId = id;
+    this.createdAt = block.createdAt;
+    this.partitionId = block.partitionId;
+    this.partition = block.partition;
+    this.leaseId = block.leaseId;
+    this.consumerGroup = block.consumerGroup;
+    this.deliveryAttempt = block.deliveryAttempt;
+    this.offset = offset;
+  }
+}
+
 type Head = Omit<Delivery, 'messages'> & {
   readonly queues?: readonly string[];
   readonly deadlines?: readonly (readonly [offset: number, us: number])[][];
@@ -20,7 +56,7 @@ type Head = Omit<Delivery, 'messages'> & {
 };
 
 /**
- * The answer as the JSON form has it. `parse` reads all payloads at once, as one list. @throws RangeError when the answer is cut off, and what
+ * The answer as the JSON form has it. `parse` reads many payloads at once, as a list. @throws RangeError when the answer is cut off, and what
  * `parse` throws.
  */
 export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, keepsTexts = false): Partial<Delivery> {
@@ -30,7 +66,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
   const { queues, deadlines, logs, ...others } = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Head;
   const { leaseId, consumerGroup } = others;
   const messages: OpenMessage[] = [];
-  const values = new ValueList(bytes);
+  const values = new ValueList(bytes, parse);
   const text = (from: number): string =>
     decoder.decode(bytes.subarray(from + 2, from + 2 + view.getUint16(from, true)));
   let claims = view.getUint32(at, true);
@@ -47,6 +83,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
     for (at += 9; blocks > 0; blocks--) {
       const firstOffset = numberAt(view, at);
       const createdAt = creationText(numberAt(view, at + 8));
+      const block = { createdAt, partitionId, partition, leaseId, consumerGroup, deliveryAttempt };
       const idOf = idsFrom(bytes, at + 16);
       const count = view.getUint32(at + 16 + idBytes, true);
       const ends = at + 20 + idBytes;
@@ -54,21 +91,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
       at = data;
       for (let i = 0; i < count; i++) {
         const flags = view.getUint8(at++);
-        const id = idOf(i);
-        const message: OpenMessage = {
-          id,
-          transactionId: id,
-          traceId: null,
-          data: null,
-          producerSub: null,
-          createdAt,
-          partitionId,
-          partition,
-          leaseId,
-          consumerGroup,
-          deliveryAttempt,
-          offset: firstOffset + i,
-        };
+        const message: OpenMessage = new PoppedMessage(block, idOf(i), firstOffset + i);
         if ((flags & flag.transactionId) !== 0) {
           const end = at + 2 + view.getUint16(at, true);
           message.transactionId = '';
@@ -101,7 +124,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
       }
     }
   }
-  const read = parse(values.json()) as unknown[];
+  const read = values.end();
   let next = 0;
   for (const message of messages) {
     if (message.transactionId === '') message.transactionId = read[next++] as string;
@@ -110,15 +133,20 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
   return { ...others, messages };
 }
 
-/** Values of an answer as one JSON list: to read them one by one takes several times as long. */
+/** V8 maps new memory for every string of more than 128 KiB, so lists are kept shorter. Responses are read one at a time. */
+const listBytes = new Uint8Array(60_000);
+
+/** Parses the values of an answer as JSON lists: to read them one by one takes several times as long. */
 class ValueList {
   readonly #source: Uint8Array;
-  #bytes: Uint8Array;
+  readonly #parse: (json: string) => unknown;
+  readonly #lists: unknown[][] = [];
+  #bytes = listBytes;
   #length = 0;
 
-  constructor(source: Uint8Array) {
+  constructor(source: Uint8Array, parse: (json: string) => unknown) {
     this.#source = source;
-    this.#bytes = new Uint8Array(source.length + 1024);
+    this.#parse = parse;
   }
 
   /** Adds the JSON text source[start, end). */
@@ -147,11 +175,18 @@ class ValueList {
     this.#length = at;
   }
 
-  json(): string {
-    if (this.#length === 0) return '[]';
+  end(): unknown[] {
+    this.#parseList();
+    return ([] as unknown[]).concat(...this.#lists);
+  }
+
+  #parseList(): void {
+    if (this.#length === 0) return;
     this.#ensure(1);
     this.#bytes[this.#length++] = ascii.close;
-    return decoder.decode(this.#bytes.subarray(0, this.#length));
+    const parse = this.#parse;
+    this.#lists.push(parse(decoder.decode(this.#bytes.subarray(0, this.#length))) as unknown[]);
+    this.#length = 0;
   }
 
   #addEscaped(text: string): void {
@@ -163,7 +198,8 @@ class ValueList {
 
   /** Writes what separates a value of `count` bytes from the one before, and makes room for it. */
   #begin(count: number): void {
-    this.#ensure(count + 1);
+    if (this.#length + count + 2 > listBytes.length) this.#parseList();
+    this.#ensure(count + 2);
     this.#bytes[this.#length] = this.#length === 0 ? ascii.open : ascii.comma;
     this.#length++;
   }

@@ -410,7 +410,7 @@ class Consumer<T> implements PoolMember {
     this.#acking += 1;
     await open.delivery.settler.flushed().catch(this.#fail);
     this.#acking -= 1;
-    open.delivery.lease.close();
+    open.delivery.close();
     this.#open.delete(open);
     if (open.isRedelivery) this.#redeliveries -= 1;
     this.#lastMessageAtMs = performance.now();

@@ -1,5 +1,6 @@
 /** The messages of one pop under their lease: calls the handler, and turns its outcome into acks. */
 import type { WireMessage } from '@lanemq/protocol';
+import { discard } from '../discard.ts';
 import { isLaneError } from '../errors.ts';
 import { errorText } from '../log.ts';
 import { ackItem } from './ack.ts';
@@ -48,6 +49,7 @@ export class Delivery<T> {
   readonly #job: ConsumerJob<T>;
   readonly #state: ConsumerState;
   readonly #voice: ConsumerVoice;
+  readonly #fetched: Fetched;
 
   constructor(job: ConsumerJob<T>, state: ConsumerState, voice: ConsumerVoice, fetched: Fetched) {
     const { context, target, settings } = job;
@@ -55,6 +57,7 @@ export class Delivery<T> {
     this.#job = job;
     this.#state = state;
     this.#voice = voice;
+    this.#fetched = fetched;
     this.lease = new Lease(context, {
       leaseId: wire[0].leaseId,
       partitionIds: partitions.map(([{ partitionId }]) => partitionId),
@@ -67,11 +70,11 @@ export class Delivery<T> {
       confirmsStarts: job.options.confirmsStarts,
       isNeeded: () => !state.isStopped,
       neededMillis: () => state.closesAtMs + leaseRestMillis - performance.now(),
-      onLost: (reason, lost) =>
-        this.#voice.leaseLost(
-          reason,
-          wire.filter(({ partitionId }) => lost.includes(partitionId)),
-        ),
+      onLost: (reason, lost) => {
+        const messages = wire.filter(({ partitionId }) => lost.includes(partitionId));
+        // After `close`, there are none.
+        if (messages.length > 0) this.#voice.leaseLost(reason, messages);
+      },
     });
     this.settler = new Settler(context, target, this.lease, {
       namesEach: Boolean(job.settings.results),
@@ -79,6 +82,13 @@ export class Delivery<T> {
       onTrouble: (error, messages) => this.#voice.ackDelayed(error, messages),
       isPatient: () => !state.isStopped,
     });
+  }
+
+  /** Called when the handlers have ended, and their acks are answered. */
+  close(): void {
+    this.lease.close();
+    discard(this.#fetched.messages);
+    this.#fetched.partitions.forEach(discard);
   }
 
   /** True when the next message has to wait for the acks under way. */
@@ -99,8 +109,8 @@ export class Delivery<T> {
     const { lease, settler } = this;
     const { context, schema, target, handler, callbacks } = this.#job;
     if (lease.isDoubtful) await lease.confirm();
-    const held = wire.filter(({ partitionId }) => !lease.isLost(partitionId));
-    this.giveBack(wire.filter(({ partitionId }) => lease.isLost(partitionId)));
+    const held = lease.hasLost ? wire.filter(({ partitionId }) => !lease.isLost(partitionId)) : wire;
+    if (held !== wire) this.giveBack(wire.filter(({ partitionId }) => lease.isLost(partitionId)));
     const taken = this.#state.isStopped ? [] : held.slice(0, this.#state.left);
     this.#state.left -= taken.length;
     const { valid, messages, refused } = await readValid<T>(context, schema, taken, target.queue);
@@ -110,7 +120,9 @@ export class Delivery<T> {
         if (this.#acksItself()) {
           await this.#tell('onSuccess', messages, result, valid);
           const results = this.#resultsOf(valid, result);
-          for (const message of await leftToConsumer(valid, lease)) this.#complete(message, results?.get(message));
+          const left = await leftToConsumer(valid, lease);
+          if (this.#job.settings.results) for (const message of left) this.#complete(message, results?.get(message));
+          else settler.completeAll(left);
         } else await callbacks.onSuccess?.(messages, result);
       }
     } catch (error) {
@@ -120,6 +132,7 @@ export class Delivery<T> {
     for (const { wire, error } of refused) await this.#failed(error, [wire], []);
     await settler.flushed();
     this.giveBack(held.slice(taken.length));
+    discard(taken);
   }
 
   /**
@@ -270,6 +283,7 @@ export class Delivery<T> {
 
 /** Messages that the consumer has to ack: the program has neither acked them nor released their partition. */
 async function leftToConsumer(messages: readonly WireMessage[], lease: Lease): Promise<readonly WireMessage[]> {
+  if (!lease.hasProgramAcks) return messages;
   const programAcks = await Promise.all(messages.map((message) => lease.programAck(message)));
   if (programAcks.every((status) => status === null)) return messages;
   return messages.filter(({ partitionId }, index) => programAcks[index] === null && !lease.isReleased(partitionId));

@@ -52,12 +52,13 @@ export class Handling implements HandlerContext {
   }
 
   readonly progress: HandlerContext['progress'] = async (value, named) => {
+    if (this.#isFinished) return;
     const message = this.messages.find(({ partitionId, offset }, _, all) =>
       named === undefined ? all.length === 1 : partitionId === named?.partitionId && offset === named.offset,
     );
     if (message === undefined) {
       this.#context.log.warnOnce('progress.dropped', 'progress(value, message) needs a message of the batch');
-    } else if (!this.#isFinished) {
+    } else {
       this.#reporters ??= new Map();
       const reporter = this.#reporters.get(message) ?? new ProgressReporter(this.#context, message, this.#terms);
       this.#reporters.set(message, reporter);

@@ -166,6 +166,12 @@ export class Lease {
     return this.#lost.has(partitionId);
   }
 
+  /** True if `isLost` is true for any partition. */
+  get hasLost(): boolean {
+    if (performance.now() >= this.#endsAtMs) this.#end();
+    return this.#lost.size > 0;
+  }
+
   /** True unless the broker is known to have ended the lease of the partition, or has been unreachable for long. */
   mayLive(partitionId: string): boolean {
     return !this.isLost(partitionId) || (this.#presumedLost.has(partitionId) && !this.#isLongOutage);

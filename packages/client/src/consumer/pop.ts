@@ -249,6 +249,10 @@ export async function readValid<T>(
   const valid: WireMessage[] = [];
   const messages: Message<T>[] = [];
   const refused: { wire: WireMessage; error: unknown }[] = [];
+  if (schema === null) {
+    const all = delivered.map((wire) => new Message<T>(context, wire, wire.data as T, queue));
+    return { valid: delivered, messages: all, refused };
+  }
   for (const wire of delivered) {
     if (wire.leaseId !== '' && refused.some((earlier) => earlier.wire.partitionId === wire.partitionId)) continue;
     try {

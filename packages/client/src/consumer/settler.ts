@@ -5,6 +5,7 @@
  */
 import { type AckItem, type AckResult, isTooLarge, sendInParts, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
+import { discard } from '../discard.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { afterTurn } from '../host.ts';
 import { pause } from '../transport/transport.ts';
@@ -37,6 +38,8 @@ export interface FailedMessage {
 interface Entry {
   readonly message: WireMessage;
   readonly item: OutgoingAck;
+  /** The messages that the item completes, if they are more than `message`. */
+  readonly run?: readonly WireMessage[] | undefined;
 }
 
 /** The acks of one request, by partition. */
@@ -72,12 +75,28 @@ export class Settler {
     this.#group = group;
     this.#lease = lease;
     this.#events = events;
-    lease.ownAcks = (partitionId) =>
+    // V8 allocates a function that is assigned straight to a property in the old generation. From there, it would keep
+    // all messages of the lease alive until a full collection.
+    const ownAcks: Lease['ownAcks'] = (partitionId) =>
       [this.#waiting, this.#sending].find((round) => round?.entries.has(partitionId))?.answered;
+    lease.ownAcks = ownAcks;
   }
 
   complete(message: WireMessage, item: OutgoingAck): void {
     this.#add(message, item);
+  }
+
+  /** Completes a batch without results, with one entry for each partition. */
+  completeAll(messages: readonly WireMessage[]): void {
+    for (let start = 0, end = 1; start < messages.length; start = end++) {
+      while (end < messages.length && follows(messages[end - 1], messages[end])) end++;
+      const run = messages.slice(start, end);
+      const last = messages[end - 1];
+      // As in `sentFor`, a repeated ID does not name the last message.
+      const isUnique = run.find(({ transactionId }) => transactionId === last.transactionId) === last;
+      if (isUnique) this.#add(last, ackItem(last, 'completed'), run);
+      else for (const message of run) this.#add(message, ackItem(message, 'completed'));
+    }
   }
 
   fail(message: WireMessage, error: string): void {
@@ -104,12 +123,12 @@ export class Settler {
     if (this.#fatal !== null) throw this.#fatal;
   }
 
-  #add(message: WireMessage, item: AckItem): void {
+  #add(message: WireMessage, item: AckItem, run?: readonly WireMessage[]): void {
     this.#waiting ??= { entries: new Map(), answered: this.#sendNext() };
     const { entries } = this.#waiting;
     const earlier = entries.get(message.partitionId);
-    if (earlier === undefined) entries.set(message.partitionId, [{ message, item }]);
-    else earlier.push({ message, item });
+    if (earlier === undefined) entries.set(message.partitionId, [{ message, item, run }]);
+    else earlier.push({ message, item, run });
   }
 
   async #sendNext(): Promise<void> {
@@ -124,6 +143,7 @@ export class Settler {
     } catch (error) {
       this.#fatal ??= error;
     }
+    for (const { run } of batch) if (run !== undefined) discard(run);
     this.#sending = null;
   }
 
@@ -223,11 +243,12 @@ function sentFor(batch: readonly Entry[]): readonly Entry[] {
 
 function areNeighbours(before: Entry, behind: Entry): boolean {
   return (
-    before.item.status === 'completed' &&
-    behind.item.status === 'completed' &&
-    before.message.partitionId === behind.message.partitionId &&
-    before.message.offset < behind.message.offset
+    before.item.status === 'completed' && behind.item.status === 'completed' && follows(before.message, behind.message)
   );
+}
+
+function follows(before: WireMessage, behind: WireMessage): boolean {
+  return before.partitionId === behind.partitionId && before.offset < behind.offset;
 }
 
 function hasId(entries: readonly Entry[], start: number, end: number, transactionId: string): boolean {
@@ -236,7 +257,7 @@ function hasId(entries: readonly Entry[], start: number, end: number, transactio
 }
 
 function messagesOf(batch: readonly Entry[]): WireMessage[] {
-  return batch.map(({ message }) => message);
+  return batch.flatMap(({ message, run }) => run ?? message);
 }
 
 function partitionsOf(batch: readonly Entry[]): string[] {

@@ -1,115 +1,84 @@
 /** The binary form of a push, and of its answer: see `binaryForms` in the protocol. */
 import type { PushResult } from '@lanemq/protocol';
+import { buffers } from '../host.ts';
 import { idsFrom } from './id-series.ts';
 import type { OutgoingItem } from './push.ts';
 
 /** "QPB1", and the flag that says that items have transactionIds. */
-const head = [0x51, 0x50, 0x42, 0x31, 4];
+const head = 'QPB1\x04';
 const pushedMagic = 0x3152504c;
 const idBytes = 16;
 const textBytesMax = 0xffff;
 const encoder = new TextEncoder();
 
-/** The body; null when the form has no place for some of the items. */
-export function binaryPush(items: readonly OutgoingItem[]): Uint8Array<ArrayBuffer> | null {
-  const body = new PushBody(items);
-  let group: OutgoingItem['item'] | null = null;
-  for (const { item, payloadText } of items) {
-    const { queue = '', partition, transactionId, traceId, headers, delayMs, dueAt } = item;
-    if ((traceId ?? headers ?? delayMs ?? dueAt) !== undefined) return null;
-    if (group === null || partition !== group.partition || item.queue !== group.queue) {
-      if (!body.beginGroup(queue, partition)) return null;
-      group = item;
-    }
-    if (!body.add(transactionId, payloadText)) return null;
-  }
-  return body.end();
+/** Placeholders for numbers. */
+const u16 = '\0\0';
+const u32 = '\0\0\0\0';
+
+function beginsGroup(items: readonly OutgoingItem[], index: number): boolean {
+  const { queue, partition } = items[index].item;
+  return index === 0 || partition !== items[index - 1].item.partition || queue !== items[index - 1].item.queue;
 }
 
-/** A body while it is written. */
-class PushBody {
-  groups = 0;
-  #bytes: Uint8Array<ArrayBuffer>;
-  #view: DataView;
-  #length = head.length + 4;
-  #countAt = 0;
-  #count = 0;
-
-  constructor(items: readonly OutgoingItem[]) {
-    // Room for texts in ASCII; others need more.
-    let bytes = 1024;
-    for (const { item, payloadText } of items) {
-      bytes += item.queue.length + item.partition.length + item.transactionId.length + payloadText.length + 14;
-    }
-    this.#bytes = new Uint8Array(bytes);
-    this.#view = new DataView(this.#bytes.buffer);
-    this.#bytes.set(head);
+/**
+ * The body; null when the form has no place for some of the items. A call of the encoder costs more than a small payload, so the
+ * whole body is encoded as one string, and its numbers are filled in afterwards.
+ */
+export function binaryPush(items: readonly OutgoingItem[]): Uint8Array<ArrayBuffer> | null {
+  let text = head + u32;
+  for (let index = 0; index < items.length; index++) {
+    const { item, payloadText } = items[index];
+    const { queue, partition, transactionId, traceId, headers, delayMs, dueAt } = item;
+    if ((traceId ?? headers ?? delayMs ?? dueAt) !== undefined) return null;
+    if (beginsGroup(items, index)) text += u16 + queue + u16 + partition + u32;
+    text += u16 + transactionId + u32 + payloadText;
   }
+  const bytes = asciiBytes(text) ?? encoder.encode(text);
+  return fillNumbers(bytes, items, bytes.length === text.length) ? bytes : null;
+}
 
-  /** False: a name does not fit. */
-  beginGroup(queue: string, partition: string): boolean {
-    this.#closeGroup();
-    if (!this.#text(queue, 2) || !this.#text(partition, 2)) return false;
-    this.#ensure(4);
-    this.#countAt = this.#length;
-    this.#length += 4;
-    this.#count = 0;
-    this.groups++;
-    return true;
-  }
+/** Node writes into a buffer three times as fast as it encodes into a new one. Null elsewhere, and beyond ASCII. */
+function asciiBytes(text: string): Uint8Array<ArrayBuffer> | null {
+  // With room for one more character, a longer encoding always shows.
+  const bytes = buffers?.allocUnsafe(text.length + 4);
+  if (bytes?.write(text, 0, 'utf8') !== text.length) return null;
+  return new Uint8Array(bytes.buffer as ArrayBuffer, bytes.byteOffset, text.length);
+}
 
-  /** False: the transactionId does not fit. */
-  add(transactionId: string, payloadText: string): boolean {
-    this.#count++;
-    return this.#text(transactionId, 2) && this.#text(payloadText, 4);
-  }
-
-  end(): Uint8Array<ArrayBuffer> {
-    this.#closeGroup();
-    this.#view.setUint32(head.length, this.groups, true);
-    return this.#bytes.subarray(0, this.#length);
-  }
-
-  #closeGroup(): void {
-    if (this.groups > 0) this.#view.setUint32(this.#countAt, this.#count, true);
-  }
-
-  /** Writes a text behind its length, which takes `lengthBytes`: 2 for a name, 4 for a payload. False: it does not fit. */
-  #text(text: string, lengthBytes: 2 | 4): boolean {
-    this.#ensure(lengthBytes + text.length);
-    const at = this.#length + lengthBytes;
-    let read: number;
-    let written: number;
-    if (lengthBytes === 2) read = written = this.#ascii(text, at);
-    else ({ read, written } = encoder.encodeInto(text, this.#bytes.subarray(at)));
-    if (read < text.length) {
-      this.#ensure(lengthBytes + text.length * 3);
-      ({ written } = encoder.encodeInto(text, this.#bytes.subarray(at)));
-    }
+/** False: a name does not fit. */
+function fillNumbers(bytes: Uint8Array, items: readonly OutgoingItem[], isAscii: boolean): boolean {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const increment = (place: number): void => view.setUint32(place, view.getUint32(place, true) + 1, true);
+  let at = head.length + 4;
+  let countAt = 0;
+  const passName = (name: string): boolean => {
+    const length = isAscii ? name.length : byteLength(name);
+    view.setUint16(at, length, true);
+    at += 2 + length;
     // A name with half of a surrogate pair has no UTF-8. The broker refuses it, which its JSON form shows.
-    if (lengthBytes === 2 && written > text.length && /\p{Surrogate}/u.test(text)) return false;
-    if (lengthBytes === 4) this.#view.setUint32(this.#length, written, true);
-    else if (written <= textBytesMax) this.#view.setUint16(this.#length, written, true);
-    else return false;
-    this.#length = at + written;
-    return true;
+    return length <= textBytesMax && (length === name.length || !/\p{Surrogate}/u.test(name));
+  };
+  for (let index = 0; index < items.length; index++) {
+    const { item, payloadText } = items[index];
+    if (beginsGroup(items, index)) {
+      if (!passName(item.queue) || !passName(item.partition)) return false;
+      increment(head.length);
+      countAt = at;
+      at += 4;
+    }
+    increment(countAt);
+    if (!passName(item.transactionId)) return false;
+    let end = at + 4 + payloadText.length;
+    // JSON has no zero byte, so a payload ends at the next placeholder.
+    while (end < bytes.length && bytes[end] !== 0) end++;
+    view.setUint32(at, end - at - 4, true);
+    at = end;
   }
+  return true;
+}
 
-  /** Copies up to the first character beyond ASCII, and returns how many. For a name this beats a call of the encoder. */
-  #ascii(text: string, at: number): number {
-    const bytes = this.#bytes;
-    let count = 0;
-    for (; count < text.length && text.charCodeAt(count) < 0x80; count++) bytes[at + count] = text.charCodeAt(count);
-    return count;
-  }
-
-  #ensure(count: number): void {
-    if (this.#length + count <= this.#bytes.length) return;
-    const larger = new Uint8Array(Math.max(this.#length + count, this.#bytes.length * 2));
-    larger.set(this.#bytes);
-    this.#bytes = larger;
-    this.#view = new DataView(larger.buffer);
-  }
+function byteLength(name: string): number {
+  return /^[ -~]*$/.test(name) ? name.length : encoder.encode(name).length;
 }
 
 /** Reads the binary answer to a push of these items. @throws RangeError when it is cut off. */

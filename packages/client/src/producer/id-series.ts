@@ -20,10 +20,16 @@ export function uuidText(bytes: Uint8Array, at: number): string {
 export function idsFrom(bytes: Uint8Array, at: number): (number: number) => string {
   const text = uuidText(bytes, at);
   const first = ((bytes[at + 13] & 15) << 16) | (bytes[at + 14] << 8) | bytes[at + 15];
-  const start = text.slice(0, -5);
+  let high = -1;
+  let start = '';
   return (number) => {
     if (number === 0) return text;
     const last = first + number;
-    return start + (last >>> 16).toString(16) + digits[(last >>> 8) & 255] + digits[last & 255];
+    if (last >>> 8 !== high) {
+      high = last >>> 8;
+      // Unlike `+`, `join` gives a flat string, which is quicker to copy.
+      start = [text.slice(0, -5), (high >>> 8).toString(16), digits[high & 255]].join('');
+    }
+    return start + digits[last & 255];
   };
 }

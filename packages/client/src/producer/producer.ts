@@ -226,7 +226,7 @@ function mergedCall(
     if (keys.at(-1) !== partition) keys.push(partition);
     // The broker deduplicates within a request even when the queue has no dedup window.
     if (!hasGeneratedId && transactionId) ids.push(`${partition} ${transactionId}`);
-    size += itemOverhead + `${queue}${partition}${transactionId}`.length + payloadText.length;
+    size += itemOverhead + `${queue}`.length + `${partition}`.length + `${transactionId}`.length + payloadText.length;
     if (headers !== undefined) size += JSON.stringify(headers).length;
   }
   return { items, size, keys, ids, shard, signal };

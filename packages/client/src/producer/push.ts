@@ -4,6 +4,7 @@ import { closestName, type MessageHeaders, type NewMessage, type PushResult } fr
 import { checkMethods } from '../arguments/check-methods.ts';
 import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
+import { discard } from '../discard.ts';
 import { LaneError } from '../errors.ts';
 import { type StandardSchema, validated } from '../queues/schema.ts';
 import { badArgument, checkName } from '../transport/answers.ts';
@@ -165,26 +166,33 @@ export interface OutgoingItem {
   readonly original?: OutgoingItem;
 }
 
+type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
+
 /** @throws LaneError `bad_argument` when the payload has no JSON form. */
 export function outgoingItem(
   queue: string,
   partition: string,
   payload: unknown,
   { transactionId, traceId, headers, delayMs, dueAt }: MessageOptions,
+  newId: () => string = newTransactionId,
 ): OutgoingItem {
-  const item: { -readonly [Name in keyof SentItem]: SentItem[Name] } = {
-    queue,
-    partition,
-    transactionId: transactionId === undefined ? newTransactionId() : transactionId,
-    payload,
-  };
+  // V8 would allocate literals with fields in the old generation, where they keep payloads alive until a full collection.
+  const item = {} as Writable<SentItem>;
+  item.queue = queue;
+  item.partition = partition;
+  item.transactionId = transactionId === undefined ? newId() : transactionId;
+  item.payload = payload;
   if (traceId !== undefined) item.traceId = traceId;
   if (headers !== undefined) item.headers = snapshot(headers);
   if (delayMs !== undefined) item.delayMs = delayMs;
   if (dueAt !== undefined) item.dueAt = snapshot(dueAt);
   const payloadText = jsonOf(payload, 'the pushed value');
-  if (payloadText !== undefined) return { item, payloadText, hasGeneratedId: transactionId === undefined };
-  throw badArgument(`the pushed value is not JSON-serializable: ${typeof payload}`);
+  if (payloadText === undefined) throw badArgument(`the pushed value is not JSON-serializable: ${typeof payload}`);
+  const outgoing = {} as Writable<OutgoingItem>;
+  outgoing.item = item;
+  outgoing.payloadText = payloadText;
+  outgoing.hasGeneratedId = transactionId === undefined;
+  return outgoing;
 }
 
 /** Validates the payload as consumers will read it. @throws LaneError `bad_payload` */
@@ -216,6 +224,7 @@ export async function runPush(
   try {
     results = await context.producer.send(open.items, signal);
     context.order.endPush(open);
+    discard(open.items);
   } catch (error) {
     context.order.endPush(open);
     if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;

@@ -1,7 +1,7 @@
 /**
  * New transactionIds: UUIDs of version 7, so that later ids sort behind earlier ones (to the millisecond).
  */
-import { uuidText } from './id-series.ts';
+import { idsFrom, uuidText } from './id-series.ts';
 
 /** Random bytes drawn in one piece: a draw per id would cost more than the rest of its making. */
 const pool = new Uint8Array(4096);
@@ -17,6 +17,28 @@ let poolAt = pool.length;
  * await client.queue('orders').push({ orderId: 9137 }, { transactionId });
  */
 export function newTransactionId(): string {
+  return uuidText(pool, drawId());
+}
+
+/**
+ * Generates the IDs of one call. Up to 256 share their time and 66 random bits, and count up in the last byte. They cost
+ * less to make, and compress better in the broker's log.
+ */
+export function transactionIdSeries(): () => string {
+  let idOf: (number: number) => string;
+  let count = 0;
+  return () => {
+    if (count % 256 === 0) {
+      const at = drawId();
+      pool[at + idBytes - 1] = 0;
+      idOf = idsFrom(pool, at);
+    }
+    return idOf(count++ % 256);
+  };
+}
+
+/** Returns the position of a new ID in the pool. */
+function drawId(): number {
   if (poolAt + idBytes > pool.length) {
     crypto.getRandomValues(pool);
     poolAt = 0;
@@ -29,5 +51,5 @@ export function newTransactionId(): string {
   // Version and variant.
   pool[at + 6] = 0x70 | (pool[at + 6] & 0x0f);
   pool[at + 8] = 0x80 | (pool[at + 8] & 0x3f);
-  return uuidText(pool, at);
+  return at;
 }

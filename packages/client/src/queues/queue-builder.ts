@@ -15,6 +15,7 @@ import {
   outgoingItem,
   PushOperation,
 } from '../producer/push.ts';
+import { transactionIdSeries } from '../producer/transaction-id.ts';
 import { badArgument } from '../transport/answers.ts';
 import { checkGroupFilter, refuseWidening } from './builder-scope.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from './queue-calls.ts';
@@ -88,13 +89,14 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
     callOptions: CallOptions = {},
   ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult[]> {
     warnOfUnknownOptions(this.context.log, 'pushMany', callOptions);
+    const newId = transactionIdSeries();
     const make = () =>
       entries.map((entry: PushEntry<In>) => {
         if (!('value' in Object(entry))) {
           throw badArgument('an entry of pushMany has what is pushed as its value: pushMany([{ value: event }])');
         }
         const { value, ...options } = entry;
-        return this.#outgoing(value, options);
+        return this.#outgoing(value, options, newId);
       });
     return this.pushed(make, callOptions.signal, (results) => results);
   }
@@ -113,10 +115,11 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
     callOptions: CallOptions = {},
   ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult[]> {
     warnOfUnknownOptions(this.context.log, 'pushTexts', callOptions);
+    const newId = transactionIdSeries();
     const make = () =>
       entries.map(({ value, ...options }) => {
         const payload = parsePayloadText(value);
-        const outgoing = this.#outgoing(null as In, options);
+        const outgoing = this.#outgoing(null as In, options, newId);
         return { ...outgoing, item: { ...outgoing.item, payload }, payloadText: value };
       });
     return this.pushed(make, callOptions.signal, (results) => results);
@@ -187,12 +190,12 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
     };
   }
 
-  #outgoing(value: In, options: MessageOptions): OutgoingItem {
+  #outgoing(value: In, options: MessageOptions, newId?: () => string): OutgoingItem {
     checkMessageOptions(options);
     if (options.dueAt !== undefined) warnOfSeconds(this.context.log, 'dueAt', options.dueAt);
     const { traceId, partition } = options;
     if (traceId !== undefined && !isUuid(traceId)) throw badArgument(`traceId must be a UUID, got "${traceId}"`);
-    return outgoingItem(this.name, partition || (this.settings.partition ?? 'Default'), value, options);
+    return outgoingItem(this.name, partition || (this.settings.partition ?? 'Default'), value, options, newId);
   }
 
   /**

@@ -11,6 +11,7 @@
  * - A call that has waited through all the retries of another request does not get a retry budget of its own.
  */
 
+import { discard } from '../discard.ts';
 import { afterLostAnswer, LaneError } from '../errors.ts';
 import { afterTurn } from '../host.ts';
 import { type AsyncContext, currentContext, sharedContext } from './async-context.ts';
@@ -87,6 +88,8 @@ export const pipelinedCallsMin = 32;
 const skippedMax = 2048;
 /** Codes of retriable refusals that a part of the request might not get. */
 const capacityCodes: readonly string[] = ['queue_full', 'too_many_due', 'memory_pressure', 'tier_unavailable'];
+/** A closure in its place would keep a request's items alive until a full collection. */
+const ignore = (): void => {};
 const none: readonly string[] = [];
 
 export class Merger<Item, Result extends object> {
@@ -296,6 +299,7 @@ class Channel<Item, Result extends object> {
     try {
       const options = { signal: this.#signalOf(batch), retriesRefusal, repeatable };
       this.#deliver(batch, await this.#route.send(items, options, { calls: batch.length, size, shard }));
+      discard(items);
     } catch (error) {
       const isSentAgain = isDeferred || (batch.length > 1 && isAboutContent(error));
       const suspects = new Set(batch.filter(({ call }) => this.#route.mayHaveCaused?.(error, call)));
@@ -337,7 +341,7 @@ class Channel<Item, Result extends object> {
   #signalOf(batch: readonly Pending<Item, Result>[]): AbortSignal | undefined {
     if (batch.length === 1) {
       // The transport knows whether the request has left, and rejects accordingly.
-      batch[0].onAbort = () => {};
+      batch[0].onAbort = ignore;
       return batch[0].call.signal;
     }
     const abortable = batch.filter(({ call }) => call.signal);

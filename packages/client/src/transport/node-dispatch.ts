@@ -77,6 +77,17 @@ export function fastFetch(url: string, init: FetchInit): Promise<HttpResponse> {
   });
 }
 
+function joined(chunks: readonly Uint8Array[]): ArrayBuffer {
+  if (chunks.length === 1 && chunks[0].length === chunks[0].buffer.byteLength) return chunks[0].buffer as ArrayBuffer;
+  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, at);
+    at += chunk.length;
+  }
+  return bytes.buffer;
+}
+
 /** Collects a response, and is handed out as soon as its head has arrived. */
 class BufferedResponse implements HttpResponse, ResponseHandler {
   status = 0;
@@ -96,10 +107,13 @@ class BufferedResponse implements HttpResponse, ResponseHandler {
     this.#stop = stop;
     this.#resolve = resolve;
     this.#reject = reject;
-    stop.onAbort = () => {
-      this.#abortRequest?.(stop.signal.reason);
-      this.onError(stop.signal.reason);
-    };
+    // V8 would allocate a function literal here in the old generation, where it keeps the response alive.
+    stop.onAbort = this.#abort.bind(this);
+  }
+
+  #abort(): void {
+    this.#abortRequest?.(this.#stop.signal.reason);
+    this.onError(this.#stop.signal.reason);
   }
 
   onConnect(abort: (reason: Error) => void): void {
@@ -145,14 +159,9 @@ class BufferedResponse implements HttpResponse, ResponseHandler {
       });
     }
     if (this.#error) throw this.#error;
-    const bytes = new Uint8Array(this.#chunks.reduce((sum, { length }) => sum + length, 0));
-    let at = 0;
-    for (const chunk of this.#chunks) {
-      bytes.set(chunk, at);
-      at += chunk.length;
-    }
+    const bytes = joined(this.#chunks);
     const encoding = this.headers.get('content-encoding');
-    if (encoding === null || at === 0) return bytes.buffer;
+    if (encoding === null || bytes.byteLength === 0) return bytes;
     return await new Response(await decoded(new Blob([bytes]).stream(), encoding, this.status)).arrayBuffer();
   }
 }

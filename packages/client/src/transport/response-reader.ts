@@ -17,6 +17,8 @@ type Step = 'head' | 'body' | 'chunk size' | 'chunk end' | 'trailers' | 'done';
 const lineBytesMax = 64 * 1024;
 /** Undici's defaults. The margin keeps a request from crossing the server's own timeout. */
 const idleMillis = { usual: 4000, margin: 2000, max: 600_000 } as const;
+/** A longer body takes memory only as it arrives. */
+const wholeBytesMax = 16 * 1024 * 1024;
 const lineFeed = 10;
 
 function malformed(what: string): Error {
@@ -54,6 +56,8 @@ export class ResponseReader {
   #head: Head | null = null;
   /** Bytes of the body or chunk that are still to come. */
   #left = 0;
+  /** Collects a body of a known length, so that it is copied only once. */
+  #whole: Uint8Array | null = null;
   /** The start of an incomplete head or line. */
   #text = '';
 
@@ -89,13 +93,23 @@ export class ResponseReader {
         continue;
       }
       const end = Math.min(length, at + this.#left);
-      handler.onData(buffers.from(bytes.subarray(at, end)));
+      this.#readData(bytes.subarray(at, end), handler);
       this.#left -= end - at;
       at = end;
       if (this.#left === 0 && this.#step === 'body') this.#step = 'done';
     }
     if (this.#step !== 'done') return null;
     return at < length ? 0 : (this.#head?.idleMillis ?? 0);
+  }
+
+  #readData(piece: Uint8Array, handler: ResponseHandler): void {
+    const left = this.#left;
+    if (left === this.#head?.length && left <= wholeBytesMax) this.#whole = buffers.allocUnsafe(left);
+    const whole = this.#whole;
+    whole?.set(piece, whole.length - left);
+    if (whole !== null && piece.length < left) return;
+    this.#whole = null;
+    handler.onData(whole ?? buffers.from(piece));
   }
 
   /** Reads a head or a line, or its start. Returns the position after it. */
