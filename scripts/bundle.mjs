@@ -6,6 +6,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, transform } from 'esbuild';
+import { buildKernel } from './build-kernel.mjs';
 import { lineMap } from './line-map.mjs';
 
 /** Entry points, below each package's `dist`. The output is flat, so a thread's entry is beside the code that starts it. */
@@ -74,6 +75,8 @@ const toAscii = (code) =>
   code.replace(/[\u0080-\uffff]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 const realTime = fileURLToPath(new URL('../packages/client/dist/real-time.js', import.meta.url));
+
+await buildKernel();
 
 for (const [name, entryPoints] of Object.entries(entries)) {
   const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));

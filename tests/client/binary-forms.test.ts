@@ -117,6 +117,35 @@ test('the results of a push are the same in both forms, duplicates included', as
   );
 });
 
+test('generated IDs are distinct UUIDs, and each is a duplicate later, also after a restart', async (t) => {
+  const own = await BrokerProcess.start();
+  t.after(() => own.dispose());
+  await using producer = new LaneClient({ url: own.url, handleSignals: false });
+  let lane = producer.queue('generated').partition('a');
+  const payloads = Array.from({ length: 600 }, (_, i) => `${i}`.padEnd(300));
+  const ids = (await lane.pushMany(payloads.map((value) => ({ value })))).map(({ transaction_id }) => transaction_id);
+  assert.equal(new Set(ids).size, 600);
+  for (const id of ids) assert.match(id, /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/);
+  assert.deepEqual(
+    (await lane.batch(600).pop()).map(({ transactionId, data }) => [transactionId, data]),
+    ids.map((id, i) => [id, payloads[i]]),
+  );
+  const statusesOf = async (sent: string[]) => [
+    ...new Set(
+      (await lane.pushMany(sent.map((transactionId) => ({ value: 1, transactionId })))).map(({ status }) => status),
+    ),
+  ];
+  assert.deepEqual(await statusesOf(ids), ['duplicate']);
+  // From clients whose clocks are wrong.
+  const odd = [`ffff${ids[0].slice(4)}`, `0000${ids[0].slice(4)}`];
+  for (const id of odd) assert.deepEqual(await statusesOf([id]), ['queued']);
+  assert.deepEqual(await statusesOf(odd), ['duplicate']);
+  await own.killAndRestart();
+  await using restarted = new LaneClient({ url: own.url, handleSignals: false });
+  lane = restarted.queue('generated').partition('a');
+  assert.deepEqual(await statusesOf([...odd, ...ids]), ['duplicate']);
+});
+
 test('a name that has no UTF-8 is refused as in JSON', async () => {
   const items = Array.from({ length: 8 }, (_, i) => ({ value: i, transactionId: `half \ud800 ${i}` }));
   await assert.rejects(client.queue('halves').pushMany(items), { status: 400 });

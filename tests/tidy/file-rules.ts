@@ -9,6 +9,7 @@ const entryPoints: readonly string[] = [
   'packages/client/src/operator.ts',
   'packages/client/src/real-time.ts',
   'packages/dashboard/src/main.tsx',
+  'packages/broker/kernel/kernel.ts',
   'packages/broker/src/app/mod.ts',
   'packages/broker/src/cli/main.ts',
   'packages/tasks/src/command/main.ts',

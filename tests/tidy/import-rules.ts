@@ -262,6 +262,8 @@ export const importsKeepToTheTable: Rule = (tree) => {
 
 function relativeFault(tree: Tree, path: string, part: string, allowed: Part, specifier: string): string | null {
   const target = resolveSpecifier(path, specifier);
+  // A module that the build generates has only a declaration beside its importer.
+  if (/^\.\/[\w-]+\.js$/.test(specifier) && tree.has(target.replace(/ts$/, 'd.ts'))) return null;
   if (!isSource(specifier)) return `'${specifier}' must end in .ts or .tsx, the name of the source`;
   if (!tree.has(target)) return `'${specifier}' leads to ${target}, which does not exist`;
   const [feature, imported] = [path, target].map((file) => /\/src\/features\/([^/]+)\//.exec(file)?.[1]);

@@ -4,6 +4,7 @@
  */
 import { limits } from '@lanemq/protocol';
 import { JsonError, JsonScanner } from './json-scanner.ts';
+import { JsonChecker, verdict } from './kernel.ts';
 
 /** Functions of the host that binary bodies need. */
 export interface BinaryTools {
@@ -26,6 +27,7 @@ export class BinaryReader {
   item = 0;
   readonly #view: DataView;
   readonly #end: number;
+  readonly #checker: JsonChecker;
   readonly #json = new JsonScanner(limits.jsonDepthMax);
 
   /** Reads `bytes[at, end)`. */
@@ -35,6 +37,7 @@ export class BinaryReader {
     this.at = at;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#end = end;
+    this.#checker = new JsonChecker(bytes, end);
     this.#json.open(bytes);
   }
 
@@ -72,7 +75,10 @@ export class BinaryReader {
   /** Passes over a payload of `length` bytes, which must be one JSON text, and returns where it begins. */
   payload(length: number): number {
     const start = this.skip(length);
+    const found = this.#checker.check(start, this.at);
+    if (found === verdict.json) return start;
     if (!this.#isUtf8(start)) throw new BadBinary(`the payload of item ${this.item} is not UTF-8`);
+    if (found === verdict.jsonIfUtf8) return start;
     const json = this.#json;
     json.end = this.at;
     try {

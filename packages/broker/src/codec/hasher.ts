@@ -1,11 +1,9 @@
 /**
  * The hash function of the broker: xxh64, keyed for names and ids, unkeyed for checksums. Wraps xxhash-wasm.
- *
- * Measured on Node 20, 36-byte ids: 110 ns per call, of which 35 ns are for getting the bytes into an array of the
- * right length. Two calls of the 32-bit hash take 140 ns and give a weaker 64 bits. Splitting the result with BigInt
- * arithmetic would add 55 ns; writing it to memory that is also read as two u32 costs nothing.
+ * Short keyed inputs go to the kernel, which needs no BigInt.
  */
 import xxhash, { type XXHashAPI } from 'xxhash-wasm';
+import { hashShort } from './kernel.ts';
 
 /** Largest input hashed at once. Inputs are copied into the memory of the WebAssembly module, which never shrinks. */
 const pieceBytesMax = 256 * 1024;
@@ -19,6 +17,8 @@ export class Hasher {
   low = 0;
   private readonly api: XXHashAPI;
   private readonly seed: bigint;
+  private readonly seedHigh: number;
+  private readonly seedLow: number;
   private readonly standing = new Uint8Array(standingBytesMax);
   private readonly views: readonly Uint8Array[] = Array.from({ length: standingBytesMax + 1 }, (_, length) =>
     this.standing.subarray(0, length),
@@ -30,6 +30,8 @@ export class Hasher {
   constructor(api: XXHashAPI, seed: bigint) {
     this.api = api;
     this.seed = seed;
+    this.seedHigh = Number(seed >> 32n) | 0;
+    this.seedLow = Number(seed & 0xffff_ffffn) | 0;
     // The order of the halves in memory depends on the machine; the hash must not.
     this.whole[0] = 1n;
     this.lowIndex = this.halves[0] === 1 ? 0 : 1;
@@ -37,7 +39,7 @@ export class Hasher {
 
   /** Keyed hash of bytes[start, end). Never 0 in both halves, which means "no id". */
   hash(bytes: Uint8Array, start: number, end: number): void {
-    this.digest(bytes, start, end, this.seed);
+    if (!hashShort(bytes, start, end, this.seedHigh, this.seedLow, this)) this.digest(bytes, start, end, this.seed);
     if (this.high === 0 && this.low === 0) this.low = 1;
   }
 

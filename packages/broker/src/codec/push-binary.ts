@@ -202,10 +202,13 @@ function statedGroupBytes(body: Uint8Array, at: number): number {
 /** For readers that only pass over bytes. */
 const noTools: BinaryTools = { isUtf8: () => true, unpack: () => undefined };
 
+/** Bodies are read one at a time, and each takes a copy of its rows. */
+const sharedRows = new Int32Array(1024 * pushSlice.stride);
+
 /** The items found in a body, as slices of its bytes. */
 class FoundItems {
   count = 0;
-  #rows = new Int32Array(64 * pushSlice.stride);
+  #rows = sharedRows;
   /** Empty = the items have no message ids. */
   #messageIds = new Uint8Array(0);
   #queueStart = 0;
@@ -259,6 +262,8 @@ class FoundItems {
     rows[row + pushSlice.idEnd] = idStart === idEnd ? -1 : idEnd;
     rows[row + pushSlice.payloadStart] = payloadStart;
     rows[row + pushSlice.payloadEnd] = reader.at;
+    rows[row + pushSlice.headersStart] = 0;
+    rows[row + pushSlice.headersEnd] = 0;
     this.count++;
     reader.item = this.count;
   }

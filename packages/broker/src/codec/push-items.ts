@@ -457,7 +457,10 @@ export function hashPushItems(items: PushItems, hasher: Hasher, from = 0, to = i
     const out = i * pushHash.stride;
     const nameStart = slices[row + pushSlice.partitionStart];
     const nameEnd = slices[row + pushSlice.partitionEnd];
-    if (start < 0 || !sameBytes(bytes, nameStart, nameEnd, bytes, start, end)) {
+    if (
+      start < 0 ||
+      !((nameStart === start && nameEnd === end) || sameBytes(bytes, nameStart, nameEnd, bytes, start, end))
+    ) {
       hasher.hash(bytes, nameStart, nameEnd);
       high = hasher.high;
       low = hasher.low;

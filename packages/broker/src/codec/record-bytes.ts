@@ -288,6 +288,7 @@ function writeBlock(
   }
   const { space, hasher } = output;
   const { bytes: source, slices, hashes } = items;
+  const { buffer, byteOffset } = source;
   const due = items.due ?? null;
   const subject = items.subject ?? null;
   const messageIds = items.messageIds ?? null;
@@ -379,7 +380,8 @@ function writeBlock(
     if (payloadEnd - payloadStart <= shortCopyBytes) {
       for (let q = payloadStart; q < payloadEnd; q++) target[p++] = source[q];
     } else {
-      target.set(source.subarray(payloadStart, payloadEnd), p);
+      // `subarray` of the host's Buffer is slower.
+      target.set(new Uint8Array(buffer, byteOffset + payloadStart, payloadEnd - payloadStart), p);
       p += payloadEnd - payloadStart;
     }
     view.setUint32(row, p - dataAt, true);

@@ -120,6 +120,7 @@ export {
   lockNamespace,
   nextFreeUs,
 } from './decisions/locks.ts';
+export { NewestIds } from './decisions/newest-ids.ts';
 export { currentRecord, nextRecord } from './decisions/next-record.ts';
 export {
   type AckOutcome,

@@ -132,7 +132,7 @@ describe('the hash', async () => {
   it('is never 0, which stands for no id; the checksum may be', async () => {
     const api = await xxhash();
     const zero = new Hasher({ ...api, h64Raw: () => 0n }, 1n);
-    zero.hash(utf8('a'), 0, 1);
+    zero.hash(utf8('a'.repeat(200)), 0, 200);
     assert.deepEqual([zero.high, zero.low], [0, 1]);
     zero.checksum(utf8('a'), 0, 1);
     assert.deepEqual([zero.high, zero.low], [0, 0]);

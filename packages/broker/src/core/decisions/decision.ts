@@ -12,6 +12,7 @@ import type { Schedule } from '../readiness/schedule.ts';
 import type { Journal } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { implicitOptions, labelsOf, type Queue } from '../state/queue.ts';
+import type { NewestIds } from './newest-ids.ts';
 import type { Refusal } from './outcomes.ts';
 
 /** A block as decisions read it. Implemented by codec's BlockReader; valid until the next `open`. */
@@ -120,6 +121,8 @@ export interface DecisionContext {
   readonly journal: Journal;
   readonly blocks: Blocks;
   readonly ids: Ids;
+  /** Without it, every `transactionId` is looked up. */
+  readonly newestIds?: NewestIds;
   /** Without it, no routes can be created. */
   readonly fanOut?: FanOut;
   /** Without it, no `transactionId` is held beyond the deduplication window. */

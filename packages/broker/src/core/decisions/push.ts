@@ -28,6 +28,7 @@ import {
   needsLoad,
 } from './decision.ts';
 import { dueUsOf, tooDistantRefusal, tooManyDueRefusal } from './due.ts';
+import { timeOfId } from './newest-ids.ts';
 import { itemStatus, type PushOutcome, type Refusal } from './outcomes.ts';
 import type { Overlay } from './overlay.ts';
 import { newOutcome, type WholeOutcome } from './push-parts.ts';
@@ -400,6 +401,8 @@ export class PushDecider {
       if (!this.#outlastsRetries(this.#groupQueue[group])) this.isDeduplicated = false;
       // A duplicate is possible only when the partition was written inside the window.
       const mayKnow = slot >= 0 && windowUs > 0 && partitions.lastStampUs[slot] >= context.nowUs - windowUs;
+      const sinceUs = context.nowUs - windowUs;
+      const newest = mayKnow ? context.newestIds?.timeIn(pid, Math.max(sinceUs, partitions.createdAtUs[slot])) : 0;
       const isJobQueue = this.#groupQueue[group]?.isJobQueue;
       // Without `forgetAfterSeconds`, only the header of a keyed job shows that a queue is one of tasks.
       const holdsKeys = slot >= 0 && windowUs > 0 && this.#groupQueue[group]?.mayHaveJobs;
@@ -421,7 +424,12 @@ export class PushDecider {
             }
           }
           let known: number = idLookup.absent;
-          if (mayKnow) known = this.#findStored(context, items, item, slot, pid, context.nowUs - windowUs, outcome);
+          if (mayKnow) {
+            const idEnd = slices[item * pushSlice.stride + pushSlice.idEnd];
+            const isNew = newest !== undefined && timeOfId(items.bytes, idStart, idEnd) > newest;
+            if (!isNew || resemblesId(context.state.identity, pid, items.bytes, idStart, idEnd))
+              known = this.#findStored(context, items, item, slot, pid, sinceUs, outcome);
+          }
           if (holdsKeys && known === idLookup.absent && (isJobQueue || isKeyedJob(items, item)))
             known = this.#findUnfinished(context, items, item, slot, windowUs, overlay);
           if (known === idLookup.missing) complete = false;

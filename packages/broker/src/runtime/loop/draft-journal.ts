@@ -3,7 +3,7 @@
  * those bytes. So live operation, recovery and the snapshot builder run the same code on the same bytes.
  */
 import { type Hasher, type RecordOutput, readRecords, recordWriters } from '../../codec/mod.ts';
-import type { BrokerState, Journal } from '../../core/mod.ts';
+import { type BrokerState, type Journal, NewestIds } from '../../core/mod.ts';
 import type { EntryDraft } from '../../platform/ports/mod.ts';
 
 type Method = (...facts: unknown[]) => void;
@@ -12,6 +12,7 @@ type Writer = (output: RecordOutput, ...facts: unknown[]) => void;
 export class DraftJournal {
   /** One method for each kind of record, which writes the record and applies it. */
   readonly write: Journal;
+  readonly newestIds: NewestIds;
   readonly #draft: EntryDraft;
   readonly #state: BrokerState;
   /** Records in the draft. */
@@ -30,7 +31,12 @@ export class DraftJournal {
         write(output, ...facts);
         this.#apply(address);
       };
-    this.write = methods(recordWriters, method) as Journal;
+    this.newestIds = new NewestIds(state.lastStampUs);
+    const block: typeof recordWriters.block = (to, pid, offset, stampUs, items, numbers, from, count, isEncrypted) => {
+      this.newestIds.note(pid, items, numbers, from, count);
+      recordWriters.block(to, pid, offset, stampUs, items, numbers, from, count, isEncrypted);
+    };
+    this.write = methods({ ...recordWriters, block }, method) as Journal;
   }
 
   /** Called when the draft was sealed. */

@@ -181,6 +181,7 @@ export class Session {
       journal: this.journal.write,
       blocks: this.access,
       ids: this.access,
+      newestIds: this.journal.newestIds,
       fanOut: pushFanOut(this),
       jobKeys: this.jobKeys,
       tenant: nobody,

@@ -27,6 +27,8 @@ export interface RecordPids {
 export class IdTable {
   /** Number of ids in the table. */
   count = 0;
+  /** Keeps the compiler from removing the reads of `prefetch`. */
+  prefetched = 0;
   private readonly records: RecordPids;
   /**
    * Shared memory, so that a worker can build a sidecar from it. V8 does not count such memory and might not collect it
@@ -55,6 +57,12 @@ export class IdTable {
     let bytes = 0;
     for (const part of this.parts) bytes += part.byteLength;
     return bytes;
+  }
+
+  /** Reads the bucket of an id. No branch depends on the result, so the cache misses of a whole block overlap. */
+  prefetch(keyHigh: number, keyLow: number): void {
+    const part = keyHigh >>> (32 - partBits);
+    this.prefetched ^= this.parts[part][homeBucket(keyLow >>> 0, this.buckets[part]) * fields + 2];
   }
 
   /** Adds the id of a record, or replaces an older record of the partition with the same id. */

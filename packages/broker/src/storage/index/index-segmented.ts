@@ -262,6 +262,9 @@ export class SegmentedIndex implements RecordIndex {
     const keyOfPid = pidKey(pid);
     const ids = segment.ids;
     let row = at + block.tableAt;
+    for (let p = row; p < row + count * block.rowBytes; p += block.rowBytes) {
+      ids.prefetch(idKeyHigh(keyOfPid, view.getInt32(p + 4, true)), idKeyLow(keyOfPid, view.getInt32(p + 8, true)));
+    }
     for (let index = 0; index < count; index++) {
       const high = view.getUint32(row + 4, true);
       const low = view.getUint32(row + 8, true);

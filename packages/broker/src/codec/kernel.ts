@@ -1,0 +1,80 @@
+/** Calls the WebAssembly kernel, which checks payloads and hashes IDs several times as fast as JavaScript. */
+import { kernelCode } from './kernel-code.js';
+
+declare const WebAssembly: {
+  readonly Module: new (code: Uint8Array) => object;
+  readonly Instance: new (module: object) => { readonly exports: Kernel };
+};
+
+interface Kernel {
+  readonly memory: { readonly buffer: ArrayBuffer };
+  checkJson(start: number, end: number): number;
+  xxh64(length: number, seedHigh: number, seedLow: number): void;
+}
+
+/** The kernel refuses nothing: what it leaves `undecided` goes to the scanner, which words the errors. */
+export const verdict = { undecided: 0, json: 1, jsonIfUtf8: 2 } as const;
+
+function instantiate(): Kernel | null {
+  try {
+    return new WebAssembly.Instance(new WebAssembly.Module(kernelCode)).exports;
+  } catch {
+    // For example, the processor has no SIMD instructions.
+    return null;
+  }
+}
+
+const kernel = instantiate();
+const checkJson = kernel?.checkJson;
+const xxh64 = kernel?.xxh64;
+/** The input of a hash, then a copy of a part of a body, then 16 bytes that `checkJson` may read. */
+const memory = new Uint8Array(kernel?.memory.buffer ?? new ArrayBuffer(0));
+const view = new DataView(memory.buffer);
+const copyAt = 128;
+const copyBytesMax = memory.length - copyAt - 16;
+/** Tells a checker whether its copy is still there. */
+let copies = 0;
+
+/** Leaves the xxh64 of a short input in `result`. False: the input is too long, or there is no kernel. */
+export function hashShort(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  seedHigh: number,
+  seedLow: number,
+  result: { high: number; low: number },
+): boolean {
+  const length = end - start;
+  if (xxh64 === undefined || length < 0 || length > copyAt) return false;
+  for (let i = 0; i < length; i++) memory[i] = bytes[start + i];
+  xxh64(length, seedHigh, seedLow);
+  result.low = view.getUint32(0, true);
+  result.high = view.getUint32(4, true);
+  return true;
+}
+
+/** Checks the JSON texts in `bytes` before `end`. One copy into the kernel's memory serves all that follow each other. */
+export class JsonChecker {
+  readonly #bytes: Uint8Array;
+  readonly #end: number;
+  #copy = -1;
+  #from = 0;
+  #to = 0;
+
+  constructor(bytes: Uint8Array, end: number) {
+    this.#bytes = bytes;
+    this.#end = end;
+  }
+
+  /** Returns a `verdict`. */
+  check(start: number, end: number): number {
+    if (checkJson === undefined || end - start > copyBytesMax) return verdict.undecided;
+    if (this.#copy !== copies || start < this.#from || end > this.#to) {
+      this.#copy = ++copies;
+      this.#from = start;
+      this.#to = Math.min(this.#end, start + copyBytesMax);
+      memory.set(this.#bytes.subarray(start, this.#to), copyAt);
+    }
+    return checkJson(copyAt + start - this.#from, copyAt + end - this.#from);
+  }
+}
