@@ -141,11 +141,14 @@ class ValueList {
   readonly #source: Uint8Array;
   readonly #parse: (json: string) => unknown;
   readonly #lists: unknown[][] = [];
+  readonly #sourceView: DataView;
   #bytes = listBytes;
+  #view = new DataView(listBytes.buffer);
   #length = 0;
 
   constructor(source: Uint8Array, parse: (json: string) => unknown) {
     this.#source = source;
+    this.#sourceView = new DataView(source.buffer, source.byteOffset, source.length);
     this.#parse = parse;
   }
 
@@ -163,7 +166,12 @@ class ValueList {
     const bytes = this.#bytes;
     let at = this.#length;
     bytes[at++] = ascii.quote;
-    for (let i = start; i < end; i++) {
+    const from = this.#sourceView;
+    const to = this.#view;
+    let i = start;
+    for (; i + 4 <= end && isPlain(from.getInt32(i, true)); i += 4, at += 4)
+      to.setInt32(at, from.getInt32(i, true), true);
+    for (; i < end; i++) {
       const byte = source[i];
       if (byte < ascii.space || byte === ascii.quote || byte === ascii.backslash) {
         this.#addEscaped(decoder.decode(source.subarray(start, end)));
@@ -209,7 +217,14 @@ class ValueList {
     const larger = new Uint8Array(Math.max(this.#length + count, this.#bytes.length * 2));
     larger.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = larger;
+    this.#view = new DataView(larger.buffer);
   }
+}
+
+/** True only if none of four bytes is a control character, a quote or a backslash, each of which makes a subtraction borrow. */
+function isPlain(four: number): boolean {
+  const borrows = (four - 0x20202020) | ((four ^ 0x22222222) - 0x01010101) | ((four ^ 0x5c5c5c5c) - 0x01010101);
+  return (borrows & 0x80808080) === 0;
 }
 
 function numberAt(view: DataView, at: number): number {

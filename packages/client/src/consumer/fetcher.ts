@@ -288,10 +288,11 @@ function registers({ queue, partition }: PopTarget): boolean {
 
 function byPartition(messages: readonly WireMessage[]): WireMessage[][] {
   const partitions = new Map<string, WireMessage[]>();
-  for (const message of messages) {
-    const earlier = partitions.get(message.partitionId);
-    if (earlier === undefined) partitions.set(message.partitionId, [message]);
-    else earlier.push(message);
+  for (let start = 0, end = 1; start < messages.length; start = end++) {
+    const { partitionId } = messages[start];
+    while (end < messages.length && messages[end].partitionId === partitionId) end++;
+    const run = messages.slice(start, end);
+    partitions.set(partitionId, partitions.get(partitionId)?.concat(run) ?? run);
   }
   return [...partitions.values()];
 }

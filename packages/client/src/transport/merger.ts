@@ -275,7 +275,7 @@ class Channel<Item, Result extends object> {
     let size = 0;
     for (const { call } of batch) {
       size += call.size;
-      for (const item of call.items) items.push(item);
+      for (let i = 0; i < call.items.length; i++) items.push(call.items[i]);
       for (const key of call.keys ?? none) this.#keysInFlight.add(key);
     }
     const sentBefore = this.#sequence;

@@ -29,6 +29,10 @@ interface Origin {
   session?: unknown;
 }
 
+/** A request, or its head and a body that is too long to copy. */
+type Encoded = readonly [bytes: Uint8Array, body?: Uint8Array];
+
+const copiedBytesMax = 4096;
 const connectMillisMax = 10_000;
 const probeDelayMillis = 60_000;
 const origins = new Map<string, Origin>();
@@ -92,10 +96,16 @@ class Connection implements Pooled {
     });
   }
 
-  send(bytes: Uint8Array, handler: ResponseHandler): void {
+  send([bytes, body]: Encoded, handler: ResponseHandler): void {
     this.#handler = handler;
     this.#reader.begin();
-    this.#socket.write(bytes);
+    if (body === undefined) this.#socket.write(bytes);
+    else {
+      this.#socket.cork();
+      this.#socket.write(bytes);
+      this.#socket.write(body);
+      this.#socket.uncork();
+    }
     if (handler === ignoring) this.#socket.unref();
     else this.#socket.ref();
     handler.onConnect((reason) => this.#handler === handler && this.#close(reason));
@@ -139,16 +149,18 @@ class Connection implements Pooled {
 }
 
 /** The path comes from a parsed URL, and the transport has checked the headers. */
-function encode({ method, path, headers, body }: DispatchedRequest, host: string): Uint8Array {
+function encode({ method, path, headers, body }: DispatchedRequest, host: string): Encoded {
   const length = typeof body === 'string' ? buffers.byteLength(body) : (body?.length ?? 0);
   let head = `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\nconnection: keep-alive\r\n`;
   for (const name of Object.keys(headers)) head += `${name}: ${headers[name]}\r\n`;
   head += body !== null || method === 'POST' || method === 'PUT' ? `content-length: ${length}\r\n\r\n` : '\r\n';
-  const bytes = buffers.allocUnsafe(head.length + length);
+  const isApart = length > copiedBytesMax && typeof body !== 'string' && body !== null;
+  const bytes = buffers.allocUnsafe(head.length + (isApart ? 0 : length));
   bytes.write(head, 0, 'latin1');
+  if (isApart) return [bytes, body];
   if (typeof body === 'string') bytes.write(body, head.length, 'utf8');
   else if (body !== null) bytes.set(body, head.length);
-  return bytes;
+  return [bytes];
 }
 
 /** Goes where the request goes, with its credentials, which a gateway may ask for. */

@@ -7,6 +7,9 @@ export const sharedQueue = 'lanemq-bench';
 /** Room for what precedes the items, whose length depends on the partition's name. */
 const headBytesMax = 64;
 
+/** A short ASCII string after its length. */
+const name = (text: string): string => String.fromCharCode(text.length, 0) + text;
+
 /** The body of one producer's pushes. Only its partition and IDs change. */
 export class Batch {
   /** Equal payloads would compress to nothing. */
@@ -33,7 +36,6 @@ export class Batch {
   /** Valid until the next call. */
   body(partition: string, idPrefix: string): Uint8Array<ArrayBuffer> {
     const [bytes, view] = [this.#bytes, this.#view];
-    const name = (text: string): string => String.fromCharCode(text.length, 0) + text;
     const head = `QPB1\x04\x01\0\0\0${name(sharedQueue)}${name(partition)}`;
     const start = headBytesMax - 4 - head.length;
     const firstId = headBytesMax + 2;
@@ -56,6 +58,18 @@ export interface Popped {
   readonly runs: readonly Run[];
   /** Their acks complete the whole pop. */
   readonly last: readonly Pick<WireMessage, 'partition' | 'partitionId' | 'transactionId' | 'offset' | 'leaseId'>[];
+}
+
+export function ackBody(group: string, last: Popped['last']): Uint8Array<ArrayBuffer> {
+  const head = `LAB1${name(group)}${name(last[0].leaseId)}`;
+  const bytes = Buffer.allocUnsafe(head.length + last.length * 16).fill(0);
+  let at = bytes.write(head, 'latin1');
+  for (const { partitionId, offset } of last) {
+    bytes.writeUIntLE(Number(partitionId), at, 6);
+    bytes.writeUIntLE(offset, at + 8, 6);
+    at += 16;
+  }
+  return bytes;
 }
 
 /** The last three bytes of an ID, by its position in the largest batch. */

@@ -2,10 +2,12 @@
 import { LaneClient, LaneError } from '@lanemq/client';
 import { binaryForms, type Delivery, shardHints } from '@lanemq/protocol';
 import { Audit, hex } from './audit.ts';
-import { type Batch, type Popped, readPopped, readPushed, sharedQueue } from './batches.ts';
+import { ackBody, type Batch, type Popped, readPopped, readPushed, sharedQueue } from './batches.ts';
 
 const group = 'bench';
 const pushHeaders = { 'content-type': binaryForms.push };
+const ackHeaders = { 'content-type': binaryForms.ack };
+const acked = { type: binaryForms.acked, read: () => null };
 const pushed = { type: binaryForms.pushed, read: readPushed };
 const popped = { type: binaryForms.popped, read: readPopped };
 /** With these, a broker or a proxy refuses the form or the size of a body. */
@@ -13,14 +15,16 @@ const refusalsOfBody = [400, 403, 413, 415];
 
 export class LoadClient extends LaneClient {
   readonly audit = new Audit();
-  #sendsBinary = true;
+  /** Undefined before the first response to a push. */
+  #isBinaryAccepted: boolean | undefined;
 
   async pushBatch(batch: Batch, partition: string): Promise<void> {
     const prefix = this.audit.newPrefix();
-    let offset = this.#sendsBinary ? await this.#pushBinary(batch.body(partition, prefix), partition) : undefined;
-    if (offset === undefined || offset < 0) {
+    let offset =
+      this.#isBinaryAccepted !== false ? await this.#pushBinary(batch.body(partition, prefix), partition) : undefined;
+    this.#isBinaryAccepted = offset !== undefined && offset >= 0;
+    if (!this.#isBinaryAccepted) {
       // The SDK falls back to JSON, or words the error.
-      this.#sendsBinary = false;
       const entries = batch.payloads.map((value, i) => ({ value, partition, transactionId: prefix + hex(i, 3) }));
       [{ offset }] = await this.queue(sharedQueue).pushMany(entries);
     }
@@ -71,20 +75,17 @@ export class LoadClient extends LaneClient {
     for (const run of runs) this.audit.received(run);
     const [{ partition, leaseId }] = last;
     transport.shards.delivered(sharedQueue, group, partition, leaseId, firstShard);
-    const acknowledgments = last.map(({ partitionId, transactionId, offset }) => ({
-      partitionId,
-      transactionId,
-      offset,
-      leaseId,
-      status: 'completed',
-    }));
-    await transport.send({
-      method: 'POST',
-      path: '/api/v1/ack/batch',
-      body: { consumerGroup: group, acknowledgments },
-      hasKey: false,
-      shard: transport.shards.ofLease(leaseId),
-    });
+    if (this.#isBinaryAccepted) {
+      await transport.send({
+        method: 'POST',
+        path: '/api/v1/ack/batch',
+        headers: ackHeaders,
+        bodyBytes: ackBody(group, last),
+        accepts: acked,
+        hasKey: false,
+        shard: transport.shards.ofLease(leaseId),
+      });
+    } else await this.ack(last, 'completed', { group });
     return runs.reduce((sum, { count }) => sum + count, 0);
   }
 }

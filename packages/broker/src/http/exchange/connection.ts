@@ -289,7 +289,7 @@ export class Connection {
     const head = readHead(bytes, known?.head);
     if (head === null) return null;
     // Not from the pool, of which a few bytes would keep 8 KiB.
-    const copy = Buffer.allocUnsafeSlow(head.headBytes);
+    const copy = known?.bytes.length === head.headBytes ? known.bytes : Buffer.allocUnsafeSlow(head.headBytes);
     bytes.copy(copy);
     this.#lastHead = { head, bytes: copy };
     return head;
