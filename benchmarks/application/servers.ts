@@ -2,6 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join, resolve } from 'node:path';
+import { Postgres } from '../../scripts/lib/postgres.ts';
 import type { BenchOptions } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
 import { BenchCluster } from '../support/bench-cluster.ts';
@@ -29,6 +30,14 @@ export const baselineBroker: StartServer = async (options) =>
 export const redis: StartServer = async ({ folder }) => {
   if (!hasRedis) throw new Error('this case needs redis-server in PATH');
   return single(await RedisServer.start(folder));
+};
+
+export const redisEverySecond: StartServer = async ({ folder }) => single(await RedisServer.start(folder, 'everysec'));
+
+/** Its processes come and go with the connections, so its CPU is not counted. */
+export const postgres: StartServer = async () => {
+  const server = await Postgres.start();
+  return { port: Number(new URL(server.url()).port), pids: [], end: () => server.dispose() };
 };
 
 /** @param roundTripMs added between brokers and NATS servers, and among those; null = they connect directly */

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { resolve } from 'node:path';
 import { expectStatus, RawConnection, requestHead } from '../support/raw-connection.ts';
-import { bullApplication, laneApplication } from './ten-queues.ts';
+import { bullApplication, graphileApplication, laneApplication } from './ten-queues.ts';
 
 export interface Payload {
   readonly sentAtMs: number;
@@ -87,6 +87,7 @@ export const systems = {
 
   laneApplication,
   bullApplication,
+  graphileApplication,
   baselineApplication: (port: number, name: string): Promise<BenchQueue> =>
     laneApplication(port, name, process.argv[2]),
 

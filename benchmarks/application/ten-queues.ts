@@ -86,3 +86,27 @@ export async function bullApplication(port: number, prefix: string): Promise<Ben
     close: () => closeAll(queues),
   };
 }
+
+/** graphile-worker keeps no results, and a named queue would run one job at a time. So it gets ten tasks, with batching on. */
+export async function graphileApplication(port: number, prefix: string): Promise<BenchQueue> {
+  const { Logger, makeWorkerUtils, run } = await import('graphile-worker');
+  const { databasePassword } = await import('../../scripts/lib/postgres.ts');
+  const options = {
+    connectionString: `postgres://app:${databasePassword}@${host}:${port}/app`,
+    schema: prefix.replace('-', '_'),
+    logger: new Logger(() => () => {}),
+    preset: { worker: { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 } },
+  };
+  const names = queueNames(prefix);
+  const utils = await makeWorkerUtils(options);
+  return {
+    push: rotating((queue, _, payload) => utils.addJob(names[queue], payload)),
+    consume(concurrency, handler) {
+      const taskList = Object.fromEntries(names.map((name) => [name, (data: unknown) => handler(data as Payload)]));
+      const runner = run({ ...options, concurrency, taskList, noHandleSignals: true, crontab: '' });
+      return async () => (await runner).stop();
+    },
+    forward,
+    close: async () => await utils.release(),
+  };
+}

@@ -4,7 +4,16 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Round } from '../application/app.ts';
-import { baselineBroker, broker, clusterWith, floor, redis, type StartServer } from '../application/servers.ts';
+import {
+  baselineBroker,
+  broker,
+  clusterWith,
+  floor,
+  postgres,
+  redis,
+  redisEverySecond,
+  type StartServer,
+} from '../application/servers.ts';
 import type { SystemName } from '../application/systems.ts';
 import { applicationShape } from '../application/ten-queues.ts';
 import { applicationWorkloads, workloads } from '../application/workloads.ts';
@@ -111,6 +120,8 @@ export const application: BenchCase = {
       LaneMQ: { client: 'laneApplication', server: broker },
       ...(options.baseline !== null && { baseline: { client: 'baselineApplication', server: baselineBroker } }),
       BullMQ: { client: 'bullApplication', server: redis },
+      everysec: { client: 'bullApplication', server: redisEverySecond },
+      graphile: { client: 'graphileApplication', server: postgres },
     };
     const results = await compare('application', pairings, { ...options, payloadBytes: 200 }, applicationWorkloads);
     return { ...results, shape: { ...results.shape, ...applicationShape } };

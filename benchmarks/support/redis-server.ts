@@ -20,9 +20,9 @@ export class RedisServer {
   readonly #child: ChildProcess;
 
   /** @param folder where everything is synced before it is answered; null = nothing is kept */
-  static async start(folder: string | null = null): Promise<RedisServer> {
+  static async start(folder: string | null = null, appendfsync = 'always'): Promise<RedisServer> {
     const port = await freePort();
-    const log = ['--appendonly', 'yes', '--appendfsync', 'always', '--auto-aof-rewrite-percentage', '0'];
+    const log = ['--appendonly', 'yes', '--appendfsync', appendfsync, '--auto-aof-rewrite-percentage', '0'];
     const persistence = folder === null ? ['--appendonly', 'no'] : ['--dir', folder, ...log];
     const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', ...persistence];
     const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] });
