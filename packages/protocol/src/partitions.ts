@@ -144,7 +144,7 @@ export interface DeliveryStatus {
   readonly state: MessageState;
   /** True for `completed`, `dead`, `cancelled` and `unknown`. A wait that times out returns false, also with `waitIfUnknown`. */
   readonly final: boolean;
-  /** Present if `final`, once every member of the cluster runs 0.7 or later. */
+  /** Present if `final`. */
   readonly outcome?: MessageOutcome;
   /** Where it stands. Brokers before 0.8 omit it. */
   readonly phase?: JobPhase;
