@@ -1,5 +1,6 @@
 /** All cases by name. The `id` of a case is an alias. */
 
+import { ephemeralMembers } from './cases/ephemeral-members.ts';
 import { backlog } from './cases/backlog.ts';
 import { baseline, scopedTokens } from './cases/baseline.ts';
 import type { BenchCase } from './cases/case.ts';
@@ -86,6 +87,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   },
   { ...outbox, name: 'outbox', summary: 'the PostgreSQL outbox, beside a plain insert and pg-boss' },
   { ...deliver, name: 'deliver', summary: 'lanemq deliver, beside a consumer that calls the same endpoint' },
+  { ...ephemeralMembers, name: 'ephemeral-members', summary: 'One ephemeral queue with 60 partitions on three members' },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker and a cluster of three, beside JetStream and Kafka' },
   { ...idle, name: 'idle', summary: 'CPU and disk writes of a cluster without clients, with 1 and 12 shards' },

@@ -42,7 +42,7 @@ export function writeEphemeralPop(
   for (const [i, { sequence, partition, attempts, bytes, start, end: payloadEnd }] of messages.entries()) {
     if (i > 0) writer.byte(comma);
     writer.raw(idIs);
-    writer.text(ephemeralId({ incarnation, sequence }));
+    writer.text(ephemeralId({ incarnation: messages[i].incarnation ?? incarnation, sequence }));
     writer.raw(quotePartitionIs);
     writer.jsonText(partition);
     writer.raw(attemptsAre);

@@ -36,6 +36,8 @@ export interface EphemeralPopRequest {
 
 /** A message that is delivered. */
 export interface EphemeralDelivery {
+  /** Replaces that of the batch, if the messages come from several parts of a queue. */
+  readonly incarnation?: string;
   /** With the queue's incarnation it makes the id. */
   readonly sequence: number;
   readonly partition: string;
@@ -102,30 +104,39 @@ export interface Following {
   stop(): void;
 }
 
+/** A push of `payloads`, a pop of a `group`, or with neither a follower. */
+export interface EphemeralIntent {
+  readonly partition: string | null;
+  readonly payloads?: SentPayloads;
+  readonly group?: string;
+}
+
 export interface EphemeralEngine extends EphemeralHolder {
+  /** Precedes a request, since a part of a queue may have to consult the others first. Null = there is nothing to wait for. */
+  prepare(caller: Caller, queue: string, intent: EphemeralIntent): Promise<Refusal | null> | null;
   /** Runs a change of the contents, unless this member has run it for the same idempotency key. Its outcome must be plain JSON. */
   once<Outcome>(id: RequestId | undefined, tenant: number, change: () => Outcome | Refusal): Outcome | Refusal;
   /** Null = all messages are in the queue; after a refusal none is. */
   push(caller: Caller, queue: string, partition: string, payloads: SentPayloads): Refusal | null;
   /**
    * Calls `answer` once, before it returns or later. The result ends the wait of a pop whose client has gone; no answer comes
-   * then.
+   * then, unless it returns false because messages are on their way.
    */
   pop(
     caller: Caller,
     request: EphemeralPopRequest,
     answer: (outcome: EphemeralDelivered | Refusal) => void,
-  ): () => void;
-  /** An outcome for each item. */
+  ): () => boolean;
+  /** An outcome for each item. Honours the caller's idempotency key. */
   ack(
     caller: Caller,
     queue: string,
     group: string,
     items: readonly EphemeralAckItem[],
-  ): readonly EphemeralAckOutcome[] | Refusal;
+  ): readonly EphemeralAckOutcome[] | Refusal | Promise<readonly EphemeralAckOutcome[] | Refusal>;
   queues(caller: Caller): EphemeralQueueList;
   /** Null = there is no such queue. `group`: only this one; null = all. */
-  depth(caller: Caller, queue: string, group: string | null): EphemeralDepth | Refusal | null;
+  depth(caller: Caller, queue: string, group: string | null): Promise<EphemeralDepth | Refusal | null>;
   follow(caller: Caller, request: EphemeralFollowRequest, follower: Follower): Following | Refusal;
   /** Stores the options; they hold at once. */
   declare(queue: string, options: EphemeralOptions, reply: Reply<object>): void;

@@ -19,6 +19,8 @@ export interface EphemeralSnapshot {
   /** Sequences of the messages that are kept only for followers, in eviction order. */
   readonly spare: Float64Array;
   readonly groups: readonly EphemeralGroupSnapshot[];
+  /** Of the home of a split queue: how far it has copied each other part for its followers. */
+  readonly copied?: readonly (readonly [part: number, { readonly incarnation: string; readonly sequence: number }])[];
 }
 
 export interface EphemeralGroupSnapshot {
@@ -45,6 +47,7 @@ export interface EphemeralClearing extends EphemeralName {
   readonly isDeleted: boolean;
   /** A failed member may return with an older copy. */
   readonly leavesTombstone?: boolean;
+  readonly isSplitting?: boolean;
   readonly request?: RequestId | undefined;
 }
 
@@ -53,6 +56,8 @@ export interface EphemeralCopy {
   readonly snapshot: EphemeralSnapshot | null;
   /** The tombstone: incarnations before this timestamp were reset or deleted. 0 = there is none. */
   readonly clearedUs: number;
+  /** The member holds other parts of the queue, or has just handed some over. */
+  readonly hasParts?: boolean;
 }
 
 /** What the log says about a queue. */
@@ -74,7 +79,26 @@ export interface EphemeralUse {
   readonly pushed: number;
 }
 
+/** A call to the part named `queue`: see runtime/ephemeral/part-calls.ts. */
+export interface PartCall extends EphemeralName {
+  readonly tenant: string;
+  readonly name: string;
+  readonly input: unknown;
+  readonly isRepeatable: boolean;
+}
+
+export interface PostedCall {
+  readonly id: number;
+  readonly call: PartCall;
+}
+
 export interface EphemeralHolder {
+  /** Waits for calls that this shard wants delivered. Resolves with none when it closes. */
+  posted(_: null): Promise<PostedCall[]>;
+  delivered(answer: { readonly id: number; readonly result: unknown }): void;
+  /** Resolves with the result or a refusal. */
+  servePart(call: PartCall): Promise<unknown>;
+  isSplit(name: EphemeralName): boolean;
   /** Null = this member's state lacks the tenant, or is not open. */
   definition(name: { readonly tenant: string; readonly queue: string }): EphemeralDefinition | null;
   /** The queues and tombstones in memory; false = there are some, but the state is not open. */
@@ -82,9 +106,9 @@ export interface EphemeralHolder {
   /** Removes a queue. Its open pops, and requests still on their way, get `owner_moved`. */
   give(name: EphemeralName): EphemeralCopy | null;
   /** Serves the queue from now on. Of several copies the newest wins. Returns false if one was dropped for lack of memory. */
-  adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[] }): boolean;
+  adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[]; readonly isSplitting?: boolean }): boolean;
   /** Resets or deletes the contents. Returns the number of dropped messages; null = the queue is not in memory. */
-  clear(clearing: EphemeralClearing): number | null | Refusal;
+  clear(clearing: EphemeralClearing): Promise<number | null | Refusal>;
   /** The tenant's queues in memory, and the bytes of all tenants. */
   rows(tenant: string): { readonly rows: EphemeralQueueRow[]; readonly bytes: number };
   /** Takes the use of the other members, and returns its own. Null = all queues belong to the leader. */

@@ -64,6 +64,8 @@ export const features = [
   'account-names',
   // Applies `fromUs` and `toUs` of the calls `listJobs` and `changeJobs`.
   'job-periods',
+  // Places the parts of an ephemeral queue separately, and serves the call `part`.
+  'ephemeral-parts',
 ] as const;
 
 export type Feature = (typeof features)[number];

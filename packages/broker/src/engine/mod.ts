@@ -34,6 +34,7 @@ export type {
   EphemeralDelivery,
   EphemeralEngine,
   EphemeralFollowRequest,
+  EphemeralIntent,
   EphemeralPlace,
   EphemeralPopRequest,
   FollowedBatch,
@@ -51,7 +52,20 @@ export type {
   EphemeralSnapshot,
   EphemeralUse,
   HeldEphemeral,
+  PartCall,
+  PostedCall,
 } from './ephemeral-holder.ts';
+export {
+  allParts,
+  homeName,
+  mixHash,
+  partName,
+  partOfName,
+  partOfPartition,
+  partOfSequence,
+  placementHash,
+  sequencesPerPart,
+} from './ephemeral-parts.ts';
 export {
   allMembersHave,
   awaitsMembers,

@@ -1,7 +1,10 @@
 /** This broker among the members that hold ephemeral queues: its calls to the others, and its hand-overs. */
 
 import type { EphemeralQueueRow } from '@lanemq/protocol';
-import { allMembersHave, type ClusterNode, type EphemeralUse } from '../engine/mod.ts';
+import type { Refusal } from '../core/mod.ts';
+import { allMembersHave, type ClusterNode, type EphemeralUse, type PartCall } from '../engine/mod.ts';
+import { Delivery, type Work } from './delivery.ts';
+import { QueueOwner } from './ephemeral-owner.ts';
 import {
   type Changed,
   EphemeralPlacement,
@@ -21,6 +24,7 @@ import {
 } from './heartbeats.ts';
 import type { MemberState, Members } from './members.ts';
 import type { Dependent } from './shard-owner.ts';
+import { ownerMoved } from './shard-owner.ts';
 import { pause } from './shard-time.ts';
 import type { Cancel, ShardCall, Sink } from './transport.ts';
 
@@ -59,6 +63,8 @@ export class EphemeralMember implements HeartbeatListener {
   readonly #useOf = new Map<string, Use>();
   /** Shards whose threads run. */
   readonly #started = new Set([0]);
+  /** Shards whose calls to parts are being delivered. */
+  readonly #carried = new Set<number>();
   #tickedMs = 0;
   #stalledTicks = stalledTicksMax;
   #ticksToWake = 0;
@@ -71,11 +77,13 @@ export class EphemeralMember implements HeartbeatListener {
   readonly calls = {
     heartbeat: async (request: HeartbeatRequest): Promise<HeartbeatResponse> => this.#heartbeats.respond(request),
     take: async (place: Parameters<EphemeralPlacement['take']>[0]): Promise<Taken> => {
+      if (place.isSplitting && !this.placement.isSplitting) this.#refresh();
       if (this.isHashing) return this.placement.take(place);
       return this.#parts.owners[place.shard]?.isSelf ? 'refused' : { copy: null };
     },
     offer: (place: Parameters<EphemeralPlacement['offer']>[0]) => this.placement.offer(place),
     change: (change: QueueChange): Promise<Changed> => this.placement.change(change),
+    part: (call: PartCall & QueuePlace): Promise<unknown> => this.placement.servePart(call),
     rows: async ({ shard, tenant }: Omit<QueuePlace, 'queue'>): Promise<HeldRows | null> =>
       this.#local(shard, 'rows', tenant),
   };
@@ -99,8 +107,55 @@ export class EphemeralMember implements HeartbeatListener {
 
   readonly #local: PlacementHost['local'] = async (shard, name, input) => {
     if (!this.#started.has(shard) && this.#parts.owners[shard]?.view.facts().epoch > 0) this.#started.add(shard);
-    return this.#started.has(shard) ? this.#host.local(shard, name, input) : null;
+    if (name === 'adopt' && !this.#carried.has(shard))
+      this.#carry(shard)
+        .catch(this.#warn)
+        .finally(() => this.#carried.delete(shard));
+    return this.#started.has(shard) ? ((await this.#host.local(shard, name, input)) as never) : null;
   };
+
+  /** Delivers the calls of a shard's queues to their other parts, until it closes. */
+  async #carry(shard: number): Promise<void> {
+    this.#carried.add(shard);
+    for (;;) {
+      const posted = await this.#local(shard, 'posted', null);
+      if (!posted?.length) return;
+      for (const { id, call } of posted) {
+        // A stopping member cancels reads, but must pass on the messages that it has leased.
+        const rules = { isWrite: call.name === 'pop' || !call.isRepeatable, isIdempotent: () => call.isRepeatable };
+        this.callOwner('part', { ...call, shard }, rules)
+          .then((result) => {
+            const code = (result as Refusal | null)?.code;
+            const isForNextOwner = code === 'stopping' || (code === 'no_leader' && this.isExcluded);
+            return this.#local(shard, 'delivered', { id, result: isForNextOwner ? ownerMoved : result });
+          })
+          .catch(this.#warn);
+      }
+    }
+  }
+
+  /** Retries until the owner of a queue or part has served the call. */
+  callOwner<Name extends 'change' | 'part'>(
+    name: Name,
+    argument: Parameters<Calls[Name]>[0],
+    rules: Pick<Work<string, never>, 'isWrite' | 'isIdempotent'>,
+  ): Promise<Exclude<Awaited<ReturnType<Calls[Name]>>, 'refused'> | Refusal> {
+    const { owners, time } = this.#parts;
+    const owner = new QueueOwner(owners[0], this, () => argument);
+    const path = { owner, time, here: this.members.self.url, peer: ({ url }: ClusterNode) => url };
+    const attempt = (url: string, { answered, failed }: Sink<never>): Cancel => {
+      const check = (result: unknown): void =>
+        result === 'refused' ? failed('not executed', 'it does not hold the queue') : answered(result as never);
+      return this.call(url, { name, argument }, { answered: check, failed });
+    };
+    return new Promise((resolve) => {
+      new Delivery<string, never>(
+        path,
+        { ...rules, errorOf: () => null, attempt },
+        { answered: resolve, refused: resolve },
+      ).start();
+    });
+  }
 
   readonly #warn = ({ message }: Error): void =>
     this.#host.warnSeldom('ephemeral member', `ephemeral queues could not be placed: ${message}`);
@@ -114,6 +169,7 @@ export class EphemeralMember implements HeartbeatListener {
   #refresh(): void {
     const wasHashing = this.#isHashing;
     this.#isHashing = allMembersHave(this.#parts.owners[0].view, 'ephemeral-members');
+    this.placement.isSplitting = allMembersHave(this.#parts.owners[0].view, 'ephemeral-parts');
     if (this.#isHashing) this.#heartbeats.listMembers();
     if (!this.#isLeaving) this.#updateState();
     if (wasHashing !== this.#isHashing) this.#share(this.#isHashing ? [] : null).catch(this.#warn);

@@ -1,5 +1,5 @@
 /**
- * Places each ephemeral queue on one member of a cluster.
+ * Places each ephemeral queue on one member of a cluster. Each part of a split queue counts as a queue here.
  *
  * The member that the hash names serves a queue only after it has claimed it: every live member must agree that it is
  * the owner, and gives up what it holds of the queue. While members disagree, requests wait and no second copy begins.
@@ -9,12 +9,14 @@
 
 import { counted } from '@lanemq/protocol';
 import type { Refusal, RequestId } from '../core/mod.ts';
-import type {
-  EphemeralCopy,
-  EphemeralDefinition,
-  EphemeralHolder,
-  EphemeralName,
-  HeldEphemeral,
+import {
+  type EphemeralCopy,
+  type EphemeralDefinition,
+  type EphemeralHolder,
+  type EphemeralName,
+  type HeldEphemeral,
+  type PartCall,
+  partOfName,
 } from '../engine/mod.ts';
 import type { Members } from './members.ts';
 
@@ -26,6 +28,7 @@ export interface QueuePlace {
 }
 
 type Numbered = QueuePlace & EphemeralName;
+type Claim = Numbered & { readonly to: string; readonly isSplitting?: boolean };
 
 export interface PlacementHost {
   readonly shards: number;
@@ -34,11 +37,11 @@ export interface PlacementHost {
     shard: number,
     name: Name,
     input: Parameters<EphemeralHolder[Name]>[0],
-  ): Promise<ReturnType<EphemeralHolder[Name]> | null>;
+  ): Promise<Awaited<ReturnType<EphemeralHolder[Name]>> | null>;
   /** Asks the shard's leader. Null = no answer. */
   definition(place: QueuePlace): Promise<EphemeralDefinition | null>;
   /** Calls `take` or `offer` of another member. Null = no answer. */
-  take(url: string, place: Numbered & { readonly to: string }): Promise<Taken | null>;
+  take(url: string, place: Claim): Promise<Taken | null>;
   offer(url: string, place: Numbered): Promise<boolean | null>;
   info(text: string): void;
   warn(text: string): void;
@@ -50,7 +53,9 @@ export interface QueueChange extends QueuePlace {
 }
 
 /** `dropped` is null if the queue was not in memory. */
-export type Changed = 'refused' | { readonly dropped: number | null; readonly refusal?: Refusal };
+export type Changed =
+  | 'refused'
+  | { readonly dropped: number | null; readonly refusal?: Refusal; readonly isSplit?: boolean };
 
 export type Taken = 'refused' | { readonly copy: EphemeralCopy | null };
 
@@ -76,10 +81,25 @@ export class EphemeralPlacement {
   #round = 0;
   /** Queues that were handed over since the last log line. */
   #handedOver = 0;
+  #isSplitting = false;
 
   constructor(members: Members, host: PlacementHost) {
     this.#members = members;
     this.#host = host;
+  }
+
+  /** False until every member is upgraded: queues stay whole. A claim needs all members to agree on this too. */
+  get isSplitting(): boolean {
+    return this.#isSplitting;
+  }
+
+  set isSplitting(isSplitting: boolean) {
+    if (isSplitting !== this.#isSplitting) this.endClaims();
+    this.#isSplitting = isSplitting;
+  }
+
+  #isPlaced({ queue }: QueuePlace): boolean {
+    return this.#isSplitting || partOfName(queue) === 0;
   }
 
   isClaimed(key: string): boolean {
@@ -127,12 +147,13 @@ export class EphemeralPlacement {
 
   /** Takes the queue from all other members. Resolves with whether they all agreed. */
   async #gather(key: string, place: Numbered): Promise<boolean> {
-    if (!this.#isOwner(key)) return false;
-    const asked = { ...place, to: this.#members.self.url };
+    if (!this.#isOwner(key) || !this.#isPlaced(place)) return false;
+    const { isSplitting } = this;
+    const asked = { ...place, isSplitting, to: this.#members.self.url };
     const answers = await Promise.all(this.#members.live.map((url) => this.#host.take(url, asked)));
     const given = answers.filter((answer) => answer !== null && answer !== 'refused');
     const copies = given.flatMap(({ copy }) => copy ?? []);
-    const isAdopted = await this.#host.local(place.shard, 'adopt', { ...place, copies });
+    const isAdopted = await this.#host.local(place.shard, 'adopt', { ...place, copies, isSplitting });
     if (isAdopted === false) {
       this.#host.warn(
         `the ephemeral queue ${JSON.stringify(place.queue)} was dropped in a hand-over: --ephemeral-bytes is too low`,
@@ -149,15 +170,27 @@ export class EphemeralPlacement {
     this.#claims.delete(key);
     const number = await this.claim(change);
     if (number === null || !this.#claims.delete(key)) return 'refused';
-    if (kind === 'configure') return { dropped: null };
+    const isSplit = (await this.#host.local(shard, 'isSplit', { number, queue })) ? { isSplit: true } : {};
+    if (kind === 'configure') return { dropped: null, ...isSplit };
     const clearing = { number, queue, request, isDeleted: kind === 'delete', leavesTombstone: this.#members.hasAbsent };
-    const outcome = await this.#host.local(shard, 'clear', clearing);
-    return outcome === null || typeof outcome === 'number' ? { dropped: outcome } : { dropped: null, refusal: outcome };
+    const outcome = await this.#host.local(shard, 'clear', { ...clearing, isSplitting: this.#isSplitting });
+    if (outcome === null || typeof outcome === 'number') return { dropped: outcome, ...isSplit };
+    return outcome.code === 'owner_moved' ? 'refused' : { dropped: null, refusal: outcome };
+  }
+
+  /** Another part of the queue calls this one. */
+  async servePart(call: PartCall & QueuePlace): Promise<unknown> {
+    const place = { tenant: call.tenant, shard: call.shard, queue: call.queue };
+    if (!this.isClaimed(keyOf(place))) await this.claim(place);
+    if (!this.isClaimed(keyOf(place)) || !this.#isSplitting) return 'refused';
+    const result = await this.#host.local(call.shard, 'servePart', call);
+    return (result as Partial<Refusal> | null)?.code === 'owner_moved' ? 'refused' : result;
   }
 
   /** Another member claims the queue. */
-  async take(place: Numbered & { readonly to: string }): Promise<Taken> {
+  async take(place: Claim): Promise<Taken> {
     const key = keyOf(place);
+    if ((place.isSplitting ?? false) !== this.#isSplitting) return 'refused';
     // The queue may be on its way here.
     if (!this.#isOwner(key, place.to) || this.#claiming.has(key)) return 'refused';
     // The claimant may have asked the receiver before that had the queue, so it must ask everybody again.
@@ -170,7 +203,8 @@ export class EphemeralPlacement {
     if (this.#given.size >= claimsMax) this.#given.clear();
     this.#given.set(key, new Set([place.to]));
     const copy = await this.#host.local(place.shard, 'give', place);
-    if (copy === null && informed === undefined) this.#given.delete(key);
+    const isNothing = copy === null || (copy.snapshot === null && copy.clearedUs === 0);
+    if (isNothing && informed === undefined) this.#given.delete(key);
     if (copy?.snapshot) this.#handedOver++;
     return { copy };
   }
@@ -197,7 +231,10 @@ export class EphemeralPlacement {
       for (const name of held || []) all.push({ ...name, shard });
     }
     // A stopping member has little time, so messages go first.
-    const places = all.sort((a, b) => Number(a.isTombstone) - Number(b.isTombstone)).values();
+    const places = all
+      .filter((place) => this.#isPlaced(place))
+      .sort((a, b) => Number(a.isTombstone) - Number(b.isTombstone))
+      .values();
     const offerAll = async (): Promise<void> => {
       for (const place of places) {
         const owner = this.#members.ownerOf(keyOf(place));

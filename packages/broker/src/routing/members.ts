@@ -2,7 +2,7 @@
  * The live members of a cluster, by heartbeats between all of them, and the rendezvous hash over those that are ready.
  * Members may disagree for a moment: see ephemeral-placement.ts.
  */
-import type { ClusterNode } from '../engine/mod.ts';
+import { type ClusterNode, homeName, mixHash, partOfName, placementHash } from '../engine/mod.ts';
 
 /**
  * `standby` and `leaving` take no queues, but may still hold some. `gone`: stopped or failed. `excluded`: it runs, but the
@@ -164,16 +164,20 @@ export class Members {
     });
   }
 
-  /** Null = no member is ready. */
+  /** The hash ranks the members for a queue, and they get its parts in turn. Null = no member is ready. */
   ownerOf(key: string): ClusterNode | null {
-    const hash = hashOf(key);
+    const hash = placementHash(homeName(key));
     let owner: ClusterNode | null = null;
-    let highest = -1;
-    for (const { node, seed } of this.#ready) {
-      const weight = mix(hash ^ seed);
-      if (weight <= highest) continue;
-      highest = weight;
-      owner = node;
+    let above = Number.POSITIVE_INFINITY;
+    for (let rank = partOfName(key) % this.#ready.length; rank >= 0; rank--) {
+      let highest = -1;
+      for (const { node, seed } of this.#ready) {
+        const weight = mixHash(hash ^ seed);
+        if (weight <= highest || weight >= above) continue;
+        highest = weight;
+        owner = node;
+      }
+      above = highest;
     }
     return owner;
   }
@@ -258,7 +262,7 @@ export class Members {
     const others = [...this.#peers.values()].filter((peer) => stateOf(peer) === 'ready').map(({ last }) => last);
     this.#ready = [...others, ...(this.#state === 'ready' ? [this.self] : [])]
       .sort((a, b) => (a.url < b.url ? -1 : 1))
-      .map((node) => ({ node, seed: hashOf(node.url) }));
+      .map((node) => ({ node, seed: placementHash(node.url) }));
     this.#changed(failed);
   }
 }
@@ -269,18 +273,4 @@ function hasStopped({ state, isExcluded }: Heartbeat): boolean {
 
 function stateOf({ hasFailed, last }: Peer): MemberState {
   return hasFailed ? 'gone' : last.state;
-}
-
-/** FNV-1a. All releases must hash alike. */
-function hashOf(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-  return mix(hash);
-}
-
-/** The finalizer of MurmurHash3. */
-function mix(value: number): number {
-  let hash = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
 }

@@ -1,4 +1,5 @@
 /** Members join and leave while every message between them is delayed at random, so that their views differ. */
+import { partName } from '../../src/engine/mod.ts';
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { TenantNames } from '../../src/core/mod.ts';
@@ -183,7 +184,7 @@ function startCluster() {
     time.us += seconds * 1_000_000;
     for (const task of timers.splice(0)) task();
   };
-  return { logged, tenant, owner: ownerFor(all[0]), announce, push, depth, fail, pass };
+  return { all, logged, tenant, owner: ownerFor(all[0]), announce, push, depth, fail, pass };
 }
 
 for (const kind of ['reset', 'delete'] as const) {
@@ -219,6 +220,19 @@ it('hands a tombstone over when the substitute stops', async () => {
   assert.deepEqual(substitute.holder.held(), []);
   announce(owner, 'ready');
   assert.equal(await depth(owner), null);
+});
+
+it('serves no part while another member may serve the whole queue, and the reverse', async () => {
+  const { all } = startCluster();
+  const claims = async (queue: string) => (await Promise.all(all.map(({ placement }) => placement.claim(placeOf(queue))))).filter(Boolean).length;
+  const counts = [[await claims('q'), await claims(partName('q', 1))]];
+  // The owner of the whole queue is the first to learn that the upgrade is over.
+  const owns = ({ placement }) => Number(placement.isClaimed(keyOf(onePlace)));
+  for (const { placement } of [...all].sort((a, b) => owns(b) - owns(a))) {
+    placement.isSplitting = true;
+    counts.push([await claims('q'), await claims(partName('q', 1))]);
+  }
+  assert.deepEqual(counts.map(String), ['1,0', '0,0', '0,0', '1,1']);
 });
 
 it('logs one line for a hand-over', async () => {

@@ -7,6 +7,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { EventStream } from '../exchange/event-stream.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
+import { routedPart } from './routed-part.ts';
 
 export function followEphemeral(call: Call): void {
   new EphemeralEvents(call).ignoreBody().start();
@@ -24,6 +25,13 @@ class EphemeralEvents extends EventStream implements Follower {
       this.fail('ephemeral_bad_request', error.message);
       return;
     }
+    const preparing = this.services.engine.ephemeral.prepare(this.caller, request.queue, request);
+    if (preparing === null) this.#follow(request);
+    else void preparing.then((refusal) => (refusal === null ? this.#follow(request) : this.refuse(refusal)));
+  }
+
+  #follow(request: EphemeralFollowRequest): void {
+    if (this.answered || this.response.destroyed) return;
     const following = this.services.engine.ephemeral.follow(this.caller, request, this);
     if ('ok' in following) {
       this.refuse(following);
@@ -43,7 +51,7 @@ class EphemeralEvents extends EventStream implements Follower {
     const { 'last-event-id': lastId } = this.request.headers;
     const place = lastId === undefined ? undefined : ephemeralPlace(String(lastId));
     return {
-      queue: readName('queue', this.call.names[0]),
+      queue: routedPart(this.call, readName('queue', this.call.names[0])),
       partition: partition === null ? null : readName('partition', partition),
       from: place ?? from,
     };

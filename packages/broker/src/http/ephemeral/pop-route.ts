@@ -3,13 +3,14 @@
 import { type EphemeralPopped, limits } from '@lanemq/protocol';
 import { writeEphemeralPop } from '../../answers/mod.ts';
 import { defaultGroup, type Refusal } from '../../core/mod.ts';
-import type { EphemeralPopRequest } from '../../engine/mod.ts';
+import type { EphemeralDelivered, EphemeralPopRequest } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { admitLargeResponse, clamped } from '../exchange/read-route.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
+import { routedPart } from './routed-part.ts';
 
 interface ReadPop {
   readonly query: string;
@@ -61,7 +62,7 @@ export function popEphemeral(call: Call): void {
   const { request } = read;
   exchange.warnings = read.warnings;
   if (!admitLargeResponse(exchange)) return;
-  const cancel = engine.ephemeral.pop(call.caller, request, (outcome) => {
+  const answer = (outcome: EphemeralDelivered | Refusal): void => {
     // A forwarded pop continues at the queue's next owner. One that waited before queues were hashed ends empty.
     if ('ok' in outcome && (outcome.code !== 'owner_moved' || call.request.forwardedFor !== null)) {
       exchange.refuse(outcome);
@@ -75,11 +76,23 @@ export function popEphemeral(call: Call): void {
     writer.reset();
     writeEphemeralPop(writer, request.queue, outcome);
     exchange.answerJson(200, exchange.services.takeAnswer());
-  });
+  };
+  const queue = routedPart(call, request.queue);
+  const pop = () =>
+    engine.ephemeral.pop(call.caller, queue === request.queue ? request : { ...request, queue }, answer);
+  const preparing = engine.ephemeral.prepare(call.caller, queue, request);
+  let leave = preparing === null ? pop() : null;
   if (exchange.answered) return;
-  exchange.cancelWith(cancel);
-  call.response.once('cancel', () => {
-    cancel();
-    exchange.refuse(withdrawn);
+  let isCancelled = false;
+  void preparing?.then((refusal) => {
+    if (isCancelled) return;
+    if (refusal === null) leave = pop();
+    else answer(refusal);
   });
+  const cancel = (): boolean => {
+    isCancelled = true;
+    return leave?.() ?? true;
+  };
+  exchange.cancelWith(cancel);
+  call.response.once('cancel', () => cancel() && exchange.refuse(withdrawn));
 }

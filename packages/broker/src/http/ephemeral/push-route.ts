@@ -1,11 +1,15 @@
 /** POST /api/v1/ephemeral/push */
+
 import { limits } from '@lanemq/protocol';
 import { scanEphemeralPush } from '../../codec/mod.ts';
+import type { Refusal } from '../../core/mod.ts';
+import type { SentPayloads } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
+import { routedPart } from './routed-part.ts';
 
 export function pushEphemeral(call: Call): void {
   new EphemeralPushExchange(call).start();
@@ -46,12 +50,28 @@ class EphemeralPushExchange extends BodyExchange {
       return;
     }
     if (!this.authorize({ queue, partition })) return;
+    const name = routedPart(this.call, queue);
+    const payloads = { bytes: body, slices, count };
+    const preparing = this.services.engine.ephemeral.prepare(this.caller, name, { partition, payloads });
+    if (preparing === null) this.#push(name, partition, payloads);
+    else {
+      payloads.bytes = Buffer.from(body);
+      void preparing.then((refusal) => {
+        // A client that gave up may have pushed its next message already.
+        if (!this.response.destroyed) this.#push(name, partition, payloads, refusal);
+      });
+    }
+  }
+
+  #push(queue: string, partition: string, payloads: SentPayloads, unlessRepeated: Refusal | null = null): void {
     const { caller } = this;
     const { ephemeral } = this.services.engine;
-    const refusal = ephemeral.once(caller.request?.id, caller.tenant, () =>
-      ephemeral.push(caller, queue, partition, { bytes: body, slices, count }),
+    const refusal = ephemeral.once(
+      caller.request?.id,
+      caller.tenant,
+      () => unlessRepeated ?? ephemeral.push(caller, queue, partition, payloads),
     );
-    if (refusal === null) this.answerJson(201, Buffer.from(`{"pushed":${count}}`));
+    if (refusal === null) this.answerJson(201, Buffer.from(`{"pushed":${payloads.count}}`));
     else this.refuse(refusal);
   }
 }

@@ -27,8 +27,9 @@ import { unknownName } from '../exchange/unknown-names.ts';
 import { switchEverywhere } from '../forwarding/shard-gate.ts';
 import { refuseIgnoredFields } from '../ignored-scope.ts';
 import { isDryRun } from '../parameter-names.ts';
-import { BadEphemeralRequest, ephemeralName, readName } from './names.ts';
+import { BadEphemeralRequest, ephemeralName, isName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
+import { routedPart } from './routed-part.ts';
 
 const queueErrors: ErrorFormat = { ...generalErrors, invalidCode: 'ephemeral_bad_request' };
 
@@ -82,14 +83,16 @@ export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
   const { caller } = exchange;
   const { ephemeral } = exchange.services.engine;
   const items = acks.map(({ item }) => item);
-  const outcomes = ephemeral.once(caller.request?.id, caller.tenant, () =>
-    ephemeral.ack(caller, body.queue, body.group ?? defaultGroup, items),
-  );
-  if ('ok' in outcomes) exchange.refuse(outcomes);
-  else {
-    const results = acks.map(({ id }, i) => ({ id, outcome: outcomes[i] }));
-    exchange.answerValue(200, { results } satisfies EphemeralAcked);
-  }
+  const acked = ephemeral.ack(caller, routedPart(exchange.call, body.queue), body.group ?? defaultGroup, items);
+  const answer = (outcomes: Awaited<typeof acked>): void => {
+    if ('ok' in outcomes) exchange.refuse(outcomes);
+    else {
+      const results = acks.map(({ id }, i) => ({ id, outcome: outcomes[i] }));
+      exchange.answerValue(200, { results } satisfies EphemeralAcked);
+    }
+  };
+  if (acked instanceof Promise) void acked.then(answer);
+  else answer(acked);
 });
 
 const configureBody = field.object({ queue: ephemeralName, options: v.nullish(ephemeralOptions, {}) });
@@ -132,12 +135,12 @@ export function listEphemeral(call: Call): void {
 }
 
 /** GET /api/v1/ephemeral/queues/{queue}/depth */
-export function ephemeralDepth(call: Call): void {
+export async function ephemeralDepth(call: Call): Promise<void> {
   const exchange = exchangeOf(call);
   const [queue] = call.names;
   const read = readParameters(exchange, call.query, (parameters) => ({ group: parameters.name('group') }));
   if (read === null) return;
-  const depth = exchange.services.engine.ephemeral.depth(call.caller, queue, read.group);
+  const depth = isName(queue) ? await exchange.services.engine.ephemeral.depth(call.caller, queue, read.group) : null;
   if (depth === null)
     exchange.fail('ephemeral_queue_not_found', `there is no ephemeral queue ${JSON.stringify(queue)}`);
   else if ('ok' in depth) exchange.refuse(depth);

@@ -1,17 +1,26 @@
 /**
- * Routes requests about ephemeral queues in a cluster. Those about contents go to the queue's owner. Declarations and
- * the audit log belong to the leader, so changes, lists, and requests that will be rejected go there first.
+ * Routes requests about ephemeral queues in a cluster. Those about contents go to the owner of their partition, or else to
+ * the queue's home. Declarations and the audit log belong to the leader, so changes, lists, and
+ * requests that will be rejected go there first.
  */
 
-import type { EphemeralQueueList } from '@lanemq/protocol';
+import type { EphemeralQueueList, EphemeralQueueRow } from '@lanemq/protocol';
+import { ephemeralPlace } from '../../answers/mod.ts';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { forLeaderName, queueName } from '../../cluster/transport/peer/peer-headers.ts';
 import { scanEphemeralPush } from '../../codec/mod.ts';
 import { isListed, type Refusal } from '../../core/mod.ts';
-import { type Caller, strangerCaller } from '../../engine/mod.ts';
-import { Delivery, type Work } from '../../routing/delivery.ts';
+import {
+  allParts,
+  type Caller,
+  homeName,
+  partName,
+  partOfPartition,
+  partOfSequence,
+  strangerCaller,
+} from '../../engine/mod.ts';
 import type { EphemeralMember } from '../../routing/ephemeral-member.ts';
-import type { Changed, QueueChange, QueuePlace } from '../../routing/ephemeral-placement.ts';
+import type { QueueChange, QueuePlace } from '../../routing/ephemeral-placement.ts';
 import { scopeOf } from '../access/authorize.ts';
 import type { Call, Route } from '../call.ts';
 import { isName } from '../ephemeral/names.ts';
@@ -23,7 +32,7 @@ import { requestIdOf } from '../exchange/idempotency-key.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { isObject, parseJson } from '../exchange/small-body.ts';
 import type { Cluster, Destination } from '../gates.ts';
-import { QueueOwner, QueuePath } from './ephemeral-path.ts';
+import { QueuePath } from './ephemeral-path.ts';
 import { Forward, noBody } from './forward.ts';
 import { relay, respond } from './relay.ts';
 
@@ -57,26 +66,53 @@ export class EphemeralGate {
       new EphemeralRelay(call, route, home, this.#member).start();
       return true;
     }
-    const queue = pinned === undefined ? queueInUrl(call, route) : JSON.parse(decodeURIComponent(pinned));
-    if (!isName(queue)) return false;
+    const { queue, part } =
+      pinned === undefined ? targetInUrl(call, route) : { queue: JSON.parse(decodeURIComponent(pinned)), part: null };
+    if (!isName(part === null ? homeName(queue) : queue)) return false;
     const place = { shard: home.shard, tenant, queue };
     services.supervisor.hasRoomForAnswer();
-    relay(call, route, { ...home, path: new QueuePath(services, this.#member, place, pinned !== undefined) });
+    relay(call, route, { ...home, path: new QueuePath(services, this.#member, place, part) });
     return true;
   }
 }
 
-function queueInUrl({ names, query }: Call, route: Route): string | null {
+interface Target {
+  readonly queue: string;
+  readonly part: number;
+}
+
+function targetInUrl({ names, query }: Call, route: Route): Target {
+  const isInPath = route.ephemeral === 'path';
+  if (isInPath && !route.isEndless) return { queue: names[0], part: 0 };
   try {
-    return route.ephemeral === 'path' ? names[0] : new QueryParameters(query).name('queue');
+    const parameters = new QueryParameters(query);
+    const queue = isInPath ? names[0] : (parameters.name('queue') ?? '');
+    return { queue, part: partOfPartition(parameters.name('partition')) };
   } catch (error) {
-    if (error instanceof BadParameter) return null;
+    if (error instanceof BadParameter) return { queue: '', part: 0 };
     throw error;
   }
 }
 
-/** As the SDK and most other clients write a body. The handlers reject a second `queue`. */
-const leadingQueue = /^\{\s*"queue":\s*"([ !#-[\]-~]+)"/;
+/** The home takes an ack for several parts. */
+function partOfAcks(acks: unknown): number {
+  const partOf = (ack: unknown): number =>
+    isObject(ack) && typeof ack['id'] === 'string' ? partOfSequence(ephemeralPlace(ack['id'])?.sequence ?? 0) : 0;
+  if (!Array.isArray(acks)) return 0;
+  const part = partOf(acks[0]);
+  return part > 0 && acks.every((ack) => partOf(ack) === part) ? part : 0;
+}
+
+function addRows(a: EphemeralQueueRow, b: EphemeralQueueRow | undefined): EphemeralQueueRow {
+  if (b === undefined) return a;
+  const sum = { ...a, groups: Math.max(a.groups, b.groups), drops: { ...a.drops } };
+  for (const name of ['depth', 'bytes', 'partitions', 'followers'] as const) sum[name] += b[name];
+  for (const cause of ['bounds', 'ttl', 'retry'] as const) sum.drops[cause] += b.drops[cause];
+  return sum;
+}
+
+/** As the SDK and most other clients write a push. The handler rejects a second `queue` or `partition`. */
+const leadingNames = /^\{\s*"queue":\s*"([ !#-[\]-~]+)",\s*"partition":\s*"([ !#-[\]-~]+)"/;
 const leadingBytes = 256;
 
 type Answer = ForwardedResponse | Refusal;
@@ -112,7 +148,8 @@ class EphemeralRelay extends BodyExchange {
       this.releaseBody();
       const isDone = queue !== null || 'code' in answer || answer.status >= 300;
       if (!isDone && kind === 'list') void this.#list(answer);
-      else if (!isDone && (kind === 'configure' || kind === 'reset' || kind === 'delete')) this.#change(kind, answer);
+      else if (!isDone && (kind === 'configure' || kind === 'reset' || kind === 'delete'))
+        void this.#change(kind, answer);
       else respond(this, answer);
     };
     const forward =
@@ -128,22 +165,23 @@ class EphemeralRelay extends BodyExchange {
     return { shard: this.#home.shard, tenant: this.#home.tenant, queue };
   }
 
-  #pathTo(queue: string): QueuePath {
-    return new QueuePath(this.services, this.#member, this.#placeOf(queue), false);
+  #pathTo({ queue, part }: Target): QueuePath {
+    return new QueuePath(this.services, this.#member, this.#placeOf(queue), part);
   }
 
   /** Null = the handler will reject the request. */
-  #allowedQueue(body: Uint8Array): string | null {
+  #allowedQueue(body: Uint8Array): Target | null {
     const { identity } = this.call;
     const start = Buffer.from(body.buffer, body.byteOffset, body.length).toString('latin1', 0, leadingBytes);
-    const leading = identity.grants === undefined ? leadingQueue.exec(start)?.[1] : undefined;
-    if (isName(leading)) return leading;
     const isPush = this.#route.ephemeral === 'push';
+    const leading = isPush && identity.grants === undefined ? leadingNames.exec(start) : null;
+    if (leading !== null) return { queue: leading[1], part: partOfPartition(leading[2]) };
     const sent = isPush ? scanEphemeralPush(body) : parseJson(body);
     if (!isObject(sent) || !isName(sent['queue'])) return null;
     const names = { queue: sent['queue'], partition: isPush ? (sent['partition'] ?? 'Default') : undefined };
     if (isPush && !isName(names.partition)) return null;
-    return identity.grants && this.#route.grant?.body?.(names as never, identity.grants) ? null : names.queue;
+    if (identity.grants && this.#route.grant?.body?.(names as never, identity.grants)) return null;
+    return { queue: names.queue, part: isPush ? partOfPartition(names.partition as string) : partOfAcks(sent['acks']) };
   }
 
   /** Responds with the leader's headers and another body. */
@@ -153,49 +191,33 @@ class EphemeralRelay extends BodyExchange {
     this.answerValue(status, value);
   }
 
-  #change(kind: QueueChange['kind'], response: ForwardedResponse): void {
+  async #change(kind: QueueChange['kind'], response: ForwardedResponse): Promise<void> {
     const done: { queue: string; dropped: number; deleted: boolean } = JSON.parse(
       Buffer.concat(response.body).toString(),
     );
-    const place = this.#placeOf(done.queue);
-    const owner = new QueueOwner(this.services, this.#member, place);
-    const path = {
-      owner,
-      time: this.services.time,
-      here: this.#member.members.self.url,
-      peer: ({ url }: { url: string }) => url,
-    };
     const request = requestIdOf(this.call) ?? undefined;
-    const work: Work<string, Exclude<Changed, 'refused'>> = {
-      isWrite: true,
-      isIdempotent: () => kind === 'configure' || request?.isStrict === true,
-      errorOf: () => null,
-      attempt: (url, sink) =>
-        this.#member.call(
-          url,
-          { name: 'change', argument: { ...place, kind, request } satisfies QueueChange },
-          {
-            answered: (result) =>
-              result === 'refused'
-                ? sink.failed('not executed', 'it does not hold the queue')
-                : sink.answered(result as never),
-            failed: sink.failed,
-          },
-        ),
-    };
-    new Delivery(path, work, {
-      answered: ({ dropped, refusal }) => {
-        if (refusal !== undefined) {
-          this.failAs(refusal);
-          return;
-        }
-        if (kind === 'reset') done.dropped += dropped ?? 0;
-        if (kind === 'delete') done.deleted ||= dropped !== null;
-        this.#amend(response, done);
-      },
-      refused: ({ code }) =>
-        this.fail('outcome_unknown', `the leader has the change, but the queue's owner has not confirmed it (${code})`),
-    }).start();
+    const tell = (part: number, what: QueueChange['kind']) =>
+      this.#member.callOwner(
+        'change',
+        { ...this.#placeOf(partName(done.queue, part)), kind: what, request },
+        { isWrite: true, isIdempotent: () => what === 'configure' || request?.isStrict === true },
+      );
+    const atHome = await tell(0, kind);
+    // The home clears all parts, but each must wait for a changed declaration itself.
+    const parts = 'isSplit' in atHome && kind !== 'reset' ? allParts : [];
+    const told = await Promise.all(parts.map((part) => tell(part, 'configure')));
+    const changed = told.find((each) => 'code' in each) ?? atHome;
+    if ('code' in changed)
+      this.fail(
+        'outcome_unknown',
+        `the leader has the change, but the queue's owner has not confirmed it (${changed.code})`,
+      );
+    else if (changed.refusal !== undefined) this.failAs(changed.refusal);
+    else {
+      if (kind === 'reset') done.dropped += changed.dropped ?? 0;
+      if (kind === 'delete') done.deleted ||= changed.dropped !== null;
+      this.#amend(response, done);
+    }
   }
 
   /** The leader lists the declared queues, and each member those that it holds. A failed member holds none. */
@@ -207,7 +229,9 @@ class EphemeralRelay extends BodyExchange {
     const held = await Promise.all(urls.map((url) => this.#member.ask(url, 'rows', { shard, tenant })));
     const rows = new Map(queues.map((row) => [row.queue, row]));
     const scope = scopeOf(this.call);
-    for (const row of held.flatMap((each) => each?.rows ?? [])) {
+    const sums = new Map<string, EphemeralQueueRow>();
+    for (const row of held.flatMap((each) => each?.rows ?? [])) sums.set(row.queue, addRows(row, sums.get(row.queue)));
+    for (const row of sums.values()) {
       const { tier, options } = rows.get(row.queue) ?? row;
       if (scope === undefined || isListed({ scope }, row.queue)) rows.set(row.queue, { ...row, tier, options });
     }

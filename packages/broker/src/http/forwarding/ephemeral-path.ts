@@ -2,87 +2,47 @@
 
 import type { HttpTransport } from '../../cluster/transport/forwarded.ts';
 import { queueName } from '../../cluster/transport/peer/peer-headers.ts';
-import type { Refusal } from '../../core/mod.ts';
-import type { ClusterNode } from '../../engine/mod.ts';
+import { type ClusterNode, partName, partOfName } from '../../engine/mod.ts';
 import type { Path } from '../../routing/delivery.ts';
 import type { EphemeralMember } from '../../routing/ephemeral-member.ts';
+import { QueueOwner } from '../../routing/ephemeral-owner.ts';
 import { keyOf, type QueuePlace } from '../../routing/ephemeral-placement.ts';
-import { type Dependent, lateAnswerMs, type Owner } from '../../routing/shard-owner.ts';
 import type { ShardTime } from '../../routing/shard-time.ts';
 import { type Cancel, noTenant } from '../../routing/transport.ts';
 import type { Services } from '../services.ts';
-
-/** A live member answers for a queue that it no longer owns, at the latest when it hands the queue over. */
-const handOverMs = 15_000;
-
-const withoutQueues = { forgetfulQueues: async () => null };
-
-export class QueueOwner implements Owner {
-  readonly key: string;
-  readonly shard: number;
-  readonly counters: Owner['counters'];
-  readonly running: Set<Dependent>;
-  readonly view = withoutQueues;
-  isDown = false;
-  readonly #member: EphemeralMember;
-  readonly #holdMs: number;
-
-  constructor({ router }: Services, member: EphemeralMember, place: QueuePlace) {
-    this.key = keyOf(place);
-    this.shard = place.shard;
-    this.#holdMs = router.owners[0].holdMs;
-    this.counters = router.owners[0].counters;
-    this.running = member.running;
-    this.#member = member;
-  }
-
-  get holdMs(): number {
-    return this.#member.isExcluded ? 0 : this.#holdMs;
-  }
-
-  get node(): ClusterNode | null {
-    return this.#member.isExcluded ? null : this.#member.members.ownerOf(this.key);
-  }
-
-  get isSelf(): boolean {
-    return this.node === this.#member.members.self;
-  }
-
-  get noLeader(): Refusal {
-    const message = this.#member.isExcluded
-      ? 'this broker is cut off from another member: nothing was done'
-      : `no member could take the ephemeral queue within ${this.holdMs} ms: nothing was done`;
-    return { ok: false, code: 'no_leader', message };
-  }
-
-  lateAnswerMs(url = ''): number {
-    return this.#member.members.hasFailed(url) ? lateAnswerMs.replaced : handOverMs;
-  }
-}
 
 export class QueuePath implements Path<HttpTransport> {
   readonly owner: QueueOwner | null;
   readonly time: ShardTime;
   readonly #services: Services;
   readonly #member: EphemeralMember;
-  readonly #place: QueuePlace;
+  readonly #whole: QueuePlace;
+  readonly #part: QueuePlace;
 
-  /** @param isPinned another member has routed the request here */
-  constructor(services: Services, member: EphemeralMember, place: QueuePlace, isPinned: boolean) {
-    this.owner = isPinned ? null : new QueueOwner(services, member, place);
+  /** @param part null = another member has routed the request here, and `place` names the part */
+  constructor(services: Services, member: EphemeralMember, place: QueuePlace, part: number | null) {
     this.time = services.time;
     this.#services = services;
     this.#member = member;
-    this.#place = place;
+    this.#whole = place;
+    this.#part = part ? { shard: place.shard, tenant: place.tenant, queue: partName(place.queue, part) } : place;
+    this.owner = part === null ? null : new QueueOwner(services.router.owners[0], member, () => this.#place);
+  }
+
+  /** An upgrade may end between two attempts. */
+  get #place(): QueuePlace {
+    return this.#member.placement.isSplitting ? this.#part : this.#whole;
   }
 
   /** Claims the queue first. */
   get here(): HttpTransport {
     const { placement } = this.#member;
-    const key = keyOf(this.#place);
+    const place = this.#place;
+    const key = keyOf(place);
+    const part = String(partOfName(place.queue));
     const shard = this.#services.router.transports[this.#place.shard];
     const forward: HttpTransport['forward'] = (context, request, sink) => {
-      const send = () => shard.forward(context, { ...request, headers: [...request.headers, queueName, '1'] }, sink);
+      const send = () => shard.forward(context, { ...request, headers: [...request.headers, queueName, part] }, sink);
       this.#member.noticePause();
       if (placement.isClaimed(key)) return send();
       let isWaiting = true;
@@ -92,7 +52,7 @@ export class QueuePath implements Path<HttpTransport> {
         sink.failed('not executed', 'it does not hold the queue');
       };
       let cancel: Cancel = refuse;
-      placement.claim(this.#place).then(() => {
+      placement.claim(place).then(() => {
         if (!isWaiting || !placement.isClaimed(key)) return refuse();
         isWaiting = false;
         cancel = send();

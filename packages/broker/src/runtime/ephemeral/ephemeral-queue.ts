@@ -5,12 +5,24 @@
  * messages that no group waits for stay too, so that a follower who was away for a moment misses nothing. They make room first
  * when the queue is full, and never cause a refusal.
  */
+
 import type { EphemeralDrops, EphemeralOptionsInForce } from '@lanemq/protocol';
-import type { EphemeralDelivery, EphemeralSnapshot, SentPayloads } from '../../engine/mod.ts';
+import { counted } from '@lanemq/protocol';
+import type { Refusal } from '../../core/mod.ts';
+import {
+  type EphemeralDelivery,
+  type EphemeralPlace,
+  type EphemeralSnapshot,
+  partOfName,
+  partOfPartition,
+  type SentPayloads,
+  sequencesPerPart,
+} from '../../engine/mod.ts';
 import { LinkedList } from '../../platform/base/linked-list.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
 import type { MessageMemory } from './message-memory.ts';
+import type { Allowance, CopiedMessage, Size } from './part-calls.ts';
 
 /**
  * Memory beside payloads and names, in bytes: growth of the process on Node 20, rounded up. For a message that includes what blocks of payloads
@@ -23,6 +35,8 @@ const characterBytes = 2;
 const msPerSecond = 1000;
 /** Numbers per message in a snapshot. */
 const snapshotStride = 6;
+
+export const nothingCopied: EphemeralPlace = { incarnation: '', sequence: 0 };
 
 export class EphemeralQueue {
   readonly tenant: number;
@@ -54,6 +68,26 @@ export class EphemeralQueue {
   #isFollowed = false;
   #nameLength: number;
   #deliveries = 0;
+  /** Which part of its queue this is. */
+  readonly part: number;
+  /** Null while the queue is whole, and in a part that has to sync. */
+  allowance: Allowance | null = null;
+  isSyncing = false;
+  /** Of the pushes that wait for room. */
+  tickets: Set<string> | null = null;
+  /** Messages up to this sequence belong to earlier incarnations. */
+  resetThrough = 0;
+  /** Followers of partitions that belong to other parts may know places in this one. */
+  wasServedWhole = false;
+  /** Names the snapshot from which the part began, in case that arrives twice. */
+  inherited = '';
+  /** At a home, how far each other part has been copied. A part that is missing is still served here. */
+  readonly copied = new Map<number, EphemeralPlace>();
+  /** Called after each change. */
+  watcher: ((isOver?: boolean) => void) | null = null;
+  #copies = 0;
+  #copyBytes = 0;
+  #returns = 0;
 
   constructor(
     tenant: number,
@@ -66,6 +100,8 @@ export class EphemeralQueue {
     this.messages = new MessageList(memory);
     this.tenant = tenant;
     this.name = name;
+    this.part = partOfName(name);
+    if (this.part > 0) this.last = this.part * sequencesPerPart;
     this.incarnation = incarnation;
     this.options = options;
     this.lastUsedMs = nowMs;
@@ -75,6 +111,33 @@ export class EphemeralQueue {
   /** Messages that a group has to settle, or that wait for the first group. */
   get pending(): number {
     return this.messages.size - this.#settled;
+  }
+
+  /** Changes whenever a pop or follower may get more. */
+  get version(): string {
+    return `${this.incarnation}:${this.last}:${this.#returns}`;
+  }
+
+  get bounds(): Size {
+    return [this.options.maxLength, this.options.maxBytes];
+  }
+
+  /** Without what is kept only for followers. */
+  get firmSize(): Size {
+    return [this.messages.size - this.#spare.size, this.bytes - this.#spareBytes];
+  }
+
+  /** Without copies from other parts. */
+  get ownSize(): Size {
+    return [this.messages.size - this.#copies, this.bytes - this.#copyBytes];
+  }
+
+  get ownPartitions(): EphemeralPartition[] {
+    return [...this.partitions.values()].filter(({ isCopy }) => !isCopy);
+  }
+
+  static sizeOf({ slices, count }: SentPayloads): Size {
+    return [count, bytesOf(slices, count)];
   }
 
   /** Memory that the queue takes. */
@@ -116,6 +179,76 @@ export class EphemeralQueue {
       message.isSettled = false;
       this.#add(message);
     }
+    this.#keepBounds();
+  }
+
+  /** Stores messages of other parts for followers. No group gets them. */
+  addCopies(copies: readonly CopiedMessage[], nowMs: number): void {
+    for (const { partition, bytes, ageMs } of copies) {
+      const place = { sequence: ++this.last, partition: this.#partition(partition) };
+      const message = this.#memory.store(bytes, 0, bytes.length, place);
+      message.arrivedMs = nowMs - ageMs;
+      message.waiting = 0;
+      message.isSettled = true;
+      this.#settled++;
+      this.#add(message);
+    }
+    this.#keepBounds();
+  }
+
+  /** Followers are told that they have missed something. */
+  noteGap(): void {
+    this.goneThrough = ++this.last;
+  }
+
+  /** Another part has taken over its partitions. Their messages become copies. */
+  release(part: number, copied: EphemeralPlace): void {
+    this.copied.set(part, copied);
+    for (const partition of this.partitions.values()) partition.isCopy ||= partOfPartition(partition.name) === part;
+    for (const message of this.#all()) {
+      if (partOfPartition(message.partition.name) !== part) continue;
+      this.#countCopy(message, 1);
+      for (const group of this.groups.values()) this.#forgetDelivery(group, message);
+      message.waiting = 0;
+      if (!message.isSettled) this.#settledByAll(message);
+    }
+  }
+
+  /** Serves all partitions from now on. */
+  makeWhole(): void {
+    if (this.#copies > 0) for (const message of this.#all()) if (message.partition.isCopy) this.#remove(message);
+    this.copied.clear();
+  }
+
+  #countCopy({ partition, bytes }: EphemeralMessage, sign: number): void {
+    if (!partition.isCopy) return;
+    this.#copies += sign;
+    this.#copyBytes += sign * bytes;
+  }
+
+  /** The own messages that are needed least, as far as the policy lets them go. */
+  droppable([length, bytes]: Size): EphemeralMessage[] {
+    const found: EphemeralMessage[] = [];
+    let freed = 0;
+    const add = (message: EphemeralMessage): boolean => {
+      if (found.length >= length && freed >= bytes) return false;
+      freed += message.bytes;
+      return found.push(message) > 0;
+    };
+    for (const message of this.#spare) if (!message.partition.isCopy && !add(message)) break;
+    if (this.options.policy === 'dropOldest')
+      this.messages.visit(0, (message) => message.list !== null || add(message));
+    return found;
+  }
+
+  /** Drops a message that `droppable` has found, unless it has gone or a new group waits for it. */
+  dropAt(sequence: number): void {
+    const message = this.messages.find(sequence);
+    if (message?.list) this.#remove(message);
+    else if (message && this.options.policy === 'dropOldest') this.#drop(message, 'bounds');
+  }
+
+  #keepBounds(): void {
     const { maxBytes, maxLength } = this.options;
     while (this.messages.size > maxLength || this.bytes > maxBytes) this.#dropOne();
   }
@@ -127,6 +260,7 @@ export class EphemeralQueue {
     message.partition.messages.add(message);
     message.partition.bytes += message.bytes;
     this.bytes += message.bytes;
+    this.#countCopy(message, 1);
     if (message.waiting === 0) this.#place(message);
   }
 
@@ -134,6 +268,7 @@ export class EphemeralQueue {
     let partition = this.partitions.get(name);
     if (partition === undefined) {
       partition = new EphemeralPartition(name, this.#memory);
+      partition.isCopy = this.copied.size > 0 && this.copied.has(partOfPartition(name));
       this.partitions.set(name, partition);
       this.#nameLength += name.length;
     }
@@ -189,6 +324,7 @@ export class EphemeralQueue {
     if (message.deliveries > 0) for (const group of this.groups.values()) this.#forgetDelivery(group, message);
     partition.bytes -= bytes;
     this.bytes -= bytes;
+    this.#countCopy(message, -1);
     this.goneThrough = Math.max(this.goneThrough, sequence);
     message.isGone = true;
     this.#memory.free(message);
@@ -210,6 +346,10 @@ export class EphemeralQueue {
     if (this.#isFollowed === isFollowed) return;
     this.#isFollowed = isFollowed;
     for (const message of this.#all()) if (message.waiting === 0) this.#place(message);
+    if (isFollowed || this.copied.size === 0) return;
+    // The copies are gone, so the next follower needs new ones.
+    this.noteGap();
+    for (const part of this.copied.keys()) this.copied.set(part, nothingCopied);
   }
 
   get isFollowed(): boolean {
@@ -289,6 +429,7 @@ export class EphemeralQueue {
   giveBack(group: EphemeralGroup, delivery: Delivery): void {
     if (delivery.attempts < this.options.retryLimit) {
       group.giveBack(delivery);
+      this.#returns++;
       return;
     }
     this.drops.retry++;
@@ -324,12 +465,16 @@ export class EphemeralQueue {
     return (this.options.ttlSeconds > 0 && this.messages.size > 0) || this.#deliveries > 0;
   }
 
-  snapshot(nowMs: number): EphemeralSnapshot {
-    const indexes = new Map([...this.partitions.values()].map((partition, index) => [partition, index]));
-    const messages = new Float64Array(this.messages.size * snapshotStride);
-    const payloads = new Uint8Array(this.bytes);
+  /** @param part only what this part inherits; the counts of drops stay here */
+  snapshot(nowMs: number, part?: number): EphemeralSnapshot {
+    const included = [...this.partitions.values()].filter(({ name }) => !part || partOfPartition(name) === part);
+    const indexes = new Map(included.map((partition, index) => [partition, index]));
+    const isIncluded = ({ partition }: EphemeralMessage): boolean => indexes.has(partition);
+    const all = this.#all().filter(isIncluded);
+    const messages = new Float64Array(all.length * snapshotStride);
+    const payloads = new Uint8Array(included.reduce((sum, { bytes }) => sum + bytes, 0));
     let at = 0;
-    for (const [i, message] of this.#all().entries()) {
+    for (const [i, message] of all.entries()) {
       const { sequence, partition, block, start, bytes, arrivedMs, waiting, isSettled } = message;
       const row = [sequence, indexes.get(partition) as number, bytes, nowMs - arrivedMs, waiting, Number(isSettled)];
       messages.set(row, i * snapshotStride);
@@ -337,26 +482,29 @@ export class EphemeralQueue {
       at += bytes;
     }
     const { incarnation, last, goneThrough, isFollowed } = this;
-    const partitions = [...this.partitions.keys()];
-    const groups = [...this.groups.values()].map((group) => group.snapshot(nowMs));
+    const partitions = included.map(({ name }) => name);
+    const groups = [...this.groups.values()].map((group) => group.snapshot(nowMs, indexes));
     return {
       incarnation,
       last,
       goneThrough,
       isFollowed,
-      drops: { ...this.drops },
+      drops: part ? { bounds: 0, ttl: 0, retry: 0 } : { ...this.drops },
       partitions,
       messages,
       payloads,
-      spare: Float64Array.from(this.#spare, ({ sequence }) => sequence),
-      groups,
+      spare: Float64Array.from([...this.#spare].filter(isIncluded), ({ sequence }) => sequence),
+      groups: part ? groups.map((group) => ({ ...group, skipped: 0 })) : groups,
+      copied: part ? [] : [...this.copied],
     };
   }
 
   /** Fills a new queue. */
   restore(snapshot: EphemeralSnapshot, nowMs: number): void {
     const { messages: rows, payloads } = snapshot;
-    this.last = snapshot.last;
+    this.last = Math.max(this.last, snapshot.last);
+    this.wasServedWhole = snapshot.isFollowed;
+    for (const [part, place] of snapshot.copied ?? []) this.copied.set(part, place);
     this.goneThrough = snapshot.goneThrough;
     this.drops = { ...snapshot.drops };
     this.#isFollowed = snapshot.isFollowed;
@@ -395,6 +543,9 @@ export class EphemeralQueue {
     this.groups.clear();
     for (const message of this.#all()) this.#remove(message);
     this.#deliveries = 0;
+    this.allowance = null;
+    this.resetThrough = this.last;
+    for (const part of this.copied.keys()) this.copied.set(part, nothingCopied);
     this.incarnation = incarnation;
     return pending;
   }
@@ -416,4 +567,12 @@ function largestOf(slices: readonly number[], count: number): number {
   let largest = 0;
   for (let i = 0; i < 2 * count; i += 2) largest = Math.max(largest, slices[i + 1] - slices[i]);
   return largest;
+}
+
+export function queueFull({ name, options }: EphemeralQueue, [length, bytes]: Size): Refusal {
+  const { maxBytes, maxLength } = options;
+  const message =
+    `the ephemeral queue ${JSON.stringify(name)} holds ${counted(length, 'message')} of ${bytes} bytes; its ` +
+    `limits are ${maxLength} and ${maxBytes}: nothing was stored`;
+  return { ok: false, code: 'queue_full', message, retryAfterSeconds: 1 };
 }

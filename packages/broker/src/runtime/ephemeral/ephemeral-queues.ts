@@ -4,9 +4,11 @@
  * request, and hold from that moment on.
  *
  * In a cluster, followers hold queues too, and read the declarations from their replica: see routing/ephemeral-placement.ts.
+ * A queue in memory may then be one part of a split queue: see split-queue.ts.
  *
  * Three bounds hold whatever clients do: that of a queue, that of its tenant, and that of the broker.
  */
+
 import {
   counted,
   type EphemeralAckOutcome,
@@ -29,31 +31,53 @@ import {
   type Tenant,
   TenantNames,
 } from '../../core/mod.ts';
-import type {
-  Caller,
-  EphemeralAckItem,
-  EphemeralClearing,
-  EphemeralCopy,
-  EphemeralDefinition,
-  EphemeralDelivered,
-  EphemeralEngine,
-  EphemeralFollowRequest,
-  EphemeralName,
-  EphemeralPopRequest,
-  EphemeralUse,
-  Follower,
-  Following,
-  HeldEphemeral,
-  Reply,
-  SentPayloads,
+import {
+  allParts,
+  type Caller,
+  type EphemeralAckItem,
+  type EphemeralClearing,
+  type EphemeralCopy,
+  type EphemeralDefinition,
+  type EphemeralDelivered,
+  type EphemeralEngine,
+  type EphemeralFollowRequest,
+  type EphemeralIntent,
+  type EphemeralName,
+  type EphemeralPopRequest,
+  type EphemeralSnapshot,
+  type EphemeralUse,
+  type Follower,
+  type Following,
+  type HeldEphemeral,
+  homeName,
+  type PartCall,
+  type PostedCall,
+  partName,
+  partOfName,
+  partOfPartition,
+  type Reply,
+  type SentPayloads,
 } from '../../engine/mod.ts';
 import type { Clock, Scheduler } from '../../platform/ports/mod.ts';
-import { EphemeralQueue } from './ephemeral-queue.ts';
+import { EphemeralQueue, queueFull } from './ephemeral-queue.ts';
 import { Followers } from './followers.ts';
 import type { EphemeralGroup } from './group.ts';
 import { MessageMemory } from './message-memory.ts';
 import { type EphemeralSettings, optionsInForce } from './options.ts';
+import { Outbox } from './outbox.ts';
+import {
+  type Ask,
+  type Input,
+  moved,
+  type Need,
+  type Output,
+  type PartCalls,
+  refusalIn,
+  unlessRefused,
+} from './part-calls.ts';
+import { applyIdleness, reportOf } from './part-reports.ts';
 import { RecentRequests } from './recent-requests.ts';
+import { SplitQueue } from './split-queue.ts';
 import { Tombstones } from './tombstones.ts';
 import { WaitingPop, WaitingPops } from './waiting-pops.ts';
 
@@ -100,10 +124,12 @@ const leasedShare = 1.25;
 const adoptedShare = 2;
 /** A tenant with less than this has no ephemeral queues at all. */
 const tenantBytesMin = 1024;
+/** Longest wait of a home for a change in a part. */
+const watchMs = 30_000;
 const retryAfterSeconds = 1;
 
 const nothingCounted = { bytes: 0, queues: 0, waiting: 0 } as const;
-const moved = refused('owner_moved', 'another member holds the ephemeral queue: nothing was done');
+const nothingDelivered: EphemeralDelivered = { incarnation: '', messages: [] };
 type Use = { -readonly [Name in keyof typeof nothingCounted]: number };
 
 export class EphemeralQueues implements EphemeralEngine {
@@ -122,7 +148,12 @@ export class EphemeralQueues implements EphemeralEngine {
   /** Messages by tenant that the other members have yet to charge. */
   readonly #pushed = new Map<number, number>();
   /** Queues that went to other members since the last two tidyings. A late request must not create them again. */
-  #given = [new TenantNames<true>(), new TenantNames<true>()] as const;
+  #given = [new TenantNames<'held' | 'absent'>(), new TenantNames<'held' | 'absent'>()] as const;
+  /** The split queues whose home is here. */
+  readonly #splits = new TenantNames<EphemeralName & { readonly split: SplitQueue }>();
+  readonly #outbox = new Outbox();
+  /** Queues in memory, of which a split one counts at its home. */
+  #queueCount = 0;
   readonly #tombstones = new Tombstones();
   readonly #requests: RecentRequests;
   readonly counters: EphemeralCounters = {
@@ -310,7 +341,7 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   #optionsOf(tenant: number, name: string) {
-    const declared = this.#host.state()?.ephemeralQueues.get(tenant, name)?.options;
+    const declared = this.#host.state()?.ephemeralQueues.get(tenant, homeName(name))?.options;
     return declared === undefined ? this.#implicit : this.#declaredOptions(declared);
   }
 
@@ -337,11 +368,15 @@ export class EphemeralQueues implements EphemeralEngine {
     const { ephemeralQueues } = this.#state;
     const isDeclared = ephemeralQueues.get(number, name) !== undefined;
     const { maxEphemeralQueues: max } = quota;
-    if (!isDeclared && max > 0 && this.#countQueues(number) >= max) {
+    const isHome = partOfName(name) === 0;
+    if (isHome && !isDeclared && max > 0 && this.#countQueues(number) >= max) {
       return refused('ephemeral_quota_exceeded', `the tenant has ${counted(max, 'ephemeral queue')}, its quota`);
     }
-    if (exceedsShare(this.#state.tenants, limits.ephemeralQueuesMax, this.#queues.size, this.#queues.of(number).size)) {
-      const message = `${this.#queues.size} ephemeral queues are in memory, the limit ephemeralQueuesMax is ${limits.ephemeralQueuesMax}${this.#shareNote()}`;
+    if (
+      isHome &&
+      exceedsShare(this.#state.tenants, limits.ephemeralQueuesMax, this.#queueCount, this.#use.get(number)?.queues ?? 0)
+    ) {
+      const message = `${this.#queueCount} ephemeral queues are in memory, the limit ephemeralQueuesMax is ${limits.ephemeralQueuesMax}${this.#shareNote()}`;
       return refused('ephemeral_unavailable', message, retryAfterSeconds);
     }
     const options = this.#optionsOf(number, name);
@@ -357,9 +392,15 @@ export class EphemeralQueues implements EphemeralEngine {
 
   #add(queue: EphemeralQueue): void {
     this.#queues.set(queue.tenant, queue.name, queue);
-    this.#useOf(queue.tenant).queues++;
+    this.#countQueue(queue, 1);
     this.#changed(queue);
     this.#tidyLater();
+  }
+
+  #countQueue({ tenant, part }: EphemeralQueue, sign: number): void {
+    if (part > 0) return;
+    this.#useOf(tenant).queues += sign;
+    this.#queueCount += sign;
   }
 
   /** Queues of a tenant, declared ones and those in memory. */
@@ -371,7 +412,7 @@ export class EphemeralQueues implements EphemeralEngine {
   #countUndeclared(tenant: number): number {
     const declared = this.#state.ephemeralQueues.of(tenant);
     let count = 0;
-    for (const name of this.#queues.of(tenant).keys()) if (!declared.has(name)) count++;
+    for (const name of this.#queues.of(tenant).keys()) if (!declared.has(name) && partOfName(name) === 0) count++;
     return count;
   }
 
@@ -381,6 +422,7 @@ export class EphemeralQueues implements EphemeralEngine {
     queue.countedBytes += growth;
     this.#bytes += growth;
     this.#useOf(queue.tenant).bytes += growth;
+    queue.watcher?.();
   }
 
   /** Called after each change of a queue. */
@@ -399,8 +441,8 @@ export class EphemeralQueues implements EphemeralEngine {
     const use = this.#useOf(queue.tenant);
     this.#bytes -= queue.countedBytes;
     use.bytes -= queue.countedBytes;
-    use.queues--;
-    if (use.queues === 0 && use.waiting === 0) this.#use.delete(queue.tenant);
+    this.#countQueue(queue, -1);
+    if (use.bytes === 0 && use.waiting === 0) this.#use.delete(queue.tenant);
     this.#queues.delete(queue.tenant, queue.name);
     this.#timed.delete(queue);
     this.#waiting.delete(queue);
@@ -425,7 +467,7 @@ export class EphemeralQueues implements EphemeralEngine {
     if ('ok' in queue) return queue;
     const nowMs = this.#nowMs();
     if (queue.isTimed) queue.passTime(nowMs);
-    if (!queue.hasRoomFor(payloads)) return queueFull(queue);
+    if (!queue.hasRoomFor(payloads)) return queueFull(queue, queue.ownSize);
     const bytes = EphemeralQueue.memoryFor(payloads);
     const noRoom = this.#memoryRefusal(tenant, bytes);
     if (noRoom !== null && !(queue.options.policy === 'dropOldest' && queue.dropFor(bytes))) return noRoom;
@@ -435,6 +477,7 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#serve(queue, partition);
     this.#changed(queue);
     this.#followers.wake(queue, partition);
+    this.#trim(queue);
     return null;
   }
 
@@ -442,26 +485,35 @@ export class EphemeralQueues implements EphemeralEngine {
     caller: Caller,
     request: EphemeralPopRequest,
     answer: (outcome: EphemeralDelivered | Refusal) => void,
-  ): () => void {
+  ): () => boolean {
+    const split = request.partition === null ? this.#splitOf(caller.tenant, request.queue) : undefined;
+    return this.#pop(new WaitingPop(caller, request, answer), split);
+  }
+
+  #pop(pop: WaitingPop, split?: SplitQueue): () => boolean {
+    const { caller, request, answer } = pop;
     const refusal = this.#refusal(caller.tenant) ?? this.#moved(caller.tenant, request.queue);
     const queue = refusal ?? this.#ensure(this.#tenant(caller), request.queue);
     const tooMuch = request.commitOnDelivery || refusal !== null ? null : this.#leaseRefusal(this.#tenant(caller));
     const group = 'ok' in queue ? queue : (tooMuch ?? this.#group(queue, request.group));
     if ('ok' in queue || 'ok' in group) {
       answer(group as Refusal);
-      return () => undefined;
+      return () => true;
     }
     const nowMs = this.#nowMs();
     if (queue.isTimed) queue.passTime(nowMs);
-    const pop = new WaitingPop(caller, request, answer);
-    if (this.#answer(queue, group, pop, request.waitMs === 0)) return () => undefined;
-    const tooMany = this.#host.parkRefusal(this.#tenant(caller));
-    if (tooMany !== null) {
-      answer(tooMany);
-      return () => undefined;
+    if (split === undefined && this.#answer(queue, group, pop, request.waitMs === 0)) return () => true;
+    pop.ifEmpty = request.waitMs === 0 ? nothingDelivered : this.#host.parkRefusal(this.#tenant(caller));
+    if (split === undefined && pop.ifEmpty !== null) {
+      answer(pop.ifEmpty);
+      return () => true;
     }
     this.#park(queue, pop);
-    return () => this.#leave(queue, pop);
+    void split?.round();
+    return () => {
+      this.#leave(queue, pop);
+      return !pop.isTaking;
+    };
   }
 
   /** The group, created when it is new. */
@@ -520,7 +572,13 @@ export class EphemeralQueues implements EphemeralEngine {
     }
     waiting.add(pop);
     this.#useOf(pop.caller.tenant).waiting++;
-    pop.cancelEnd = this.#host.scheduler.after(pop.request.waitMs, () => this.#endWait(queue, pop));
+    if (pop.ifEmpty !== null) return;
+    pop.cancelEnd = this.#host.scheduler.after(pop.request.waitMs, () => {
+      const split = this.#splitFor(pop);
+      pop.ifEmpty = nothingDelivered;
+      if (split === undefined) this.#endWait(queue, pop);
+      else void split.round();
+    });
   }
 
   /** Ends the wait of a pop without an answer. False when it does not wait. */
@@ -535,7 +593,7 @@ export class EphemeralQueues implements EphemeralEngine {
 
   /** Answers a pop whose time is over with what there is. */
   #endWait(queue: EphemeralQueue, pop: WaitingPop): void {
-    if (!this.#leave(queue, pop)) return;
+    if (!this.#leave(queue, pop) || pop.isTaking) return;
     const group = this.#group(queue, pop.request.group);
     if ('ok' in group) pop.answer(group);
     else this.#answer(queue, group, pop, true);
@@ -545,6 +603,9 @@ export class EphemeralQueues implements EphemeralEngine {
   #serve(queue: EphemeralQueue, partition: string | null): void {
     for (const line of this.#waiting.get(queue)?.linesFor(partition) ?? []) {
       for (let pop = line.oldest; pop !== null; pop = line.oldest) {
+        const split = this.#splitFor(pop);
+        void split?.round();
+        if (split !== undefined) break;
         const group = this.#group(queue, pop.request.group);
         if ('ok' in group || !this.#answer(queue, group, pop, false)) break;
         this.#leave(queue, pop);
@@ -553,7 +614,20 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   ack(
-    { tenant }: Caller,
+    caller: Caller,
+    name: string,
+    group: string,
+    items: readonly EphemeralAckItem[],
+  ): ReturnType<EphemeralEngine['ack']> {
+    const { tenant } = caller;
+    const request = caller.request?.id;
+    const split = this.#splitOf(tenant, name);
+    if (split !== undefined) return split.ack({ group, items, request }).catch(refusalIn);
+    return this.#onceIn(name, request, tenant, () => this.#ack(tenant, name, group, items));
+  }
+
+  #ack(
+    tenant: number,
     name: string,
     groupName: string,
     items: readonly EphemeralAckItem[],
@@ -600,7 +674,10 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#host.log().note({
       caller: reply.caller,
       encode: () => {
-        const dropped = this.#clear({ number: tenant, queue: name, isDeleted: false }) ?? 0;
+        // The parts of a split queue are cleared together, afterwards.
+        const dropped = this.#splitOf(tenant, name)
+          ? 0
+          : (this.#clear({ number: tenant, queue: name, isDeleted: false }) ?? 0);
         audit?.add('ephemeralMessages', -dropped);
         reply.encode({ dropped });
       },
@@ -616,6 +693,8 @@ export class EphemeralQueues implements EphemeralEngine {
     const queue = refusal ?? this.#ensure(this.#state.tenants.of(tenant), request.queue);
     if ('ok' in queue) return queue;
     queue.isFollowed = true;
+    queue.wasServedWhole ||= partOfPartition(request.partition) !== queue.part;
+    if (request.partition === null) void this.#splitOf(tenant, request.queue)?.round();
     this.#useOf(tenant).waiting++;
     return this.#followers.add(queue, request.partition, request.from, follower, () => {
       this.#useOf(tenant).waiting--;
@@ -631,7 +710,7 @@ export class EphemeralQueues implements EphemeralEngine {
     const { ephemeralQueues } = this.#state;
     const names = new Set([...ephemeralQueues.of(tenant).keys(), ...this.#queues.of(tenant).keys()]);
     const queues = [...names]
-      .filter((name) => isListed(caller, name))
+      .filter((name) => partOfName(name) === 0 && isListed(caller, name))
       .sort((a, b) => (a < b ? -1 : 1))
       .map((name) => this.#row(tenant, name));
     return { queues, count: queues.length, cellBytes: this.#bytes };
@@ -640,11 +719,11 @@ export class EphemeralQueues implements EphemeralEngine {
   #row(tenant: number, name: string): EphemeralQueueRow {
     const queue = this.#find(tenant, name);
     return {
-      queue: name,
+      queue: homeName(name),
       tier: this.#tierOf(tenant, name),
       depth: queue?.pending ?? 0,
-      bytes: queue?.bytes ?? 0,
-      partitions: queue?.partitions.size ?? 0,
+      bytes: queue?.ownSize[1] ?? 0,
+      partitions: queue?.ownPartitions.length ?? 0,
       groups: queue?.groups.size ?? 0,
       followers: queue === undefined ? 0 : this.#followers.countOf(queue),
       drops: { ...(queue?.drops ?? { bounds: 0, ttl: 0, retry: 0 }) },
@@ -653,10 +732,14 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   #tierOf(tenant: number, name: string) {
-    return this.#host.state()?.ephemeralQueues.get(tenant, name) === undefined ? 'implicit' : 'declared';
+    return this.#host.state()?.ephemeralQueues.get(tenant, homeName(name)) === undefined ? 'implicit' : 'declared';
   }
 
-  depth({ tenant }: Caller, name: string, groupName: string | null): EphemeralDepth | Refusal | null {
+  async depth({ tenant }: Caller, name: string, group: string | null): Promise<EphemeralDepth | Refusal | null> {
+    return this.#splitOf(tenant, name)?.depth(group).catch(refusalIn) ?? this.#depth(tenant, name, group);
+  }
+
+  #depth(tenant: number, name: string, groupName: string | null): EphemeralDepth | Refusal | null {
     if (this.#host.state() === null || this.#moved(tenant, name) !== null) return moved;
     const queue = this.#find(tenant, name);
     const tier = this.#tierOf(tenant, name);
@@ -665,7 +748,7 @@ export class EphemeralQueues implements EphemeralEngine {
     const groups = [...(queue?.groups.values() ?? [])].filter((each) => groupName === null || each.name === groupName);
     const pendingOf = new Map(groups.map((group) => [group, 0]));
     const only = groupName === null ? undefined : groups[0];
-    const partitions = [...(queue?.partitions.values() ?? [])].map(({ name: partition, messages, bytes }) => {
+    const partitions = (queue?.ownPartitions ?? []).map(({ name: partition, messages, bytes }) => {
       let pending = 0;
       messages.visit(0, (message) => {
         for (const group of groups) if (group.awaits(message)) pendingOf.set(group, (pendingOf.get(group) ?? 0) + 1);
@@ -675,12 +758,12 @@ export class EphemeralQueues implements EphemeralEngine {
       return { partition, pending, bytes };
     });
     return {
-      queue: name,
+      queue: homeName(name),
       group: groupName,
       tier,
       pending: partitions.reduce((sum, { pending }) => sum + pending, 0),
       partitionsPending: partitions.filter(({ pending }) => pending > 0).length,
-      bytes: queue?.bytes ?? 0,
+      bytes: queue?.ownSize[1] ?? 0,
       partitions,
       groups: groups.map((group) => {
         return { group: group.name, pending: pendingOf.get(group) ?? 0, skipped: group.skipped };
@@ -703,7 +786,7 @@ export class EphemeralQueues implements EphemeralEngine {
       ephemeralDroppedForBounds: this.counters.ephemeralDroppedForBounds + drops.bounds,
       ephemeralDroppedForAge: this.counters.ephemeralDroppedForAge + drops.ttl,
       ephemeralDroppedAfterRetries: this.counters.ephemeralDroppedAfterRetries + drops.retry,
-      ephemeralQueues: this.#queues.size,
+      ephemeralQueues: this.#queueCount,
       ephemeralBytes: this.#bytes,
       ephemeralParkedPops: waiting,
       ephemeralFollowers: this.#followers.count,
@@ -731,7 +814,7 @@ export class EphemeralQueues implements EphemeralEngine {
       encode: ({ declared }) => reply.encode({ deleted: declared || existed, declared }),
       send: (failure) => {
         const queue = failure === null ? this.#queues.get(caller.tenant, name) : undefined;
-        if (queue !== undefined) this.#empty(queue);
+        if (queue !== undefined && !this.#splitOf(caller.tenant, name)) this.#empty(queue);
         reply.send(failure);
       },
     });
@@ -757,7 +840,10 @@ export class EphemeralQueues implements EphemeralEngine {
     const state = this.#host.state();
     const number = state?.tenants.named(tenant)?.number;
     if (number === undefined) return null;
-    return { number, declaration: JSON.stringify(state?.ephemeralQueues.get(number, queue)?.options ?? null) };
+    return {
+      number,
+      declaration: JSON.stringify(state?.ephemeralQueues.get(number, homeName(queue))?.options ?? null),
+    };
   }
 
   held(): HeldEphemeral[] | false {
@@ -773,23 +859,47 @@ export class EphemeralQueues implements EphemeralEngine {
 
   give(given: EphemeralName): EphemeralCopy | null {
     const { number, queue: name } = given;
-    this.#given[0].set(number, name, true);
-    this.#tidyLater();
     const queue = this.#queues.get(number, name);
+    this.#given[0].set(number, name, queue ? 'held' : (this.#given[0].get(number, name) ?? 'absent'));
+    this.#tidyLater();
+    this.#endSplit(given);
     const clearedUs = this.#tombstones.take(given);
-    if (queue === undefined) return clearedUs === 0 ? null : { snapshot: null, clearedUs };
+    const hasParts = this.#hasParts(given);
+    if (queue === undefined) return clearedUs === 0 && !hasParts ? null : { snapshot: null, clearedUs, hasParts };
     const snapshot = queue.snapshot(this.#nowMs());
     this.#evict(queue);
-    return { snapshot, clearedUs };
+    return { snapshot, clearedUs, hasParts };
   }
 
   #evict(queue: EphemeralQueue): void {
-    for (const pop of this.#waiting.get(queue)?.all() ?? []) if (this.#leave(queue, pop)) pop.answer(moved);
-    this.#followers.end(queue);
+    this.#dismiss(queue, moved, () => true);
     this.#remove(queue);
   }
 
-  adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[] }): boolean {
+  /** Ends the pops and followers of some partitions. */
+  #dismiss(queue: EphemeralQueue, refusal: Refusal, isEnded: (partition: string | null) => boolean): void {
+    for (const pop of this.#waiting.get(queue)?.all() ?? []) {
+      if (isEnded(pop.request.partition) && this.#leave(queue, pop) && !pop.isTaking) pop.answer(refusal);
+    }
+    this.#followers.end(queue, isEnded);
+  }
+
+  adopt(given: Parameters<EphemeralEngine['adopt']>[0]): boolean {
+    const fits = this.#adopt(given);
+    const queue = this.#queues.get(given.number, given.queue);
+    if (queue !== undefined) queue.allowance = null;
+    if (given.isSplitting) {
+      if (queue?.copied.size || this.#hasParts(given) || given.copies.some(({ hasParts }) => hasParts))
+        this.#split(given);
+    } else {
+      if (queue !== undefined && this.isSplit(given)) this.#dismiss(queue, moved, () => true);
+      this.#endSplit(given);
+      queue?.makeWhole();
+    }
+    return fits;
+  }
+
+  #adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[] }): boolean {
     const { number, queue: name } = given;
     this.#elsewhere ??= new Map();
     for (const names of this.#given) names.delete(number, name);
@@ -800,16 +910,22 @@ export class EphemeralQueues implements EphemeralEngine {
       const own = this.#queues.get(number, name);
       if (stamp < clearedUs || (own !== undefined && stampOf(own) >= stamp)) continue;
       if (this.#bytes + snapshot.payloads.length > this.#settings.bytesMax * adoptedShare) return false;
-      if (own !== undefined) this.#evict(own);
-      this.#newestIncarnation = Math.max(this.#newestIncarnation, stamp);
-      const place = { nowMs: this.#nowMs(), memory: this.#memory };
-      const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#optionsOf(number, name), place);
-      queue.restore(snapshot, place.nowMs);
-      // The former holder goes on counting them.
-      this.#keepDrops(queue, -1);
-      this.#add(queue);
+      this.#restore(given, snapshot);
     }
     return true;
+  }
+
+  #restore({ number, queue: name }: EphemeralName, snapshot: EphemeralSnapshot): EphemeralQueue {
+    const own = this.#queues.get(number, name);
+    if (own !== undefined) this.#evict(own);
+    this.#newestIncarnation = Math.max(this.#newestIncarnation, stampOf(snapshot));
+    const place = { nowMs: this.#nowMs(), memory: this.#memory };
+    const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#optionsOf(number, name), place);
+    queue.restore(snapshot, place.nowMs);
+    // The former holder goes on counting them.
+    this.#keepDrops(queue, -1);
+    this.#add(queue);
+    return queue;
   }
 
   #keepTombstone(name: EphemeralName, clearedUs: number): void {
@@ -834,8 +950,23 @@ export class EphemeralQueues implements EphemeralEngine {
     );
   }
 
-  clear(clearing: EphemeralClearing): number | null | Refusal {
-    return this.once(clearing.request, clearing.number, () => this.#clear(clearing));
+  /** A member of a cluster may serve one request in several parts. */
+  #onceIn<Outcome>(name: string, id: RequestId | undefined, tenant: number, change: () => Outcome | Refusal) {
+    return this.once(id && this.#elsewhere ? { ...id, step: `part-${partOfName(name)}` } : id, tenant, change);
+  }
+
+  async clear(clearing: EphemeralClearing): Promise<number | null | Refusal> {
+    const { number, queue, request, isSplitting, leavesTombstone } = clearing;
+    const clearParts = async (): Promise<number | null> => {
+      const counts = await Promise.all(allParts.map((part) => this.#asker(clearing)(part, 'clear', clearing)));
+      return counts.reduce((sum, count) => (count === null ? sum : (sum ?? 0) + count));
+    };
+    // A sync would bring the groups of one part back to another.
+    const split = this.#splitOf(number, queue);
+    if (split !== undefined) return split.exclusively(clearParts);
+    // A failed member may hold the only other parts.
+    if (isSplitting && leavesTombstone) return clearParts().catch(refusalIn);
+    return this.#moved(number, queue) ?? this.#onceIn(queue, request, number, () => this.#clear(clearing));
   }
 
   #clear({ number, queue: name, isDeleted, leavesTombstone }: EphemeralClearing): number | null {
@@ -877,6 +1008,233 @@ export class EphemeralQueues implements EphemeralEngine {
     return own;
   }
 
+  // Split queues
+
+  #splitOf(tenant: number, name: string): SplitQueue | undefined {
+    return this.#splits.size === 0 ? undefined : this.#splits.get(tenant, name)?.split;
+  }
+
+  #splitFor({ caller, request }: WaitingPop): SplitQueue | undefined {
+    return request.partition === null ? this.#splitOf(caller.tenant, request.queue) : undefined;
+  }
+
+  isSplit({ number, queue }: EphemeralName): boolean {
+    return this.#splitOf(number, queue) !== undefined;
+  }
+
+  #hasParts({ number, queue }: EphemeralName): boolean {
+    const has = (name: string) =>
+      this.#queues.get(number, name) || this.#given.some((names) => names.get(number, name) === 'held');
+    return allParts.some((part) => part > 0 && has(partName(queue, part)));
+  }
+
+  #split({ number, queue: name }: EphemeralName): SplitQueue {
+    const existing = this.#splitOf(number, name);
+    if (existing !== undefined) return existing;
+    const split = new SplitQueue({
+      ask: this.#asker({ number, queue: name }),
+      nowMs: () => this.#nowMs(),
+      find: () => this.#find(number, name),
+      ensure: () => this.#open(number, name),
+      pops: (queue) => this.#waiting.get(queue)?.ofAnyPartition() ?? [],
+      lingers: (queue, pop, found) => this.#lingers(queue, pop, found),
+      leave: (queue, pop) => this.#leave(queue, pop),
+      hasFollowers: (queue) => this.#followers.followsAll(queue),
+      copied: (queue) => {
+        this.#changed(queue);
+        const tenant = this.#host.state()?.tenants.find(number);
+        // If memory is short, this drops copies.
+        if (tenant !== undefined) this.#memoryRefusal(tenant, 0);
+        this.#followers.wake(queue, null);
+      },
+      failed: (queue, refusal) => this.#dismiss(queue, refusal, (partition) => partition === null),
+    });
+    this.#splits.set(number, name, { number, queue: name, split });
+    this.#tidyLater();
+    const whole = this.#queues.get(number, name);
+    if (whole !== undefined) this.#dismiss(whole, moved, (partition) => partOfPartition(partition) > 0);
+    return split;
+  }
+
+  #endSplit({ number, queue }: EphemeralName): void {
+    const split = this.#splitOf(number, queue);
+    if (split !== undefined) split.isOver = true;
+    this.#splits.delete(number, queue);
+  }
+
+  #open(number: number, name: string): EphemeralQueue | Refusal {
+    return this.#refusal(number) ?? this.#moved(number, name) ?? this.#ensure(this.#state.tenants.of(number), name);
+  }
+
+  #asker({ number, queue }: EphemeralName): Ask {
+    const tenantName = () => this.#host.state()?.tenants.find(number)?.name;
+    return async (part, name, input) => {
+      const tenant = tenantName();
+      if (tenant === undefined || this.#isClosed) return unlessRefused<never>(moved);
+      const { request, commitOnDelivery } = (input ?? {}) as Partial<Input<'ack'> & Input<'pop'>>;
+      const isRepeatable = name === 'clear' ? request?.isStrict === true : name !== 'ack' && !commitOnDelivery;
+      const call = { tenant, number, queue: partName(homeName(queue), part), name, input, isRepeatable };
+      return unlessRefused((await this.#outbox.post(call)) as never);
+    };
+  }
+
+  async posted(): Promise<PostedCall[]> {
+    return this.#isClosed ? [] : this.#outbox.fetch();
+  }
+
+  delivered({ id, result }: Parameters<EphemeralEngine['delivered']>[0]): void {
+    this.#outbox.answer(id, result);
+  }
+
+  prepare(caller: Caller, name: string, intent: EphemeralIntent): Promise<Refusal | null> | null {
+    if (this.#elsewhere === null) return null;
+    const { tenant } = caller;
+    const { partition, payloads, group } = intent;
+    const split = this.#splitOf(tenant, name);
+    if ((split === undefined && partOfName(name) === 0) || payloads?.count === 0) return null;
+    const queue = partOfPartition(partition) === partOfName(name) ? this.#open(tenant, name) : moved;
+    if ('ok' in queue) return Promise.resolve(queue);
+    const { allowance, firmSize } = queue;
+    const room = payloads && queue.options.policy === 'reject' ? EphemeralQueue.sizeOf(payloads) : undefined;
+    const isFollower = payloads === undefined && group === undefined;
+    const needsSync =
+      allowance === null ||
+      room?.some((size, unit) => firmSize[unit] + size > allowance.firm[unit]) ||
+      (group !== undefined && !queue.groups.has(group)) ||
+      (isFollower && (partition === null || !queue.isFollowed));
+    // Followers get what was pushed to the other parts before this message.
+    if (!needsSync) return split && payloads && this.#followers.followsAll(queue) ? split.round() : null;
+    queue.lastUsedMs = this.#nowMs();
+    if (isFollower) {
+      queue.isFollowed = true;
+      queue.lastFollowedMs = queue.lastUsedMs;
+    }
+    const ticket = `${queue.part}:${this.#nextIncarnation()}`;
+    queue.tickets ??= new Set();
+    if (room) queue.tickets.add(ticket);
+    const need = { room: room && { ticket, size: room }, group, follows: isFollower && partition === null };
+    return this.#sync(queue, need).then((refusal) => {
+      queue.tickets?.delete(ticket);
+      const current = this.#queues.get(tenant, name);
+      if (refusal === null) return current === queue && queue.allowance ? null : this.prepare(caller, name, intent);
+      if (current?.allowance === null && this.#isUnused(current)) this.#remove(current);
+      return refusal;
+    });
+  }
+
+  #isUnused(queue: EphemeralQueue): boolean {
+    return queue.part > 0 && queue.messages.size + queue.goneThrough === 0 && !this.#isAwaited(queue);
+  }
+
+  #sync({ tenant, name }: EphemeralQueue, need: Need): Promise<Refusal | null> {
+    return this.#asker({ number: tenant, queue: name })(0, 'sync', need).catch(refusalIn);
+  }
+
+  #syncInBackground(queue: EphemeralQueue, need: Need): void {
+    if (queue.isSyncing) return;
+    queue.isSyncing = true;
+    void this.#sync(queue, need).then((refusal) => {
+      queue.isSyncing = false;
+      if (refusal === null) this.#trim(queue);
+      // Without room for a new home, each part must expire by itself.
+      else if (
+        need.tidies &&
+        /^ephemeral_|^feature_gated/.test(refusal.code) &&
+        this.#queues.get(queue.tenant, queue.name) === queue
+      )
+        this.#tidyQueue(queue);
+    });
+  }
+
+  #trim(queue: EphemeralQueue): void {
+    if (queue.allowance?.own.some((max, unit) => queue.ownSize[unit] > max)) this.#syncInBackground(queue, {});
+  }
+
+  async servePart({ number, queue, name, input }: PartCall): Promise<unknown> {
+    if (this.#isClosed || this.#host.state() === null || this.#moved(number, queue) !== null) return moved;
+    return this.#partCalls[name as keyof PartCalls](input as never, { number, queue }, this.#find(number, queue));
+  }
+
+  readonly #partCalls: {
+    [Name in keyof PartCalls]: (
+      input: Input<Name>,
+      name: EphemeralName,
+      queue: EphemeralQueue | undefined,
+    ) => Output<Name> | Refusal | Promise<Output<Name> | Refusal>;
+  } = {
+    sync: (need, name) => {
+      if (need.group !== undefined) {
+        const queue = this.#open(name.number, name.queue);
+        const group = 'ok' in queue ? queue : this.#group(queue, need.group);
+        if ('ok' in group) return group;
+      }
+      return this.#split(name).sync(need);
+    },
+    report: (question, _, queue) => {
+      if (queue === undefined) return null;
+      if (question.isSync) this.#touch(queue);
+      if (queue.isTimed && queue.passTime(this.#nowMs())) this.#serve(queue, null);
+      return reportOf(queue, question, this.#nowMs(), this.#originMs());
+    },
+    watch: (version, _, queue) => {
+      if (queue?.version !== version) return null;
+      queue.watcher?.(true);
+      return new Promise((resolve) => {
+        const cancel = this.#host.scheduler.after(watchMs, () => queue.watcher?.(true));
+        queue.watcher = (isOver) => {
+          if (!isOver && queue.version === version) return;
+          cancel();
+          queue.watcher = null;
+          resolve(null);
+        };
+      });
+    },
+    droppable: (excess, _, queue) => {
+      const originMs = this.#originMs();
+      return (queue?.droppable(excess) ?? []).map(({ list, arrivedMs, bytes, sequence }) => [
+        Number(list === null),
+        originMs + arrivedMs,
+        bytes,
+        sequence,
+      ]);
+    },
+    allow: ({ allowance, idle, drops, tidies }, _, queue) => {
+      if (queue === undefined) return null;
+      if (Number.isFinite(idle.queue) || queue.allowance !== null) queue.allowance = allowance;
+      applyIdleness(queue, idle, this.#nowMs());
+      for (const sequence of drops) queue.dropAt(sequence);
+      this.#count(queue);
+      if (tidies) this.#tidyQueue(queue);
+      return null;
+    },
+    inherit: (snapshot, name, queue) => {
+      const source = `${snapshot.incarnation}:${snapshot.last}`;
+      if (queue && (queue.inherited === source || (snapshot.messages.length === 0 && !this.#isUnused(queue))))
+        return null;
+      this.#tombstones.take(name);
+      const heir = this.#restore(name, snapshot);
+      heir.inherited = source;
+      heir.isFollowed ||= queue?.isFollowed === true;
+      return null;
+    },
+    pop: (request, { number, queue: name }, queue) => {
+      if (queue === undefined) return [];
+      return new Promise((resolve) => {
+        const answer: WaitingPop['answer'] = (outcome) => resolve('ok' in outcome ? outcome : detached(outcome));
+        this.#pop(new WaitingPop({ tenant: number } as Caller, { ...request, queue: name, waitMs: 0 }, answer));
+      });
+    },
+    ack: ({ group, items, request }, { number, queue }) =>
+      this.#onceIn(queue, request, number, () => this.#ack(number, queue, group, items)),
+    depth: (group, { number, queue }) => this.#depth(number, queue, group),
+    clear: (clearing, name) =>
+      this.#onceIn(name.queue, clearing.request, name.number, () => this.#clear({ ...clearing, ...name })),
+  };
+
+  #originMs(): number {
+    return this.#host.clock.nowUs() / 1000 - this.#nowMs();
+  }
+
   // Time
 
   #lookLater(): void {
@@ -903,7 +1261,8 @@ export class EphemeralQueues implements EphemeralEngine {
       this.#given = [new TenantNames(), this.#given[0]];
       if (this.#host.state() !== null) this.#tidy();
       this.#tombstones.expire(this.#host.clock.nowUs());
-      if (this.#queues.size > 0 || this.#given[1].size > 0 || this.#tombstones.size > 0) this.#tidyLater();
+      if (this.#queues.size + this.#splits.size > 0 || this.#given[1].size > 0 || this.#tombstones.size > 0)
+        this.#tidyLater();
     });
   }
 
@@ -913,23 +1272,48 @@ export class EphemeralQueues implements EphemeralEngine {
 
   /** Forgets queues and groups that nobody uses, and everything of tenants that are gone. */
   #tidy(): void {
-    const { tenants, ephemeralQueues } = this.#state;
-    const { idleSeconds } = this.#settings;
-    const unusedMs = idleSeconds === 0 ? Number.NEGATIVE_INFINITY : this.#nowMs() - idleSeconds * 1000;
-    for (const queue of [...this.#queues.values()]) {
-      if (!tenants.isOpen(queue.tenant)) this.#end(queue);
-      if (this.#isAwaited(queue)) {
-        this.#tidyGroups(queue, unusedMs);
-        continue;
-      }
-      const isUnused = queue.lastUsedMs < unusedMs;
-      const isDeclared = ephemeralQueues.get(queue.tenant, queue.name) !== undefined;
-      if (!tenants.isOpen(queue.tenant) || (isUnused && !isDeclared)) {
-        this.#remove(queue);
-        continue;
-      }
-      this.#tidyGroups(queue, unusedMs);
+    const unusedMs = this.#unusedMs();
+    for (const name of [...this.#splits.values()]) {
+      if (this.#queues.get(name.number, name.queue)) continue;
+      if (name.split.isEmpty || !this.#state.tenants.isOpen(name.number)) this.#endSplit(name);
+      else void this.#asker(name)(0, 'sync', {}).catch(refusalIn);
     }
+    for (const queue of [...this.#queues.values()]) {
+      if (!this.#state.tenants.isOpen(queue.tenant)) {
+        this.#end(queue);
+        this.#remove(queue);
+      } else if (queue.part === 0 && !this.#splitOf(queue.tenant, queue.name)) this.#tidyQueue(queue);
+      else {
+        this.#touch(queue);
+        const usedMs = [...queue.groups.values()].map(({ lastUsedMs }) => lastUsedMs);
+        if (queue.isFollowed && queue.groups.size > 0) usedMs.push(queue.lastFollowedMs);
+        if (this.#tierOf(queue.tenant, queue.name) === 'implicit') usedMs.push(queue.lastUsedMs);
+        if (Math.min(...usedMs) < unusedMs) this.#syncInBackground(queue, { tidies: true });
+      }
+    }
+  }
+
+  #unusedMs(): number {
+    const { idleSeconds } = this.#settings;
+    return idleSeconds === 0 ? Number.NEGATIVE_INFINITY : this.#nowMs() - idleSeconds * 1000;
+  }
+
+  /** The other parts see only times of use, so waiting and holding a lease count as use. */
+  #touch(queue: EphemeralQueue): void {
+    const nowMs = this.#nowMs();
+    for (const { request } of this.#waiting.get(queue)?.all() ?? []) this.#group(queue, request.group);
+    for (const group of queue.groups.values()) if (group.leases > 0) group.lastUsedMs = nowMs;
+    if (this.#followers.countOf(queue) === 0) return;
+    queue.lastFollowedMs = nowMs;
+    queue.lastUsedMs = nowMs;
+  }
+
+  #tidyQueue(queue: EphemeralQueue): void {
+    if (this.#host.state() === null) return;
+    const unusedMs = this.#unusedMs();
+    const isUnused = queue.lastUsedMs < unusedMs && !this.#isAwaited(queue);
+    if (isUnused && this.#tierOf(queue.tenant, queue.name) === 'implicit') this.#remove(queue);
+    else this.#tidyGroups(queue, unusedMs);
   }
 
   #tidyGroups(queue: EphemeralQueue, unusedMs: number): void {
@@ -952,6 +1336,7 @@ export class EphemeralQueues implements EphemeralEngine {
   #end(queue: EphemeralQueue): void {
     for (const pop of this.#waiting.get(queue)?.all() ?? []) this.#endWait(queue, pop);
     this.#followers.end(queue);
+    queue.watcher?.(true);
   }
 
   /** Another broker leads from now on. If the leader holds all queues, answers all who wait, and drops everything. */
@@ -968,10 +1353,22 @@ export class EphemeralQueues implements EphemeralEngine {
     if (this.#isClosed) return;
     for (const queue of this.#queues.values()) this.#end(queue);
     this.#isClosed = true;
+    this.#outbox.wake();
   }
 }
 
 const noOptions: EphemeralOptions = {};
+
+/** Copies the payloads out of their blocks, which would otherwise travel whole. */
+function detached({ incarnation, messages }: EphemeralDelivered): Output<'pop'> {
+  return messages.map(({ bytes, start, end, ...rest }) => ({
+    ...rest,
+    incarnation,
+    bytes: new Uint8Array(bytes.subarray(start, end)),
+    start: 0,
+    end: end - start,
+  }));
+}
 
 function stampOf({ incarnation }: { readonly incarnation: string }): number {
   return Number.parseInt(incarnation, 36);
@@ -979,12 +1376,4 @@ function stampOf({ incarnation }: { readonly incarnation: string }): number {
 
 function refused(code: Refusal['code'], message: string, seconds?: number): Refusal {
   return { ok: false, code, message, ...(seconds === undefined ? {} : { retryAfterSeconds: seconds }) };
-}
-
-function queueFull({ name, options, messages, bytes }: EphemeralQueue): Refusal {
-  const { maxBytes, maxLength } = options;
-  const message =
-    `the ephemeral queue ${JSON.stringify(name)} holds ${counted(messages.size, 'message')} of ${bytes} bytes; its ` +
-    `limits are ${maxLength} and ${maxBytes}: nothing was stored`;
-  return refused('queue_full', message, retryAfterSeconds);
 }

@@ -158,6 +158,10 @@ export class Followers {
     return count;
   }
 
+  followsAll(queue: EphemeralQueue): boolean {
+    return this.#audiences.get(queue)?.has(null) === true;
+  }
+
   /** @param left called when the follower has gone. */
   add(
     queue: EphemeralQueue,
@@ -198,7 +202,7 @@ export class Followers {
   }
 
   /** Something was pushed to the partition. */
-  wake(queue: EphemeralQueue, partition: string): void {
+  wake(queue: EphemeralQueue, partition: string | null): void {
     const audiences = this.#audiences.get(queue);
     if (audiences === undefined) return;
     for (const audience of [audiences.get(null), audiences.get(partition)]) {
@@ -254,11 +258,10 @@ export class Followers {
     }
   }
 
-  /** Ends all followers of a queue, or of all queues. */
-  end(queue?: EphemeralQueue): void {
-    for (const [each, audiences] of [...this.#audiences]) {
-      if (queue !== undefined && each !== queue) continue;
-      for (const { members } of [...audiences.values()]) for (const { follower } of [...members]) follower.end();
+  /** Ends the followers of a queue, or those of some partitions. */
+  end(queue: EphemeralQueue, isEnded: (partition: string | null) => boolean = () => true): void {
+    for (const [partition, { members }] of [...(this.#audiences.get(queue) ?? [])]) {
+      if (isEnded(partition)) for (const { follower } of [...members]) follower.end();
     }
   }
 }

@@ -140,18 +140,20 @@ export class EphemeralGroup {
     if (!this.#leased.remove(delivery)) this.#returned = this.#returned.filter((each) => each !== delivery);
   }
 
-  snapshot(nowMs: number): EphemeralGroupSnapshot {
-    const live = [...this.#nextOf].filter(([partition]) => partition.messages.size > 0);
+  snapshot(nowMs: number, included: Pick<ReadonlySet<EphemeralPartition>, 'has'>): EphemeralGroupSnapshot {
+    const live = [...this.#nextOf].filter(([partition]) => included.has(partition));
     return {
       name: this.name,
       skipped: this.skipped,
       next: this.#next,
       nextOf: live.map(([{ name }, next]) => [name, next]),
-      deliveries: [...this.#leased, ...this.#returned].map(({ message, attempts, expiresMs, list }) => [
-        message.sequence,
-        attempts,
-        list === null ? null : expiresMs - nowMs,
-      ]),
+      deliveries: [...this.#leased, ...this.#returned]
+        .filter(({ message }) => included.has(message.partition))
+        .map(({ message, attempts, expiresMs, list }) => [
+          message.sequence,
+          attempts,
+          list === null ? null : expiresMs - nowMs,
+        ]),
     };
   }
 

@@ -90,6 +90,12 @@ export class MessageList {
     }
   }
 
+  find(sequence: number): EphemeralMessage | undefined {
+    const index = this.#indexOf(sequence);
+    const message = this.#messages[index];
+    return index < this.#end && message.sequence === sequence && !message.isGone ? message : undefined;
+  }
+
   /** Index of the first message with this sequence or a greater one. */
   #indexOf(sequence: number): number {
     let from = this.#head;
@@ -109,6 +115,8 @@ export class EphemeralPartition {
   readonly messages: MessageList;
   /** Payload bytes. */
   bytes = 0;
+  /** Another part of the queue has the partition. These messages are only for followers. */
+  isCopy = false;
 
   constructor(name: string, memory: MessageMemory) {
     this.name = name;

@@ -14,6 +14,10 @@ export class WaitingPop extends ListNode<WaitingPop> {
   cancelLinger: (() => void) | null = null;
   /** It has lingered for long enough, and takes what there is. */
   isRipe = false;
+  /** At the home of a split queue: the answer if the next round finds nothing; null = it goes on waiting. */
+  ifEmpty: EphemeralDelivered | Refusal | null = null;
+  /** Messages from the parts are on their way, so nobody else may answer it. */
+  isTaking = false;
 
   constructor(caller: Caller, request: EphemeralPopRequest, answer: (outcome: EphemeralDelivered | Refusal) => void) {
     super();
@@ -81,6 +85,10 @@ export class WaitingPops {
   linesFor(partition: string | null): Line[] {
     if (partition === null) return [...this.#lines.values()].flatMap((groups) => [...groups.values()]);
     return [...(this.#lines.get(partition)?.values() ?? []), ...(this.#lines.get(null)?.values() ?? [])];
+  }
+
+  ofAnyPartition(): WaitingPop[] {
+    return [...(this.#lines.get(null)?.values() ?? [])].flatMap((line) => [...line]);
   }
 
   all(): WaitingPop[] {

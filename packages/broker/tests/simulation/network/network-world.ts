@@ -21,6 +21,8 @@ export interface Fault {
   readonly name: FaultName;
   readonly victim: 'leader' | 'follower';
   readonly durationMs: number;
+  /** The victim first hands its ephemeral queues over, as in a clean stop. */
+ readonly isPlanned?: boolean;
 }
 
 export interface NetworkOptions {
@@ -29,6 +31,7 @@ export interface NetworkOptions {
   readonly proxyFaultShare: number;
   /** Clients pause for long enough that the leader sends keepalives, and push messages that it compresses. */
   readonly idles?: boolean;
+readonly loops?: typeof loops;
 }
 
 export interface NetworkReport {
@@ -176,7 +179,7 @@ class NetworkWorld {
     await this.#scheduler.runUntil(broker.start());
   }
 
-  async #inject({ name, victim, durationMs }: Fault): Promise<void> {
+  async #inject({ name, victim, durationMs, isPlanned }: Fault): Promise<void> {
     const network = this.#network;
     const brokers = [...network.brokers.values()];
     const candidates = brokers.filter(({ leads }) => leads === (victim === 'leader'));
@@ -185,6 +188,7 @@ class NetworkWorld {
     const others = brokers.filter((broker) => broker !== a);
     if (this.#random.chance(0.5)) others.reverse();
     this.#note(`FAULT ${name} at the ${victim} ${a.name}, beside ${others[0].name}`);
+if (isPlanned) await this.#scheduler.runUntil(a.handOverEphemeral());
     faults[name]({ network, a, others, clients: this.#clients, durationMs });
     await this.#pass(durationMs);
     this.#note('HEALED');
@@ -208,7 +212,7 @@ class NetworkWorld {
         handleSignals: false,
       });
       const padding = this.#options.idles ? idling.padding : '';
-      for (const [kind, loopOf] of Object.entries(loops))
+      for (const [kind, loopOf] of Object.entries(this.#options.loops ?? loops))
         void this.#repeat(`${kind}-${i}`, loopOf(client, `${kind}-${i}`, padding));
     });
     await this.#scheduler.runUntilIdle();

@@ -1,3 +1,4 @@
+import { keptEphemeral, splitEphemeral } from './sdk-workload.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { firstSeeds } from '../fixed-seeds.ts';
@@ -16,5 +17,21 @@ describe('on a faulty network every SDK call succeeds, once and soon', () => {
       const { failure, events } = await runNetwork({ ...drawNetwork(seed), idles: true });
       assert.equal(failure, null, `${failure?.stack}\n${events.slice(-60).join('\n')}`);
     });
+  }
+});
+
+describe('an ephemeral queue with partitions on all members', () => {
+  const faults = (['follower', 'leader', 'follower'] as const).map((victim) => ({ name: 'kill', victim, durationMs: 3000, isPlanned: true }) as const);
+  const worlds = {
+    'loses nothing while members leave and join': { faults, proxyFaultShare: 0, loops: { keptEphemeral } },
+    'keeps working on a faulty network': { loops: { splitEphemeral } },
+  };
+  for (const [name, options] of Object.entries(worlds)) {
+    for (const seed of firstSeeds(1, 15)) {
+      it(`${name}, seed ${seed}`, async () => {
+        const { failure, events } = await runNetwork({ ...drawNetwork(seed), ...options });
+        assert.equal(failure, null, `${failure?.stack}\n${events.slice(-60).join('\n')}`);
+      });
+    }
   }
 });

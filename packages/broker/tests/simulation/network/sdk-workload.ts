@@ -85,6 +85,39 @@ function ephemeral(client: LaneClient, queue: string): Loop {
   };
 }
 
+/** Pushes to partitions on all members, and pops without naming one. */
+export function splitEphemeral(client: LaneClient, queue: string): Loop {
+  let pushed = 0;
+  return {
+    step: async () => {
+      for (;;) {
+        await client.ephemeral.push(queue, ++pushed, { partition: `p${pushed % 60}` });
+        const { messages } = await client.ephemeral.pop(queue, { batch: 100 });
+        await client.ephemeral.ack(queue, messages);
+        if (messages.some(({ payload }) => payload === pushed)) return;
+      }
+    },
+    check: async () => undefined,
+  };
+}
+
+/** For clean stops, which lose nothing. A second member that served a partition would replace its messages and leases. */
+export function keptEphemeral(client: LaneClient, queue: string): Loop {
+  const leased: string[] = [];
+  let pushed = 0;
+  return {
+    step: async () => {
+      if (pushed === 0) await client.ephemeral.pop(queue, { group: 'never-reads' });
+      const waiting = client.ephemeral.pop(queue, { batch: 100, wait: true });
+      await client.ephemeral.push(queue, 1, { partition: `p${pushed++}` });
+      leased.push(...(await waiting).messages.map(({ id }) => id));
+      const { results } = await client.ephemeral.ack(queue, leased.length < 5 ? [] : leased.splice(0));
+      for (const { outcome } of results) assert.equal(outcome, 'acked');
+    },
+    check: async () => assert.equal((await client.ephemeral.depth(queue)).partitionsPending, pushed),
+  };
+}
+
 export const loops: Readonly<Record<string, (client: LaneClient, name: string, padding: string) => Loop>> = {
   register,
   counter,

@@ -131,6 +131,10 @@ export class SimulatedBroker implements Program {
     this.#services.cluster.heartbeats.start();
   }
 
+  handOverEphemeral(): Promise<void> {
+return new Promise((resolve) => this.run(() => resolve(this.#services.cluster.ephemeral.leave())));
+}
+
   take({ method, target, headers, body, client }: Request, respond: (response: Response) => void): LinkedResponse {
     const fields = ['Host', this.name, 'Content-Length', String(body.length), ...headers];
     const request = new WholeRequest({ remoteAddress: '192.0.2.1' }, null, { method, target, fields }, body.slice());

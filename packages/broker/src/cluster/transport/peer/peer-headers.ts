@@ -9,7 +9,7 @@ export const clientName = 'lanemq-client-address';
 export const epochName = 'lanemq-epoch';
 /** The shard that must serve or refuse the request. Without it, the owner of shard 0 routes the request. */
 export const shardName = 'lanemq-shard';
-/** The ephemeral queue of a request that its owner must serve or refuse, as URI-encoded JSON. */
+/** The ephemeral queue of a request that its owner must serve or refuse, as URI-encoded JSON. Within the owner, the number of the part. */
 export const queueName = 'lanemq-ephemeral-queue';
 /** Marks a request about ephemeral queues that the shard's leader must serve or refuse. */
 export const forLeaderName = 'lanemq-for-leader';

@@ -1,0 +1,91 @@
+/** What a part tells the home of its queue, and how the reports of all parts add up. */
+import type { EphemeralDepth } from '@lanemq/protocol';
+import { partOfSequence } from '../../engine/mod.ts';
+import type { EphemeralQueue } from './ephemeral-queue.ts';
+import type { CopiedMessage, Idleness, PartQuestion, PartReport } from './part-calls.ts';
+
+/** @param originMs the time of day at which `nowMs` was 0 */
+export function reportOf(
+  queue: EphemeralQueue,
+  { wanted, copiesAfter, isSync }: PartQuestion,
+  nowMs: number,
+  originMs: number,
+): PartReport {
+  const { incarnation, messages, groups } = queue;
+  const available = new Map<string, Float64Array>();
+  for (const [group, max] of wanted) {
+    const found = groups.get(group)?.available(null, messages, max) ?? [];
+    if (found.length > 0)
+      available.set(
+        group,
+        Float64Array.from(found, ({ arrivedMs }) => originMs + arrivedMs),
+      );
+  }
+  const copies: CopiedMessage[] = [];
+  let hasMissed = false;
+  if (copiesAfter !== null) {
+    const after = copiesAfter.incarnation === incarnation ? copiesAfter.sequence : queue.resetThrough;
+    hasMissed = queue.goneThrough > after || ![incarnation, ''].includes(copiesAfter.incarnation);
+    messages.visit(after + 1, ({ partition, block, start, bytes, arrivedMs }) => {
+      const payload = new Uint8Array(block.bytes.subarray(start, start + bytes));
+      copies.push({ partition: partition.name, bytes: payload, atMs: originMs + arrivedMs, ageMs: nowMs - arrivedMs });
+      return true;
+    });
+  }
+  return {
+    version: queue.version,
+    firm: queue.firmSize,
+    own: queue.ownSize,
+    hasInherited: partOfSequence(messages.oldest?.sequence ?? queue.last) === 0,
+    idle: isSync ? idlenessOf(queue, nowMs) : null,
+    tickets: [...(queue.tickets ?? [])],
+    available,
+    copies,
+    hasMissed,
+    end: { incarnation, sequence: queue.last },
+  };
+}
+
+function idlenessOf(queue: EphemeralQueue, nowMs: number): Idleness {
+  return {
+    queue: nowMs - queue.lastUsedMs,
+    followers: queue.isFollowed ? nowMs - queue.lastFollowedMs : Number.POSITIVE_INFINITY,
+    groups: new Map([...queue.groups].map(([name, { lastUsedMs }]) => [name, nowMs - lastUsedMs])),
+  };
+}
+
+export function leastIdle(all: readonly Idleness[]): Idleness {
+  return {
+    queue: Math.min(...all.map(({ queue }) => queue)),
+    followers: Math.min(...all.map(({ followers }) => followers)),
+    groups: new Map(all.flatMap(({ groups }) => [...groups]).sort((a, b) => b[1] - a[1])),
+  };
+}
+
+/** What is used in any part counts as used in this one. */
+export function applyIdleness(queue: EphemeralQueue, idle: Idleness, nowMs: number): void {
+  queue.lastUsedMs = Math.max(queue.lastUsedMs, nowMs - idle.queue);
+  queue.lastFollowedMs = Math.max(queue.lastFollowedMs, nowMs - idle.followers);
+  queue.isFollowed ||= Number.isFinite(idle.followers);
+  for (const [name, idleMs] of idle.groups) {
+    const group = queue.groups.get(name) ?? queue.addGroup(name, nowMs - idleMs);
+    group.lastUsedMs = Math.max(group.lastUsedMs, nowMs - idleMs);
+  }
+}
+
+export function addDepths(a: EphemeralDepth | null, b: EphemeralDepth | null): EphemeralDepth | null {
+  if (a === null || b === null) return a ?? b;
+  const groups = new Map(a.groups.map((row) => [row.group, row]));
+  for (const row of b.groups) {
+    const { pending = 0, skipped = 0 } = groups.get(row.group) ?? {};
+    groups.set(row.group, { ...row, pending: pending + row.pending, skipped: skipped + row.skipped });
+  }
+  return {
+    ...a,
+    pending: a.pending + b.pending,
+    partitionsPending: a.partitionsPending + b.partitionsPending,
+    bytes: a.bytes + b.bytes,
+    partitions: [...a.partitions, ...b.partitions],
+    groups: [...groups.values()],
+  };
+}
