@@ -1,6 +1,5 @@
 /** All cases by name. The `id` of a case is an alias. */
 
-import { ephemeralMembers } from './cases/ephemeral-members.ts';
 import { backlog } from './cases/backlog.ts';
 import { baseline, scopedTokens } from './cases/baseline.ts';
 import type { BenchCase } from './cases/case.ts';
@@ -9,6 +8,7 @@ import { coldReplay } from './cases/cold-replay.ts';
 import { deliver } from './cases/deliver.ts';
 import { edgeQueue } from './cases/edge-queue.ts';
 import { embeddedStart } from './cases/embedded-start.ts';
+import { ephemeralMembers } from './cases/ephemeral-members.ts';
 import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
 import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { failover } from './cases/failover.ts';
@@ -87,7 +87,11 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   },
   { ...outbox, name: 'outbox', summary: 'the PostgreSQL outbox, beside a plain insert and pg-boss' },
   { ...deliver, name: 'deliver', summary: 'lanemq deliver, beside a consumer that calls the same endpoint' },
-  { ...ephemeralMembers, name: 'ephemeral-members', summary: 'One ephemeral queue with 60 partitions on three members' },
+  {
+    ...ephemeralMembers,
+    name: 'ephemeral-members',
+    summary: 'One ephemeral queue with 60 partitions on three members',
+  },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker and a cluster of three, beside JetStream and Kafka' },
   { ...idle, name: 'idle', summary: 'CPU and disk writes of a cluster without clients, with 1 and 12 shards' },

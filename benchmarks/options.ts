@@ -58,7 +58,7 @@ options
   --json-forms       cases baseline, filters and *-vs-redis: send JSON instead of the binary encoding
   --tokens           the broker asks for tokens, and each request carries one
   --folder DIR       where data directories are created (.bench-data)
-  --baseline DIR     cases application, baseline, fleet, idle, replication, sdk, backlog, fairness, throughput and embedded-start: the built checkout to compare with; scaling: the one to measure
+  --baseline DIR     cases application, baseline, fleet, idle, replication, sdk, backlog, fairness, throughput, ephemeral-members and embedded-start: the built checkout to compare with; scaling: the one to measure
   --json FILE        also write the results there
   --broker-args=STR  more arguments of "lanemq serve", separated by spaces
   --node-args=STR    arguments of the broker's node, such as --cpu-prof

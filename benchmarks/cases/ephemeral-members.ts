@@ -33,7 +33,8 @@ async function measure(brokers: readonly BrokerChild[], pops: string, options: B
       expectStatus(await connections[turn++ % brokers.length].request(push), 201);
       const answer = await connections[turn++ % brokers.length].request(pop);
       expectStatus(answer, 200);
-      if (!answer.bytes.subarray(answer.bodyStart, answer.bodyEnd).includes('payload')) throw new Error('a pop was empty');
+      if (!answer.bytes.subarray(answer.bodyStart, answer.bodyEnd).includes('payload'))
+        throw new Error('a pop was empty');
     }
   };
   await Promise.all(clients.map(run));
@@ -56,7 +57,10 @@ const median = (values: number[]): number => values.sort((a, b) => a - b)[values
 export const ephemeralMembers: BenchCase = {
   id: 'ephemeral-members',
   async run(options) {
-    const entries = [brokerEntry, ...(options.baseline === null ? [] : [resolve(options.baseline, 'packages/broker/bin/lanemq.js')])];
+    const entries = [
+      brokerEntry,
+      ...(options.baseline === null ? [] : [resolve(options.baseline, 'packages/broker/bin/lanemq.js')]),
+    ];
     const table: Record<string, string | number>[] = [];
     mkdirSync(options.folder, { recursive: true });
     for (const setup of chosen(['cluster', 'alone'], options.only)) {

@@ -5,7 +5,7 @@ import { LaneClient } from '@lanemq/client';
 import { brokerMain, soakTest } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { tenantHeaders } from '../e2e/tested-shards.ts';
-import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
+import { buildRelease, mainOf, release08 } from '../install/release-build.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
@@ -23,7 +23,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
   let turn = 0;
 
   before(async () => {
-    cluster = await BrokerCluster.start({ nats: 1, main: mainOf(await buildRelease(latestRelease)) });
+    cluster = await BrokerCluster.start({ nats: 1, main: mainOf(await buildRelease(release08)) });
     const urls = cluster.brokers.map(({ url }) => url);
     client = new LaneClient({ urls, headers: tenantHeaders, logger: null, handleSignals: false });
     ({ ephemeral } = client);
@@ -78,7 +78,10 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
   }
 
   // A second member that served a partition would begin a copy that replaces the first, so messages and leases would be missing.
-  for (const [queue, declare] of [['upgrade', it], ['restart', soakTest]] as const) {
+  for (const [queue, declare] of [
+    ['upgrade', it],
+    ['restart', soakTest],
+  ] as const) {
     declare(`keeps messages, order, leases and followers through a rolling ${queue}`, {}, async (t) => {
       await ephemeral.configure(queue, { leaseSeconds: 3600 });
       for (const partition of partitions) await ephemeral.push(queue, 0, { partition });

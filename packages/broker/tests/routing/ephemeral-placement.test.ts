@@ -1,9 +1,10 @@
 /** Members join and leave while every message between them is delayed at random, so that their views differ. */
-import { partName } from '../../src/engine/mod.ts';
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { TenantNames } from '../../src/core/mod.ts';
 import { noQuota } from '../../src/core/state/tenants.ts';
+import { partName } from '../../src/engine/mod.ts';
 import { EphemeralPlacement, keyOf } from '../../src/routing/ephemeral-placement.ts';
 import { Members } from '../../src/routing/members.ts';
 import { EphemeralQueues } from '../../src/runtime/ephemeral/ephemeral-queues.ts';
@@ -224,7 +225,8 @@ it('hands a tombstone over when the substitute stops', async () => {
 
 it('serves no part while another member may serve the whole queue, and the reverse', async () => {
   const { all } = startCluster();
-  const claims = async (queue: string) => (await Promise.all(all.map(({ placement }) => placement.claim(placeOf(queue))))).filter(Boolean).length;
+  const claims = async (queue: string) =>
+    (await Promise.all(all.map(({ placement }) => placement.claim(placeOf(queue))))).filter(Boolean).length;
   const counts = [[await claims('q'), await claims(partName('q', 1))]];
   // The owner of the whole queue is the first to learn that the upgrade is over.
   const owns = ({ placement }) => Number(placement.isClaimed(keyOf(onePlace)));

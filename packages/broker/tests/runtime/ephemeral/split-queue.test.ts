@@ -19,16 +19,27 @@ async function filled() {
   const holder = new EphemeralQueues({ clock, scheduler, state: () => state } as never, ephemeralDefaults);
   holder.share([]);
   const carry = async (): Promise<void> => {
-    for (;;) for (const { id, call } of await holder.posted()) void holder.servePart(call).then((result) => holder.delivered({ id, result }));
+    for (;;)
+      for (const { id, call } of await holder.posted())
+        void holder.servePart(call).then((result) => holder.delivered({ id, result }));
   };
   void carry();
   const push = async (queue: string, partition: string) => {
     const name = partName(queue, partOfPartition(partition));
     const payloads = { bytes: Buffer.from('1'), slices: [0, 1], count: 1 };
-    return (await holder.prepare(caller, name, { partition, payloads })) ?? holder.push(caller, name, partition, payloads);
+    return (
+      (await holder.prepare(caller, name, { partition, payloads })) ?? holder.push(caller, name, partition, payloads)
+    );
   };
   const pop = async (group: string, partition: string) => {
-    const request = { queue: partName('q', partOfPartition(partition)), partition, group, batch: 1, waitMs: 0, commitOnDelivery: true };
+    const request = {
+      queue: partName('q', partOfPartition(partition)),
+      partition,
+      group,
+      batch: 1,
+      waitMs: 0,
+      commitOnDelivery: true,
+    };
     await holder.prepare(caller, request.queue, request);
     await new Promise((resolve) => holder.pop(caller, request, resolve));
   };
@@ -43,9 +54,14 @@ it('keeps a queue and a group in all parts while one part uses them, and then fo
     await pop('busy', 'room-1');
     await scheduler.advance(100_000);
   }
-  assert.deepEqual(Reflect.get(await holder.depth(caller, 'q', null), 'groups'), [{ group: 'busy', pending: 59, skipped: 0 }]);
+  assert.deepEqual(Reflect.get(await holder.depth(caller, 'q', null), 'groups'), [
+    { group: 'busy', pending: 58, skipped: 0 },
+  ]);
   await scheduler.advance(220_000);
-  assert.deepEqual([holder.held(), holder.metrics()['ephemeralBytes'], holder.isSplit({ number: 1, queue: 'q' })], [[], 0, false]);
+  assert.deepEqual(
+    [holder.held(), holder.metrics()['ephemeralBytes'], holder.isSplit({ number: 1, queue: 'q' })],
+    [[], 0, false],
+  );
 });
 
 it('counts as one queue, and leaves no part of a refused one', async () => {

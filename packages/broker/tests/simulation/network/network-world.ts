@@ -22,7 +22,7 @@ export interface Fault {
   readonly victim: 'leader' | 'follower';
   readonly durationMs: number;
   /** The victim first hands its ephemeral queues over, as in a clean stop. */
- readonly isPlanned?: boolean;
+  readonly isPlanned?: boolean;
 }
 
 export interface NetworkOptions {
@@ -31,7 +31,7 @@ export interface NetworkOptions {
   readonly proxyFaultShare: number;
   /** Clients pause for long enough that the leader sends keepalives, and push messages that it compresses. */
   readonly idles?: boolean;
-readonly loops?: typeof loops;
+  readonly loops?: typeof loops;
 }
 
 export interface NetworkReport {
@@ -188,7 +188,7 @@ class NetworkWorld {
     const others = brokers.filter((broker) => broker !== a);
     if (this.#random.chance(0.5)) others.reverse();
     this.#note(`FAULT ${name} at the ${victim} ${a.name}, beside ${others[0].name}`);
-if (isPlanned) await this.#scheduler.runUntil(a.handOverEphemeral());
+    if (isPlanned) await this.#scheduler.runUntil(a.handOverEphemeral());
     faults[name]({ network, a, others, clients: this.#clients, durationMs });
     await this.#pass(durationMs);
     this.#note('HEALED');

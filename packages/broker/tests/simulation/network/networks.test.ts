@@ -1,8 +1,8 @@
-import { keptEphemeral, splitEphemeral } from './sdk-workload.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { firstSeeds } from '../fixed-seeds.ts';
 import { drawNetwork, runNetwork } from './network-world.ts';
+import { keptEphemeral, splitEphemeral } from './sdk-workload.ts';
 
 describe('on a faulty network every SDK call succeeds, once and soon', () => {
   for (const seed of firstSeeds(2, 50)) {
@@ -21,7 +21,9 @@ describe('on a faulty network every SDK call succeeds, once and soon', () => {
 });
 
 describe('an ephemeral queue with partitions on all members', () => {
-  const faults = (['follower', 'leader', 'follower'] as const).map((victim) => ({ name: 'kill', victim, durationMs: 3000, isPlanned: true }) as const);
+  const faults = (['follower', 'leader', 'follower'] as const).map(
+    (victim) => ({ name: 'kill', victim, durationMs: 3000, isPlanned: true }) as const,
+  );
   const worlds = {
     'loses nothing while members leave and join': { faults, proxyFaultShare: 0, loops: { keptEphemeral } },
     'keeps working on a faulty network': { loops: { splitEphemeral } },

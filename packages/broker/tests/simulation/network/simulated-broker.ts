@@ -132,8 +132,8 @@ export class SimulatedBroker implements Program {
   }
 
   handOverEphemeral(): Promise<void> {
-return new Promise((resolve) => this.run(() => resolve(this.#services.cluster.ephemeral.leave())));
-}
+    return new Promise((resolve) => this.run(() => resolve(this.#services.cluster.ephemeral.leave())));
+  }
 
   take({ method, target, headers, body, client }: Request, respond: (response: Response) => void): LinkedResponse {
     const fields = ['Host', this.name, 'Content-Length', String(body.length), ...headers];
