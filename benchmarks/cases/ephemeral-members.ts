@@ -2,8 +2,10 @@
  * The CPU time of the busiest broker for one ephemeral queue with 60 partitions, whose clients use all brokers alike. With
  * --baseline, both builds run side by side and take turns.
  */
+
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { shardHints } from '@lanemq/protocol';
 import { type BrokerChild, brokerEntry, startBrokerChild } from '../../scripts/lib/broker-child.ts';
 import { type BenchOptions, chosen } from '../options.ts';
 import { BenchCluster } from '../support/bench-cluster.ts';
@@ -15,9 +17,17 @@ const partitions = 60;
 const warmUpRounds = 3;
 const rounds = 5;
 
-/** Each client pushes a message and pops one, at each broker in turn. Resolves with each broker's µs per message. */
-async function measure(brokers: readonly BrokerChild[], pops: string, options: BenchOptions): Promise<number[]> {
-  const queue = `presence-${pops}`;
+/** All but `fixed-address` try the next broker after a relayed request, as the SDK does. `any-partition` names none in its pops. */
+const loads = ['fixed-address', 'any-partition', 'sdk-like'];
+
+/** Each client pushes a message and pops one. Resolves with each broker's µs per message. */
+async function measure(
+  brokers: readonly BrokerChild[],
+  addresses: Map<string, number>,
+  load: string,
+  options: BenchOptions,
+): Promise<number[]> {
+  const queue = `presence-${load}`;
   const connect = () => Promise.all(brokers.map(({ port }) => RawConnection.open(port)));
   const clients = await Promise.all(Array.from({ length: partitions }, connect));
   const before = brokers.map(({ pid }) => processUsage(pid).cpuUs);
@@ -27,12 +37,19 @@ async function measure(brokers: readonly BrokerChild[], pops: string, options: B
     const partition = `room-${index}`;
     const body = JSON.stringify({ queue, partition, messages: [{ payload: 'x'.repeat(options.payloadBytes) }] });
     const push = Buffer.from(requestHead('POST', '/api/v1/ephemeral/push', body.length) + body);
-    const from = pops === 'named' ? `&partition=${partition}` : '';
+    const from = load === 'any-partition' ? '' : `&partition=${partition}`;
     const pop = bodilessRequest('GET', `/api/v1/ephemeral/pop?queue=${queue}${from}&autoAck=true`);
-    for (let turn = index; performance.now() < endMs; count++) {
-      expectStatus(await connections[turn++ % brokers.length].request(push), 201);
-      const answer = await connections[turn++ % brokers.length].request(pop);
-      expectStatus(answer, 200);
+    const send = async (request: Buffer, key: string, status: number) => {
+      const at = addresses.get(key) ?? index % brokers.length;
+      const answer = await connections[at].request(request);
+      expectStatus(answer, status);
+      if (load !== 'fixed-address' && answer.bytes.subarray(0, answer.bodyStart).includes(shardHints.relayed))
+        addresses.set(key, (at + 1) % brokers.length);
+      return answer;
+    };
+    for (; performance.now() < endMs; count++) {
+      await send(push, partition, 201);
+      const answer = await send(pop, from && partition, 200);
       if (!answer.bytes.subarray(answer.bodyStart, answer.bodyEnd).includes('payload'))
         throw new Error('a pop was empty');
     }
@@ -68,15 +85,17 @@ export const ephemeralMembers: BenchCase = {
       const builds: Awaited<ReturnType<typeof start>>[] = [];
       try {
         for (const [i, entry] of entries.entries()) builds.push(await start(setup, entry, options, folders[i]));
-        for (const pops of setup === 'alone' ? ['named'] : ['named', 'any']) {
+        for (const load of setup === 'alone' ? ['sdk-like'] : loads) {
           const used: number[][][] = builds.map(() => []);
+          const addresses = builds.map(() => new Map<string, number>());
           for (let round = -warmUpRounds; round < rounds; round++) {
-            for (const [i, { brokers }] of builds.entries()) used[i].push(await measure(brokers, pops, options));
+            for (const [i, { brokers }] of builds.entries())
+              used[i].push(await measure(brokers, addresses[i], load, options));
           }
           for (const [i, measured] of used.map((all) => all.slice(warmUpRounds)).entries()) {
             table.push({
               setup,
-              'partition of pops': pops,
+              load,
               build: i === 0 ? 'this' : 'baseline',
               'busiest, µs/msg': median(measured.map((each) => Math.max(...each))),
               'all, µs/msg': median(measured.map((each) => each.reduce((a, b) => a + b))),

@@ -241,6 +241,29 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     assert.deepEqual([sorted(seen.messages), seen.faults], [upTo(60).flatMap((i) => [i, i, i]), []]);
   });
 
+  it('is reached by the SDK without forwarding after two requests for a partition', async (t) => {
+    const relayed: boolean[] = [];
+    const watched: typeof fetch = async (url, init) => {
+      const response = await fetch(url, init);
+      if (String(url).includes('/ephemeral/')) relayed.push(response.headers.has('lanemq-relayed'));
+      return response;
+    };
+    const direct = new LaneClient({
+      urls: cluster.brokers.map(({ url }) => url),
+      headers: tenantHeaders,
+      fetch: watched,
+      logger: null,
+      handleSignals: false,
+    });
+    t.after(() => direct.close());
+    const some = partitions.slice(0, 20);
+    for (const partition of [...some, ...some]) await direct.ephemeral.push('direct', 1, { partition });
+    assert.ok(relayed.splice(0).includes(true));
+    for (const partition of some)
+      await direct.ephemeral.ack('direct', (await direct.ephemeral.pop('direct', { partition })).messages);
+    assert.deepEqual(relayed, Array(40).fill(false));
+  });
+
   it('loses about a third in a crash', async () => {
     const leader = await cluster.owner();
     const victim = cluster.brokers.findIndex((broker) => broker !== leader);

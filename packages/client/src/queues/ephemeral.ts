@@ -339,7 +339,11 @@ export class Ephemeral {
     warnOfUnknownOptions(this.#context.log, 'ephemeral.ack', options);
     const { group } = options;
     const body = { queue, ...(group === undefined ? {} : { group }), acks };
-    return objectIn(await this.#send({ method: 'POST', path: `${root}/ack`, body }));
+    const [partition = '?', ...others] = new Set(
+      list.map((message) => (message as Partial<EphemeralMessage>).partition),
+    );
+    const affinityKey = `${queue}:${others.length === 0 ? partition : '*'}:${group ?? '__QUEUE_MODE__'}`;
+    return objectIn(await this.#send({ method: 'POST', path: `${root}/ack`, body, affinityKey }));
   }
 
   /**

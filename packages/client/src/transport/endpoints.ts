@@ -6,6 +6,8 @@
 import { shardHints } from '@lanemq/protocol';
 
 const leadsName = shardHints.leads.toLowerCase();
+const relayedName = shardHints.relayed.toLowerCase();
+const relayedKeysMax = 16_384;
 
 /** How an address is chosen. */
 export type LoadBalancingStrategy = 'affinity' | 'round-robin' | 'session';
@@ -40,6 +42,8 @@ export class Endpoints {
   /** By shard. */
   readonly #leaders = new Map<number, Endpoint>();
   #hasHints = false;
+  /** By key, the last address that passed its request on to another member. */
+  readonly #relayedBy = new Map<string, Endpoint>();
 
   constructor(urls: readonly string[], settings: EndpointSettings) {
     this.#settings = settings;
@@ -82,6 +86,13 @@ export class Endpoints {
       if (previous !== undefined) previous.leads = null;
       this.#leaders.set(shard, endpoint);
     }
+  }
+
+  /** If the address does not own the ephemeral partition, the key's next request tries the one after it. */
+  seekOwner(key: string, endpoint: Endpoint, headers: Pick<Headers, 'get'>): void {
+    if (this.#ring.length === 0 || headers.get(relayedName) === null) return;
+    if (this.#relayedBy.size >= relayedKeysMax) this.#relayedBy.clear();
+    this.#relayedBy.set(key, endpoint);
   }
 
   markDown(endpoint: Endpoint): void {
@@ -127,7 +138,10 @@ export class Endpoints {
     for (let i = 0; i < ring.length && found.size < this.#all.length; i++) {
       found.add(ring[(low + i) % ring.length].endpoint);
     }
-    return [...found];
+    const order = [...found];
+    const relay = this.#relayedBy.get(key);
+    if (relay !== undefined) order.push(...order.splice(0, order.indexOf(relay) + 1));
+    return order;
   }
 
   #probeDue(): void {

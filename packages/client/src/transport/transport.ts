@@ -528,6 +528,7 @@ export class Transport {
       let response = await sent;
       watch?.heard();
       if (call.shard !== undefined) this.#endpoints.heard(endpoint, response.headers);
+      else if (call.affinityKey !== undefined) this.#endpoints.seekOwner(call.affinityKey, endpoint, response.headers);
       if (isRedirect(response)) response = await follow(send, url, init, response);
       isStreaming =
         call.isStream === true && response.ok && isEventStream.test(response.headers.get('content-type') ?? '');

@@ -71,7 +71,7 @@ export class EphemeralGate {
     if (!isName(part === null ? homeName(queue) : queue)) return false;
     const place = { shard: home.shard, tenant, queue };
     services.supervisor.hasRoomForAnswer();
-    relay(call, route, { ...home, path: new QueuePath(services, this.#member, place, part) });
+    relay(call, route, { ...home, path: new QueuePath(call, this.#member, place, part) });
     return true;
   }
 }
@@ -166,7 +166,7 @@ class EphemeralRelay extends BodyExchange {
   }
 
   #pathTo({ queue, part }: Target): QueuePath {
-    return new QueuePath(this.services, this.#member, this.#placeOf(queue), part);
+    return new QueuePath(this.call, this.#member, this.#placeOf(queue), part);
   }
 
   /** Null = the handler will reject the request. */

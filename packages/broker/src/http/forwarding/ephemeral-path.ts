@@ -1,5 +1,6 @@
 /** The ways to the member that owns an ephemeral queue, for the retry loop of routing/delivery.ts. */
 
+import { shardHints } from '@lanemq/protocol';
 import type { HttpTransport } from '../../cluster/transport/forwarded.ts';
 import { queueName } from '../../cluster/transport/peer/peer-headers.ts';
 import { type ClusterNode, partName, partOfName } from '../../engine/mod.ts';
@@ -9,6 +10,7 @@ import { QueueOwner } from '../../routing/ephemeral-owner.ts';
 import { keyOf, type QueuePlace } from '../../routing/ephemeral-placement.ts';
 import type { ShardTime } from '../../routing/shard-time.ts';
 import { type Cancel, noTenant } from '../../routing/transport.ts';
+import type { Call } from '../call.ts';
 import type { Services } from '../services.ts';
 
 export class QueuePath implements Path<HttpTransport> {
@@ -20,13 +22,14 @@ export class QueuePath implements Path<HttpTransport> {
   readonly #part: QueuePlace;
 
   /** @param part null = another member has routed the request here, and `place` names the part */
-  constructor(services: Services, member: EphemeralMember, place: QueuePlace, part: number | null) {
+  constructor({ services, request, response }: Call, member: EphemeralMember, place: QueuePlace, part: number | null) {
     this.time = services.time;
     this.#services = services;
     this.#member = member;
     this.#whole = place;
     this.#part = part ? { shard: place.shard, tenant: place.tenant, queue: partName(place.queue, part) } : place;
     this.owner = part === null ? null : new QueueOwner(services.router.owners[0], member, () => this.#place);
+    if (request.forwardedFor === null && !this.owner?.isSelf) response.setHeader(shardHints.relayed, '1');
   }
 
   /** An upgrade may end between two attempts. */
