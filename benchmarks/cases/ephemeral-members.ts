@@ -14,7 +14,7 @@ import { bodilessRequest, expectStatus, RawConnection, requestHead } from '../su
 import type { BenchCase } from './case.ts';
 
 const partitions = 60;
-const warmUpRounds = 3;
+const warmUpRounds = 8;
 const rounds = 5;
 
 /** All but `fixed-address` try the next broker after a relayed request, as the SDK does. `any-partition` names none in its pops. */
@@ -60,8 +60,8 @@ async function measure(
   return used;
 }
 
-async function start(setup: string, entry: string, options: BenchOptions, folder: string) {
-  if (setup === 'alone') {
+async function start(load: string, entry: string, options: BenchOptions, folder: string) {
+  if (load === 'alone') {
     const broker = await startBrokerChild({ entry, dataFolder: folder, port: 0 });
     return { brokers: [broker], end: () => broker.stop() };
   }
@@ -80,13 +80,12 @@ export const ephemeralMembers: BenchCase = {
     ];
     const table: Record<string, string | number>[] = [];
     mkdirSync(options.folder, { recursive: true });
-    for (const setup of chosen(['cluster', 'alone'], options.only)) {
+    for (const load of chosen([...loads, 'alone'], options.only)) {
       const folders = entries.map(() => mkdtempSync(join(options.folder, 'ephemeral-')));
       const builds: Awaited<ReturnType<typeof start>>[] = [];
       try {
-        for (const [i, entry] of entries.entries()) builds.push(await start(setup, entry, options, folders[i]));
-        for (const load of setup === 'alone' ? ['sdk-like'] : loads) {
-          const used: number[][][] = builds.map(() => []);
+        for (const [i, entry] of entries.entries()) builds.push(await start(load, entry, options, folders[i]));
+const used: number[][][] = builds.map(() => []);
           const addresses = builds.map(() => new Map<string, number>());
           for (let round = -warmUpRounds; round < rounds; round++) {
             for (const [i, { brokers }] of builds.entries())
@@ -94,15 +93,14 @@ export const ephemeralMembers: BenchCase = {
           }
           for (const [i, measured] of used.map((all) => all.slice(warmUpRounds)).entries()) {
             table.push({
-              setup,
+             
               load,
               build: i === 0 ? 'this' : 'baseline',
               'busiest, µs/msg': median(measured.map((each) => Math.max(...each))),
               'all, µs/msg': median(measured.map((each) => each.reduce((a, b) => a + b))),
             });
           }
-        }
-      } finally {
+} finally {
         await Promise.all(builds.map(({ end }) => end()));
         for (const folder of folders) rmSync(folder, { recursive: true });
       }

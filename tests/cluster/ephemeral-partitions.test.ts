@@ -243,24 +243,18 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
 
   it('is reached by the SDK without forwarding after two requests for a partition', async (t) => {
     const relayed: boolean[] = [];
+const send = fetch;
     const watched: typeof fetch = async (url, init) => {
-      const response = await fetch(url, init);
+      const response = await send(url, init);
       if (String(url).includes('/ephemeral/')) relayed.push(response.headers.has('lanemq-relayed'));
       return response;
     };
-    const direct = new LaneClient({
-      urls: cluster.brokers.map(({ url }) => url),
-      headers: tenantHeaders,
-      fetch: watched,
-      logger: null,
-      handleSignals: false,
-    });
-    t.after(() => direct.close());
+t.mock.method(globalThis, 'fetch', watched);
     const some = partitions.slice(0, 20);
-    for (const partition of [...some, ...some]) await direct.ephemeral.push('direct', 1, { partition });
+    for (const partition of [...some, ...some]) await ephemeral.push('direct', 1, { partition });
     assert.ok(relayed.splice(0).includes(true));
     for (const partition of some)
-      await direct.ephemeral.ack('direct', (await direct.ephemeral.pop('direct', { partition })).messages);
+      await ephemeral.ack('direct', (await ephemeral.pop('direct', { partition })).messages);
     assert.deepEqual(relayed, Array(40).fill(false));
   });
 
