@@ -85,22 +85,21 @@ export const ephemeralMembers: BenchCase = {
       const builds: Awaited<ReturnType<typeof start>>[] = [];
       try {
         for (const [i, entry] of entries.entries()) builds.push(await start(load, entry, options, folders[i]));
-const used: number[][][] = builds.map(() => []);
-          const addresses = builds.map(() => new Map<string, number>());
-          for (let round = -warmUpRounds; round < rounds; round++) {
-            for (const [i, { brokers }] of builds.entries())
-              used[i].push(await measure(brokers, addresses[i], load, options));
-          }
-          for (const [i, measured] of used.map((all) => all.slice(warmUpRounds)).entries()) {
-            table.push({
-             
-              load,
-              build: i === 0 ? 'this' : 'baseline',
-              'busiest, µs/msg': median(measured.map((each) => Math.max(...each))),
-              'all, µs/msg': median(measured.map((each) => each.reduce((a, b) => a + b))),
-            });
-          }
-} finally {
+        const used: number[][][] = builds.map(() => []);
+        const addresses = builds.map(() => new Map<string, number>());
+        for (let round = -warmUpRounds; round < rounds; round++) {
+          for (const [i, { brokers }] of builds.entries())
+            used[i].push(await measure(brokers, addresses[i], load, options));
+        }
+        for (const [i, measured] of used.map((all) => all.slice(warmUpRounds)).entries()) {
+          table.push({
+            load,
+            build: i === 0 ? 'this' : 'baseline',
+            'busiest, µs/msg': median(measured.map((each) => Math.max(...each))),
+            'all, µs/msg': median(measured.map((each) => each.reduce((a, b) => a + b))),
+          });
+        }
+      } finally {
         await Promise.all(builds.map(({ end }) => end()));
         for (const folder of folders) rmSync(folder, { recursive: true });
       }

@@ -243,13 +243,13 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
 
   it('is reached by the SDK without forwarding after two requests for a partition', async (t) => {
     const relayed: boolean[] = [];
-const send = fetch;
+    const send = fetch;
     const watched: typeof fetch = async (url, init) => {
       const response = await send(url, init);
       if (String(url).includes('/ephemeral/')) relayed.push(response.headers.has('lanemq-relayed'));
       return response;
     };
-t.mock.method(globalThis, 'fetch', watched);
+    t.mock.method(globalThis, 'fetch', watched);
     const some = partitions.slice(0, 20);
     for (const partition of [...some, ...some]) await ephemeral.push('direct', 1, { partition });
     assert.ok(relayed.splice(0).includes(true));
