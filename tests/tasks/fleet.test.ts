@@ -1,5 +1,6 @@
 /** What many workers, many queues and many waiting callers cost. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { App } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
@@ -213,5 +214,38 @@ for (const [fault, respond] of Object.entries({
     await parked(3);
     const refs = await app.enqueueMany(range(30).map((n) => tasks[n % 3].prepare({ n })));
     assert.deepEqual(await Promise.all(refs.map((ref) => ref.result())), range(30));
+  });
+}
+
+test('closing an app ends all its waits for results', async (t) => {
+  const { createApp, parked } = await setUp(t);
+  const { app, tasks } = createApp('', 1);
+  const refs = await app.enqueueMany(range(12).map((n) => tasks[0].prepare({ n })));
+  const ends = refs.map((ref) => assert.rejects(ref.result({ timeout: '30s' }), { code: 'closed' }));
+  await parked(12);
+  await Promise.all([app.close(), ...ends]);
+});
+
+for (const reason of ['the batch hangs', 'the response is full', 'the queue forgets soon']) {
+  test(`result() asks by itself if ${reason}`, async (t) => {
+    const { broker, createApp } = await setUp(t);
+    const [hangs, forgets] = [reason.includes('hangs'), reason.includes('forgets')];
+    const { app, tasks } = createApp('', 1, undefined, forgets ? { forgetAfter: '1s' } : {});
+    const refs = await app.enqueueMany(range(12).map((n) => tasks[0].prepare({ n })));
+    const status = { state: 'completed', final: true, outcome: 'succeeded', result: 1 };
+    // Without the broker's headers, a response counts as that of a proxy.
+    const real = await send(`${broker.url}/api/v1/workers`);
+    const headers = [...real.headers].filter(([name]) => name !== 'content-length');
+    let batches = 0;
+    fetch.mock.mockImplementation(async (url, init) => {
+      if (!url.includes('/status')) return await send(url, init);
+      if (!url.includes('v1/messages/status')) return Response.json(status, { headers });
+      batches += 1;
+      if (hangs) await once(init.signal, 'abort');
+      return Response.json({ statuses: [status] }, { headers });
+    });
+    const results = await Promise.all(refs.map((ref) => ref.result(hangs ? { timeout: 100 } : {})));
+    assert.deepEqual(results, Array(12).fill(1));
+    if (!hangs) assert.equal(batches, forgets ? 0 : 1);
   });
 }

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import math
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +13,7 @@ import pytest
 from lanemq import App, LaneError, Worker
 from lanemq._base.runtime import until
 from lanemq._transport.transport import Request, Transport
+from lanemq._values.encoding import path
 
 
 @pytest.fixture
@@ -157,3 +159,30 @@ def test_a_gateway_may_block_shared_waits(app: App, monkeypatch: pytest.MonkeyPa
             return await asyncio.gather(*(ref.aresult() for ref in refs))
 
     assert asyncio.run(main()) == list(range(30))
+
+
+@pytest.mark.parametrize("reason", ["hangs", "full", "forgets"])
+def test_a_result_leaves_a_batch_that_would_be_late(app: App, monkeypatch: pytest.MonkeyPatch, reason: str) -> None:
+    task = app.queue("q", forget_after=1 if reason == "forgets" else 3600).task(echo)
+    refs = app.enqueue_many([task.prepare(n) for n in range(12)])
+    row = app.client.request("GET", path("resources/queues/{}/partitions/{}/messages/{}/status", *refs[0]._address[:3]))
+    row |= {"state": "completed", "final": True, "outcome": "succeeded", "result": 1}
+    shared: list[str] = []
+    results: list[int] = []
+
+    async def respond(self: Transport, request: Request) -> Any:
+        if request.path != "/api/v1/messages/status":
+            return row
+        shared.extend(entry["id"] for entry in json.loads(request.body or "")["entries"])
+        await until(lambda: reason != "hangs" or bool(results), math.inf)
+        return {"statuses": [row]}
+
+    async def main() -> list[int]:
+        return await asyncio.gather(*(ref.aresult(0.1 if reason == "hangs" else None) for ref in refs))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Transport, "send", respond)
+        patch.setattr("lanemq._tasks.result_waits._OWN_POLLS_MAX", 0)
+        results += asyncio.run(main())
+    assert results == [1] * 12
+    assert reason == "hangs" or len(shared) == (12 if reason == "full" else 0)

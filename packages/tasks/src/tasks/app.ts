@@ -54,7 +54,7 @@ export class App {
   /** @internal */
   readonly missingWorkers = new MissingWorkers(this);
   /** @internal */
-  readonly resultWaits: ResultWaits = new ResultWaits(this);
+  resultWaits: ResultWaits = new ResultWaits();
   readonly #warnings = new Set<string>();
   #client: LaneClient | null = null;
 
@@ -153,6 +153,7 @@ export class App {
   async close(): Promise<void> {
     const client = this.#client;
     this.#client = null;
+    this.resultWaits = new ResultWaits();
     for (const { registrations } of this.queues.values()) registrations.endBoot();
     await client?.close();
   }

@@ -25,13 +25,14 @@ import type { MissingWorkers } from './missing-workers.ts';
 import { throughOutage } from './outage.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
 import { pushedAddress } from './pushed-address.ts';
-import type { ResultWaits } from './result-waits.ts';
+import { type ResultWaits, sharedForgetSecondsMin } from './result-waits.ts';
 import { mayCollide } from './shared-keys.ts';
 
 interface Source {
   readonly client: LaneClient;
   readonly missingWorkers?: MissingWorkers;
   readonly resultWaits?: ResultWaits;
+  readonly queues?: ReadonlyMap<string, { readonly forgetSeconds: number }>;
 }
 
 const resultPollMs = 20_000;
@@ -156,7 +157,7 @@ export class JobRef<Result = unknown> {
       for (let pollMs = firstPollMs; ; pollMs = resultPollMs) {
         const leftMs = Math.max(0, endMs - performance.now());
         const timer = startTimer(() => controller.abort(late('unconfirmed')), leftMs + timeoutMarginMs);
-        const polled = this.#pollThroughOutage({ wait: Math.min(pollMs, leftMs), signal: controller.signal });
+        const polled = this.#pollThroughOutage({ wait: Math.min(pollMs, leftMs), signal: controller.signal }, endMs);
         const current = await polled.finally(() => clearTimeout(timer));
         if (current.final) return current;
         const remedy =
@@ -307,14 +308,20 @@ export class JobRef<Result = unknown> {
     return Date.now() / 1000 < this.address.outboxUntil;
   }
 
-  async #poll(options: StatusOptions): Promise<JobStatus> {
+  /** @param endMs when `result()` times out. Only its polls are shared */
+  async #poll(options: StatusOptions, endMs?: number): Promise<JobStatus> {
     const waitIfUnknown = this.#mayBeInOutbox();
-    const { wait = false, signal, onProgress } = options;
+    const { wait = false, signal } = options;
     const name = await this.#name(signal);
-    const poll = (wait: boolean | number) => this.#lane().status(name.id, { waitIfUnknown, ...options, wait });
-    const { resultWaits } = this.#app;
-    const isShared = resultWaits && typeof wait === 'number' && signal && !onProgress;
-    const row = await (isShared ? resultWaits.wait({ waitIfUnknown, ...name }, wait, signal, poll) : poll(wait));
+    // After `app.close()`, a later call of `#lane` would open a new client.
+    const lane = this.#lane();
+    const poll = (wait: boolean | number) => lane.status(name.id, { waitIfUnknown, ...options, wait });
+    const { client, resultWaits, queues } = this.#app;
+    const isKept = (queues?.get(name.queue)?.forgetSeconds ?? sharedForgetSecondsMin) >= sharedForgetSecondsMin;
+    const isShared = resultWaits && typeof wait === 'number' && wait > 0 && signal && endMs !== undefined && isKept;
+    const row = await (isShared
+      ? resultWaits.wait({ client, name: { waitIfUnknown, ...name }, signal, endMs }, wait, poll)
+      : poll(wait));
     const status = statusOf(row);
     if (waitIfUnknown && row.state === 'unknown')
       return { ...status, phase: 'queued', state: 'pending', final: false, succeeded: false, outcome: null };
@@ -322,8 +329,8 @@ export class JobRef<Result = unknown> {
     return status;
   }
 
-  #pollThroughOutage(options: StatusOptions): Promise<JobStatus> {
-    return untilAborted(options.signal, () => this.#poll(options));
+  #pollThroughOutage(options: StatusOptions, endMs?: number): Promise<JobStatus> {
+    return untilAborted(options.signal, () => this.#poll(options, endMs));
   }
 
   /** Waits for a change. The client's `status` keeps waiting after a progress report, so it is aborted on new progress. */

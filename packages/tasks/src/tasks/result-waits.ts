@@ -15,11 +15,22 @@ const pauseMs = { min: 5, perEntry: 0.25, withoutNews: 100, max: 1000 } as const
 /** After this time, any response ends a wait. So the waits of a batch come to expire together. */
 const waitedMsMin = 5000;
 const graceMs = 10_000;
+/** One unavailable shard holds up a whole batch. So this long after its timeout, a call asks by itself. */
+const overdueMs = 500;
+/** A queue that forgets its jobs sooner could delete a result between two rounds, so its calls do not share. */
+export const sharedForgetSecondsMin = 60;
 
 type Entry = StatusesBody['entries'][number];
 
-interface Waiter {
+interface Call {
+  readonly client: LaneClient;
   readonly name: Entry;
+  readonly signal: AbortSignal;
+  /** When `result()` times out. */
+  readonly endMs: number;
+}
+
+interface Waiter extends Call {
   readonly sinceMs: number;
   readonly untilMs: number;
   /** Null: the caller has to ask by itself. */
@@ -32,26 +43,16 @@ class Batch extends Set<Waiter> {
 }
 
 export class ResultWaits {
-  readonly #app: { readonly client: LaneClient };
   readonly #unsent = new Batch();
   readonly #sent = new Set<Batch>();
   #ownPolls = 0;
   #isScheduled = false;
   #sendAtMs = 0;
 
-  constructor(app: { readonly client: LaneClient }) {
-    this.#app = app;
-  }
-
   /** The status may come before it is final and before `waitMs` is over. */
-  async wait(
-    name: Entry,
-    waitMs: number,
-    signal: AbortSignal,
-    poll: (waitMs: number) => Promise<DeliveryStatus>,
-  ): Promise<DeliveryStatus> {
+  async wait(call: Call, waitMs: number, poll: (waitMs: number) => Promise<DeliveryStatus>): Promise<DeliveryStatus> {
     const untilMs = performance.now() + waitMs;
-    const shared = this.#ownPolls < ownPollsMax || signal.aborted ? null : await this.#join(name, untilMs, signal);
+    const shared = this.#ownPolls < ownPollsMax || call.signal.aborted ? null : await this.#join(call, untilMs);
     if (shared !== null) return shared;
     this.#ownPolls += 1;
     try {
@@ -61,17 +62,20 @@ export class ResultWaits {
     }
   }
 
-  #join(name: Entry, untilMs: number, signal: AbortSignal): Promise<DeliveryStatus | null> {
+  #join(call: Call, untilMs: number): Promise<DeliveryStatus | null> {
+    const { signal, endMs } = call;
     return new Promise((resolve) => {
       const leave = (): void => end(null);
+      const timer = startTimer(leave, Math.max(0, endMs - performance.now()) + overdueMs);
       const end: Waiter['end'] = (status) => {
         const { batch } = waiter;
+        clearTimeout(timer);
         signal.removeEventListener('abort', leave);
         batch.delete(waiter);
         if (batch.size === 0 && this.#sent.delete(batch)) batch.request.abort();
         resolve(status);
       };
-      const waiter: Waiter = { name, sinceMs: performance.now(), untilMs, end, batch: this.#unsent };
+      const waiter: Waiter = { sinceMs: performance.now(), untilMs, end, batch: this.#unsent, ...call };
       signal.addEventListener('abort', leave);
       this.#unsent.add(waiter);
       this.#schedule();
@@ -120,8 +124,8 @@ export class ResultWaits {
       if (statuses === null || (isUnknown && !name.waitIfUnknown)) end(null);
       else if (status && ((status.final && !isUnknown) || nowMs >= Math.min(untilMs, sinceMs + waitedMsMin)))
         end(status);
-      // The request has failed, or large results have filled the response.
-      else if (nowMs >= untilMs) end(null);
+      // If large results have filled the response, further rounds would be too slow. After a failure, it has no statuses.
+      else if (!status && (statuses.length > 0 || nowMs >= untilMs)) end(null);
     }
     if (batch.size === waiters.length) this.#pause(pauseMs.withoutNews);
     move(batch, this.#unsent);
@@ -131,7 +135,7 @@ export class ResultWaits {
   async #request(waiters: readonly Waiter[], signal: AbortSignal): Promise<readonly DeliveryStatus[]> {
     const waitMillis = Math.max(0, Math.ceil(Math.min(...waiters.map(({ untilMs }) => untilMs)) - performance.now()));
     const shortened = (waitMs: number) => ({ body: { entries: waiters.map(({ name }) => name), waitMs } });
-    const { statuses } = await this.#app.client.jobs.request<Statuses>('many statuses in one request', {
+    const { statuses } = await waiters[0].client.jobs.request<Statuses>('many statuses in one request', {
       method: 'POST',
       path: '/api/v1/messages/status',
       ...shortened(waitMillis),

@@ -28,7 +28,7 @@ from .errors import JobFailed
 from .job import current_job
 from .missing_workers import report_missing_worker
 from .output import Output
-from .result_waits import result_waits
+from .result_waits import SHARED_FORGET_SECONDS_MIN, result_waits
 
 R_co = TypeVar("R_co", covariant=True)
 
@@ -49,12 +49,19 @@ class JobRef(Generic[R_co]):
     """A later job may have the same key, so the ID should have the message ID, unless it has been read already."""
 
     def __init__(
-        self, client: Client, address: JobAddress, decode: Callable[[Any], R_co], task: str | None = None
+        self,
+        client: Client,
+        address: JobAddress,
+        decode: Callable[[Any], R_co],
+        task: str | None = None,
+        *,
+        forget_seconds: float = math.inf,
     ) -> None:
         self._client = client
         self._address = address
         self._decode = decode
         self._task = task
+        self._forget_seconds = forget_seconds
 
     @property
     def id(self) -> str:
@@ -89,7 +96,7 @@ class JobRef(Generic[R_co]):
     async def astatus(self) -> Status:
         return await self._poll(0)
 
-    async def _poll(self, wait: float, progress_after: int | None = None) -> Status:
+    async def _poll(self, wait: float, progress_after: int | None = None, deadline: float = math.inf) -> Status:
         address = await self._address_at_broker()
         may_be_in_outbox = self._may_be_in_outbox
         queue, partition, key = address[:3]
@@ -100,17 +107,19 @@ class JobRef(Generic[R_co]):
                 queue, partition, key, wait=wait, progress_after=progress_after, wait_if_unknown=if_unknown
             )
 
-        if wait and progress_after is None:
+        if wait and progress_after is None and self._forget_seconds >= SHARED_FORGET_SECONDS_MIN:
             entry = {"queue": queue, "partition": partition, "id": key, "waitIfUnknown": may_be_in_outbox}
-            status = await result_waits(self._client).wait(entry, wait, poll)
+            status = await result_waits(self._client).wait(entry, wait, deadline, poll)
         else:
             status = await poll(wait)
         if status.state == "unknown" and may_be_in_outbox:
             return replace(status, state="pending", phase="queued", final=False, outcome=None)
         return status
 
-    async def _poll_through_outage(self, wait: float, progress_after: int | None = None) -> Status:
-        return await through_outage(lambda: self._poll(wait, progress_after), self._log_outage, pause=1)
+    async def _poll_through_outage(
+        self, wait: float, progress_after: int | None = None, deadline: float = math.inf
+    ) -> Status:
+        return await through_outage(lambda: self._poll(wait, progress_after, deadline), self._log_outage, pause=1)
 
     def _log_outage(self, error: LaneError) -> None:
         log.warning("still waiting for job %s: %s", self.id, error)
@@ -124,7 +133,7 @@ class JobRef(Generic[R_co]):
             await self._refuse_deadlock()
             poll = _FIRST_POLL_SECONDS
             while True:
-                status = await self._poll_through_outage(max(0, min(poll, deadline - monotonic())))
+                status = await self._poll_through_outage(max(0, min(poll, deadline - monotonic())), deadline=deadline)
                 if status.final:
                     break
                 remedy = None

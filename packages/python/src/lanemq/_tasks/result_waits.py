@@ -32,6 +32,10 @@ _ENTRIES_MAX = 500
 _PAUSE_MIN, _PAUSE_PER_ENTRY, _PAUSE_WITHOUT_NEWS, _PAUSE_MAX = 0.005, 0.00025, 0.1, 1.0
 # After this time, any response ends a wait. So the waits of a batch come to expire together.
 _WAITED_SECONDS_MIN = 5.0
+# One unavailable shard holds up a whole batch. So this long after its timeout, a call asks by itself.
+_OVERDUE_SECONDS = 0.5
+SHARED_FORGET_SECONDS_MIN = 60
+"""A queue that forgets its jobs sooner could delete a result between two rounds, so its calls do not share."""
 
 
 @dataclass(slots=True)
@@ -54,11 +58,13 @@ class ResultWaits:
         self._sent: dict[asyncio.Task[None], list[_Waiter]] = {}
         self._send_at = 0.0
 
-    async def wait(self, entry: dict[str, Any], wait: float, poll: Callable[[float], Awaitable[Status]]) -> Status:
+    async def wait(
+        self, entry: dict[str, Any], wait: float, deadline: float, poll: Callable[[float], Awaitable[Status]]
+    ) -> Status:
         """The status may come before it is final and before `wait` is over."""
         if len(self._own_polls) >= _OWN_POLLS_MAX:
             until = monotonic() + wait
-            if row := await driver().on_io_thread(self._join(entry, until)):
+            if row := await driver().on_io_thread(self._join(entry, until, deadline)):
                 return status_of(row)
             wait = max(0, until - monotonic())
         self._own_polls.append(None)
@@ -67,10 +73,14 @@ class ResultWaits:
         finally:
             self._own_polls.pop()
 
-    async def _join(self, entry: dict[str, Any], until: float) -> dict[str, Any] | None:
+    async def _join(self, entry: dict[str, Any], until: float, deadline: float) -> dict[str, Any] | None:
         waiter = _Waiter(entry, until, runtime().loop.create_future())
         self._add([waiter])
-        return await waiter.row
+        try:
+            async with asyncio.timeout(None if deadline == math.inf else deadline + _OVERDUE_SECONDS - monotonic()):
+                return await waiter.row
+        except TimeoutError:
+            return None
 
     def _add(self, waiters: list[_Waiter]) -> None:
         if waiters and not self._unsent:
@@ -111,9 +121,9 @@ class ResultWaits:
             is_over = row is None or (row["final"] and not (row["state"] == "unknown" and each.entry["waitIfUnknown"]))
             if (is_over or now >= min(each.until, each.since + _WAITED_SECONDS_MIN)) and not each.row.done():
                 each.row.set_result(row)
-        # The request has failed, or large results have filled the response.
+        # If large results have filled the response, further rounds would be too slow. After a failure, it has no rows.
         for each in batch[len(rows) :]:
-            if now >= each.until and not each.row.done():
+            if (rows or now >= each.until) and not each.row.done():
                 each.row.set_result(None)
         left = [each for each in batch if not each.row.done()]
         if len(left) == len(batch):
