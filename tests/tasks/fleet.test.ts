@@ -244,7 +244,7 @@ for (const reason of ['the batch hangs', 'the response is full', 'the queue forg
       if (hangs) await once(init.signal, 'abort');
       return Response.json({ statuses: [status] }, { headers });
     });
-    const results = await Promise.all(refs.map((ref) => ref.result(hangs ? { timeout: 100 } : {})));
+    const results = await Promise.all(refs.map((ref) => ref.result(hangs ? { timeout: 3200 } : {})));
     assert.deepEqual(results, Array(12).fill(1));
     if (!hangs) assert.equal(batches, forgets ? 0 : 1);
   });

@@ -183,6 +183,7 @@ def test_a_result_leaves_a_batch_that_would_be_late(app: App, monkeypatch: pytes
     with monkeypatch.context() as patch:
         patch.setattr(Transport, "send", respond)
         patch.setattr("lanemq._tasks.result_waits._OWN_POLLS_MAX", 0)
+        patch.setattr("lanemq._tasks.result_waits._LEFT_SECONDS_MIN", 0)
         results += asyncio.run(main())
     assert results == [1] * 12
     assert reason == "hangs" or len(shared) == (12 if reason == "full" else 0)

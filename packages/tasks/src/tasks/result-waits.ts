@@ -17,6 +17,8 @@ const waitedMsMin = 5000;
 const graceMs = 10_000;
 /** One unavailable shard holds up a whole batch. So this long after its timeout, a call asks by itself. */
 const overdueMs = 500;
+/** A call that times out sooner has no time for a batch and then a request of its own. */
+const leftMsMin = 3000;
 /** A queue that forgets its jobs sooner could delete a result between two rounds, so its calls do not share. */
 export const sharedForgetSecondsMin = 60;
 
@@ -52,7 +54,8 @@ export class ResultWaits {
   /** The status may come before it is final and before `waitMs` is over. */
   async wait(call: Call, waitMs: number, poll: (waitMs: number) => Promise<DeliveryStatus>): Promise<DeliveryStatus> {
     const untilMs = performance.now() + waitMs;
-    const shared = this.#ownPolls < ownPollsMax || call.signal.aborted ? null : await this.#join(call, untilMs);
+    const isAlone = this.#ownPolls < ownPollsMax || call.endMs - performance.now() < leftMsMin;
+    const shared = isAlone || call.signal.aborted ? null : await this.#join(call, untilMs);
     if (shared !== null) return shared;
     this.#ownPolls += 1;
     try {

@@ -34,6 +34,8 @@ _PAUSE_MIN, _PAUSE_PER_ENTRY, _PAUSE_WITHOUT_NEWS, _PAUSE_MAX = 0.005, 0.00025, 
 _WAITED_SECONDS_MIN = 5.0
 # One unavailable shard holds up a whole batch. So this long after its timeout, a call asks by itself.
 _OVERDUE_SECONDS = 0.5
+# A call that times out sooner has no time for a batch and then a request of its own.
+_LEFT_SECONDS_MIN = 3.0
 SHARED_FORGET_SECONDS_MIN = 60
 """A queue that forgets its jobs sooner could delete a result between two rounds, so its calls do not share."""
 
@@ -62,7 +64,7 @@ class ResultWaits:
         self, entry: dict[str, Any], wait: float, deadline: float, poll: Callable[[float], Awaitable[Status]]
     ) -> Status:
         """The status may come before it is final and before `wait` is over."""
-        if len(self._own_polls) >= _OWN_POLLS_MAX:
+        if len(self._own_polls) >= _OWN_POLLS_MAX and deadline - monotonic() >= _LEFT_SECONDS_MIN:
             until = monotonic() + wait
             if row := await driver().on_io_thread(self._join(entry, until, deadline)):
                 return status_of(row)
