@@ -12,7 +12,7 @@ import { withoutNats } from './nats-servers.ts';
 const patienceMs = 120_000;
 const partitions = Array.from({ length: 60 }, (_, i) => `room-${i}`);
 const upTo = (count: number): number[] => [...Array(count).keys()];
-type Received = { readonly partition: string; readonly payload: unknown };
+type Received = { readonly id: string; readonly partition: string; readonly payload: unknown };
 const sorted = (messages: readonly Received[]): number[] =>
   messages.map(({ payload }) => Number(payload)).sort((a, b) => a - b);
 
@@ -21,6 +21,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
   let client: LaneClient;
   let ephemeral: LaneClient['ephemeral'];
   let turn = 0;
+  let victim = 0;
 
   before(async () => {
     cluster = await BrokerCluster.start({ nats: 1, main: mainOf(await buildRelease(release08)) });
@@ -189,6 +190,8 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
       [[60, 60, 2]],
     );
     assert.equal((await ephemeral.reset('whole')).dropped, 60);
+    const audit = await cluster.brokers[0].client.request('GET', '/api/v1/audit?limit=1');
+    assert.match(JSON.stringify(audit.body), /"ephemeralMessages":-60/);
     assert.deepEqual((await ephemeral.depth('whole')).groups, []);
     assert.ok((await ephemeral.ack('whole', messages)).results.every(({ outcome }) => outcome === 'stale'));
     await fill('whole');
@@ -241,6 +244,21 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     assert.deepEqual([sorted(seen.messages), seen.faults], [upTo(60).flatMap((i) => [i, i, i]), []]);
   });
 
+  it('gives a follower the IDs that pops get', async (t) => {
+    await fill('ids');
+    const seen = follow(t, 'ids');
+    await eventually(async () => seen.messages.length === 60, patienceMs, 'the follower has all');
+    const ids = (messages: readonly Received[]) => new Map(messages.map(({ payload, id }) => [payload, id]));
+    assert.deepEqual(ids(seen.messages), ids(await drain('ids')));
+  });
+
+  it('lets no client address a part', async () => {
+    assert.equal(await tryPush('named\t1', 'room-1'), 400);
+    for (const value of ['1', '%22named%5Ct1%22', '%'])
+      assert.equal(await tryPush('named', 'Default', { 'lanemq-ephemeral-queue': value }), 201);
+    assert.equal((await drain('named', { partition: 'Default' })).length, 3);
+  });
+
   it('is reached by the SDK without forwarding after two requests for a partition', async (t) => {
     const relayed: boolean[] = [];
     const send = fetch;
@@ -260,7 +278,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
 
   it('loses about a third in a crash', async () => {
     const leader = await cluster.owner();
-    const victim = cluster.brokers.findIndex((broker) => broker !== leader);
+    victim = cluster.brokers.findIndex((broker) => broker !== leader);
     const lost = new Map<string, number>();
     for (const queue of upTo(6).map((i) => `crash-${i}`)) {
       const earlier = await metric('ephemeralPushed');
@@ -271,6 +289,27 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     for (const [queue, count] of lost) {
       assert.ok(count >= 12 && count <= 28, `${count}`);
       assert.equal((await drain(queue)).length, 60 - count);
+    }
+  });
+
+  it('keeps messages, groups and leases when the crashed member returns with release 0.8', async () => {
+    const queues = upTo(8).map((i) => `merged-${i}`);
+    for (const queue of queues) {
+      await ephemeral.configure(queue, { leaseSeconds: 3600 });
+      await drain(queue, { group: 'other' });
+      for (const i of upTo(10)) await ephemeral.push(queue, [2 * i, 2 * i + 1], { partition: partitions[i] });
+      await drain(queue, { partition: 'room-0' });
+      await ephemeral.pop(queue, { partition: 'room-1' });
+    }
+    const old = cluster.brokers[victim];
+    old.main = mainOf(await buildRelease(release08));
+    await old.restart();
+    await cluster.ready();
+    await eventually(async () => (await metric('ephemeralQueues'))[victim] > 0, patienceMs, 'it holds queues');
+    for (const queue of queues) {
+      assert.deepEqual(sorted(await drain(queue)), upTo(20).slice(3));
+      assert.deepEqual(sorted(await drain(queue, { group: 'other' })), upTo(20));
+      assert.equal((await ephemeral.depth(queue)).pending, 1);
     }
   });
 });

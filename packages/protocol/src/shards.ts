@@ -8,7 +8,7 @@ export const shardHints = {
   thread: 'LaneMQ-Thread',
   /** In responses to pushes and pops: the shards of the queue, such as `2`, `0-11` or `0-11; separator=:`. Missing: shard 0. */
   shards: 'LaneMQ-Shards',
-  /** In responses about an ephemeral partition: another member owns it. */
+  /** Between broker and SDK only, and subject to change: another member owns the ephemeral partition. */
   relayed: 'LaneMQ-Relayed',
   /** In a pop of a spread queue: the shard to try first. */
   firstShard: 'LaneMQ-First-Shard',

@@ -67,11 +67,14 @@ export function writeMissedEvent(writer: ByteWriter, reason: string): void {
 }
 
 /** Writes a batch as server-sent events. */
-export function writeFollowedBatch(writer: ByteWriter, { incarnation, missed, messages }: FollowedBatch): void {
+export function writeFollowedBatch(
+  writer: ByteWriter,
+  { incarnation, missed, messages, through }: FollowedBatch,
+): void {
   if (missed !== null) writeMissedEvent(writer, missed);
-  for (const { sequence, partition, bytes, start, end: payloadEnd } of messages) {
+  for (const { incarnation: own = incarnation, sequence, partition, bytes, start, end: payloadEnd } of messages) {
     writer.raw(eventIdIs);
-    writer.text(ephemeralId({ incarnation, sequence }));
+    writer.text(ephemeralId({ incarnation: own, sequence }));
     writer.raw(dataIsPartition);
     writer.jsonText(partition);
     writer.raw(payloadIs);
@@ -80,4 +83,7 @@ export function writeFollowedBatch(writer: ByteWriter, { incarnation, missed, me
     joinLines(writer, payloadAt);
     writer.raw(endOfEvent);
   }
+  // The ID of a message from another part takes a search to resume from, and is ambiguous after a crash.
+  if (messages.at(-1)?.incarnation !== undefined)
+    writer.text(`id: ${ephemeralId({ incarnation, sequence: through })}\n\n`);
 }

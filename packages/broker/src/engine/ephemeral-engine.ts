@@ -82,6 +82,8 @@ export interface FollowedBatch {
   /** Messages before these are gone; null = none is missing. */
   readonly missed: MissedEvent['reason'] | null;
   readonly messages: readonly EphemeralDelivery[];
+  /** The sequence after which a follower resumes. */
+  readonly through: number;
   /** The batch as it is sent; made by the first follower that sends it. */
   encoded: Uint8Array | null;
 }

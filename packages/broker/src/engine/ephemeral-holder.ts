@@ -1,11 +1,10 @@
 /** A shard as the holder of ephemeral queues in a cluster. These values are part of the peer protocol. */
 import type { EphemeralDrops, EphemeralQueueRow } from '@lanemq/protocol';
+import type { Refusal, RequestId } from '../core/mod.ts';
 
-/** Times are relative to the moment of the snapshot, since members have different clocks. */ import type {
-  Refusal,
-  RequestId,
-} from '../core/mod.ts';
+type Place = { readonly incarnation: string; readonly sequence: number };
 
+/** Times are relative to the moment of the snapshot, since members have different clocks. */
 export interface EphemeralSnapshot {
   readonly incarnation: string;
   readonly last: number;
@@ -20,7 +19,12 @@ export interface EphemeralSnapshot {
   readonly spare: Float64Array;
   readonly groups: readonly EphemeralGroupSnapshot[];
   /** Of the home of a split queue: how far it has copied each other part for its followers. */
-  readonly copied?: readonly (readonly [part: number, { readonly incarnation: string; readonly sequence: number }])[];
+  readonly copied?: readonly (readonly [part: number, Place])[];
+  /** See runtime/ephemeral/copy-origins.ts. */
+  readonly origins?: {
+    readonly places: readonly (readonly [number, Place])[];
+    readonly earlier: readonly Place[];
+  } | null;
 }
 
 export interface EphemeralGroupSnapshot {
@@ -99,6 +103,10 @@ export interface EphemeralHolder {
   /** Resolves with the result or a refusal. */
   servePart(call: PartCall): Promise<unknown>;
   isSplit(name: EphemeralName): boolean;
+  /** Whether this member holds any part of the queue, and the queue is not whole. */
+  holdsPart(name: EphemeralName): boolean;
+  /** Makes one queue of the parts that this member holds. */
+  merge(name: EphemeralName): void;
   /** Null = this member's state lacks the tenant, or is not open. */
   definition(name: { readonly tenant: string; readonly queue: string }): EphemeralDefinition | null;
   /** The queues and tombstones in memory; false = there are some, but the state is not open. */

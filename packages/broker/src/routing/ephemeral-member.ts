@@ -82,6 +82,8 @@ export class EphemeralMember implements HeartbeatListener {
       return this.#parts.owners[place.shard]?.isSelf ? 'refused' : { copy: null };
     },
     offer: (place: Parameters<EphemeralPlacement['offer']>[0]) => this.placement.offer(place),
+    merge: (place: Parameters<EphemeralPlacement['merge']>[0]) => this.placement.merge(place),
+    takeParts: (place: Parameters<EphemeralPlacement['takeParts']>[0]) => this.placement.takeParts(place),
     change: (change: QueueChange): Promise<Changed> => this.placement.change(change),
     part: (call: PartCall & QueuePlace): Promise<unknown> => this.placement.servePart(call),
     rows: async ({ shard, tenant }: Omit<QueuePlace, 'queue'>): Promise<HeldRows | null> =>
@@ -100,6 +102,12 @@ export class EphemeralMember implements HeartbeatListener {
       definition: (place) => host.definition(place),
       take: (url, place) => this.ask(url, 'take', place),
       offer: (url, place) => this.ask(url, 'offer', place),
+      upgraded: () => {
+        const old = this.#parts.owners[0].view.nodes().filter(({ features }) => !features?.includes('ephemeral-parts'));
+        return [this.members.self.url, ...this.members.live.filter((url) => !old.some((node) => node.url === url))];
+      },
+      merge: (url, place) => this.ask(url, 'merge', place),
+      takeParts: (url, place) => this.ask(url, 'takeParts', place),
       info: (text) => host.log('info', text),
       warn: (text) => host.warnSeldom('ephemeral hand-over', text),
     });
@@ -107,7 +115,7 @@ export class EphemeralMember implements HeartbeatListener {
 
   readonly #local: PlacementHost['local'] = async (shard, name, input) => {
     if (!this.#started.has(shard) && this.#parts.owners[shard]?.view.facts().epoch > 0) this.#started.add(shard);
-    if (name === 'adopt' && !this.#carried.has(shard))
+    if ((name === 'adopt' || name === 'share') && !this.#carried.has(shard))
       this.#carry(shard)
         .catch(this.#warn)
         .finally(() => this.#carried.delete(shard));
@@ -143,7 +151,8 @@ export class EphemeralMember implements HeartbeatListener {
     const { owners, time } = this.#parts;
     const owner = new QueueOwner(owners[0], this, () => argument);
     const path = { owner, time, here: this.members.self.url, peer: ({ url }: ClusterNode) => url };
-    const attempt = (url: string, { answered, failed }: Sink<never>): Cancel => {
+    const attempt = (url: string, { answered, failed }: Sink<never>): Cancel | Refusal => {
+      if (name === 'part' && !this.placement.isSplitting) return ownerMoved;
       const check = (result: unknown): void =>
         result === 'refused' ? failed('not executed', 'it does not hold the queue') : answered(result as never);
       return this.call(url, { name, argument }, { answered: check, failed });

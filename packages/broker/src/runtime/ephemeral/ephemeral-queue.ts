@@ -10,15 +10,18 @@ import type { EphemeralDrops, EphemeralOptionsInForce } from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import {
+  allParts,
   type EphemeralDelivery,
   type EphemeralPlace,
   type EphemeralSnapshot,
   partOfName,
   partOfPartition,
+  partOfSequence,
   type SentPayloads,
   sequencesPerPart,
 } from '../../engine/mod.ts';
 import { LinkedList } from '../../platform/base/linked-list.ts';
+import { CopyOrigins } from './copy-origins.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
 import type { MessageMemory } from './message-memory.ts';
@@ -34,7 +37,7 @@ const characterBytes = 2;
 
 const msPerSecond = 1000;
 /** Numbers per message in a snapshot. */
-const snapshotStride = 6;
+export const snapshotStride = 6;
 
 export const nothingCopied: EphemeralPlace = { incarnation: '', sequence: 0 };
 
@@ -85,6 +88,10 @@ export class EphemeralQueue {
   readonly copied = new Map<number, EphemeralPlace>();
   /** Called after each change. */
   watcher: ((isOver?: boolean) => void) | null = null;
+  /** Only at the home of a split queue. */
+  origins: CopyOrigins | null = null;
+  /** By part. A copy may be older than the messages before it, so copies expire from these lists. */
+  #copiesOf: MessageList[] | null = null;
   #copies = 0;
   #copyBytes = 0;
   #returns = 0;
@@ -184,10 +191,11 @@ export class EphemeralQueue {
 
   /** Stores messages of other parts for followers. No group gets them. */
   addCopies(copies: readonly CopiedMessage[], nowMs: number): void {
-    for (const { partition, bytes, ageMs } of copies) {
+    for (const { partition, bytes, ageMs, origin } of copies) {
       const place = { sequence: ++this.last, partition: this.#partition(partition) };
       const message = this.#memory.store(bytes, 0, bytes.length, place);
       message.arrivedMs = nowMs - ageMs;
+      this.origins?.places.set(message.sequence, origin);
       message.waiting = 0;
       message.isSettled = true;
       this.#settled++;
@@ -214,10 +222,17 @@ export class EphemeralQueue {
     }
   }
 
-  /** Serves all partitions from now on. */
-  makeWhole(): void {
-    if (this.#copies > 0) for (const message of this.#all()) if (message.partition.isCopy) this.#remove(message);
-    this.copied.clear();
+  #copyListOf({ sequence, partition }: EphemeralMessage): MessageList | null {
+    if (!this.origins?.places.has(sequence)) return null;
+    this.#copiesOf ??= allParts.map(() => new MessageList(this.#memory));
+    return this.#copiesOf[partOfPartition(partition.name)];
+  }
+
+  /** The place in this queue of a follower that has last seen `id`. */
+  placeOf(id: EphemeralPlace): EphemeralPlace {
+    if (this.part > 0 || partOfSequence(id.sequence) === 0) return id;
+    const sequence = this.origins?.sequenceOf(id);
+    return sequence === undefined ? nothingCopied : { incarnation: this.incarnation, sequence };
   }
 
   #countCopy({ partition, bytes }: EphemeralMessage, sign: number): void {
@@ -257,6 +272,7 @@ export class EphemeralQueue {
     message.deliveries = 0;
     message.isGone = false;
     this.messages.add(message);
+    this.#copyListOf(message)?.add(message);
     message.partition.messages.add(message);
     message.partition.bytes += message.bytes;
     this.bytes += message.bytes;
@@ -330,6 +346,8 @@ export class EphemeralQueue {
     this.#memory.free(message);
     this.messages.noteGone();
     partition.messages.noteGone();
+    this.#copyListOf(message)?.noteGone();
+    this.origins?.compact(this.messages);
     if (partition.messages.size > 0) return;
     this.partitions.delete(partition.name);
     this.#nameLength -= partition.name.length;
@@ -349,6 +367,7 @@ export class EphemeralQueue {
     if (isFollowed || this.copied.size === 0) return;
     // The copies are gone, so the next follower needs new ones.
     this.noteGap();
+    this.origins = null;
     for (const part of this.copied.keys()) this.copied.set(part, nothingCopied);
   }
 
@@ -449,6 +468,9 @@ export class EphemeralQueue {
         if (oldest.isSettled) this.#remove(oldest);
         else this.#drop(oldest, 'ttl');
       }
+      for (const copies of this.#copiesOf ?? []) {
+        while (copies.oldest !== null && copies.oldest.arrivedMs <= oldestMs) this.#remove(copies.oldest);
+      }
     }
     let isReturned = false;
     for (const group of this.groups.values()) {
@@ -496,6 +518,7 @@ export class EphemeralQueue {
       spare: Float64Array.from([...this.#spare].filter(isIncluded), ({ sequence }) => sequence),
       groups: part ? groups.map((group) => ({ ...group, skipped: 0 })) : groups,
       copied: part ? [] : [...this.copied],
+      origins: part || !this.origins ? null : { places: [...this.origins.places], earlier: this.origins.earlier },
     };
   }
 
@@ -506,6 +529,7 @@ export class EphemeralQueue {
     this.wasServedWhole = snapshot.isFollowed;
     for (const [part, place] of snapshot.copied ?? []) this.copied.set(part, place);
     this.goneThrough = snapshot.goneThrough;
+    if (snapshot.origins) this.origins = new CopyOrigins(snapshot.origins);
     this.drops = { ...snapshot.drops };
     this.#isFollowed = snapshot.isFollowed;
     this.lastFollowedMs = nowMs;
@@ -545,6 +569,7 @@ export class EphemeralQueue {
     this.#deliveries = 0;
     this.allowance = null;
     this.resetThrough = this.last;
+    this.origins = null;
     for (const part of this.copied.keys()) this.copied.set(part, nothingCopied);
     this.incarnation = incarnation;
     return pending;

@@ -62,6 +62,7 @@ import type { Clock, Scheduler } from '../../platform/ports/mod.ts';
 import { EphemeralQueue, queueFull } from './ephemeral-queue.ts';
 import { Followers } from './followers.ts';
 import type { EphemeralGroup } from './group.ts';
+import { mergeParts } from './merge-parts.ts';
 import { MessageMemory } from './message-memory.ts';
 import { type EphemeralSettings, optionsInForce } from './options.ts';
 import { Outbox } from './outbox.ts';
@@ -671,18 +672,29 @@ export class EphemeralQueues implements EphemeralEngine {
       reply.send(refusal);
       return;
     }
-    this.#host.log().note({
-      caller: reply.caller,
-      encode: () => {
-        // The parts of a split queue are cleared together, afterwards.
-        const dropped = this.#splitOf(tenant, name)
-          ? 0
-          : (this.#clear({ number: tenant, queue: name, isDeleted: false }) ?? 0);
-        audit?.add('ephemeralMessages', -dropped);
-        reply.encode({ dropped });
-      },
-      send: (failure) => reply.send(failure),
-    });
+    const note = (pending: number): void =>
+      this.#host.log().note({
+        caller: reply.caller,
+        encode: () => {
+          const dropped = this.#splitOf(tenant, name)
+            ? null
+            : this.#clear({ number: tenant, queue: name, isDeleted: false });
+          audit?.add('ephemeralMessages', -(dropped ?? pending));
+          reply.encode({ dropped: dropped ?? 0 });
+        },
+        send: (failure) => reply.send(failure),
+      });
+    if (this.#elsewhere === null) note(0);
+    else {
+      // The owners clear the queue only after the audit entry is written, so they are asked for its count first.
+      void this.#asker({ number: tenant, queue: name })(0, 'count', null)
+        .catch(() => 0)
+        .then((count) => {
+          const late = this.#host.isLeader() ? this.#refusal(tenant) : moved;
+          if (late === null) note(count);
+          else reply.send(late);
+        });
+    }
   }
 
   follow({ tenant }: Caller, request: EphemeralFollowRequest, follower: Follower): Following | Refusal {
@@ -871,6 +883,26 @@ export class EphemeralQueues implements EphemeralEngine {
     return { snapshot, clearedUs, hasParts };
   }
 
+  holdsPart({ number, queue: name }: EphemeralName): boolean {
+    return allParts.some((part) => {
+      const queue = this.#queues.get(number, partName(name, part));
+      return queue !== undefined && (part > 0 || queue.copied.size > 0);
+    });
+  }
+
+  merge(name: EphemeralName): void {
+    if (!this.holdsPart(name)) return;
+    const [first, ...rest] = allParts.map((part) => this.give({ ...name, queue: partName(name.queue, part) }));
+    const { snapshot: home = null, clearedUs = 0 } = first ?? {};
+    // A failed member may return with a part after the whole queue was reset.
+    const others = rest
+      .flatMap((copy) => copy?.snapshot ?? [])
+      .filter((part) => home?.copied?.length || stampOf(part) >= clearedUs);
+    // Without a home, an old member may be serving the queue already. An early stamp lets its copy win.
+    const stamp = home === null ? Math.floor(this.#host.clock.nowUs() / 2) : stampOf(home) + 1;
+    this.#adopt({ ...name, copies: [{ snapshot: mergeParts(home, others, stamp.toString(36)), clearedUs }] });
+  }
+
   #evict(queue: EphemeralQueue): void {
     this.#dismiss(queue, moved, () => true);
     this.#remove(queue);
@@ -894,7 +926,6 @@ export class EphemeralQueues implements EphemeralEngine {
     } else {
       if (queue !== undefined && this.isSplit(given)) this.#dismiss(queue, moved, () => true);
       this.#endSplit(given);
-      queue?.makeWhole();
     }
     return fits;
   }
@@ -1170,6 +1201,12 @@ export class EphemeralQueues implements EphemeralEngine {
       }
       return this.#split(name).sync(need);
     },
+    count: async (_, { number, queue: name }, queue) =>
+      this.#splitOf(number, name)
+        ?.depth(null)
+        .then((depth) => depth?.pending ?? 0, refusalIn) ??
+      queue?.pending ??
+      0,
     report: (question, _, queue) => {
       if (queue === undefined) return null;
       if (question.isSync) this.#touch(queue);

@@ -55,10 +55,10 @@ class Audience {
         return false;
       }
       bytes += message.bytes;
-      messages.push(deliveryOf(message, 0));
+      messages.push(Object.assign(deliveryOf(message, 0), queue.origins?.places.get(message.sequence)));
       return true;
     });
-    const batch = { incarnation: queue.incarnation, missed, messages, encoded: null };
+    const batch = { incarnation: queue.incarnation, missed, messages, through, encoded: null };
     this.#holders.add(this);
     this.#batch = batch;
     this.#from = from;
@@ -275,6 +275,7 @@ function beginning(queue: EphemeralQueue, from: EphemeralPlace | 'all' | 'new') 
   const { goneThrough: knownGone, last } = queue;
   if (from === 'new') return { next: last + 1, knownGone, isRestarted: false };
   if (from === 'all') return { next: 1, knownGone, isRestarted: false };
-  if (from.incarnation !== queue.incarnation) return { next: 1, knownGone, isRestarted: true };
-  return { next: Math.min(from.sequence, last) + 1, knownGone: 0, isRestarted: false };
+  const place = queue.placeOf(from);
+  if (place.incarnation !== queue.incarnation) return { next: 1, knownGone, isRestarted: true };
+  return { next: Math.min(place.sequence, last) + 1, knownGone: 0, isRestarted: false };
 }

@@ -43,6 +43,7 @@ export interface Need {
 
 /** `atMs` is the time of a push by its member's clock. */
 export interface CopiedMessage {
+  readonly origin: EphemeralPlace;
   readonly partition: string;
   readonly bytes: Uint8Array;
   readonly atMs: number;
@@ -77,6 +78,8 @@ export interface PartReport {
 export interface PartCalls {
   /** To the home: brings the groups and allowances of all parts up to date. */
   sync(need: Need): null;
+  /** To the home: the pending messages of all parts. */
+  count(_: null): number;
   /** Null = the part is not in memory. */
   report(question: PartQuestion): PartReport | null;
   /** Returns when the part has another version, or after some seconds. */

@@ -26,9 +26,15 @@ export function reportOf(
   if (copiesAfter !== null) {
     const after = copiesAfter.incarnation === incarnation ? copiesAfter.sequence : queue.resetThrough;
     hasMissed = queue.goneThrough > after || ![incarnation, ''].includes(copiesAfter.incarnation);
-    messages.visit(after + 1, ({ partition, block, start, bytes, arrivedMs }) => {
+    messages.visit(after + 1, ({ sequence, partition, block, start, bytes, arrivedMs }) => {
       const payload = new Uint8Array(block.bytes.subarray(start, start + bytes));
-      copies.push({ partition: partition.name, bytes: payload, atMs: originMs + arrivedMs, ageMs: nowMs - arrivedMs });
+      copies.push({
+        origin: { incarnation, sequence },
+        partition: partition.name,
+        bytes: payload,
+        atMs: originMs + arrivedMs,
+        ageMs: nowMs - arrivedMs,
+      });
       return true;
     });
   }

@@ -8,6 +8,7 @@
 import { type EphemeralAckOutcome, type EphemeralDepth, limits } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import { allParts, type EphemeralDelivery, partOfSequence } from '../../engine/mod.ts';
+import { CopyOrigins } from './copy-origins.ts';
 import { type EphemeralQueue, nothingCopied, queueFull } from './ephemeral-queue.ts';
 import {
   type Ask,
@@ -128,6 +129,7 @@ export class SplitQueue {
       unlessRefused(home.ensure());
       return this.#run(needs);
     }
+    queue.origins ??= new CopyOrigins({ places: [], earlier: [...this.#reports.values()].map(({ end }) => end) });
     if (copies) this.#copy(queue);
     const excess = sizeBy((unit) => this.#total('own', unit) - queue.bounds[unit]);
     const drops = await this.#chooseDrops(excess);

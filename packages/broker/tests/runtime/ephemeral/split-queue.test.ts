@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { TenantNames } from '../../../src/core/mod.ts';
 import { noQuota } from '../../../src/core/state/tenants.ts';
-import { partName, partOfPartition } from '../../../src/engine/mod.ts';
+import { type EphemeralFollowRequest, type Following, partName, partOfPartition } from '../../../src/engine/mod.ts';
 import { EphemeralQueues } from '../../../src/runtime/ephemeral/ephemeral-queues.ts';
 import { ephemeralDefaults } from '../../../src/runtime/ephemeral/options.ts';
 import { SimulatedScheduler } from '../../simulation/host/simulated-scheduler.ts';
@@ -16,7 +16,10 @@ async function filled() {
   const state = { tenants, switches: {}, ephemeralQueues: new TenantNames() };
   const scheduler = new SimulatedScheduler();
   const clock = { nowUs: () => scheduler.nowMs * 1000, elapsedUs: () => scheduler.nowMs * 1000 };
-  const holder = new EphemeralQueues({ clock, scheduler, state: () => state } as never, ephemeralDefaults);
+  const holder = new EphemeralQueues(
+    { clock, scheduler, state: () => state, parkRefusal: () => null } as never,
+    ephemeralDefaults,
+  );
   holder.share([]);
   const carry = async (): Promise<void> => {
     for (;;)
@@ -44,7 +47,18 @@ async function filled() {
     await new Promise((resolve) => holder.pop(caller, request, resolve));
   };
   for (let i = 0; i < 60; i++) assert.equal(await push('q', `room-${i}`), null);
-  return { holder, scheduler, push, pop };
+  const read = async (from: EphemeralFollowRequest['from']) => {
+    const request = { queue: 'q', partition: null, from };
+    await holder.prepare(caller, 'q', request);
+    const following = holder.follow(caller, request, { wake: () => 0, end: () => undefined }) as Following;
+    const { incarnation = '', missed = null, messages = [] } = following.take() ?? {};
+    following.stop();
+    return {
+      missed,
+      ids: messages.map((each) => ({ incarnation: each.incarnation ?? incarnation, sequence: each.sequence })),
+    };
+  };
+  return { holder, scheduler, state, push, pop, read };
 }
 
 it('keeps a queue and a group in all parts while one part uses them, and then forgets them', async () => {
@@ -70,4 +84,26 @@ it('counts as one queue, and leaves no part of a refused one', async () => {
   for (let i = 0; i < 10; i++) assert.equal((await push('second', `room-${i}`))?.code, 'ephemeral_quota_exceeded');
   assert.deepEqual(holder.useOf(1), { bytes, queues: 1, waiting: 0 });
   assert.equal(holder.metrics()['ephemeralQueues'], 1);
+});
+
+it('resumes a follower after any message, and expires copies by their own age', async () => {
+  const { scheduler, state, push, read } = await filled();
+  state.ephemeralQueues.set(1, 'q', { options: { ttlSeconds: 10 } });
+  await scheduler.advance(8000);
+  await push('q', 'Default');
+  const { ids } = await read('all');
+  assert.equal(ids.length, 61);
+  for (const [i, id] of ids.entries()) assert.deepEqual(await read(id), { missed: null, ids: ids.slice(i + 1) });
+  await scheduler.advance(3000);
+  assert.equal((await read('all')).ids.length, 1);
+  assert.deepEqual(await read(ids[40]), { missed: 'dropped', ids: [] });
+  assert.deepEqual(await read(ids[60]), { missed: null, ids: [] });
+});
+
+it('tells a follower that the home was lost, though its last message survived', async () => {
+  const { holder, read } = await filled();
+  const { ids } = await read('all');
+  holder.give({ number: 1, queue: 'q' });
+  holder.adopt({ number: 1, queue: 'q', copies: [], isSplitting: true });
+  assert.equal((await read(ids[59])).missed, 'restarted');
 });
