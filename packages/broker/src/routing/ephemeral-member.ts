@@ -366,18 +366,18 @@ export class EphemeralMember implements HeartbeatListener {
 
 /** The messages that have not been charged yet, without what a newer report replaces. */
 function onlyPushed(use: Use): Use {
-  const nothing = { bytes: 0, queues: 0, undeclared: 0, waiting: 0 };
+  const nothing = { bytes: 0, spare: 0, queues: 0, undeclared: 0, waiting: 0 };
   return use.map((rows) => rows.filter(({ pushed }) => pushed > 0).map((row) => ({ ...row, ...nothing })));
 }
 
 function addUse(all: readonly Use[]): Use {
   const shards = Math.max(0, ...all.map(({ length }) => length));
   return Array.from({ length: shards }, (_, shard) => {
-    const sums = new Map<number, { -readonly [Name in keyof EphemeralUse]: number }>();
+    const sums = new Map<number, { -readonly [Name in keyof EphemeralUse]-?: number }>();
     for (const row of all.flatMap((use) => use[shard] ?? [])) {
       const sum = sums.get(row.number);
-      if (sum === undefined) sums.set(row.number, { ...row });
-      else for (const name of ['bytes', 'queues', 'undeclared', 'waiting', 'pushed'] as const) sum[name] += row[name];
+      if (sum === undefined) sums.set(row.number, { spare: 0, ...row });
+      else for (const name of ['bytes', 'spare', 'queues', 'undeclared', 'waiting', 'pushed'] as const) sum[name] += row[name] ?? 0;
     }
     return [...sums.values()];
   });

@@ -160,6 +160,11 @@ export class EphemeralQueue {
     );
   }
 
+  /** The part of it that is kept only for followers. */
+  get spareMemory(): number {
+    return this.#spareBytes + this.#spare.size * memoryOf.message;
+  }
+
   /** Memory that storing these messages takes. */
   static memoryFor({ slices, count }: SentPayloads): number {
     return bytesOf(slices, count) + count * memoryOf.message + memoryOf.partition;

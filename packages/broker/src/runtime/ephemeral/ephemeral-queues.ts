@@ -265,7 +265,7 @@ export class EphemeralQueues implements EphemeralEngine {
   /** A refusal when there is no memory for `bytes` more; messages that only followers may want make room. */
   #memoryRefusal({ number, quota }: Tenant, bytes: number): Refusal | null {
     const { maxEphemeralBytes } = quota;
-    const isOver = () => maxEphemeralBytes > 0 && this.useOf(number).bytes + bytes > maxEphemeralBytes;
+    const isOver = () => maxEphemeralBytes > 0 && this.#chargedBytes(number) + bytes > maxEphemeralBytes;
     if (isOver()) this.#dropSpare(this.#queues.of(number).values(), isOver);
     if (isOver()) {
       const message = `ephemeral queues of the tenant take ${this.useOf(number).bytes} bytes of memory, its quota is ${maxEphemeralBytes}: nothing was stored`;
@@ -291,11 +291,28 @@ export class EphemeralQueues implements EphemeralEngine {
     const bytesMax = this.#settings.bytesMax * leasedShare;
     const isOverShare = exceedsShare(this.#state.tenants, bytesMax, this.#bytes, this.#bytesOf(number), 0);
     const isFull = this.#bytes > bytesMax || (isOverShare && (addsFurtherGroup || this.#hasLeases(number)));
-    const isOver = quota.maxEphemeralBytes > 0 && this.useOf(number).bytes > quota.maxEphemeralBytes * leasedShare;
+    const isOver = quota.maxEphemeralBytes > 0 && this.#chargedBytes(number) > quota.maxEphemeralBytes * leasedShare;
     if (!isFull && !isOver) return null;
     const message =
       'leases and groups of ephemeral queues take too much memory: ack messages or wait for leases to expire';
     return refused('ephemeral_unavailable', message, retryAfterSeconds);
+  }
+
+  /** What other members keep only for followers cannot be dropped from here, so it must not cause a refusal. */
+  #chargedBytes(tenant: number): number {
+    return this.useOf(tenant).bytes - (this.#elsewhere?.get(tenant)?.spare ?? 0);
+  }
+
+  /** Halves what is kept only for followers if the tenant is over its quota, and returns the bytes that remain. */
+  #trimSpare({ number, quota }: Tenant): number {
+    const isOver = this.useOf(number).bytes > quota.maxEphemeralBytes;
+    let bytes = 0;
+    for (const queue of this.#queues.of(number).values()) {
+      if (isOver) queue.dropSpare();
+      this.#count(queue);
+      bytes += queue.spareMemory;
+    }
+    return bytes;
   }
 
   /** What a tenant uses on this member. */
@@ -1030,6 +1047,7 @@ export class EphemeralQueues implements EphemeralEngine {
       if (tenant !== undefined) this.#spendRate(tenant, pushed);
     }
     const own = [...this.#use].map(([number, use]) => ({
+      spare: tenants?.find(number)?.quota.maxEphemeralBytes ? this.#trimSpare(tenants.of(number)) : 0,
       ...use,
       number,
       undeclared: tenants?.find(number)?.quota.maxEphemeralQueues ? this.#countUndeclared(number) : 0,

@@ -107,3 +107,15 @@ it('tells a follower that the home was lost, though its last message survived', 
   holder.adopt({ number: 1, queue: 'q', copies: [], isSplitting: true });
   assert.equal((await read(ids[59])).missed, 'restarted');
 });
+
+it("refuses no push for a follower's history on another member, which makes room", async () => {
+  const [here, there] = [await filled(), await filled()];
+  await there.read('all');
+  const total = here.holder.useOf(1).bytes + there.holder.useOf(1).bytes;
+  for (const { state } of [here, there]) state.tenants.of().quota.maxEphemeralBytes = total;
+  const use = there.holder.share([]);
+  here.holder.share(use);
+  assert.equal(await here.push('q', 'room-1'), null);
+  there.holder.share(here.holder.share(use));
+  assert.ok(there.holder.useOf(1).bytes <= total);
+});
