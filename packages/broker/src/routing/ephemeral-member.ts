@@ -377,7 +377,9 @@ function addUse(all: readonly Use[]): Use {
     for (const row of all.flatMap((use) => use[shard] ?? [])) {
       const sum = sums.get(row.number);
       if (sum === undefined) sums.set(row.number, { spare: 0, ...row });
-      else for (const name of ['bytes', 'spare', 'queues', 'undeclared', 'waiting', 'pushed'] as const) sum[name] += row[name] ?? 0;
+      else
+        for (const name of ['bytes', 'spare', 'queues', 'undeclared', 'waiting', 'pushed'] as const)
+          sum[name] += row[name] ?? 0;
     }
     return [...sums.values()];
   });

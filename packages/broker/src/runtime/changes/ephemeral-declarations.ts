@@ -2,7 +2,7 @@
 import type { EphemeralOptions } from '@lanemq/protocol';
 import { decideSwitches, declareEphemeral, removeEphemeral } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
-import type { DeclarationLog } from '../ephemeral/ephemeral-queues.ts';
+import type { DeclarationLog } from '../ephemeral/queue-table.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 

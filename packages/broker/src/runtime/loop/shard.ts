@@ -51,8 +51,9 @@ import type {
 import { OwnerMoved, StillConnecting } from '../../platform/ports/mod.ts';
 import { LeaseGrace } from '../changes/lease-grace.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
-import { type EphemeralHost, EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
+import { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { ephemeralDefaults } from '../ephemeral/options.ts';
+import type { EphemeralHost } from '../ephemeral/queue-table.ts';
 import { asError } from '../reads/failed-read.ts';
 import { Meter } from '../reads/measurements.ts';
 import { givenUp } from '../store/given-up-store.ts';

@@ -1,0 +1,129 @@
+/** Gives ephemeral queues to other members of a cluster, and adopts theirs. */
+
+import {
+  allParts,
+  type EphemeralCopy,
+  type EphemeralDefinition,
+  type EphemeralName,
+  type EphemeralSnapshot,
+  type HeldEphemeral,
+  homeName,
+  partName,
+} from '../../engine/mod.ts';
+import type { Consumers } from './consumers.ts';
+import { EphemeralQueue } from './ephemeral-queue.ts';
+import { mergeParts } from './merge-parts.ts';
+import { type QueueTable, stampOf } from './queue-table.ts';
+
+/** The same with queues that other members have handed over. */
+const adoptedShare = 2;
+
+export class HandOvers {
+  readonly #table: QueueTable;
+  readonly #consumers: Consumers;
+
+  constructor(table: QueueTable, consumers: Consumers) {
+    this.#table = table;
+    this.#consumers = consumers;
+  }
+
+  definition({ tenant, queue }: { readonly tenant: string; readonly queue: string }): EphemeralDefinition | null {
+    const state = this.#table.host.state();
+    const number = state?.tenants.named(tenant)?.number;
+    if (number === undefined) return null;
+    return {
+      number,
+      declaration: JSON.stringify(state?.ephemeralQueues.get(number, homeName(queue))?.options ?? null),
+    };
+  }
+
+  held(): HeldEphemeral[] | false {
+    const tenants = this.#table.host.state()?.tenants;
+    const live = [...this.#table.queues.values()].map(({ tenant, name }) => ({ number: tenant, queue: name }));
+    const cleared = this.#table.tombstones
+      .names()
+      .filter(({ number, queue }) => !this.#table.queues.get(number, queue));
+    const names = [...live, ...cleared].map((name, i) => ({ ...name, isTombstone: i >= live.length }));
+    if (tenants === undefined) return names.length === 0 ? [] : false;
+    return names
+      .filter(({ number }) => tenants.isOpen(number))
+      .map((name) => ({ ...name, tenant: tenants.of(name.number).name }));
+  }
+
+  give(given: EphemeralName): EphemeralCopy | null {
+    const { number, queue: name } = given;
+    const queue = this.#table.queues.get(number, name);
+    this.#table.given[0].set(number, name, queue ? 'held' : (this.#table.given[0].get(number, name) ?? 'absent'));
+    this.#table.tidyLater();
+    this.#table.endSplit(given);
+    const clearedUs = this.#table.tombstones.take(given);
+    const hasParts = this.hasParts(given);
+    if (queue === undefined) return clearedUs === 0 && !hasParts ? null : { snapshot: null, clearedUs, hasParts };
+    const snapshot = queue.snapshot(this.#table.nowMs());
+    this.#consumers.evict(queue);
+    return { snapshot, clearedUs, hasParts };
+  }
+
+  holdsPart({ number, queue: name }: EphemeralName): boolean {
+    return allParts.some((part) => {
+      const queue = this.#table.queues.get(number, partName(name, part));
+      return queue !== undefined && (part > 0 || queue.copied.size > 0);
+    });
+  }
+
+  merge(name: EphemeralName): void {
+    if (!this.holdsPart(name)) return;
+    const [first, ...rest] = allParts.map((part) => this.give({ ...name, queue: partName(name.queue, part) }));
+    const { snapshot: home = null, clearedUs = 0 } = first ?? {};
+    // A failed member may return with a part after the whole queue was reset.
+    const others = rest
+      .flatMap((copy) => copy?.snapshot ?? [])
+      .filter((part) => home?.copied?.length || stampOf(part) >= clearedUs);
+    // Without a home, an old member may be serving the queue already. An early stamp lets its copy win.
+    const stamp = home === null ? Math.floor(this.#table.host.clock.nowUs() / 2) : stampOf(home) + 1;
+    this.adopt({ ...name, copies: [{ snapshot: mergeParts(home, others, stamp.toString(36)), clearedUs }] });
+  }
+
+  adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[] }): boolean {
+    const { number, queue: name } = given;
+    this.#table.elsewhere ??= new Map();
+    for (const names of this.#table.given) names.delete(number, name);
+    const clearedUs = Math.max(this.#table.tombstones.take(given), ...given.copies.map((copy) => copy.clearedUs));
+    if (clearedUs > 0) this.#keepTombstone(given, clearedUs);
+    for (const snapshot of given.copies.flatMap((copy) => copy.snapshot ?? [])) {
+      const stamp = stampOf(snapshot);
+      const own = this.#table.queues.get(number, name);
+      if (stamp < clearedUs || (own !== undefined && stampOf(own) >= stamp)) continue;
+      if (this.#table.bytes + snapshot.payloads.length > this.#table.settings.bytesMax * adoptedShare) return false;
+      this.restore(given, snapshot);
+    }
+    return true;
+  }
+
+  restore({ number, queue: name }: EphemeralName, snapshot: EphemeralSnapshot): EphemeralQueue {
+    const own = this.#table.queues.get(number, name);
+    if (own !== undefined) this.#consumers.evict(own);
+    this.#table.newestIncarnation = Math.max(this.#table.newestIncarnation, stampOf(snapshot));
+    const place = { nowMs: this.#table.nowMs(), memory: this.#table.memory };
+    const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#table.optionsOf(number, name), place);
+    queue.restore(snapshot, place.nowMs);
+    // The former holder goes on counting them.
+    this.#table.keepDrops(queue, -1);
+    this.#table.add(queue);
+    return queue;
+  }
+
+  #keepTombstone(name: EphemeralName, clearedUs: number): void {
+    this.#table.tombstones.set(name, clearedUs);
+    this.#table.newestIncarnation = Math.max(this.#table.newestIncarnation, clearedUs);
+    const own = this.#table.queues.get(name.number, name.queue);
+    if (own !== undefined && stampOf(own) < clearedUs) this.#consumers.evict(own);
+    this.#table.tidyLater();
+  }
+
+  hasParts({ number, queue }: EphemeralName): boolean {
+    const has = (name: string) =>
+      this.#table.queues.get(number, name) || this.#table.given.some((names) => names.get(number, name) === 'held');
+    return allParts.some((part) => part > 0 && has(partName(queue, part)));
+  }
+}
