@@ -276,6 +276,42 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     assert.deepEqual(relayed, Array(40).fill(false));
   });
 
+  soakTest('replies, resets and deletes while a member is rolled back and upgraded again', async () => {
+    let isOver = false;
+    const some = partitions.slice(0, 8);
+    const reply = async (queue: string) => {
+      for (let i = 0; !isOver; i++) {
+        const partition = partitions[i % 60];
+        const waiting = drain(queue, { wait: true, timeout: 60_000, ...(i % 2 ? { partition } : {}) });
+        await Promise.all([ephemeral.push(queue, i, { partition }), passed(30)]);
+        assert.deepEqual(sorted(await waiting), [i], queue);
+      }
+    };
+    const clear = async (kind: 'reset' | 'delete') => {
+      for (; !isOver; await passed(30)) {
+        for (const partition of some) await ephemeral.push(kind, 1, { partition });
+        assert.equal((await ephemeral.depth(kind)).partitionsPending, some.length, kind);
+        await ephemeral[kind](kind);
+        assert.deepEqual(await drain(kind), [], kind);
+      }
+    };
+    const restart = async () => {
+      for (const main of [mainOf(await buildRelease(release08)), brokerMain]) {
+        cluster.brokers[1].main = main;
+        await cluster.brokers[1].restart();
+        await cluster.ready();
+        await passed(3000);
+      }
+      await spread();
+    };
+    await fill('resting');
+    const restarted = restart().finally(() => {
+      isOver = true;
+    });
+    await Promise.all([restarted, clear('reset'), clear('delete'), ...upTo(3).map((i) => reply(`reply-${i}`))]);
+    assert.deepEqual(sorted(await drain('resting')), upTo(60));
+  });
+
   it('loses about a third in a crash', async () => {
     const leader = await cluster.owner();
     victim = cluster.brokers.findIndex((broker) => broker !== leader);
@@ -303,7 +339,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     }
     const old = cluster.brokers[victim];
     old.main = mainOf(await buildRelease(release08));
-    await old.restart();
+    await old.launch();
     await cluster.ready();
     await eventually(async () => (await metric('ephemeralQueues'))[victim] > 0, patienceMs, 'it holds queues');
     for (const queue of queues) {
