@@ -9,14 +9,16 @@ export const edgeTables: StateKind = {
   records: {},
   snapshot: edgeSection,
   memory({ edges: { tables } }) {
-    const bytes = [...tables.values()].reduce((sum, { rowCount }) => sum + rowCount * rowBytes, 0);
-    return {
-      name: 'queue/v1 messages',
-      cure: 'commit or delete them',
-      bytes,
-      tableBytes: bytes,
-      heapItems: tables.size,
-    };
+    let [tableBytes, nameBytes, heapItems] = [0, 0, tables.size];
+    for (const { rowCount, sources } of tables.values()) {
+      tableBytes += rowCount * rowBytes;
+      for (const rows of sources.values()) {
+        nameBytes += rows.nameBytes;
+        heapItems += rows.nameCount;
+      }
+    }
+    const bytes = tableBytes + nameBytes;
+    return { name: 'queue/v1 messages', cure: 'commit or delete them', bytes, tableBytes, heapItems };
   },
   quota: null,
   values: {

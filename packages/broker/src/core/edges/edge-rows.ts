@@ -30,6 +30,8 @@ export const edgeRow = {
 
 const runRowsMax = 512;
 const runRowsAtFirst = 8;
+/** The header of a string, and its place in an array. */
+const nameFixedBytes = 24;
 
 class Run {
   words: Uint32Array<ArrayBuffer>;
@@ -71,6 +73,11 @@ class Run {
     this.names?.copyWithin(to, from, end);
     this.words.copyWithin(to * edgeRow.words, from * edgeRow.words, end * edgeRow.words);
     this.numbers.copyWithin(to * edgeRow.numbers, from * edgeRow.numbers, end * edgeRow.numbers);
+  }
+
+  /** Lets the garbage collector have the names of rows that are no longer in use. */
+  releaseNames(): void {
+    this.names?.fill(undefined, 0, this.start).fill(undefined, this.end);
   }
 
   take(other: Run, from: number, end: number): void {
@@ -117,6 +124,21 @@ export class EdgeRows {
   count = 0;
   /** Bytes of the stored values. */
   valueBytes = 0;
+  nameCount = 0;
+  /** An estimate of the heap that the names take. */
+  nameBytes = 0;
+
+  /** Adds the rows [from, to) to the totals, or subtracts them. */
+  #tally({ words, names }: Run, from: number, to: number, sign: 1 | -1): void {
+    this.count += sign * (to - from);
+    for (let row = from; row < to; row++) {
+      this.valueBytes += sign * words[row * edgeRow.words + edgeRow.lengthAt];
+      const name = names?.[row];
+      if (name === undefined) continue;
+      this.nameCount += sign;
+      this.nameBytes += sign * (nameFixedBytes + name.length * 2);
+    }
+  }
 
   /**
    * Adds a row, or replaces the one with the same value and target. Targets without a name must rise.
@@ -139,8 +161,9 @@ export class EdgeRows {
       const w = (at - 1) * edgeRow.words;
       if (run.words[w] === high && run.words[w + 1] === low && compareTarget(run, at - 1, target) === 0) {
         const replaced = run.words[w + edgeRow.lengthAt];
+        this.#tally(run, at - 1, at, -1);
         run.set(at - 1, words, numbers, name);
-        this.valueBytes += words[edgeRow.lengthAt] - replaced;
+        this.#tally(run, at - 1, at, 1);
         return replaced;
       }
     }
@@ -158,6 +181,7 @@ export class EdgeRows {
         const next = new Run(isLast ? runRowsAtFirst : runRowsMax);
         next.take(run, cut, run.end);
         run.end = cut;
+        run.releaseNames();
         this.#runs.splice(number + 1, 0, next);
         if (isLast || at > cut) {
           at -= cut;
@@ -168,8 +192,7 @@ export class EdgeRows {
     run.move(at + 1, at, run.end);
     run.set(at, words, numbers, name);
     run.end++;
-    this.count++;
-    this.valueBytes += words[edgeRow.lengthAt];
+    this.#tally(run, at, at + 1, 1);
     return 0;
   }
 
@@ -329,10 +352,10 @@ export class EdgeRows {
       const run = this.#runs[i];
       const from = i === first.run ? first.row : run.start;
       const to = i === end.run ? end.row : run.end;
-      for (let row = from; row < to; row++) this.valueBytes -= run.words[row * edgeRow.words + edgeRow.lengthAt];
+      this.#tally(run, from, to, -1);
       run.move(from, to, run.end);
       run.end -= to - from;
-      this.count -= to - from;
+      run.releaseNames();
       if (run.start === run.end) this.#runs.splice(i, 1);
     }
     return before - this.count;
@@ -356,7 +379,7 @@ export class EdgeRows {
    * when rows are left.
    */
   #keepLater(run: Run, end: number, watermark: number): boolean {
-    for (let row = run.start; row < end; row++) this.valueBytes -= run.words[row * edgeRow.words + edgeRow.lengthAt];
+    this.#tally(run, run.start, end, -1);
     let to = end;
     if (watermark !== Number.POSITIVE_INFINITY) {
       for (let row = end - 1; row >= run.start; row--) {
@@ -365,9 +388,9 @@ export class EdgeRows {
         if (to !== row) run.move(to, row, row + 1);
       }
     }
-    for (let row = to; row < end; row++) this.valueBytes += run.words[row * edgeRow.words + edgeRow.lengthAt];
-    this.count -= to - run.start;
+    this.#tally(run, to, end, 1);
     run.start = to;
+    run.releaseNames();
     return run.start < run.end;
   }
 

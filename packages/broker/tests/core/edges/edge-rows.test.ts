@@ -220,3 +220,18 @@ it('following the offset of pages shows each row once, however long its run, and
     }),
   );
 });
+
+it('the memory of names follows inserts, replacements and removals', () => {
+  const rows = new EdgeRows();
+  for (let n = 0; n < 1500; n++)
+    rows.add(Uint32Array.of(0, n % 1000, 0, 0, 0, 0, 1, 0), Float64Array.of(0, n), 'x'.repeat(100));
+  const assertRows = (count: number): void =>
+    assert.deepEqual([rows.count, rows.valueBytes, rows.nameCount, rows.nameBytes], [count, count, count, count * 224]);
+  assertRows(1000);
+  rows.removeBetween(bound(399), bound(599));
+  assertRows(800);
+  rows.removeThrough(bound(699), 1099);
+  assertRows(600);
+  rows.removeThrough(bound(999), Number.POSITIVE_INFINITY);
+  assertRows(0);
+});
