@@ -120,6 +120,20 @@ describe('command-line input', { skip: isOverTls }, () => {
     assert.deepEqual(rows, ['x#item-1500 1500 queued', 'x#item-1501 1501 queued']);
   });
 
+  for (const flag of ['--max-entry-bytes', '--max-body-bytes'])
+    it(`splits an import under a low ${flag}, and stops at a message that is too large by itself`, async (t) => {
+      const small = await BrokerProcess.pooled({ args: [flag, '4KiB'] });
+      t.after(() => small.dispose());
+      const input = (size: number) =>
+        [1500, 1500, 1500, 1500, size, 1].map((each, n) => `[${n},"${'x'.repeat(each)}"]`).join('\n');
+      assert.match(
+        (await lanemq(`push q a --url ${small.url}`, input(5000))).err,
+        /4 messages stored.*--from-line 5\n/,
+      );
+      assert.equal((await lanemq(`push q a --url ${small.url} --from-line 5`, input(1))).code, 0);
+      assert.equal((await small.client.pop('q', { batch: 9 })).map(({ data }) => Object(data)[0]).join(''), '012345');
+    });
+
   it('shows the progress of a large import', async () => {
     const { out, err } = await lanemq('push large a -o table', '1\n'.repeat(10_001));
     assert.deepEqual([out, err], [['10,001 messages stored'], 'lanemq push: 10,000 messages stored so far']);

@@ -1,7 +1,7 @@
 /** `lanemq push`: one message, or a streaming import that can be resumed. */
 
 import { LaneError, type PushResult } from '@lanemq/client';
-import { limits, type MessageHeaders, type NewMessage } from '@lanemq/protocol';
+import { isTooLarge, limits, type MessageHeaders, type NewMessage, sendInParts } from '@lanemq/protocol';
 import { type Call, callCommand, laneOperand, queueOperand } from '../call.ts';
 import { type ImportIds, importIds, resumedImportIds } from '../import-ids.ts';
 import { checkDepth, jsonRecords, parseJson, textRecords } from '../json-input.ts';
@@ -17,10 +17,8 @@ const payloadDepthMax = limits.jsonDepthMax - 3;
 
 interface Batch {
   readonly items: readonly NewMessage[];
-  /** The input line to resume at. */
-  readonly nextLine: number;
-  /** True: some messages of the batch end on that line. */
-  readonly splitsLine?: boolean;
+  /** The input line on which each item ends, and then that of the next message if there is one. */
+  readonly lastLines: readonly number[];
 }
 
 /** The broker checks names and values. */
@@ -55,24 +53,28 @@ async function* batches(call: Call, fromLine: number): AsyncGenerator<Batch> {
     ...headers,
     ...(delayMs === undefined ? {} : { delayMs }),
   });
-  if (given.has('payload')) return yield { items: [message(given.required('payload'), 0)], nextLine: 1 };
+  if (given.has('payload')) return yield { items: [message(given.required('payload'), 0)], lastLines: [1] };
   if (terminal.lines === null) throw new UsageError('give a payload, or one on each line of the standard input');
   const items: NewMessage[] = [];
-  let [index, bytes, nextLine] = [-1, 0, fromLine];
+  const lastLines: number[] = [];
+  let [index, bytes] = [-1, 0];
   for await (const { text, line, lastLine } of (isText ? textRecords : jsonRecords)(terminal.lines)) {
     // Skipped messages count, so that a resumed import generates the same ids.
     index++;
     if (lastLine < fromLine) continue;
     const size = Buffer.byteLength(text) + Buffer.byteLength(given.text('--headers') ?? '');
     if (items.length === batchMessagesMax || (items.length > 0 && bytes + size > batchBytesMax)) {
-      yield { items: items.splice(0), nextLine: Math.min(nextLine, lastLine), splitsLine: lastLine < nextLine };
+      yield { items: items.splice(0), lastLines: [...lastLines.splice(0), lastLine] };
     }
     bytes = (items.length === 0 ? 0 : bytes) + size;
     items.push(message(text, index, line));
-    nextLine = lastLine + 1;
+    lastLines.push(lastLine);
   }
-  if (items.length > 0) yield { items, nextLine };
+  if (items.length > 0) yield { items, lastLines };
 }
+
+/** All items have one lane, so a batch that exceeds a log entry has stored none of them. */
+const splitsAfter = (error: unknown): boolean => isTooLarge(error) || Object(error).code === 'items_refused';
 
 async function pushAll(call: Call): Promise<undefined> {
   const { client, given, printer, terminal } = call;
@@ -82,15 +84,19 @@ async function pushAll(call: Call): Promise<undefined> {
   // Only a JSON array has to wait for the end.
   const collected: PushResult[] | null = given.text('--output') === 'json' ? [] : null;
   try {
-    for await (const { items, nextLine, splitsLine = false } of batches(call, resumeLine)) {
-      const results = await client.pushExactly(items);
-      resumeLine = nextLine;
-      isMidLine = splitsLine;
-      sent += results.length;
-      known += results.filter(({ status }) => status === 'duplicate').length;
-      if (collected !== null) collected.push(...results);
-      else if (!printer.isForPeople) printer.rows(results, {});
-      if (sent % progressInterval < results.length) terminal.err(`lanemq push: ${summary()} so far`);
+    for await (const { items, lastLines } of batches(call, resumeLine)) {
+      const send = async (part: readonly NewMessage[], start: number): Promise<void> => {
+        const results = await client.pushExactly(part);
+        const end = start + part.length;
+        isMidLine = lastLines[end] === lastLines[end - 1];
+        resumeLine = lastLines[end - 1] + (isMidLine ? 0 : 1);
+        sent += results.length;
+        known += results.filter(({ status }) => status === 'duplicate').length;
+        if (collected !== null) collected.push(...results);
+        else if (!printer.isForPeople) printer.rows(results, {});
+        if (sent % progressInterval < results.length) terminal.err(`lanemq push: ${summary()} so far`);
+      };
+      await sendInParts(items, send, { splitsAfter });
     }
   } catch (error) {
     const mayRepeat = error instanceof LaneError && error.outcomeUnknown && !given.has('--id');
