@@ -226,11 +226,11 @@ test('closing an app ends all its waits for results', async (t) => {
   await Promise.all([app.close(), ...ends]);
 });
 
-for (const reason of ['the batch hangs', 'the response is full', 'the queue forgets soon']) {
+for (const reason of ['the batch hangs', 'the response is full']) {
   test(`result() asks by itself if ${reason}`, async (t) => {
     const { broker, createApp } = await setUp(t);
-    const [hangs, forgets] = [reason.includes('hangs'), reason.includes('forgets')];
-    const { app, tasks } = createApp('', 1, undefined, forgets ? { forgetAfter: '1s' } : {});
+    const hangs = reason.includes('hangs');
+    const { app, tasks } = createApp('', 1);
     const refs = await app.enqueueMany(range(12).map((n) => tasks[0].prepare({ n })));
     const status = { state: 'completed', final: true, outcome: 'succeeded', result: 1 };
     // Without the broker's headers, a response counts as that of a proxy.
@@ -246,6 +246,33 @@ for (const reason of ['the batch hangs', 'the response is full', 'the queue forg
     });
     const results = await Promise.all(refs.map((ref) => ref.result(hangs ? { timeout: 3200 } : {})));
     assert.deepEqual(results, Array(12).fill(1));
-    if (!hangs) assert.equal(batches, forgets ? 0 : 1);
+    if (!hangs) assert.equal(batches, 1);
   });
 }
+
+test('results arrive if retention is shortened under a shared wait, and the next round is late', async (t) => {
+  const { createApp, parked } = await setUp(t, { clock });
+  const { app, tasks } = createApp('', 1);
+  const refs = await app.enqueueMany(range(12).map((n) => tasks[0].prepare({ n }, n === 11 ? { delay: '1s' } : {})));
+  const results = Promise.all(refs.map((ref) => ref.result()));
+  await parked(12);
+  const late = new AbortController();
+  const statuses: number[] = [];
+  fetch.mock.mockImplementation(async (url, init) => {
+    if (!String(init.body).includes('"waitMs"')) return await send(url, init);
+    if (!late.signal.aborted) await once(late.signal, 'abort');
+    const response = await send(url, init);
+    statuses.push(response.status);
+    return response;
+  });
+  await createApp('worker', 1, undefined, { forgetAfter: '1s' }).start();
+  await until(async () => (await refs[10].status()).final, 'the first round is over');
+  await clock.advance(1100);
+  await until(async () => (await refs[11].status()).final, 'the last job has run');
+  await clock.advance(6000);
+  late.abort();
+  assert.deepEqual(await results, range(12));
+  assert.deepEqual(statuses, [409]);
+  await clock.advance(20_000);
+  await until(async () => (await refs[11].status()).state === 'unknown', 'the job is forgotten');
+});

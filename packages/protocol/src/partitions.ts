@@ -201,7 +201,7 @@ export interface StatusesBody {
     /** The wait goes on while this message is unknown. */
     readonly waitIfUnknown?: boolean;
   }[];
-  /** Waits up to this long, at most a minute, until one of the messages is final. Default 0. */
+  /** Waits up to this long, at most a minute, until one of the messages is final. Default 0. Gets 409 if a queue may remove finished messages within a minute. */
   readonly waitMs?: number;
 }
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from lanemq import App, LaneError, Worker
+from lanemq import App, JobFailed, LaneError, Worker
 from lanemq._base.runtime import until
 from lanemq._transport.transport import Request, Transport
 from lanemq._values.encoding import path
@@ -161,9 +161,9 @@ def test_a_gateway_may_block_shared_waits(app: App, monkeypatch: pytest.MonkeyPa
     assert asyncio.run(main()) == list(range(30))
 
 
-@pytest.mark.parametrize("reason", ["hangs", "full", "forgets"])
+@pytest.mark.parametrize("reason", ["hangs", "full"])
 def test_a_result_leaves_a_batch_that_would_be_late(app: App, monkeypatch: pytest.MonkeyPatch, reason: str) -> None:
-    task = app.queue("q", forget_after=1 if reason == "forgets" else 3600).task(echo)
+    task = app.queue("q").task(echo)
     refs = app.enqueue_many([task.prepare(n) for n in range(12)])
     row = app.client.request("GET", path("resources/queues/{}/partitions/{}/messages/{}/status", *refs[0]._address[:3]))
     row |= {"state": "completed", "final": True, "outcome": "succeeded", "result": 1}
@@ -186,4 +186,25 @@ def test_a_result_leaves_a_batch_that_would_be_late(app: App, monkeypatch: pytes
         patch.setattr("lanemq._tasks.result_waits._LEFT_SECONDS_MIN", 0)
         results += asyncio.run(main())
     assert results == [1] * 12
-    assert reason == "hangs" or len(shared) == (12 if reason == "full" else 0)
+    assert reason == "hangs" or len(shared) == 12
+
+
+def test_results_stop_sharing_if_only_the_broker_knows_of_a_short_retention(
+    app: App, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    task = app.queue("brief").task(echo)
+    app.client.request("POST", "/api/v1/configure", {"queue": "brief", "options": {"forgetAfterSeconds": 59}})
+    send, shared = Transport.send, []
+
+    async def record(self: Transport, request: Request) -> Any:
+        shared.append(request.path == "/api/v1/messages/status")
+        return await send(self, request)
+
+    ref = task.enqueue(1)
+    ref.cancel()
+    monkeypatch.setattr(Transport, "send", record)
+    monkeypatch.setattr("lanemq._tasks.result_waits._OWN_POLLS_MAX", 0)
+    for _ in range(3):
+        with pytest.raises(JobFailed, match="was cancelled"):
+            ref.result()
+    assert shared == [True, False, False, False]

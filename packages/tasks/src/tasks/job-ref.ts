@@ -25,14 +25,13 @@ import type { MissingWorkers } from './missing-workers.ts';
 import { throughOutage } from './outage.ts';
 import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
 import { pushedAddress } from './pushed-address.ts';
-import { type ResultWaits, sharedForgetSecondsMin } from './result-waits.ts';
+import type { ResultWaits } from './result-waits.ts';
 import { mayCollide } from './shared-keys.ts';
 
 interface Source {
   readonly client: LaneClient;
   readonly missingWorkers?: MissingWorkers;
   readonly resultWaits?: ResultWaits;
-  readonly queues?: ReadonlyMap<string, { readonly forgetSeconds: number }>;
 }
 
 const resultPollMs = 20_000;
@@ -316,9 +315,8 @@ export class JobRef<Result = unknown> {
     // After `app.close()`, a later call of `#lane` would open a new client.
     const lane = this.#lane();
     const poll = (wait: boolean | number) => lane.status(name.id, { waitIfUnknown, ...options, wait });
-    const { client, resultWaits, queues } = this.#app;
-    const isKept = (queues?.get(name.queue)?.forgetSeconds ?? sharedForgetSecondsMin) >= sharedForgetSecondsMin;
-    const isShared = resultWaits && typeof wait === 'number' && wait > 0 && signal && endMs !== undefined && isKept;
+    const { client, resultWaits } = this.#app;
+    const isShared = resultWaits && typeof wait === 'number' && wait > 0 && signal && endMs !== undefined;
     const row = await (isShared
       ? resultWaits.wait({ client, name: { waitIfUnknown, ...name }, signal, endMs }, wait, poll)
       : poll(wait));

@@ -2,7 +2,7 @@
  * Lets the `result()` calls of an app share a few connections. The first few have a long poll each. The others wait in batches,
  * which the broker ends when one of their jobs is final. The Python SDK follows the same rules.
  */
-import type { DeliveryStatus, LaneClient, LaneError } from '@lanemq/client';
+import type { DeliveryStatus, LaneClient } from '@lanemq/client';
 import type { Statuses, StatusesBody } from '@lanemq/protocol';
 import { startTimer } from '../values/time.ts';
 
@@ -11,7 +11,7 @@ const ownPollsMax = 8;
 const batchesMax = 4;
 const entriesMax = 500;
 /** Each round reads all its jobs again, so the pause before the next one grows with their number. */
-const pauseMs = { min: 5, perEntry: 0.25, withoutNews: 100, max: 1000 } as const;
+const pauseMs = { min: 5, perEntry: 0.25, withoutNews: 100, max: 500 } as const;
 /** After this time, any response ends a wait. So the waits of a batch come to expire together. */
 const waitedMsMin = 5000;
 const graceMs = 10_000;
@@ -19,8 +19,8 @@ const graceMs = 10_000;
 const overdueMs = 500;
 /** A call that times out sooner has no time for a batch and then a request of its own. */
 const leftMsMin = 3000;
-/** A queue that forgets its jobs sooner could delete a result between two rounds, so its calls do not share. */
-export const sharedForgetSecondsMin = 60;
+/** After a batch has failed, no call shares for this long. The broker refuses one if it might forget a job between two rounds. */
+const aloneMs = 60_000;
 
 type Entry = StatusesBody['entries'][number];
 
@@ -50,11 +50,13 @@ export class ResultWaits {
   #ownPolls = 0;
   #isScheduled = false;
   #sendAtMs = 0;
+  #aloneUntilMs = 0;
 
   /** The status may come before it is final and before `waitMs` is over. */
   async wait(call: Call, waitMs: number, poll: (waitMs: number) => Promise<DeliveryStatus>): Promise<DeliveryStatus> {
-    const untilMs = performance.now() + waitMs;
-    const isAlone = this.#ownPolls < ownPollsMax || call.endMs - performance.now() < leftMsMin;
+    const nowMs = performance.now();
+    const untilMs = nowMs + waitMs;
+    const isAlone = this.#ownPolls < ownPollsMax || nowMs < this.#aloneUntilMs || call.endMs - nowMs < leftMsMin;
     const shared = isAlone || call.signal.aborted ? null : await this.#join(call, untilMs);
     if (shared !== null) return shared;
     this.#ownPolls += 1;
@@ -112,23 +114,19 @@ export class ResultWaits {
     const batch = new Batch();
     move(waiters, batch);
     this.#sent.add(batch);
-    const statuses = await this.#request(waiters, batch.request.signal).catch((error: LaneError) => {
-      // A refusal may concern one job, or come from an older broker. That of a gateway is the cause of a network error.
-      if (error.status !== 0 || !error.retriable || Object(error.cause).status) return null;
-      this.#pause(pauseMs.max);
-      return [];
-    });
+    const statuses = await this.#request(waiters, batch.request.signal).catch(() => []);
     if (!this.#sent.delete(batch)) return;
     const nowMs = performance.now();
+    if (statuses.length === 0) {
+      this.#aloneUntilMs = nowMs + aloneMs;
+      for (const { end } of this.#unsent) end(null);
+    }
     for (const [at, { name, sinceMs, untilMs, end }] of waiters.entries()) {
-      const status = statuses?.at(at);
+      const status = statuses.at(at);
       const isUnknown = status?.state === 'unknown';
-      // A poll of its own first waits for the client's pushes to the lane.
-      if (statuses === null || (isUnknown && !name.waitIfUnknown)) end(null);
-      else if (status && ((status.final && !isUnknown) || nowMs >= Math.min(untilMs, sinceMs + waitedMsMin)))
-        end(status);
-      // If large results have filled the response, further rounds would be too slow. After a failure, it has no statuses.
-      else if (!status && (statuses.length > 0 || nowMs >= untilMs)) end(null);
+      // Large results may have filled the response. For an unknown job, a poll of its own first waits for the client's pushes.
+      if (status === undefined || (isUnknown && !name.waitIfUnknown)) end(null);
+      else if ((status.final && !isUnknown) || nowMs >= Math.min(untilMs, sinceMs + waitedMsMin)) end(status);
     }
     if (batch.size === waiters.length) this.#pause(pauseMs.withoutNews);
     move(batch, this.#unsent);

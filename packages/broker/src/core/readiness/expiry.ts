@@ -22,6 +22,8 @@ export const assumedRunUs = 3_600_000_000;
 
 export class Expiry {
   readonly #state: BrokerState;
+  /** If a queue's retention is shortened under a shared wait, it removes nothing until the callers can have asked one by one. */
+  readonly awaitedUntilUs = new WeakMap<Queue, number>();
   /** Place of each slot in the heap, plus 1; 0 = none. */
   heapPlace = new Int32Array(slotsAtFirst);
   /** 1 = the slot is due again when one of its cursors moves. */

@@ -276,6 +276,11 @@ export class Queue {
     return this.forgetUs > 0 || this.unconsumedForgetUs > 0;
   }
 
+  /** True when a message may be removed for being finished within a minute of its end. */
+  get forgetsSoon(): boolean {
+    return this.keptFinishedUs > 0 && (!this.forgetsJobs || this.keptFinishedUs < 60 * usPerSecond);
+  }
+
   /** True when `forgetAfterSeconds` applies to its messages, or to the payloads of its links. */
   get hasForgettableJobs(): boolean {
     return this.forgetUs > 0 || this.origins.some(({ forgetUs }) => forgetUs > 0);

@@ -1,4 +1,8 @@
-/** Waits until one of several messages is final. Each counts as a waiting request. */
+/**
+ * Waits until one of several messages is final. Each counts as a waiting request.
+ *
+ * Nothing watches the other messages until the client's next request, so a queue that might forget them by then is refused.
+ */
 import type { Cancel } from '../../engine/mod.ts';
 import { type Operation, read } from '../operation.ts';
 import { StatusRead } from './status.ts';
@@ -9,12 +13,24 @@ export interface AwaitedMessages {
   readonly waitMs: number;
 }
 
+const nextRequestUs = 10_000_000;
+
 export const awaitFinal: Operation<AwaitedMessages, null> = {
   peer: read('awaitFinal'),
   run(session, { entries, waitMs }, reply): Cancel {
+    const names = [...new Set(entries.map(({ queue }) => queue))];
+    const queues = () => names.flatMap((name) => session.state.queues.get(reply.caller.tenant, name) ?? []);
+    const refused = queues().find((queue) => queue.forgetsSoon);
+    if (refused !== undefined) {
+      const message = `queue ${refused.name} may remove a finished message within a minute: wait for each status by itself`;
+      session.decide<null>(() => ({ ok: false, code: 'conflict', message }), reply);
+      return () => {};
+    }
     let isOver = false;
     const cancel = (): void => {
       isOver = true;
+      const untilUs = session.host.clock.nowUs() + nextRequestUs;
+      for (const queue of queues()) session.schedule.expiry.awaitedUntilUs.set(queue, untilUs);
       for (const each of reads) each.cancel();
     };
     const send: typeof reply.send = (failure) => {

@@ -139,7 +139,9 @@ export const messageStatuses = endpoint({
   admission: 'waiting',
   body: { name: 'bad status body', schema: statusesBody },
   input: ({ body: { entries, waitMs }, exchange }) => {
-    const waits = waitMs > 0 && entries.length > 0 && exchange.services.peers?.allHave('shared-waits') !== false;
+    const waits = waitMs > 0 && entries.length > 0;
+    if (waits && exchange.services.peers?.allHave('shared-waits') === false)
+      throw new BadBody('waitMs needs every member of the cluster to be upgraded');
     return {
       entries: entries.map(({ group, ...entry }) => ({ group: group ?? defaultGroup, ...entry })),
       waitMs: waits ? Math.min(waitMs, limits.statusWaitMsMax) : 0,

@@ -228,7 +228,9 @@ export class Housekeeping {
       const slot = schedule.expiry.take(dueUs);
       if (slot < 0) break;
       const queue = this.#state.queueOfSlot(slot);
+      const awaitedUs = schedule.expiry.awaitedUntilUs.get(queue) ?? 0;
       if (partitions.isEmpty(slot)) this.#lookAtEmpty(queue, slot, abandoned);
+      else if (awaitedUs > context.nowUs && queue.forgetsSoon) schedule.expiry.postpone(slot, awaitedUs);
       else {
         if (queue.isJobQueue || this.#state.jobs.options.rowFrom(partitions.pid[slot], 0) >= 0)
           passWithdrawn(context, slot);

@@ -28,7 +28,7 @@ from .errors import JobFailed
 from .job import current_job
 from .missing_workers import report_missing_worker
 from .output import Output
-from .result_waits import SHARED_FORGET_SECONDS_MIN, result_waits
+from .result_waits import result_waits
 
 R_co = TypeVar("R_co", covariant=True)
 
@@ -49,19 +49,12 @@ class JobRef(Generic[R_co]):
     """A later job may have the same key, so the ID should have the message ID, unless it has been read already."""
 
     def __init__(
-        self,
-        client: Client,
-        address: JobAddress,
-        decode: Callable[[Any], R_co],
-        task: str | None = None,
-        *,
-        forget_seconds: float = math.inf,
+        self, client: Client, address: JobAddress, decode: Callable[[Any], R_co], task: str | None = None
     ) -> None:
         self._client = client
         self._address = address
         self._decode = decode
         self._task = task
-        self._forget_seconds = forget_seconds
 
     @property
     def id(self) -> str:
@@ -107,7 +100,7 @@ class JobRef(Generic[R_co]):
                 queue, partition, key, wait=wait, progress_after=progress_after, wait_if_unknown=if_unknown
             )
 
-        if wait and progress_after is None and self._forget_seconds >= SHARED_FORGET_SECONDS_MIN:
+        if wait and progress_after is None:
             entry = {"queue": queue, "partition": partition, "id": key, "waitIfUnknown": may_be_in_outbox}
             status = await result_waits(self._client).wait(entry, wait, deadline, poll)
         else:

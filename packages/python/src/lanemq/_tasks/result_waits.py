@@ -12,12 +12,12 @@ import math
 import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from itertools import zip_longest
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
-from .._base.errors import LaneError
 from .._base.runtime import runtime
 from .._client.client import Client
 from .._client.status import Status, status_of
@@ -29,15 +29,16 @@ _OWN_POLLS_MAX = 8
 _BATCHES_MAX = 4
 _ENTRIES_MAX = 500
 # Each round reads all its jobs again, so the pause before the next one grows with their number.
-_PAUSE_MIN, _PAUSE_PER_ENTRY, _PAUSE_WITHOUT_NEWS, _PAUSE_MAX = 0.005, 0.00025, 0.1, 1.0
+_PAUSE_MIN, _PAUSE_PER_ENTRY, _PAUSE_WITHOUT_NEWS, _PAUSE_MAX = 0.005, 0.00025, 0.1, 0.5
 # After this time, any response ends a wait. So the waits of a batch come to expire together.
 _WAITED_SECONDS_MIN = 5.0
 # One unavailable shard holds up a whole batch. So this long after its timeout, a call asks by itself.
 _OVERDUE_SECONDS = 0.5
 # A call that times out sooner has no time for a batch and then a request of its own.
 _LEFT_SECONDS_MIN = 3.0
-SHARED_FORGET_SECONDS_MIN = 60
-"""A queue that forgets its jobs sooner could delete a result between two rounds, so its calls do not share."""
+# After a batch has failed, no call shares for this long.
+# The broker refuses one if it might forget a job between two rounds.
+_ALONE_SECONDS = 60.0
 
 
 @dataclass(slots=True)
@@ -59,12 +60,13 @@ class ResultWaits:
         self._unsent: list[_Waiter] = []
         self._sent: dict[asyncio.Task[None], list[_Waiter]] = {}
         self._send_at = 0.0
+        self._alone_until = 0.0
 
     async def wait(
         self, entry: dict[str, Any], wait: float, deadline: float, poll: Callable[[float], Awaitable[Status]]
     ) -> Status:
         """The status may come before it is final and before `wait` is over."""
-        if len(self._own_polls) >= _OWN_POLLS_MAX and deadline - monotonic() >= _LEFT_SECONDS_MIN:
+        if len(self._own_polls) >= _OWN_POLLS_MAX and self._alone_until <= monotonic() <= deadline - _LEFT_SECONDS_MIN:
             until = monotonic() + wait
             if row := await driver().on_io_thread(self._join(entry, until, deadline)):
                 return status_of(row)
@@ -111,22 +113,16 @@ class ResultWaits:
             body = to_json({"entries": [each.entry for each in batch], "waitMs": math.ceil(wait * 1000)})
             request = Request("POST", "/api/v1/messages/status", body, wait=wait, is_background=True)
             rows = (await self._transport.send(request))["statuses"]
-        except Exception as error:
-            # A refusal may concern one job, or come from an older broker. That of a gateway causes a network error.
-            rows = [None] * len(batch)
-            is_refused = any(getattr(each, "status", 0) for each in (error, error.__cause__))
-            if isinstance(error, LaneError) and error.retriable and not is_refused:
-                rows = []
-                self._pause(_PAUSE_MAX)
+        except Exception:
+            self._alone_until = monotonic() + _ALONE_SECONDS
+            batch += self._unsent
+            rows = []
         now = monotonic()
-        for each, row in zip(batch, rows, strict=False):
+        # Rows are also missing if large results have filled the response.
+        for each, row in zip_longest(batch, rows):
             is_over = row is None or (row["final"] and not (row["state"] == "unknown" and each.entry["waitIfUnknown"]))
             if (is_over or now >= min(each.until, each.since + _WAITED_SECONDS_MIN)) and not each.row.done():
                 each.row.set_result(row)
-        # If large results have filled the response, further rounds would be too slow. After a failure, it has no rows.
-        for each in batch[len(rows) :]:
-            if (rows or now >= each.until) and not each.row.done():
-                each.row.set_result(None)
         left = [each for each in batch if not each.row.done()]
         if len(left) == len(batch):
             self._pause(_PAUSE_WITHOUT_NEWS)

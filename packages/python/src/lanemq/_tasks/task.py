@@ -276,13 +276,7 @@ class Task(Generic[P, R]):
         return self._ref(self.queue.app.job(job_id)._address)
 
     def _ref(self, address: JobAddress) -> JobRef[R]:
-        return JobRef(
-            self.queue.app.client,
-            address,
-            self._signature.decode_result,
-            self.name,
-            forget_seconds=self.queue._forget_seconds,
-        )
+        return JobRef(self.queue.app.client, address, self._signature.decode_result, self.name)
 
     def _arguments_by_name(self, named: dict[str, Any]) -> dict[str, Any]:
         """The arguments as the application's function receives them."""
