@@ -521,6 +521,25 @@ test('trouble names the messages it is about', async () => {
   assert.deepEqual(named, ['named']);
 });
 
+test('the messages of trouble are plain objects, which the program can keep', async () => {
+  const queue = freshQueue();
+  await queue.push({ n: 1 });
+  const kept: (readonly WireMessage[])[] = [];
+  const copies: WireMessage[][] = [];
+  const onTrouble = (_error: unknown, messages: readonly WireMessage[]) => {
+    kept.push(messages);
+    copies.push(messages.map((message) => ({ ...message })));
+  };
+  const fail = () => Promise.reject(new Error('no'));
+  await queue.limit(1).consume(fail, { onTrouble });
+  await queue
+    .limit(1)
+    .consume(() => {}, { onTrouble })
+    .onSuccess(fail);
+  assert.equal(copies.flat().length, 2);
+  assert.deepEqual(kept, copies);
+});
+
 test('a seek and the deletion of the group end the signal of a running handler within seconds, however long its lease', async (time) => {
   const taken: Record<string, (queue: ReturnType<typeof freshQueue>) => Promise<unknown>> = {
     seek: (queue) => queue.seek({ toEnd: true }),

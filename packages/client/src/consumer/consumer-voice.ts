@@ -19,6 +19,9 @@ const fates = {
 
 const unansweredEveryMillis = 30_000;
 
+/** A delivery empties its lists when it ends, so the program gets one that it can keep. */
+const plainCopies = (messages: readonly WireMessage[]): WireMessage[] => messages.map((message) => ({ ...message }));
+
 export class ConsumerVoice {
   readonly #context: ClientContext;
   readonly #target: PopTarget;
@@ -30,7 +33,7 @@ export class ConsumerVoice {
   constructor(context: ClientContext, target: PopTarget, onTrouble: OnTrouble | undefined) {
     this.#context = context;
     this.#target = target;
-    this.#onTrouble = onTrouble;
+    this.#onTrouble = onTrouble && ((error, messages) => onTrouble(error, plainCopies(messages)));
   }
 
   /** A handler threw. `onTrouble` is called at once; the log line follows with the broker's answer to the ack. */
