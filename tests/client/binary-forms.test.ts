@@ -146,6 +146,12 @@ test('generated IDs are distinct UUIDs, and each is a duplicate later, also afte
   assert.deepEqual(await statusesOf([...odd, ...ids]), ['duplicate']);
 });
 
+test('the last digits of generated IDs vary, so that a program can sample by them', async () => {
+  const calls = Array.from({ length: 20 }, () => client.queue('sampled').pushMany([{ value: 1 }]));
+  const endings = (await Promise.all(calls)).map(([{ transaction_id }]) => transaction_id.slice(-2));
+  assert.ok(new Set(endings).size > 1);
+});
+
 test('a name that has no UTF-8 is refused as in JSON', async () => {
   const items = Array.from({ length: 8 }, (_, i) => ({ value: i, transactionId: `half \ud800 ${i}` }));
   await assert.rejects(client.queue('halves').pushMany(items), { status: 400 });

@@ -21,19 +21,21 @@ export function newTransactionId(): string {
 }
 
 /**
- * Generates the IDs of one call. Up to 256 share their time and 66 random bits, and count up in the last byte. They cost
- * less to make, and compress better in the broker's log.
+ * Generates the IDs of one call. Up to 256 share their time and 66 random bits, and count up in the last byte, from a random
+ * value. They cost less to make, and compress better in the broker's log.
  */
 export function transactionIdSeries(): () => string {
   let idOf: (number: number) => string;
+  let first = 0;
   let count = 0;
   return () => {
     if (count % 256 === 0) {
       const at = drawId();
+      first = pool[at + idBytes - 1];
       pool[at + idBytes - 1] = 0;
       idOf = idsFrom(pool, at);
     }
-    return idOf(count++ % 256);
+    return idOf((first + count++) % 256);
   };
 }
 
