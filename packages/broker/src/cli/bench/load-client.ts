@@ -17,6 +17,7 @@ export class LoadClient extends LaneClient {
   readonly audit = new Audit();
   /** Undefined before the first response to a push. */
   #isBinaryAccepted: boolean | undefined;
+  #isBinaryAckRefused = false;
 
   async pushBatch(batch: Batch, partition: string): Promise<void> {
     const prefix = this.audit.newPrefix();
@@ -75,7 +76,15 @@ export class LoadClient extends LaneClient {
     for (const run of runs) this.audit.received(run);
     const [{ partition, leaseId }] = last;
     transport.shards.delivered(sharedQueue, group, partition, leaseId, firstShard);
-    if (this.#isBinaryAccepted) {
+    if (!this.#isBinaryAccepted || !(await this.#ackBinary(last))) await this.ack(last, 'completed', { group });
+    return runs.reduce((sum, { count }) => sum + count, 0);
+  }
+
+  /** False: this body or an earlier one was refused. */
+  async #ackBinary(last: Popped['last']): Promise<boolean> {
+    const { transport } = this.context;
+    if (this.#isBinaryAckRefused) return false;
+    try {
       await transport.send({
         method: 'POST',
         path: '/api/v1/ack/batch',
@@ -83,9 +92,13 @@ export class LoadClient extends LaneClient {
         bodyBytes: ackBody(group, last),
         accepts: acked,
         hasKey: false,
-        shard: transport.shards.ofLease(leaseId),
+        shard: transport.shards.ofLease(last[0].leaseId),
       });
-    } else await this.ack(last, 'completed', { group });
-    return runs.reduce((sum, { count }) => sum + count, 0);
+      return true;
+    } catch (error) {
+      if (!(error instanceof LaneError && refusalsOfBody.includes(error.status))) throw error;
+      this.#isBinaryAckRefused = true;
+      return false;
+    }
   }
 }

@@ -28,8 +28,15 @@ interface Measured {
 
 type Row = Measured & { readonly work: string } & Partial<Pick<Audit, 'misordered' | 'missing' | 'foreign'>>;
 
-/** Runs requests side by side until each has answered 0; `request` returns how many messages it handled. */
-async function measure(parallel: number, request: (worker: number) => Promise<number>): Promise<Measured> {
+/**
+ * Runs requests side by side until each has answered 0; `request` returns how many messages it handled. The rate is taken over
+ * at least `secondsMin`, so that a stall at the end lowers it.
+ */
+async function measure(
+  parallel: number,
+  request: (worker: number) => Promise<number>,
+  secondsMin = 0,
+): Promise<Measured> {
   const times: number[] = [];
   const begin = performance.now();
   let end = begin + 1;
@@ -47,7 +54,7 @@ async function measure(parallel: number, request: (worker: number) => Promise<nu
   await Promise.all(Array.from({ length: parallel }, worker));
   times.sort((a, b) => a - b);
   const at = (share: number) => Number((times[Math.floor(share * (times.length - 1))] ?? 0).toFixed(2));
-  const seconds = (end - begin) / 1000;
+  const seconds = Math.max(secondsMin, (end - begin) / 1000);
   return { messages, perSecond: Math.round(messages / seconds), p50Ms: at(0.5), p99Ms: at(0.99) };
 }
 
@@ -142,7 +149,10 @@ async function steadily(
   try {
     await client.queue(sharedQueue).config({ spread: true }).create();
     endMs = performance.now() + seconds * 1000;
-    const [pushed, consumed] = await Promise.all([measure(parallel, push), measure(consumers, consume)]);
+    const [pushed, consumed] = await Promise.all([
+      measure(parallel, push, seconds),
+      measure(consumers, consume, seconds),
+    ]);
     const { misordered, missing, foreign } = audit;
     terminal.err(`audit: ${misordered} out of order, ${missing} not received, ${foreign} from other processes`);
     return [
