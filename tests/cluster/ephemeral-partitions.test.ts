@@ -88,7 +88,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
       for (const partition of partitions) await ephemeral.push(queue, 0, { partition });
       const { messages: leased } = await ephemeral.pop(queue, { batch: 100 });
       const ofAll = follow(t, queue);
-      const ofOne = follow(t, queue, { partition: 'room-1' });
+      const ofOne = follow(t, queue, { partition: 'room-4' });
       const consumed: Received[] = [];
       let last = 0;
       let isWriting = true;
@@ -122,14 +122,14 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
         ...new Set(messages.filter(({ partition }) => partition === name).map(({ payload }) => payload)),
       ];
       const haveAll = async () =>
-        numbers(ofOne.messages, 'room-1').includes(last) &&
+        numbers(ofOne.messages, 'room-4').includes(last) &&
         partitions.every((name) => numbers(ofAll.messages, name).includes(last));
       await eventually(haveAll, patienceMs, 'the followers have caught up');
       for (const [who, messages] of Object.entries({ kept, consumed, followed: ofAll.messages })) {
         for (const name of partitions) assert.deepEqual(numbers(messages, name), upTo(last + 1), `${who} ${name}`);
         assert.equal(messages.length, kept.length, who);
       }
-      assert.deepEqual(numbers(ofOne.messages, 'room-1'), upTo(last + 1));
+      assert.deepEqual(numbers(ofOne.messages, 'room-4'), upTo(last + 1));
       assert.deepEqual([...ofAll.faults, ...ofOne.faults], []);
       const { results } = await ephemeral.ack(queue, leased);
       assert.deepEqual(
@@ -155,7 +155,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
       await ephemeral.ack('woken', again);
     }
     await ephemeral.configure('woken', { leaseSeconds: 1 });
-    await wait(() => ephemeral.push('woken', 2, { partition: 'room-1' }));
+    await wait(() => ephemeral.push('woken', 2, { partition: 'room-4' }));
     assert.equal((await drain('woken', { wait: true, timeout: 300_000 }))[0].attempts, 1);
   });
 
@@ -168,7 +168,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
   });
 
   it('has one depth, row and set of groups, and is reset and deleted whole', async () => {
-    await drain('whole', { partition: 'room-1', group: 'early' });
+    await drain('whole', { partition: 'room-4', group: 'early' });
     await fill('whole');
     const { messages } = await ephemeral.pop('whole', { batch: 100, group: 'late' });
     for (const _ of upTo(2)) {
@@ -204,7 +204,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     it(`applies ${bound} to all partitions together, and lets one use all of it`, async () => {
       await fill(bound);
       await ephemeral.configure(bound, { [bound]: 20 });
-      for (const names of [partitions, Array(60).fill('room-1')]) {
+      for (const names of [partitions, Array(60).fill('room-4')]) {
         await drain(bound);
         for (const [i, name] of names.slice(0, 26).entries())
           assert.equal(await tryPush(bound, name), i < 20 ? 201 : 429);
@@ -223,7 +223,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     await fill('newest');
     // The clocks of the members differ a little.
     await passed(100);
-    for (const i of upTo(20)) await ephemeral.push('newest', 100 + i, { partition: 'room-1' });
+    for (const i of upTo(20)) await ephemeral.push('newest', 100 + i, { partition: 'room-4' });
     assert.deepEqual(sorted(await drain('newest')), upTo(120).slice(100));
     assert.equal((await rowOf('newest'))[0].drops.bounds, 60);
   });
@@ -253,7 +253,7 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
   });
 
   it('lets no client address a part', async () => {
-    assert.equal(await tryPush('named\t1', 'room-1'), 400);
+    assert.equal(await tryPush('named\t1', 'room-4'), 400);
     for (const value of ['1', '%22named%5Ct1%22', '%'])
       assert.equal(await tryPush('named', 'Default', { 'lanemq-ephemeral-queue': value }), 201);
     assert.equal((await drain('named', { partition: 'Default' })).length, 3);

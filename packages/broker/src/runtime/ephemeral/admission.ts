@@ -186,7 +186,8 @@ export class Admission {
       nowMs: this.#table.nowMs(),
       memory: this.#table.memory,
     });
-    const noRoom = this.memoryRefusal(tenant, queue.memory);
+    // A full queue must still serve every partition, so its further parts use the reserve for leases.
+    const noRoom = isHome || this.leaseRefusal(tenant) ? this.memoryRefusal(tenant, queue.memory) : null;
     if (noRoom !== null) return noRoom;
     this.#table.add(queue);
     return queue;

@@ -76,6 +76,10 @@ export class EphemeralQueue {
   /** Null while the queue is whole, and in a part that has to sync. */
   allowance: Allowance | null = null;
   isSyncing = false;
+  /** Pushed since the last report; null = no pop or follower waited at the home then. */
+  unreported: Size | null = null;
+  /** Pushed while memory was short. The home has yet to drop as much. */
+  debt: Size | null = null;
   /** Of the pushes that wait for room. */
   tickets: Set<string> | null = null;
   /** Messages up to this sequence belong to earlier incarnations. */
@@ -191,7 +195,7 @@ export class EphemeralQueue {
       message.isSettled = false;
       this.#add(message);
     }
-    this.#keepBounds();
+    while (this.#isOverBounds) this.#dropOne();
   }
 
   /** Stores messages of other parts for followers. No group gets them. */
@@ -206,7 +210,7 @@ export class EphemeralQueue {
       this.#settled++;
       this.#add(message);
     }
-    this.#keepBounds();
+    while (this.#isOverBounds && this.#spare.size > 0) this.#dropOne();
   }
 
   /** Followers are told that they have missed something. */
@@ -268,9 +272,9 @@ export class EphemeralQueue {
     else if (message && this.options.policy === 'dropOldest') this.#drop(message, 'bounds');
   }
 
-  #keepBounds(): void {
+  get #isOverBounds(): boolean {
     const { maxBytes, maxLength } = this.options;
-    while (this.messages.size > maxLength || this.bytes > maxBytes) this.#dropOne();
+    return this.messages.size > maxLength || this.bytes > maxBytes;
   }
 
   #add(message: EphemeralMessage): void {
@@ -298,7 +302,11 @@ export class EphemeralQueue {
 
   /** Drops the message that is needed least. */
   #dropOne(): void {
-    const spare = this.#spare.oldest;
+    let spare = this.#spare.oldest;
+    // History is copied only when a follower comes, so it may be older than the messages before it.
+    if (this.#copiesOf !== null && spare?.isSettled === false) {
+      for (const { oldest } of this.#copiesOf) if (oldest && oldest.arrivedMs < spare.arrivedMs) spare = oldest;
+    }
     if (spare !== null) this.#remove(spare);
     else if (this.messages.oldest !== null) this.#drop(this.messages.oldest, 'bounds');
   }
@@ -573,6 +581,7 @@ export class EphemeralQueue {
     for (const message of this.#all()) this.#remove(message);
     this.#deliveries = 0;
     this.allowance = null;
+    this.debt = null;
     this.resetThrough = this.last;
     this.origins = null;
     for (const part of this.copied.keys()) this.copied.set(part, nothingCopied);

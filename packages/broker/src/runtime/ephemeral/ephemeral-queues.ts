@@ -36,7 +36,7 @@ import { Expiry } from './expiry.ts';
 import { HandOvers } from './hand-overs.ts';
 import { HeldParts } from './held-parts.ts';
 import type { EphemeralSettings } from './options.ts';
-import { moved, refusalIn } from './part-calls.ts';
+import { addSizes, moved, refusalIn } from './part-calls.ts';
 import { QueueStatus } from './queue-status.ts';
 import { type EphemeralHost, QueueTable } from './queue-table.ts';
 import { RecentRequests } from './recent-requests.ts';
@@ -95,7 +95,8 @@ export class EphemeralQueues implements EphemeralEngine {
     if (!queue.hasRoomFor(payloads)) return queueFull(queue, queue.ownSize);
     const bytes = EphemeralQueue.memoryFor(payloads);
     const noRoom = this.#admission.memoryRefusal(tenant, bytes);
-    if (noRoom !== null && !(queue.options.policy === 'dropOldest' && queue.dropFor(bytes))) return noRoom;
+    if (noRoom !== null && !this.#parts.dropFor(queue, payloads)) return noRoom;
+    queue.unreported &&= addSizes(queue.unreported, EphemeralQueue.sizeOf(payloads));
     queue.push(partition, payloads, nowMs);
     queue.lastUsedMs = nowMs;
     this.#table.counters.ephemeralPushed += payloads.count;
@@ -234,7 +235,7 @@ export class EphemeralQueues implements EphemeralEngine {
     };
     // A sync would bring the groups of one part back to another.
     const split = this.#table.splitOf(number, queue);
-    if (split !== undefined) return split.exclusively(clearParts);
+    if (split !== undefined) return split.flush().then(() => split.exclusively(clearParts));
     // A failed member may hold the only other parts.
     if (isSplitting && leavesTombstone) return clearParts().catch(refusalIn);
     return (

@@ -2,6 +2,7 @@
 
 import type { Refusal } from '../../core/mod.ts';
 import {
+  allParts,
   type Caller,
   type EphemeralDelivered,
   type EphemeralIntent,
@@ -11,6 +12,7 @@ import {
   partName,
   partOfName,
   partOfPartition,
+  type SentPayloads,
 } from '../../engine/mod.ts';
 import type { Admission } from './admission.ts';
 import type { Consumers } from './consumers.ts';
@@ -20,12 +22,15 @@ import type { HandOvers } from './hand-overs.ts';
 import { Outbox } from './outbox.ts';
 import {
   type Ask,
+  addSizes,
+  exceeds,
   type Input,
   moved,
   type Need,
   type Output,
   type PartCalls,
   refusalIn,
+  type Size,
   unlessRefused,
 } from './part-calls.ts';
 import { applyIdleness, reportOf } from './part-reports.ts';
@@ -81,6 +86,7 @@ export class HeldParts {
         if (tenant !== undefined) this.#admission.memoryRefusal(tenant, 0);
         this.#table.followers.wake(queue, null);
       },
+      nextTurn: () => new Promise((resolve) => this.#table.host.scheduler.soon(resolve)),
       failed: (queue, refusal) => this.#consumers.dismiss(queue, refusal, (partition) => partition === null),
     });
     this.#table.splits.set(number, name, { number, queue: name, split });
@@ -116,6 +122,7 @@ export class HeldParts {
     const needsSync =
       allowance === null ||
       room?.some((size, unit) => firmSize[unit] + size > allowance.firm[unit]) ||
+      (payloads !== undefined && this.#mayDropTooEarly(queue, payloads)) ||
       (group !== undefined && !queue.groups.has(group)) ||
       (isFollower && (partition === null || !queue.isFollowed));
     // Followers get what was pushed to the other parts before this message.
@@ -138,12 +145,39 @@ export class HeldParts {
     });
   }
 
+  /** The push might displace messages that the home has yet to pass on, or needs memory that only other parts can free. */
+  #mayDropTooEarly(queue: EphemeralQueue, payloads: SentPayloads): boolean {
+    const size = EphemeralQueue.sizeOf(payloads);
+    if (queue.unreported?.some((sum, unit) => sum + size[unit] > queue.bounds[unit] / allParts.length)) return true;
+    if (queue.options.policy !== 'dropOldest' || !exceeds(debtWith(queue, payloads), queue.ownSize)) return false;
+    const tenant = this.#table.state.tenants.of(queue.tenant);
+    return this.#admission.memoryRefusal(tenant, EphemeralQueue.memoryFor(payloads)) !== null;
+  }
+
+  /**
+   * Frees memory for a push, if the policy allows it. The oldest messages may be in another part, so a part borrows from the
+   * reserve for leases until the home has dropped them.
+   */
+  dropFor(queue: EphemeralQueue, payloads: SentPayloads): boolean {
+    if (queue.options.policy !== 'dropOldest') return false;
+    if (queue.allowance !== null && !this.#admission.leaseRefusal(this.#table.state.tenants.of(queue.tenant))) {
+      const debt = debtWith(queue, payloads);
+      if (!exceeds(debt, queue.ownSize) || !exceeds(debt, queue.allowance.total)) {
+        queue.debt = debt;
+        return true;
+      }
+    }
+    return queue.dropFor(EphemeralQueue.memoryFor(payloads));
+  }
+
   #isUnused(queue: EphemeralQueue): boolean {
     return queue.part > 0 && queue.messages.size + queue.goneThrough === 0 && !this.#table.isAwaited(queue);
   }
 
-  #sync({ tenant, name }: EphemeralQueue, need: Need): Promise<Refusal | null> {
-    return this.asker({ number: tenant, queue: name })(0, 'sync', need).catch(refusalIn);
+  #sync(queue: EphemeralQueue, need: Need): Promise<Refusal | null> {
+    const { tenant, name, debt } = queue;
+    queue.debt = null;
+    return this.asker({ number: tenant, queue: name })(0, 'sync', { ...need, debt }).catch(refusalIn);
   }
 
   syncInBackground(queue: EphemeralQueue, need: Need): void {
@@ -163,7 +197,8 @@ export class HeldParts {
   }
 
   trim(queue: EphemeralQueue): void {
-    if (queue.allowance?.own.some((max, unit) => queue.ownSize[unit] > max)) this.syncInBackground(queue, {});
+    if (queue.debt || (queue.allowance && exceeds(queue.ownSize, queue.allowance.own)))
+      this.syncInBackground(queue, {});
   }
 
   async servePart({ number, queue, name, input }: PartCall): Promise<unknown> {
@@ -198,6 +233,7 @@ export class HeldParts {
       if (queue === undefined) return null;
       if (question.isSync) this.#expiry.touch(queue);
       if (queue.isTimed && queue.passTime(this.#table.nowMs())) this.#consumers.serve(queue, null);
+      queue.unreported = question.copiesAfter !== null || question.wanted.size > 0 ? [0, 0] : null;
       return reportOf(queue, question, this.#table.nowMs(), this.#originMs());
     },
     watch: (version, _, queue) => {
@@ -260,6 +296,11 @@ export class HeldParts {
   #originMs(): number {
     return this.#table.host.clock.nowUs() / 1000 - this.#table.nowMs();
   }
+}
+
+/** One more message pays for the partition that the push may create. */
+function debtWith({ debt }: EphemeralQueue, payloads: SentPayloads): Size {
+  return addSizes(debt ?? [1, 0], EphemeralQueue.sizeOf(payloads));
 }
 
 /** Copies the payloads out of their blocks, which would otherwise travel whole. */

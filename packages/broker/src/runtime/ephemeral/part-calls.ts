@@ -16,6 +16,14 @@ export function sizeBy(measure: (unit: 0 | 1) => number): Size {
   return [measure(0), measure(1)];
 }
 
+export function addSizes(...sizes: (Size | null | undefined)[]): Size {
+  return sizeBy((unit) => sizes.reduce((sum, size) => sum + (size?.[unit] ?? 0), 0));
+}
+
+export function exceeds(size: Size, max: Size): boolean {
+  return size[0] > max[0] || size[1] > max[1];
+}
+
 /** Milliseconds since the last use. */
 export interface Idleness {
   readonly queue: number;
@@ -30,11 +38,15 @@ export interface Allowance {
   readonly firm: Size;
   /** Beyond this `ownSize`, it asks the home to drop the queue's oldest messages. */
   readonly own: Size;
+  /** What all parts held. */
+  readonly total: Size;
 }
 
 export interface Need {
   /** Of a push that waits. */
   readonly room?: { readonly ticket: string; readonly size: Size } | undefined;
+  /** To be dropped from the whole queue, because memory is short. */
+  readonly debt?: Size | null;
   readonly group?: string | undefined;
   readonly follows?: boolean | undefined;
   /** Something has been idle for too long in one part, but may be in use in another. */

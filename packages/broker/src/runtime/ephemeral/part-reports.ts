@@ -4,6 +4,9 @@ import { partOfSequence } from '../../engine/mod.ts';
 import type { EphemeralQueue } from './ephemeral-queue.ts';
 import type { CopiedMessage, Idleness, PartQuestion, PartReport } from './part-calls.ts';
 
+/** Redeliveries go first, so they are reported as decades older than they are. */
+const redeliveryLeadMs = 1e12;
+
 /** @param originMs the time of day at which `nowMs` was 0 */
 export function reportOf(
   queue: EphemeralQueue,
@@ -13,12 +16,13 @@ export function reportOf(
 ): PartReport {
   const { incarnation, messages, groups } = queue;
   const available = new Map<string, Float64Array>();
-  for (const [group, max] of wanted) {
-    const found = groups.get(group)?.available(null, messages, max) ?? [];
+  for (const [name, max] of wanted) {
+    const group = groups.get(name);
+    const found = group?.available(null, messages, max) ?? [];
     if (found.length > 0)
       available.set(
-        group,
-        Float64Array.from(found, ({ arrivedMs }) => originMs + arrivedMs),
+        name,
+        Float64Array.from(found, (each) => originMs + each.arrivedMs - (group?.hasGot(each) ? redeliveryLeadMs : 0)),
       );
   }
   const copies: CopiedMessage[] = [];

@@ -12,6 +12,7 @@ import { CopyOrigins } from './copy-origins.ts';
 import { type EphemeralQueue, nothingCopied, queueFull } from './ephemeral-queue.ts';
 import {
   type Ask,
+  addSizes,
   type Input,
   moved,
   type Need,
@@ -37,6 +38,8 @@ export interface Home {
   /** Whether somebody follows all partitions. */
   hasFollowers(queue: EphemeralQueue): boolean;
   copied(queue: EphemeralQueue): void;
+  /** Resolves when woken followers have had a turn. */
+  nextTurn(): Promise<void>;
   /** Ends the pops and followers that name no partition. */
   failed(queue: EphemeralQueue, refusal: Refusal): void;
 }
@@ -85,7 +88,19 @@ export class SplitQueue {
     return this.#nextRound;
   }
 
+  get #isAwaited(): boolean {
+    const queue = this.#home.find();
+    return queue !== undefined && (this.#home.hasFollowers(queue) || this.#home.pops(queue).length > 0);
+  }
+
+  /** Gives the waiting pops and the followers what has been pushed so far. */
+  async flush(): Promise<void> {
+    if (this.#isAwaited) await this.round();
+  }
+
   async sync(need: Need): Promise<Refusal | null> {
+    // Waiting pops may make room.
+    if (need.room !== undefined) await this.flush();
     const refusal = await this.round(need);
     if (refusal !== null || need.room === undefined || this.#granted.has(need.room.ticket)) return refusal;
     const queue = this.#home.find();
@@ -130,10 +145,12 @@ export class SplitQueue {
       return this.#run(needs);
     }
     queue.origins ??= new CopyOrigins({ places: [], earlier: [...this.#reports.values()].map(({ end }) => end) });
-    if (copies) this.#copy(queue);
-    const excess = sizeBy((unit) => this.#total('own', unit) - queue.bounds[unit]);
+    const debt = addSizes(...needs.map((need) => need.debt));
+    const excess = sizeBy((unit) => Math.max(debt[unit], this.#total('own', unit) - queue.bounds[unit]));
     const drops = await this.#chooseDrops(excess);
     if (isSync || drops.length > 0) await this.#allow(queue, needs, drops);
+    // The copies need the room that the drops have made. Tidying may have ended the need for them.
+    if (copies && queue.origins !== null) await this.#copy(queue);
     // New groups and drops have outdated the reports.
     if ((isSync || drops.length > 0) && pops.length > 0 && !isRepeated) return this.#run([], true);
     await Promise.all([...wanted.keys()].flatMap((group) => this.#assign(queue, group, pops)));
@@ -153,7 +170,7 @@ export class SplitQueue {
     }
   }
 
-  #copy(queue: EphemeralQueue): void {
+  async #copy(queue: EphemeralQueue): Promise<void> {
     for (const [part, { incarnation }] of queue.copied) {
       const report = this.#reports.get(part);
       if (report?.hasMissed ?? incarnation !== '') queue.noteGap();
@@ -165,6 +182,8 @@ export class SplitQueue {
       this.#home.nowMs(),
     );
     this.#home.copied(queue);
+    // A push or reset that waits for this round may remove the copies.
+    if (copies.length > 0) await this.#home.nextTurn();
   }
 
   #total(size: 'own' | 'firm', unit: 0 | 1): number {
@@ -210,11 +229,14 @@ export class SplitQueue {
     const idle = leastIdle(reports.flatMap(([, report]) => report.idle ?? []));
     const tidies = needs.some((need) => need.tidies);
     const free = this.#grant(bounds, needs);
+    const freed = [allDrops.length, allDrops.reduce((sum, { size }) => sum + size, 0)];
+    const total = sizeBy((unit) => this.#total('own', unit) - freed[unit]);
     const growth = sizeBy((unit) => Math.max(bounds[unit] - this.#total('own', unit), bounds[unit] * slack));
     const allow = ([part, { firm, own }]: (typeof reports)[number]) => {
       const drops = allDrops.filter((drop) => drop.part === part);
       const dropped = [drops.length, drops.reduce((sum, { size }) => sum + size, 0)];
       const allowance = {
+        total,
         firm: sizeBy((unit) => (free[unit] < 0 ? 0 : firm[unit] + free[unit] / reports.length)),
         own: sizeBy((unit) => own[unit] - dropped[unit] + growth[unit] / reports.length),
       };
@@ -268,8 +290,7 @@ export class SplitQueue {
       this.#watched.add(part);
       const wake = (): void => {
         this.#watched.delete(part);
-        const queue = this.#home.find();
-        if (queue && (this.#home.hasFollowers(queue) || this.#home.pops(queue).length > 0)) void this.round();
+        void this.flush();
       };
       this.#home.ask(part, 'watch', version).then(wake, wake);
     }
