@@ -18,7 +18,8 @@ const lineFeed = 10;
 const carriageReturn = 13;
 const space = 32;
 
-const idForm = /^e:([0-9a-z]{1,16}):([1-9]\d{0,15}|0)$/;
+/** Only the place of a follower in a split queue may have a fraction. */
+const idForm = /^e:([0-9a-z]{1,16}):((?:[1-9]\d{0,15}|0)(?:\.\d{1,17})?)$/;
 
 /** The id of the message at a place, or of the place itself. */
 export function ephemeralId({ incarnation, sequence }: EphemeralPlace): string {

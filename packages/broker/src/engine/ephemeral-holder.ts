@@ -20,6 +20,10 @@ export interface EphemeralSnapshot {
   readonly groups: readonly EphemeralGroupSnapshot[];
   /** Of the home of a split queue: how far it has copied each other part for its followers. */
   readonly copied?: readonly (readonly [part: number, Place])[];
+  /** Of a part, the time of day. Its messages must age on the way, to keep their order among those of other parts. */
+  readonly takenAtMs?: number | undefined;
+  readonly orderedThrough?: number | null;
+  readonly lacksCopies?: boolean;
   /** See runtime/ephemeral/copy-origins.ts. */
   readonly origins?: {
     readonly places: readonly (readonly [number, Place])[];

@@ -82,8 +82,8 @@ export class Admission {
     const isFull = () => exceeds(this.#table.bytes) && exceeds(this.#table.bytes - this.#excessOfOthers(number));
     // Only a tenant with less than an equal share may drop the messages of others.
     const mayDropOthers = () => isFull() && this.#bytesOf(number) * this.#table.use.size <= this.#table.bytes;
-    if (mayDropOthers()) this.#dropSpare(this.#table.queues.values(), mayDropOthers);
-    if (isFull()) this.#dropSpare(this.#table.queues.of(number).values(), isFull);
+    if (mayDropOthers()) this.#dropSpare(this.#table.queues.values(), mayDropOthers, true);
+    if (isFull()) this.#dropSpare(this.#table.queues.of(number).values(), isFull, true);
     if (!isFull()) return null;
     const message = `ephemeral queues take ${this.#table.bytes} bytes of memory, the limit of --ephemeral-bytes is ${bytesMax}${this.#shareNote()}: nothing was stored`;
     return refused('ephemeral_unavailable', message, retryAfterSeconds);
@@ -146,11 +146,12 @@ export class Admission {
       : ', of which the last part is reserved for tenants that use little';
   }
 
-  #dropSpare(queues: Iterable<EphemeralQueue>, isNeeded: () => boolean): void {
+  #dropSpare(queues: Iterable<EphemeralQueue>, isNeeded: () => boolean, dropsCopies = false): void {
     let followed = [...queues].filter(({ isFollowed }) => isFollowed);
     while (followed.length > 0 && isNeeded()) {
       followed = followed.filter((queue) => {
-        const isMore = queue.dropSpare();
+        const hasCopies = dropsCopies && queue.halveCopies();
+        const isMore = queue.dropSpare() || hasCopies;
         this.#table.count(queue);
         return isMore;
       });

@@ -25,7 +25,8 @@ export class CopyOrigins {
       sequence >= id.sequence;
     if (this.earlier.some(covers)) return undefined;
     for (const [sequence, place] of this.places) {
-      if (covers(place)) return place.sequence === id.sequence ? sequence : sequence - 1;
+      const justBefore = sequence * (1 - Number.EPSILON);
+      if (covers(place)) return place.sequence === id.sequence ? sequence : justBefore;
     }
     return undefined;
   }

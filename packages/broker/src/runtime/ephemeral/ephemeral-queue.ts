@@ -25,6 +25,7 @@ import { CopyOrigins } from './copy-origins.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
 import type { MessageMemory } from './message-memory.ts';
+import { numberCopies } from './number-copies.ts';
 import type { Allowance, CopiedMessage, Size } from './part-calls.ts';
 
 /**
@@ -63,6 +64,7 @@ export class EphemeralQueue {
   lastFollowedMs = 0;
   /** Memory that is counted for the queue elsewhere. */
   countedBytes = 0;
+  countedOwnBytes = 0;
   /** Messages that no group waits for, and that are kept for followers; the first to go first. */
   readonly #spare = new LinkedList<EphemeralMessage>();
   #spareBytes = 0;
@@ -88,16 +90,25 @@ export class EphemeralQueue {
   wasServedWhole = false;
   /** Names the snapshot from which the part began, in case that arrives twice. */
   inherited = '';
+  /** The last message that the home had numbered, of those that the part brought to this member. */
+  inheritedThrough = 0;
+  /** Followers of the whole queue may know the order up to this sequence; null = they know none. */
+  orderedThrough: number | null = null;
+  /** Memory was short, so copies have gone before their originals. */
+  lacksCopies = false;
   /** At a home, how far each other part has been copied. A part that is missing is still served here. */
   readonly copied = new Map<number, EphemeralPlace>();
   /** Called after each change. */
   watcher: ((isOver?: boolean) => void) | null = null;
   /** Only at the home of a split queue. */
   origins: CopyOrigins | null = null;
-  /** By part. A copy may be older than the messages before it, so copies expire from these lists. */
+  /** By part. A copy stays as long as its original, and counts towards neither bounds nor quotas. */
   #copiesOf: MessageList[] | null = null;
   #copies = 0;
   #copyBytes = 0;
+  #copyPartitionMemory = 0;
+  /** All messages before this sequence are copies. */
+  #ownFrom = 0;
   #returns = 0;
 
   constructor(
@@ -135,7 +146,7 @@ export class EphemeralQueue {
 
   /** Without what is kept only for followers. */
   get firmSize(): Size {
-    return [this.messages.size - this.#spare.size, this.bytes - this.#spareBytes];
+    return [this.messages.size - this.#copies - this.#spare.size, this.bytes - this.#copyBytes - this.#spareBytes];
   }
 
   /** Without copies from other parts. */
@@ -164,6 +175,11 @@ export class EphemeralQueue {
     );
   }
 
+  /** Without copies from other parts. */
+  get ownMemory(): number {
+    return this.memory - this.#copyBytes - this.#copies * memoryOf.message - this.#copyPartitionMemory;
+  }
+
   /** The part of it that is kept only for followers. */
   get spareMemory(): number {
     return this.#spareBytes + this.#spare.size * memoryOf.message;
@@ -178,10 +194,8 @@ export class EphemeralQueue {
   hasRoomFor({ slices, count }: SentPayloads): boolean {
     const { maxBytes, maxLength, policy } = this.options;
     if (policy === 'dropOldest') return largestOf(slices, count) <= maxBytes;
-    return (
-      this.messages.size - this.#spare.size + count <= maxLength &&
-      this.bytes - this.#spareBytes + bytesOf(slices, count) <= maxBytes
-    );
+    const [length, bytes] = this.firmSize;
+    return length + count <= maxLength && bytes + bytesOf(slices, count) <= maxBytes;
   }
 
   /** Stores messages for which there is room, and drops what they need room for. */
@@ -199,9 +213,12 @@ export class EphemeralQueue {
   }
 
   /** Stores messages of other parts for followers. No group gets them. */
-  addCopies(copies: readonly CopiedMessage[], nowMs: number): void {
-    for (const { partition, bytes, ageMs, origin } of copies) {
-      const place = { sequence: ++this.last, partition: this.#partition(partition) };
+  addCopies(copies: readonly CopiedMessage[], nowMs: number, originMs: number): void {
+    const { last } = this;
+    const numbered = numberCopies(this, copies, originMs);
+    for (const [sequence, { partition, bytes, ageMs, origin }] of numbered) {
+      this.last = Math.max(this.last, sequence);
+      const place = { sequence, partition: this.#partition(partition) };
       const message = this.#memory.store(bytes, 0, bytes.length, place);
       message.arrivedMs = nowMs - ageMs;
       this.origins?.places.set(message.sequence, origin);
@@ -210,7 +227,35 @@ export class EphemeralQueue {
       this.#settled++;
       this.#add(message);
     }
-    while (this.#isOverBounds && this.#spare.size > 0) this.#dropOne();
+    if (numbered.length > 0 && numbered[0][0] <= last) this.messages.sort();
+    this.orderedThrough = this.last;
+  }
+
+  countCopies(part: number): number {
+    return this.#copiesOf?.[part].size ?? 0;
+  }
+
+  /** Drops the copies of other incarnations of a part, and those up to `through` whose originals are gone. */
+  dropCopies(part: number, through: EphemeralPlace, isGone: (sequence: number) => boolean): void {
+    const gone: EphemeralMessage[] = [];
+    this.#copiesOf?.[part].visit(0, (copy) => {
+      const { incarnation = this.incarnation, sequence = copy.sequence } =
+        this.origins?.places.get(copy.sequence) ?? {};
+      if (incarnation === through.incarnation && sequence > through.sequence) return false;
+      if (incarnation !== through.incarnation || isGone(sequence)) gone.push(copy);
+      return true;
+    });
+    for (const copy of gone) this.#remove(copy);
+  }
+
+  /** Drops the older half of the copies; returns false when none are left. */
+  halveCopies(): boolean {
+    this.lacksCopies ||= this.#copies > 0;
+    for (const copies of this.#copiesOf ?? []) {
+      const kept = Math.floor(copies.size / 2);
+      while (copies.oldest !== null && copies.size > kept) this.#remove(copies.oldest);
+    }
+    return this.#copies > 0;
   }
 
   /** Followers are told that they have missed something. */
@@ -220,19 +265,28 @@ export class EphemeralQueue {
 
   /** Another part has taken over its partitions. Their messages become copies. */
   release(part: number, copied: EphemeralPlace): void {
-    this.copied.set(part, copied);
-    for (const partition of this.partitions.values()) partition.isCopy ||= partOfPartition(partition.name) === part;
+    this.copied.set(part, this.#isFollowed ? copied : nothingCopied);
+    for (const partition of this.partitions.values())
+      if (partOfPartition(partition.name) === part) this.#markCopy(partition);
     for (const message of this.#all()) {
       if (partOfPartition(message.partition.name) !== part) continue;
       this.#countCopy(message, 1);
+      this.#copyListOf(message)?.add(message);
+      if (message.list !== null) this.#leaveSpare(message);
+      if (this.#isFollowed) this.orderedThrough = this.last;
       for (const group of this.groups.values()) this.#forgetDelivery(group, message);
       message.waiting = 0;
       if (!message.isSettled) this.#settledByAll(message);
     }
   }
 
-  #copyListOf({ sequence, partition }: EphemeralMessage): MessageList | null {
-    if (!this.origins?.places.has(sequence)) return null;
+  #markCopy(partition: EphemeralPartition): void {
+    partition.isCopy = true;
+    this.#copyPartitionMemory += partitionMemory(partition);
+  }
+
+  #copyListOf({ partition }: EphemeralMessage): MessageList | null {
+    if (!partition.isCopy) return null;
     this.#copiesOf ??= allParts.map(() => new MessageList(this.#memory));
     return this.#copiesOf[partOfPartition(partition.name)];
   }
@@ -259,9 +313,9 @@ export class EphemeralQueue {
       freed += message.bytes;
       return found.push(message) > 0;
     };
-    for (const message of this.#spare) if (!message.partition.isCopy && !add(message)) break;
+    for (const message of this.#spare) if (!add(message)) break;
     if (this.options.policy === 'dropOldest')
-      this.messages.visit(0, (message) => message.list !== null || add(message));
+      this.messages.visit(0, (message) => message.list !== null || message.partition.isCopy || add(message));
     return found;
   }
 
@@ -274,7 +328,7 @@ export class EphemeralQueue {
 
   get #isOverBounds(): boolean {
     const { maxBytes, maxLength } = this.options;
-    return this.messages.size > maxLength || this.bytes > maxBytes;
+    return this.messages.size - this.#copies > maxLength || this.bytes - this.#copyBytes > maxBytes;
   }
 
   #add(message: EphemeralMessage): void {
@@ -293,7 +347,7 @@ export class EphemeralQueue {
     let partition = this.partitions.get(name);
     if (partition === undefined) {
       partition = new EphemeralPartition(name, this.#memory);
-      partition.isCopy = this.copied.size > 0 && this.copied.has(partOfPartition(name));
+      if (this.copied.size > 0 && this.copied.has(partOfPartition(name))) this.#markCopy(partition);
       this.partitions.set(name, partition);
       this.#nameLength += name.length;
     }
@@ -302,13 +356,23 @@ export class EphemeralQueue {
 
   /** Drops the message that is needed least. */
   #dropOne(): void {
-    let spare = this.#spare.oldest;
-    // History is copied only when a follower comes, so it may be older than the messages before it.
-    if (this.#copiesOf !== null && spare?.isSettled === false) {
-      for (const { oldest } of this.#copiesOf) if (oldest && oldest.arrivedMs < spare.arrivedMs) spare = oldest;
-    }
+    const spare = this.#spare.oldest;
     if (spare !== null) this.#remove(spare);
-    else if (this.messages.oldest !== null) this.#drop(this.messages.oldest, 'bounds');
+    else {
+      const oldest = this.#oldestOwn;
+      if (oldest !== null) this.#drop(oldest, 'bounds');
+    }
+  }
+
+  get #oldestOwn(): EphemeralMessage | null {
+    if (this.#copies === 0) return this.messages.oldest;
+    let oldest: EphemeralMessage | null = null;
+    this.messages.visit(this.#ownFrom, (message) => {
+      this.#ownFrom = message.sequence;
+      if (!message.partition.isCopy) oldest = message;
+      return oldest === null;
+    });
+    return oldest;
   }
 
   /** Drops a message that groups wait for, or will. */
@@ -321,7 +385,7 @@ export class EphemeralQueue {
   /** Drops the oldest messages until `bytes` of memory are free; false when that is not possible. */
   dropFor(bytes: number): boolean {
     const { memory } = this;
-    while (memory - this.memory < bytes && this.messages.size > 0) this.#dropOne();
+    while (memory - this.memory < bytes && this.messages.size > this.#copies) this.#dropOne();
     return memory - this.memory >= bytes;
   }
 
@@ -335,7 +399,7 @@ export class EphemeralQueue {
   #place(message: EphemeralMessage): void {
     const isSpare = message.waiting === 0 && this.#isFollowed;
     if (message.isSettled && !isSpare) this.#remove(message);
-    else if (isSpare && message.list === null) {
+    else if (isSpare && message.list === null && !message.partition.isCopy) {
       this.#spare.add(message);
       this.#spareBytes += message.bytes;
     } else if (!isSpare && message.list !== null) this.#leaveSpare(message);
@@ -363,6 +427,7 @@ export class EphemeralQueue {
     this.origins?.compact(this.messages);
     if (partition.messages.size > 0) return;
     this.partitions.delete(partition.name);
+    if (partition.isCopy) this.#copyPartitionMemory -= partitionMemory(partition);
     this.#nameLength -= partition.name.length;
   }
 
@@ -377,6 +442,7 @@ export class EphemeralQueue {
     if (this.#isFollowed === isFollowed) return;
     this.#isFollowed = isFollowed;
     for (const message of this.#all()) if (message.waiting === 0) this.#place(message);
+    if (!isFollowed) this.orderedThrough = null;
     if (isFollowed || this.copied.size === 0) return;
     // The copies are gone, so the next follower needs new ones.
     this.noteGap();
@@ -473,11 +539,7 @@ export class EphemeralQueue {
     const { ttlSeconds } = this.options;
     if (ttlSeconds > 0) {
       const oldestMs = nowMs - ttlSeconds * msPerSecond;
-      for (
-        let { oldest } = this.messages;
-        oldest !== null && oldest.arrivedMs <= oldestMs;
-        { oldest } = this.messages
-      ) {
+      for (let oldest = this.#oldestOwn; oldest !== null && oldest.arrivedMs <= oldestMs; oldest = this.#oldestOwn) {
         if (oldest.isSettled) this.#remove(oldest);
         else this.#drop(oldest, 'ttl');
       }
@@ -530,14 +592,18 @@ export class EphemeralQueue {
       payloads,
       spare: Float64Array.from([...this.#spare].filter(isIncluded), ({ sequence }) => sequence),
       groups: part ? groups.map((group) => ({ ...group, skipped: 0 })) : groups,
+      orderedThrough: this.orderedThrough,
+      lacksCopies: !part && this.lacksCopies,
       copied: part ? [] : [...this.copied],
       origins: part || !this.origins ? null : { places: [...this.origins.places], earlier: this.origins.earlier },
     };
   }
 
   /** Fills a new queue. */
-  restore(snapshot: EphemeralSnapshot, nowMs: number): void {
-    const { messages: rows, payloads } = snapshot;
+  restore(snapshot: EphemeralSnapshot, nowMs: number, transitMs = 0): void {
+    const { messages: rows, payloads, orderedThrough = snapshot.isFollowed ? snapshot.last : null } = snapshot;
+    this.orderedThrough = orderedThrough;
+    this.lacksCopies = snapshot.lacksCopies === true;
     this.last = Math.max(this.last, snapshot.last);
     this.wasServedWhole = snapshot.isFollowed;
     for (const [part, place] of snapshot.copied ?? []) this.copied.set(part, place);
@@ -552,12 +618,13 @@ export class EphemeralQueue {
       const [sequence, index, bytes, ageMs, waiting, settled] = rows.subarray(row, row + snapshotStride);
       const message = this.#memory.store(payloads, at, at + bytes, { sequence, partition: partitions[index] });
       at += bytes;
-      message.arrivedMs = nowMs - ageMs;
+      message.arrivedMs = nowMs - ageMs - transitMs;
       message.waiting = waiting;
       message.isSettled = settled === 1;
       this.#settled += settled;
       this.#add(message);
       messages.set(sequence, message);
+      if (partOfSequence(sequence) !== this.part) this.inheritedThrough = sequence;
     }
     for (const sequence of snapshot.spare) {
       const message = messages.get(sequence) as EphemeralMessage;
@@ -594,6 +661,10 @@ export class EphemeralQueue {
 export function deliveryOf(message: EphemeralMessage, attempts: number): EphemeralDelivery {
   const { sequence, partition, block, start, bytes } = message;
   return { sequence, partition: partition.name, attempts, bytes: block.bytes, start, end: start + bytes };
+}
+
+function partitionMemory({ name }: EphemeralPartition): number {
+  return memoryOf.partition + name.length * characterBytes;
 }
 
 function bytesOf(slices: readonly number[], count: number): number {

@@ -37,7 +37,7 @@ class Audience {
     this.#holders = holders;
   }
 
-  /** Messages from a sequence on. `through` is the place behind them. */
+  /** Messages after a sequence. `through` is the place behind them. */
   batchFrom(
     from: number,
     missed: FollowedBatch['missed'],
@@ -49,16 +49,20 @@ class Audience {
     let bytes = 0;
     let through = queue.last;
     const source = this.partition === null ? queue.messages : queue.partitions.get(this.partition)?.messages;
+    let taken = from;
     source?.visit(from, (message) => {
+      if (message.sequence === from) return true;
       if (messages.length > 0 && bytes + message.bytes > limits.followerBytesMax) {
-        through = message.sequence - 1;
+        through = Math.max(taken, Math.ceil(message.sequence) - 1);
         return false;
       }
       bytes += message.bytes;
+      taken = message.sequence;
       messages.push(Object.assign(deliveryOf(message, 0), queue.origins?.places.get(message.sequence)));
       return true;
     });
     const batch = { incarnation: queue.incarnation, missed, messages, through, encoded: null };
+    if (this.partition === null) queue.orderedThrough = queue.last;
     this.#holders.add(this);
     this.#batch = batch;
     this.#from = from;
@@ -78,8 +82,8 @@ class Seat implements Following {
   readonly #audience: Audience;
   readonly #wakeLater: (seat: Seat) => void;
   readonly #leave: () => void;
-  /** Sequence of the first message that was not taken. */
-  #next: number;
+  /** Messages up to this sequence were taken. */
+  #after: number;
   /** Messages up to this sequence are gone, and the follower knows. */
   #knownGone: number;
   #isRestarted: boolean;
@@ -87,13 +91,13 @@ class Seat implements Following {
   constructor(
     audience: Audience,
     follower: Follower,
-    from: { readonly next: number; readonly knownGone: number; readonly isRestarted: boolean },
+    from: { readonly after: number; readonly knownGone: number; readonly isRestarted: boolean },
     wakeLater: (seat: Seat) => void,
     leave: () => void,
   ) {
     this.#audience = audience;
     this.follower = follower;
-    this.#next = from.next;
+    this.#after = from.after;
     this.#knownGone = from.knownGone;
     this.#isRestarted = from.isRestarted;
     this.#wakeLater = wakeLater;
@@ -102,11 +106,11 @@ class Seat implements Following {
 
   get #hasMissed(): boolean {
     const { queue } = this.#audience;
-    return queue.goneThrough >= this.#next && queue.goneThrough > this.#knownGone;
+    return queue.goneThrough > this.#after && queue.goneThrough > this.#knownGone;
   }
 
   get #hasMore(): boolean {
-    return this.#hasMissed || this.#isRestarted || this.#next <= this.#audience.queue.last;
+    return this.#hasMissed || this.#isRestarted || this.#after < this.#audience.queue.last;
   }
 
   canTake(): void {
@@ -118,15 +122,15 @@ class Seat implements Following {
     const { queue } = this.#audience;
     const hasMissed = this.#hasMissed;
     const missed = this.#isRestarted ? 'restarted' : hasMissed ? 'dropped' : null;
-    const { batch, through } = this.#audience.batchFrom(this.#next, missed);
+    const { batch, through } = this.#audience.batchFrom(this.#after, missed);
     this.#isRestarted = false;
     this.#knownGone = queue.goneThrough;
-    this.#next = through + 1;
+    this.#after = through;
     return missed === null && batch.messages.length === 0 ? null : batch;
   }
 
   get place(): EphemeralPlace {
-    return { incarnation: this.#audience.queue.incarnation, sequence: this.#next - 1 };
+    return { incarnation: this.#audience.queue.incarnation, sequence: this.#after };
   }
 
   stop(): void {
@@ -185,11 +189,12 @@ export class Followers {
       this.#behind.push(behind);
       this.#schedule();
     };
-    const seat = new Seat(audience, follower, beginning(queue, from), wakeLater, () => {
+    const seat = new Seat(audience, follower, beginning(queue, partition, from), wakeLater, () => {
       this.count--;
       if (members.size === 0) this.#remove(queue, partition);
       left();
     });
+    if (partition === null) queue.orderedThrough = queue.last;
     members.add(seat);
     this.count++;
     return seat;
@@ -271,11 +276,12 @@ function wakeOne({ follower }: Seat): number {
   return 1 + follower.wake() / bytesPerFollower;
 }
 
-function beginning(queue: EphemeralQueue, from: EphemeralPlace | 'all' | 'new') {
+function beginning(queue: EphemeralQueue, partition: string | null, from: EphemeralPlace | 'all' | 'new') {
   const { goneThrough: knownGone, last } = queue;
-  if (from === 'new') return { next: last + 1, knownGone, isRestarted: false };
-  if (from === 'all') return { next: 1, knownGone, isRestarted: false };
+  if (from === 'new') return { after: last, knownGone, isRestarted: false };
+  if (from === 'all')
+    return { after: 0, knownGone: partition === null && queue.lacksCopies ? 0 : knownGone, isRestarted: false };
   const place = queue.placeOf(from);
-  if (place.incarnation !== queue.incarnation) return { next: 1, knownGone, isRestarted: true };
-  return { next: Math.min(place.sequence, last) + 1, knownGone: 0, isRestarted: false };
+  if (place.incarnation !== queue.incarnation) return { after: 0, knownGone, isRestarted: true };
+  return { after: Math.min(place.sequence, last), knownGone: 0, isRestarted: false };
 }

@@ -17,6 +17,8 @@ import { type QueueTable, stampOf } from './queue-table.ts';
 
 /** The same with queues that other members have handed over. */
 const adoptedShare = 2;
+/** Limits how much a wrong clock can shorten the life of a message. */
+const transitMsMax = 1000;
 
 export class HandOvers {
   readonly #table: QueueTable;
@@ -59,7 +61,8 @@ export class HandOvers {
     const clearedUs = this.#table.tombstones.take(given);
     const hasParts = this.hasParts(given);
     if (queue === undefined) return clearedUs === 0 && !hasParts ? null : { snapshot: null, clearedUs, hasParts };
-    const snapshot = queue.snapshot(this.#table.nowMs());
+    const takenAtMs = queue.part > 0 || queue.copied.size > 0 ? this.#table.host.clock.nowUs() / 1000 : undefined;
+    const snapshot = { ...queue.snapshot(this.#table.nowMs()), takenAtMs };
     this.#consumers.evict(queue);
     return { snapshot, clearedUs, hasParts };
   }
@@ -106,7 +109,8 @@ export class HandOvers {
     this.#table.newestIncarnation = Math.max(this.#table.newestIncarnation, stampOf(snapshot));
     const place = { nowMs: this.#table.nowMs(), memory: this.#table.memory };
     const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#table.optionsOf(number, name), place);
-    queue.restore(snapshot, place.nowMs);
+    const transitMs = snapshot.takenAtMs === undefined ? 0 : this.#table.host.clock.nowUs() / 1000 - snapshot.takenAtMs;
+    queue.restore(snapshot, place.nowMs, Math.max(0, Math.min(transitMs, transitMsMax)));
     // The former holder goes on counting them.
     this.#table.keepDrops(queue, -1);
     this.#table.add(queue);

@@ -73,12 +73,14 @@ export class HeldParts {
     const split = new SplitQueue({
       ask: this.asker({ number, queue: name }),
       nowMs: () => this.#table.nowMs(),
+      originMs: () => this.#originMs(),
       find: () => this.#table.find(number, name),
       ensure: () => this.#admission.open(number, name),
       pops: (queue) => this.#table.waiting.get(queue)?.ofAnyPartition() ?? [],
       lingers: (queue, pop, found) => this.#consumers.lingers(queue, pop, found),
       leave: (queue, pop) => this.#consumers.leave(queue, pop),
       hasFollowers: (queue) => this.#table.followers.followsAll(queue),
+      shrunk: (queue) => this.#table.count(queue),
       copied: (queue) => {
         this.#table.changed(queue);
         const tenant = this.#table.host.state()?.tenants.find(number);
@@ -233,7 +235,8 @@ export class HeldParts {
       if (queue === undefined) return null;
       if (question.isSync) this.#expiry.touch(queue);
       if (queue.isTimed && queue.passTime(this.#table.nowMs())) this.#consumers.serve(queue, null);
-      queue.unreported = question.copiesAfter !== null || question.wanted.size > 0 ? [0, 0] : null;
+      if (question.untilMs === undefined)
+        queue.unreported = question.copiesAfter !== null || question.wanted.size > 0 ? [0, 0] : null;
       return reportOf(queue, question, this.#table.nowMs(), this.#originMs());
     },
     watch: (version, _, queue) => {
@@ -259,13 +262,18 @@ export class HeldParts {
       ]);
     },
     allow: ({ allowance, idle, drops, tidies }, _, queue) => {
-      if (queue === undefined) return null;
+      if (queue === undefined) return drops;
       if (Number.isFinite(idle.queue) || queue.allowance !== null) queue.allowance = allowance;
       applyIdleness(queue, idle, this.#table.nowMs());
       for (const sequence of drops) queue.dropAt(sequence);
       this.#table.count(queue);
       if (tidies) this.#expiry.tidyQueue(queue);
-      return null;
+      return drops.filter((sequence) => !queue.messages.find(sequence));
+    },
+    sequences: (_input, _name, queue) => {
+      const sequences: number[] = [];
+      queue?.messages.visit(0, ({ sequence }) => sequences.push(sequence) > 0);
+      return sequences;
     },
     inherit: (snapshot, name, queue) => {
       const source = `${snapshot.incarnation}:${snapshot.last}`;

@@ -68,14 +68,18 @@ export interface PartQuestion {
   /** Null = the home needs no copies. */
   readonly copiesAfter: EphemeralPlace | null;
   readonly isSync: boolean;
+  /** Later messages are left for the next report. */
+  readonly untilMs?: number | undefined;
 }
 
 export interface PartReport {
+  readonly atMs: number;
   readonly version: string;
   readonly firm: Size;
   readonly own: Size;
-  /** It holds messages that were numbered by the home. */
-  readonly hasInherited: boolean;
+  readonly inheritedThrough: number;
+  /** All messages before this sequence are gone. */
+  readonly first: number;
   /** Of the pushes that have asked for room, and are not stored yet. */
   readonly tickets: readonly string[];
   /** Only in a sync. */
@@ -98,7 +102,10 @@ export interface PartCalls {
   watch(version: string): null;
   /** The messages that the part would drop to free so much. */
   droppable(excess: Size): (readonly [isFirm: number, atMs: number, bytes: number, sequence: number])[];
-  allow(input: { allowance: Allowance; idle: Idleness; drops: readonly number[]; tidies: boolean }): null;
+  /** Returns those of `drops` that are gone. */
+  allow(input: { allowance: Allowance; idle: Idleness; drops: readonly number[]; tidies: boolean }): readonly number[];
+  /** Of all messages in the part. */
+  sequences(_: null): readonly number[];
   /** Gives a part what the home held of it while the queue was whole. */
   inherit(snapshot: EphemeralSnapshot): null;
   pop(request: EphemeralPopRequest): readonly EphemeralDelivery[];

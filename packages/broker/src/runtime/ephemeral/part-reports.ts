@@ -1,7 +1,7 @@
 /** What a part tells the home of its queue, and how the reports of all parts add up. */
 import type { EphemeralDepth } from '@lanemq/protocol';
-import { partOfSequence } from '../../engine/mod.ts';
 import type { EphemeralQueue } from './ephemeral-queue.ts';
+import type { EphemeralMessage } from './message-list.ts';
 import type { CopiedMessage, Idleness, PartQuestion, PartReport } from './part-calls.ts';
 
 /** Redeliveries go first, so they are reported as decades older than they are. */
@@ -10,15 +10,16 @@ const redeliveryLeadMs = 1e12;
 /** @param originMs the time of day at which `nowMs` was 0 */
 export function reportOf(
   queue: EphemeralQueue,
-  { wanted, copiesAfter, isSync }: PartQuestion,
+  { wanted, copiesAfter, isSync, untilMs = Number.POSITIVE_INFINITY }: PartQuestion,
   nowMs: number,
   originMs: number,
 ): PartReport {
   const { incarnation, messages, groups } = queue;
+  const isInTime = ({ arrivedMs }: EphemeralMessage): boolean => originMs + arrivedMs <= untilMs;
   const available = new Map<string, Float64Array>();
   for (const [name, max] of wanted) {
     const group = groups.get(name);
-    const found = group?.available(null, messages, max) ?? [];
+    const found = group?.available(null, messages, max).filter(isInTime) ?? [];
     if (found.length > 0)
       available.set(
         name,
@@ -27,10 +28,16 @@ export function reportOf(
   }
   const copies: CopiedMessage[] = [];
   let hasMissed = false;
+  let end = queue.last;
   if (copiesAfter !== null) {
     const after = copiesAfter.incarnation === incarnation ? copiesAfter.sequence : queue.resetThrough;
     hasMissed = queue.goneThrough > after || ![incarnation, ''].includes(copiesAfter.incarnation);
-    messages.visit(after + 1, ({ sequence, partition, block, start, bytes, arrivedMs }) => {
+    messages.visit(after + 1, (message) => {
+      const { sequence, partition, block, start, bytes, arrivedMs } = message;
+      if (!isInTime(message)) {
+        end = sequence - 1;
+        return false;
+      }
       const payload = new Uint8Array(block.bytes.subarray(start, start + bytes));
       copies.push({
         origin: { incarnation, sequence },
@@ -43,17 +50,24 @@ export function reportOf(
     });
   }
   return {
+    atMs: originMs + nowMs,
     version: queue.version,
     firm: queue.firmSize,
     own: queue.ownSize,
-    hasInherited: partOfSequence(messages.oldest?.sequence ?? queue.last) === 0,
+    inheritedThrough: queue.inheritedThrough,
+    first: messages.oldest?.sequence ?? queue.last + 1,
     idle: isSync ? idlenessOf(queue, nowMs) : null,
     tickets: [...(queue.tickets ?? [])],
     available,
     copies,
     hasMissed,
-    end: { incarnation, sequence: queue.last },
+    end: { incarnation, sequence: end },
   };
+}
+
+/** When the last of the reported messages was pushed. */
+export function newestIn({ copies, available }: PartReport): number {
+  return Math.max(copies.at(-1)?.atMs ?? 0, ...[...available.values()].map((times) => times.at(-1) ?? 0));
 }
 
 function idlenessOf(queue: EphemeralQueue, nowMs: number): Idleness {

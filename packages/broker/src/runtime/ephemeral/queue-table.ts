@@ -201,7 +201,9 @@ export class QueueTable {
     const growth = queue.memory - queue.countedBytes;
     queue.countedBytes += growth;
     this.bytes += growth;
-    this.ownUse(queue.tenant).bytes += growth;
+    const { ownMemory } = queue;
+    this.ownUse(queue.tenant).bytes += ownMemory - queue.countedOwnBytes;
+    queue.countedOwnBytes = ownMemory;
     queue.watcher?.();
   }
 

@@ -16,6 +16,7 @@ import {
   type Input,
   moved,
   type Need,
+  type PartQuestion,
   PartRefused,
   type PartReport,
   refusalIn,
@@ -23,12 +24,14 @@ import {
   sizeBy,
   unlessRefused,
 } from './part-calls.ts';
-import { addDepths, leastIdle } from './part-reports.ts';
+import { addDepths, leastIdle, newestIn } from './part-reports.ts';
 import type { WaitingPop } from './waiting-pops.ts';
 
 export interface Home {
   readonly ask: Ask;
   nowMs(): number;
+  /** The time of day at which `nowMs` was 0. */
+  originMs(): number;
   find(): EphemeralQueue | undefined;
   ensure(): EphemeralQueue | Refusal;
   /** The waiting pops that name no partition. */
@@ -37,6 +40,7 @@ export interface Home {
   leave(queue: EphemeralQueue, pop: WaitingPop): boolean;
   /** Whether somebody follows all partitions. */
   hasFollowers(queue: EphemeralQueue): boolean;
+  shrunk(queue: EphemeralQueue): void;
   copied(queue: EphemeralQueue): void;
   /** Resolves when woken followers have had a turn. */
   nextTurn(): Promise<void>;
@@ -131,11 +135,11 @@ export class SplitQueue {
     } of pops)
       wanted.set(group, Math.min((wanted.get(group) ?? 0) + batch, limits.ephemeralBatchMax));
     const parts = isSync ? allParts : [...this.#reports.keys()];
-    const reports = await Promise.all(
-      parts.map((part) =>
-        home.ask(part, 'report', { wanted, isSync, copiesAfter: copies ? (queue.copied.get(part) ?? null) : null }),
-      ),
-    );
+    const reports = await this.#collect(parts, (part) => ({
+      wanted,
+      isSync,
+      copiesAfter: copies ? (queue.copied.get(part) ?? null) : null,
+    }));
     this.#check(queue);
     this.#reports = new Map(reports.flatMap((report, i) => (report === null ? [] : [[parts[i], report]])));
     this.isEmpty = this.#reports.size === 0;
@@ -148,20 +152,35 @@ export class SplitQueue {
     const debt = addSizes(...needs.map((need) => need.debt));
     const excess = sizeBy((unit) => Math.max(debt[unit], this.#total('own', unit) - queue.bounds[unit]));
     const drops = await this.#chooseDrops(excess);
-    if (isSync || drops.length > 0) await this.#allow(queue, needs, drops);
-    // The copies need the room that the drops have made. Tidying may have ended the need for them.
+    const dropped = new Map(isSync || drops.length > 0 ? await this.#allow(queue, needs, drops) : []);
+    // Tidying may have ended the need for copies.
     if (copies && queue.origins !== null) await this.#copy(queue);
+    if (queue.isFollowed) await this.#dropCopies(queue, dropped);
     // New groups and drops have outdated the reports.
     if ((isSync || drops.length > 0) && pops.length > 0 && !isRepeated) return this.#run([], true);
     await Promise.all([...wanted.keys()].flatMap((group) => this.#assign(queue, group, pops)));
     if (copies || home.pops(queue).length > 0) this.#watch();
   }
 
+  /** A part that reports early may lack a message that is older than one in another report, so it is asked again. */
+  async #collect(parts: readonly number[], question: (part: number) => PartQuestion): Promise<(PartReport | null)[]> {
+    const reports = await Promise.all(parts.map((part) => this.#home.ask(part, 'report', question(part))));
+    const untilMs = Math.max(...reports.map((report) => (report ? newestIn(report) : 0)));
+    const complete = async (report: PartReport | null, i: number): Promise<PartReport | null> => {
+      if (report === null || report.atMs >= untilMs) return report;
+      const second = await this.#home.ask(parts[i], 'report', { ...question(parts[i]), untilMs });
+      // With the first version, a watch notices the messages that were left out.
+      return second && { ...second, version: report.version };
+    };
+    return Promise.all(reports.map(complete));
+  }
+
   /** A queue is whole until a partition of another part is used, and while a member runs a release before 0.9. */
   async #handOut(queue: EphemeralQueue): Promise<void> {
     for (const part of allParts) {
       if (part === 0 || queue.copied.has(part)) continue;
-      const snapshot = queue.snapshot(this.#home.nowMs(), part);
+      const nowMs = this.#home.nowMs();
+      const snapshot = { takenAtMs: this.#home.originMs() + nowMs, ...queue.snapshot(nowMs, part) };
       const isNeeded = snapshot.messages.length > 0 || queue.wasServedWhole;
       if (isNeeded) await this.#home.ask(part, 'inherit', snapshot);
       this.#check(queue);
@@ -173,17 +192,34 @@ export class SplitQueue {
   async #copy(queue: EphemeralQueue): Promise<void> {
     for (const [part, { incarnation }] of queue.copied) {
       const report = this.#reports.get(part);
-      if (report?.hasMissed ?? incarnation !== '') queue.noteGap();
+      if (queue.orderedThrough !== null && (report?.hasMissed ?? incarnation !== '')) queue.noteGap();
       queue.copied.set(part, report?.end ?? nothingCopied);
     }
     const copies = [...this.#reports.values()].flatMap((report) => report.copies);
-    queue.addCopies(
-      copies.sort((a, b) => a.atMs - b.atMs),
-      this.#home.nowMs(),
-    );
+    queue.addCopies(copies, this.#home.nowMs(), this.#home.originMs());
     this.#home.copied(queue);
     // A push or reset that waits for this round may remove the copies.
     if (copies.length > 0) await this.#home.nextTurn();
+  }
+
+  /** Drops the copies whose originals are gone. `dropped`: by part, what has gone since its report. */
+  async #dropCopies(queue: EphemeralQueue, dropped: ReadonlyMap<number, readonly number[]>): Promise<void> {
+    let isComplete = true;
+    for (const part of queue.copied.keys()) {
+      const { first = 0, end = nothingCopied, own = [0] } = this.#reports.get(part) ?? {};
+      const gone = new Set(dropped.get(part));
+      const through = { ...end, sequence: [...gone].reduce((a, b) => Math.max(a, b), first) };
+      queue.dropCopies(part, through, (sequence) => sequence < first || gone.has(sequence));
+      const left = own[0] - gone.size;
+      // The part has dropped some by itself, behind an older message.
+      if (queue.countCopies(part) > left) {
+        const live = new Set(await this.#home.ask(part, 'sequences', null));
+        queue.dropCopies(part, end, (sequence) => !live.has(sequence));
+      }
+      isComplete &&= queue.countCopies(part) >= left;
+    }
+    if (isComplete) queue.lacksCopies = false;
+    if (this.#home.find() === queue) this.#home.shrunk(queue);
   }
 
   #total(size: 'own' | 'firm', unit: 0 | 1): number {
@@ -224,7 +260,11 @@ export class SplitQueue {
     return free;
   }
 
-  async #allow({ bounds }: EphemeralQueue, needs: readonly Need[], allDrops: readonly Drop[]): Promise<void> {
+  async #allow(
+    { bounds }: EphemeralQueue,
+    needs: readonly Need[],
+    allDrops: readonly Drop[],
+  ): Promise<(readonly [part: number, dropped: readonly number[]])[]> {
     const reports = [...this.#reports];
     const idle = leastIdle(reports.flatMap(([, report]) => report.idle ?? []));
     const tidies = needs.some((need) => need.tidies);
@@ -232,7 +272,7 @@ export class SplitQueue {
     const freed = [allDrops.length, allDrops.reduce((sum, { size }) => sum + size, 0)];
     const total = sizeBy((unit) => this.#total('own', unit) - freed[unit]);
     const growth = sizeBy((unit) => Math.max(bounds[unit] - this.#total('own', unit), bounds[unit] * slack));
-    const allow = ([part, { firm, own }]: (typeof reports)[number]) => {
+    const allow = async ([part, { firm, own }]: (typeof reports)[number]) => {
       const drops = allDrops.filter((drop) => drop.part === part);
       const dropped = [drops.length, drops.reduce((sum, { size }) => sum + size, 0)];
       const allowance = {
@@ -240,9 +280,10 @@ export class SplitQueue {
         firm: sizeBy((unit) => (free[unit] < 0 ? 0 : firm[unit] + free[unit] / reports.length)),
         own: sizeBy((unit) => own[unit] - dropped[unit] + growth[unit] / reports.length),
       };
-      return this.#home.ask(part, 'allow', { allowance, idle, tidies, drops: drops.map(({ sequence }) => sequence) });
+      const input = { allowance, idle, tidies, drops: drops.map(({ sequence }) => sequence) };
+      return [part, await this.#home.ask(part, 'allow', input)] as const;
     };
-    await Promise.all(reports.map(allow));
+    return Promise.all(reports.map(allow));
   }
 
   /** The pop that has waited longest gets the oldest messages. */
@@ -301,8 +342,8 @@ export class SplitQueue {
     const outcomes: EphemeralAckOutcome[] = [];
     const parts = items.map(({ sequence }) => partOfSequence(sequence));
     const ack = async (part: number): Promise<void> => {
-      const hasInherited = this.#reports.get(part)?.hasInherited;
-      const indexes = [...items.keys()].filter((i) => parts[i] === part || (parts[i] === 0 && hasInherited));
+      const inheritedThrough = this.#reports.get(part)?.inheritedThrough || -1;
+      const indexes = [...items.keys()].filter((i) => parts[i] === part || items[i].sequence <= inheritedThrough);
       if (indexes.length === 0) return;
       const results = await this.#home.ask(part, 'ack', { ...rest, items: indexes.map((i) => items[i]) });
       for (const [at, i] of indexes.entries()) {
@@ -310,8 +351,14 @@ export class SplitQueue {
         else if (parts[i] === part) outcomes[i] ??= results[at];
       }
     };
-    await Promise.all(allParts.map(ack));
-    return outcomes;
+    const refusals: Refusal[] = [];
+    await Promise.all(allParts.map((part) => ack(part).catch((error) => refusals.push(refusalIn(error)))));
+    if (refusals.length === 0) return outcomes;
+    const refusal = refusals.find(({ code }) => code === 'outcome_unknown') ?? refusals[0];
+    if (!outcomes.includes('acked') && !outcomes.includes('redelivered')) throw new PartRefused(refusal);
+    // Any other code says that nothing was done, and may make the forwarder repeat the ack.
+    const message = `some of the acks took effect, but the owner of the others has not confirmed them (${refusal.code})`;
+    throw new PartRefused({ ok: false, code: 'outcome_unknown', message });
   }
 
   async depth(group: string | null): Promise<EphemeralDepth | null> {

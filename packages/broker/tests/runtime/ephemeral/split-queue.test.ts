@@ -1,102 +1,16 @@
-/** One member holds all parts of a queue, and delivers their calls to itself. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { EphemeralDepth, EphemeralOptions } from '@lanemq/protocol';
-import { TenantNames } from '../../../src/core/mod.ts';
-import { noQuota } from '../../../src/core/state/tenants.ts';
-import { type EphemeralFollowRequest, type Following, partName, partOfPartition } from '../../../src/engine/mod.ts';
-import { EphemeralQueues } from '../../../src/runtime/ephemeral/ephemeral-queues.ts';
-import { ephemeralDefaults } from '../../../src/runtime/ephemeral/options.ts';
-import { SimulatedScheduler, settleTurn } from '../../simulation/host/simulated-scheduler.ts';
-
-const caller = { tenant: 1 } as never;
-
-async function filled(count = 60) {
-  const tenant = { number: 1, name: 't', quota: { ...noQuota, maxEphemeralQueues: 1 }, isClosing: false };
-  const tenants = { find: () => tenant, of: () => tenant, isOpen: () => true };
-  const state = { tenants, switches: {}, ephemeralQueues: new TenantNames() };
-  const scheduler = new SimulatedScheduler();
-  scheduler.soon = (task) => void setImmediate(task);
-  let pushes = 0;
-  const nowUs = () => scheduler.nowMs * 1000 + pushes;
-  const clock = { nowUs, elapsedUs: nowUs };
-  const holder = new EphemeralQueues(
-    { clock, scheduler, state: () => state, parkRefusal: () => null } as never,
-    ephemeralDefaults,
-  );
-  holder.share([]);
-  const carry = async (): Promise<void> => {
-    for (;;)
-      for (const { id, call } of await holder.posted())
-        void holder.servePart(call).then((result) => {
-          // A client's next request overtakes the news of its push.
-          if (call.name === 'watch') scheduler.after(1, () => holder.delivered({ id, result }));
-          else holder.delivered({ id, result });
-        });
-  };
-  void carry();
-  const push = async (queue: string, partition: string) => {
-    const name = partName(queue, partOfPartition(partition));
-    await settleTurn();
-    pushes++;
-    const payloads = { bytes: Buffer.from('1'), slices: [0, 1], count: 1 };
-    return (
-      (await holder.prepare(caller, name, { partition, payloads })) ?? holder.push(caller, name, partition, payloads)
-    );
-  };
-  const pop = async (group: string, partition: string) => {
-    const request = {
-      queue: partName('q', partOfPartition(partition)),
-      partition,
-      group,
-      batch: 1,
-      waitMs: 0,
-      commitOnDelivery: true,
-    };
-    assert.equal(await holder.prepare(caller, request.queue, request), null);
-    await new Promise((resolve) => holder.pop(caller, request, resolve));
-  };
-  for (let i = 0; i < count; i++) assert.equal(await push('q', `room-${i}`), null);
-  const read = async (from: EphemeralFollowRequest['from']) => {
-    const request = { queue: 'q', partition: null, from };
-    await holder.prepare(caller, 'q', request);
-    const following = holder.follow(caller, request, { wake: () => 0, end: () => undefined }) as Following;
-    const { incarnation = '', missed = null, messages = [] } = following.take() ?? {};
-    following.stop();
-    return {
-      missed,
-      ids: messages.map((each) => ({ incarnation: each.incarnation ?? incarnation, sequence: each.sequence })),
-    };
-  };
-  /** Collects the partition of each new message, and each gap. */
-  const follow = async () => {
-    const seen: string[] = [];
-    const request = { queue: 'q', partition: null, from: 'new' } as const;
-    await holder.prepare(caller, 'q', request);
-    const wake = (): number => {
-      const { missed = null, messages = [] } = following.take() ?? {};
-      return seen.push(...(missed ? [missed] : []), ...messages.map(({ partition }) => partition));
-    };
-    const following = holder.follow(caller, request, { wake, end: () => undefined }) as Following;
-    await scheduler.advance(5);
-    return seen;
-  };
-  /** Parks pops without a partition, and collects the partitions of their messages. */
-  const wait = async (pops: number) => {
-    const seen: string[] = [];
-    const request = { queue: 'q', partition: null, group: 'g', batch: 1, waitMs: 1000, commitOnDelivery: true };
-    await holder.prepare(caller, 'q', request);
-    for (let i = 0; i < pops; i++)
-      holder.pop(caller, request, (got) => seen.push('ok' in got ? got.code : got.messages[0]?.partition));
-    await scheduler.advance(5);
-    return seen;
-  };
-  const configure = (options: EphemeralOptions): void => {
-    state.ephemeralQueues.set(1, 'q', { options });
-  };
-  const depth = async () => (await holder.depth(caller, 'q', null)) as EphemeralDepth;
-  return { holder, scheduler, state, push, pop, read, follow, wait, configure, depth };
-}
+import { ephemeralId, ephemeralPlace } from '../../../src/answers/mod.ts';
+import {
+  type EphemeralDelivered,
+  type EphemeralPlace,
+  partName,
+  partOfName,
+  partOfPartition,
+} from '../../../src/engine/mod.ts';
+import { moved } from '../../../src/runtime/ephemeral/part-calls.ts';
+import { settleTurn } from '../../simulation/host/simulated-scheduler.ts';
+import { caller, filled } from './one-member.ts';
 
 it('keeps a queue and a group in all parts while one part uses them, and then forgets them', async () => {
   const { holder, scheduler, pop } = await filled();
@@ -133,7 +47,7 @@ it('resumes a follower after any message, and expires copies by their own age', 
   for (const [i, id] of ids.entries()) assert.deepEqual(await read(id), { missed: null, ids: ids.slice(i + 1) });
   await scheduler.advance(3000);
   assert.equal((await read('all')).ids.length, 1);
-  assert.deepEqual(await read(ids[40]), { missed: 'dropped', ids: [] });
+  assert.deepEqual(await read(ids[40]), { missed: 'dropped', ids: [ids[60]] });
   assert.deepEqual(await read(ids[60]), { missed: null, ids: [] });
 });
 
@@ -177,7 +91,7 @@ for (const maxLength of [1, 10]) {
         const queue = await filled(0);
         queue.configure({ maxLength, policy });
         if (policy === 'dropOldest') await queue.pop('g', 'room-4');
-        const seen = await queue[reader](burst.length);
+        const seen = await (reader === 'follow' ? queue.follow() : queue.wait(burst.length));
         for (const partition of burst) assert.equal(await queue.push('q', partition), null);
         await queue.scheduler.advance(5);
         await settleTurn();
@@ -237,4 +151,135 @@ it('drops an older copy before a message of the home', async () => {
     (await depth()).partitions.map(({ partition }) => partition),
     ['Default', 'room-4'],
   );
+});
+
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
+
+it('gives a follower the history in push order, also if it reconnects after each batch', async () => {
+  const { push, batch } = await filled(0);
+  const seen: number[] = [];
+  let from: EphemeralPlace | 'all' = 'all';
+  for (const total of [30, 60]) {
+    for (let i = 0; i < 30; i++) await push('q', `room-${i}`, 100_000);
+    while (seen.length < total) {
+      const { missed, numbers, place } = await batch(from);
+      assert.ok(missed === null && numbers.length > 0 && numbers.length < 30);
+      seen.push(...numbers);
+      from = ephemeralPlace(ephemeralId(place)) as EphemeralPlace;
+    }
+  }
+  assert.deepEqual(seen, upTo(60));
+});
+
+for (const busy of ['Default', 'room-2']) {
+  it(`keeps a pending message in the history while many pass through ${busy}`, async () => {
+    const { push, pop, follow, configure, batch } = await filled(0);
+    configure({ maxLength: 3 });
+    await pop('g', busy);
+    await push('q', 'room-4');
+    await follow();
+    for (let i = 0; i < 20; i++) {
+      await push('q', busy);
+      await pop('g', busy);
+    }
+    assert.deepEqual((await batch('all')).numbers, [1, 20, 21]);
+  });
+}
+
+it("gives the whole history at the tenant's quota, and reports a gap at the broker's limit", async () => {
+  const { holder, state, settings, pop, batch } = await filled();
+  await pop('g', 'empty');
+  const { bytes } = holder.useOf(1);
+  state.tenants.of().quota.maxEphemeralBytes = bytes;
+  assert.deepEqual((await batch('all')).numbers, upTo(60));
+  assert.equal(holder.useOf(1).bytes, bytes);
+  settings.bytesMax = bytes;
+  assert.equal((await batch('all')).missed, 'dropped');
+  assert.equal(holder.metrics()['ephemeralBytes'], bytes);
+});
+
+it('gives a later follower the messages from before the split', async () => {
+  const { split, push, batch, read } = await filled(20, false);
+  split();
+  await push('q', 'room-4');
+  const { numbers, ids } = await batch('all');
+  assert.deepEqual(numbers, upTo(21));
+  for (const [i, id] of ids.entries()) assert.deepEqual((await read(id)).ids, ids.slice(i + 1));
+});
+
+it('reports no gap to the follower of a partition when somebody begins to follow all', async () => {
+  const { scheduler, push, pop, follow } = await filled(5);
+  await pop('g', 'room-4');
+  const seen = await follow('Default');
+  await follow();
+  await push('q', 'Default');
+  await scheduler.advance(5);
+  await settleTurn();
+  assert.deepEqual(seen, ['Default']);
+});
+
+for (const isSplit of [true, false]) {
+  it(`admits that an ack was partly applied, and completes it on a retry: pushed ${isSplit ? 'after' : 'before'} the split`, async () => {
+    const { holder, network, split, pop, depth } = await filled(20, isSplit);
+    const { ids } = await pop('g', null, 20, false);
+    split();
+    await pop('g', 'room-4');
+    const id = { key: 'k', callerId: 0, sequence: 0, issuedMs: 0, fingerprint: 0, step: '' };
+    const items = ids.map((each) => ({ ...each, status: 'completed' as const }));
+    const ack = () => holder.ack({ tenant: 1, request: { id } } as never, 'q', 'g', items);
+    network.intercept = ({ queue }) => (queue === partName('q', partOfPartition('room-4')) ? moved : undefined);
+    assert.equal(Reflect.get(await ack(), 'code'), 'outcome_unknown');
+    network.intercept = () => undefined;
+    await depth();
+    assert.deepEqual(await ack(), Array(20).fill('acked'));
+  });
+}
+
+for (const [step, taken] of [
+  ['report', 0],
+  ['pop', 5],
+] as const) {
+  it(`either withdraws or answers an autoAck pop that is cancelled during the call ${step}`, async () => {
+    const { holder, network, pop, depth } = await filled(5);
+    await pop('g', 'empty');
+    const seen = { isWithdrawn: false, taken: 0 };
+    const request = { queue: 'q', partition: null, group: 'g', batch: 5, waitMs: 1000, commitOnDelivery: true };
+    const cancel = holder.pop(caller, request, (got) => {
+      seen.taken = (got as EphemeralDelivered).messages.length;
+    });
+    network.intercept = ({ name }) => {
+      if (name === step) seen.isWithdrawn = cancel();
+      return undefined;
+    };
+    await settleTurn();
+    assert.deepEqual(seen, { isWithdrawn: taken === 0, taken });
+    assert.equal((await depth()).pending, 5 - taken);
+  });
+}
+
+for (const reader of ['follow', 'wait'] as const) {
+  it(`keeps the order of pushes for those who ${reader} while some parts are slow`, async () => {
+    const { holder, scheduler, network, push, follow, wait } = await filled(0);
+    const partitions = Array.from({ length: 60 }, (_, i) => `room-${i}`);
+    const seen = await (reader === 'follow' ? follow() : wait(60, 60));
+    network.intercept = async (call) => {
+      for (let turns = call.name === 'report' ? 3 * partOfName(call.queue) : 0; turns > 0; turns--) await settleTurn();
+      return holder.servePart(call);
+    };
+    for (const partition of partitions) {
+      await push('q', partition);
+      await scheduler.advance(1);
+    }
+    for (let i = 0; i < 100; i++) await scheduler.advance(1).then(settleTurn);
+    assert.deepEqual(seen, partitions);
+  });
+}
+
+it('keeps the order of pushes when a part takes time to move', async () => {
+  const { holder, scheduler, pop } = await filled(20);
+  const name = { number: 1, queue: partName('q', partOfPartition('room-4')) };
+  const copy = holder.give(name);
+  await scheduler.advance(50);
+  holder.adopt({ ...name, copies: copy ? [copy] : [], isSplitting: true });
+  assert.deepEqual((await pop('g', null, 20)).numbers, upTo(20));
 });
