@@ -34,6 +34,8 @@ export interface Clock {
   resume(stampUs: number, known: ClockFacts): void;
   /** Microseconds since some moment. Never jumps, whatever happens to stamps; for lengths of time that nobody else sees. */
   elapsedUs(): number;
+  /** The host's time of day at which `elapsedUs` was 0. Unlike stamps, it can be compared between brokers. */
+  originUs?(): number;
 }
 
 /** Source of random numbers. */

@@ -87,6 +87,7 @@ export class SystemClock implements Clock {
   /** Share by which stamps run faster than the monotonic clock, −0.0005 to 0.0005. */
   #rate = 0;
   #lastUs = 0;
+  #originUs = performance.timeOrigin * 1000;
   #facts: ClockFacts;
   #hasStarted = false;
   /** Smallest lead of the wall clock over the stamps in each of the last minutes, newest first. */
@@ -162,6 +163,14 @@ export class SystemClock implements Clock {
 
   elapsedUs(): number {
     return this.#sources.monotonicUs();
+  }
+
+  /** The wall clock is read in milliseconds, so the finer value is corrected only as far as a reading contradicts it. */
+  originUs(): number {
+    const beforeUs = this.elapsedUs();
+    const wallUs = this.#sources.wallUs();
+    this.#originUs = Math.min(Math.max(this.#originUs, wallUs - this.elapsedUs()), wallUs + 1000 - beforeUs);
+    return this.#originUs;
   }
 
   /** Continues the stamps of an earlier process. */

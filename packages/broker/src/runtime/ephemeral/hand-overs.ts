@@ -61,8 +61,9 @@ export class HandOvers {
     const clearedUs = this.#table.tombstones.take(given);
     const hasParts = this.hasParts(given);
     if (queue === undefined) return clearedUs === 0 && !hasParts ? null : { snapshot: null, clearedUs, hasParts };
-    const takenAtMs = queue.part > 0 || queue.copied.size > 0 ? this.#table.host.clock.nowUs() / 1000 : undefined;
-    const snapshot = { ...queue.snapshot(this.#table.nowMs()), takenAtMs };
+    const nowMs = this.#table.nowMs();
+    const takenAtMs = queue.part > 0 || queue.copied.size > 0 ? this.#table.originMs() + nowMs : undefined;
+    const snapshot = { ...queue.snapshot(nowMs), takenAtMs };
     this.#consumers.evict(queue);
     return { snapshot, clearedUs, hasParts };
   }
@@ -109,7 +110,7 @@ export class HandOvers {
     this.#table.newestIncarnation = Math.max(this.#table.newestIncarnation, stampOf(snapshot));
     const place = { nowMs: this.#table.nowMs(), memory: this.#table.memory };
     const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#table.optionsOf(number, name), place);
-    const transitMs = snapshot.takenAtMs === undefined ? 0 : this.#table.host.clock.nowUs() / 1000 - snapshot.takenAtMs;
+    const transitMs = snapshot.takenAtMs === undefined ? 0 : this.#table.originMs() + place.nowMs - snapshot.takenAtMs;
     queue.restore(snapshot, place.nowMs, Math.max(0, Math.min(transitMs, transitMsMax)));
     // The former holder goes on counting them.
     this.#table.keepDrops(queue, -1);

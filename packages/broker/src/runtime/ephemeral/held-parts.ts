@@ -73,7 +73,7 @@ export class HeldParts {
     const split = new SplitQueue({
       ask: this.asker({ number, queue: name }),
       nowMs: () => this.#table.nowMs(),
-      originMs: () => this.#originMs(),
+      originMs: () => this.#table.originMs(),
       find: () => this.#table.find(number, name),
       ensure: () => this.#admission.open(number, name),
       pops: (queue) => this.#table.waiting.get(queue)?.ofAnyPartition() ?? [],
@@ -237,7 +237,7 @@ export class HeldParts {
       if (queue.isTimed && queue.passTime(this.#table.nowMs())) this.#consumers.serve(queue, null);
       if (question.untilMs === undefined)
         queue.unreported = question.copiesAfter !== null || question.wanted.size > 0 ? [0, 0] : null;
-      return reportOf(queue, question, this.#table.nowMs(), this.#originMs());
+      return reportOf(queue, question, this.#table.nowMs(), this.#table.originMs());
     },
     watch: (version, _, queue) => {
       if (queue?.version !== version) return null;
@@ -253,7 +253,7 @@ export class HeldParts {
       });
     },
     droppable: (excess, _, queue) => {
-      const originMs = this.#originMs();
+      const originMs = this.#table.originMs();
       return (queue?.droppable(excess) ?? []).map(({ list, arrivedMs, bytes, sequence }) => [
         Number(list === null),
         originMs + arrivedMs,
@@ -300,10 +300,6 @@ export class HeldParts {
     clear: (clearing, name) =>
       this.#table.onceIn(name.queue, clearing.request, name.number, () => this.#table.clear({ ...clearing, ...name })),
   };
-
-  #originMs(): number {
-    return this.#table.host.clock.nowUs() / 1000 - this.#table.nowMs();
-  }
 }
 
 /** One more message pays for the partition that the push may create. */

@@ -127,6 +127,12 @@ export class QueueTable {
     return this.host.clock.elapsedUs() / 1000;
   }
 
+  /** The time of day at which `nowMs` was 0. */
+  originMs(): number {
+    const { clock } = this.host;
+    return (clock.originUs?.() ?? clock.nowUs() - clock.elapsedUs()) / 1000;
+  }
+
   /** Stamps rise over restarts, too: what is gone never has the name of what is there. */
   nextIncarnation(): string {
     this.newestIncarnation = Math.max(this.newestIncarnation + 1, this.host.clock.nowUs());

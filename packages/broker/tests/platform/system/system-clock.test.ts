@@ -367,3 +367,13 @@ test('the shards of a broker give times in order, although they start and slew a
     }),
   );
 });
+
+it('finds its origin to less than a millisecond, also after the wall clock was set', () => {
+  let [originUs, elapsedUs] = [0, 0];
+  const wallUs = () => Math.floor((originUs + elapsedUs) / 1000) * 1000;
+  const clock = new SystemClock({ wallUs, monotonicUs: () => elapsedUs, uptimeUs: () => elapsedUs, boot: () => '' });
+  for (originUs of [5_000_345, 9_000_678, 2_000_123]) {
+    for (let i = 0; i < 100; i++, elapsedUs += 10) clock.originUs();
+    assert.ok(Math.abs(clock.originUs() - originUs) <= 10);
+  }
+});
