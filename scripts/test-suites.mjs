@@ -118,6 +118,7 @@ const extended = [
   'packages/broker/tests/cli/process',
   'packages/broker/tests/http/access/enter',
   'packages/broker/tests/http/access/tenancy',
+  'packages/broker/tests/runtime/ephemeral/ephemeral-queues',
   'packages/broker/tests/runtime/long-partition',
   'packages/broker/tests/runtime/loop/walk',
   'packages/broker/tests/runtime/stalls',
