@@ -246,6 +246,18 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     }
   });
 
+  it('leaves a queue with a consumer of plain messages out of a bulk action', async (t) => {
+    const consumed = app.client.queue('consumed');
+    t.after(() => consumed.delete());
+    await consumed.config({ accountSeparator: ':' }).create();
+    await consumed.partition('m:1').push({ order: 1 });
+    await app.client.ack(await consumed.pop());
+    const job = await app.queue('consumed').declare({ name: 'work' }).enqueue(undefined, { account: 'm' });
+    const own = await tasks.send.enqueue(undefined, { account: 'm', delay: '1h' });
+    assert.match(await lanemq('jobs cancel --account m --yes'), /^warning: skipped .*consumed/m);
+    assert.deepEqual([await phaseOf(job), await phaseOf(own)], ['queued', 'cancelled']);
+  });
+
   it('shows a pause in a queue that has only schedules, and names it behind plain messages', async () => {
     const [queue, task] = [app.client.queue('planned'), app.queue('planned').declare({ name: 'work' })];
     await task.schedule('daily', undefined, { every: '1d', account: 'l' });
