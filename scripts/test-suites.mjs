@@ -157,6 +157,7 @@ const alwaysQuick = ['tests/crash/auditor'];
 /** Files that repeat the assertions of another with other settings, older data or planted bugs. */
 const soakOnly = [
   'tests/cluster/mixed-heartbeats',
+  'tests/cluster/queue-tables',
   'tests/cluster/faults-on-shards',
   'tests/cluster/transaction-batches',
   'tests/compatibility/python',
