@@ -550,10 +550,12 @@ def test_a_stopping_worker_uses_its_grace_time_to_deliver_acks(tmp_path, own, mo
 def test_a_job_and_those_who_wait_for_it_outlast_a_long_outage(tmp_path, own, caplog):
     broker = own(Broker(tmp_path / "data", port=(port := free_port())))
     app = App(broker.url, retry_for=0)
+    started = asyncio.Event()
 
     @app.queue("docs", lease=1).task
     async def slow(job: Job) -> str:
-        if job.attempt == 1:
+        if not started.is_set():
+            started.set()
             await asyncio.Event().wait()
         return "done"
 
@@ -563,6 +565,8 @@ def test_a_job_and_those_who_wait_for_it_outlast_a_long_outage(tmp_path, own, ca
         async with Worker(app):
             while (await anext(updates)).state != "leased":
                 pass
+            # A job is leased before its worker starts it, and only a started one reports a lost lease.
+            await started.wait()
             broker.kill()
             waiting = asyncio.gather(job.aresult(60), anext(updates))
             with pytest.raises(LaneError):
