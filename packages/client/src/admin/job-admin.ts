@@ -247,8 +247,9 @@ export class JobAdmin extends Diagnosis {
     const all = isChanged ? listed.map(({ isTaskQueue: _, ...queue }) => queue) : listed;
     const found = new Set(await this.taskQueues(all, workers, all.length));
     const served = new Set(servedQueues(all, workers));
-    const skipped = all.filter((queue) => {
+    const skipped = all.filter((queue, index) => {
       const { id, name, messages, options } = queue;
+      if (isChanged && listed[index].isTaskQueue && !found.has(name)) return true;
       if (!found.has(name)) return this.#hasJobs.get(id) === false && messages.total > sampledMessages;
       return isChanged && !served.has(queue) && messages.completed && !options.forgetAfterSeconds;
     });
