@@ -32,6 +32,7 @@ export interface NetworkOptions {
   /** Clients pause for long enough that the leader sends keepalives, and push messages that it compresses. */
   readonly idles?: boolean;
   readonly loops?: typeof loops;
+  readonly pauseWithLeaderMsMax?: number;
 }
 
 export interface NetworkReport {
@@ -188,7 +189,11 @@ class NetworkWorld {
     const others = brokers.filter((broker) => broker !== a);
     if (this.#random.chance(0.5)) others.reverse();
     this.#note(`FAULT ${name} at the ${victim} ${a.name}, beside ${others[0].name}`);
-    if (isPlanned) await this.#scheduler.runUntil(a.handOverEphemeral());
+    if (isPlanned) {
+      await this.#scheduler.runUntil(a.handOverEphemeral());
+      // A clean stop finishes the requests that are under way.
+      await this.#pass(500);
+    }
     faults[name]({ network, a, others, clients: this.#clients, durationMs });
     await this.#pass(durationMs);
     this.#note('HEALED');
@@ -255,7 +260,8 @@ class NetworkWorld {
     this.#pauseMs = Math.max(this.#pauseMs, tookMs);
     if (tookMs > 500) this.#note(`${what} in ${Math.round(tookMs)} ms`);
     const withLeaderMs = Math.round(Math.min(tookMs, this.#scheduler.nowMs - this.#electedMs));
-    if (withLeaderMs > pauseWithLeaderMsMax && this.#options.proxyFaultShare === 0)
+    const msMax = this.#options.pauseWithLeaderMsMax ?? pauseWithLeaderMsMax;
+    if (withLeaderMs > msMax && this.#options.proxyFaultShare === 0)
       this.#fail(new Violation(`${what} with a pause of ${withLeaderMs} ms, although there is a leader`));
   }
 }

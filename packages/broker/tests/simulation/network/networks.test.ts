@@ -26,7 +26,8 @@ describe('an ephemeral queue with partitions on all members', () => {
   );
   const worlds = {
     'loses nothing while members leave and join': { faults, proxyFaultShare: 0, loops: { keptEphemeral } },
-    'keeps working on a faulty network': { loops: { splitEphemeral } },
+    // Finding a silent member takes up to three seconds. An ack that was sent to it then waits for the SDK's retry.
+    'keeps working on a faulty network': { loops: { splitEphemeral }, pauseWithLeaderMsMax: 4000 },
   };
   for (const [name, options] of Object.entries(worlds)) {
     for (const seed of firstSeeds(1, 15)) {
