@@ -31,6 +31,7 @@ import {
   type PartCalls,
   refusalIn,
   type Size,
+  sizeBy,
   unlessRefused,
 } from './part-calls.ts';
 import { applyIdleness, reportOf } from './part-reports.ts';
@@ -237,6 +238,11 @@ export class HeldParts {
       if (queue.isTimed && queue.passTime(this.#table.nowMs())) this.#consumers.serve(queue, null);
       if (question.untilMs === undefined)
         queue.unreported = question.copiesAfter !== null || question.wanted.size > 0 ? [0, 0] : null;
+      const { allowance, firmSize } = queue;
+      if (allowance !== null && question.keptShare < 1) {
+        const firm = sizeBy((unit) => firmSize[unit] + (allowance.firm[unit] - firmSize[unit]) * question.keptShare);
+        queue.allowance = { ...allowance, firm };
+      }
       return reportOf(queue, question, this.#table.nowMs(), this.#table.originMs());
     },
     watch: (version, _, queue) => {

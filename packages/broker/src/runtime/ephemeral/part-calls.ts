@@ -45,6 +45,8 @@ export interface Allowance {
 export interface Need {
   /** Of a push that waits. */
   readonly room?: { readonly ticket: string; readonly size: Size } | undefined;
+  /** That push did not fit beside the room that the parts have kept, so they give up all of it. */
+  readonly reclaims?: boolean;
   /** To be dropped from the whole queue, because memory is short. */
   readonly debt?: Size | null;
   readonly group?: string | undefined;
@@ -68,6 +70,8 @@ export interface PartQuestion {
   /** Null = the home needs no copies. */
   readonly copiesAfter: EphemeralPlace | null;
   readonly isSync: boolean;
+  /** How much of its unused allowance the part keeps, from 0 to 1. The home may give the rest to others. */
+  readonly keptShare: number;
   /** Later messages are left for the next report. */
   readonly untilMs?: number | undefined;
 }
@@ -75,6 +79,7 @@ export interface PartQuestion {
 export interface PartReport {
   readonly atMs: number;
   readonly version: string;
+  /** What the part holds that cannot be dropped, and what it may still accept without asking. */
   readonly firm: Size;
   readonly own: Size;
   readonly inheritedThrough: number;

@@ -2,7 +2,7 @@
 import type { EphemeralDepth } from '@lanemq/protocol';
 import type { EphemeralQueue } from './ephemeral-queue.ts';
 import type { EphemeralMessage } from './message-list.ts';
-import type { CopiedMessage, Idleness, PartQuestion, PartReport } from './part-calls.ts';
+import { type CopiedMessage, type Idleness, type PartQuestion, type PartReport, sizeBy } from './part-calls.ts';
 
 /** Redeliveries go first, so they are reported as decades older than they are. */
 const redeliveryLeadMs = 1e12;
@@ -52,7 +52,7 @@ export function reportOf(
   return {
     atMs: originMs + nowMs,
     version: queue.version,
-    firm: queue.firmSize,
+    firm: sizeBy((unit) => Math.max(queue.firmSize[unit], queue.allowance?.firm[unit] ?? 0)),
     own: queue.ownSize,
     inheritedThrough: queue.inheritedThrough,
     first: messages.oldest?.sequence ?? queue.last + 1,

@@ -107,6 +107,7 @@ export class SplitQueue {
     if (need.room !== undefined) await this.flush();
     const refusal = await this.round(need);
     if (refusal !== null || need.room === undefined || this.#granted.has(need.room.ticket)) return refusal;
+    if (!need.reclaims) return this.sync({ ...need, reclaims: true });
     const queue = this.#home.find();
     const isOpen = [...this.#reports.values()].some(({ tickets }) => tickets.includes(need.room?.ticket as string));
     if (queue === undefined || !isOpen) return null;
@@ -135,9 +136,12 @@ export class SplitQueue {
     } of pops)
       wanted.set(group, Math.min((wanted.get(group) ?? 0) + batch, limits.ephemeralBatchMax));
     const parts = isSync ? allParts : [...this.#reports.keys()];
+    // Parts go on accepting pushes during a sync, from the half of their room that they keep.
+    const keptShare = needs.some(({ reclaims }) => reclaims) ? 0 : isSync ? 0.5 : 1;
     const reports = await this.#collect(parts, (part) => ({
       wanted,
       isSync,
+      keptShare,
       copiesAfter: copies ? (queue.copied.get(part) ?? null) : null,
     }));
     this.#check(queue);

@@ -283,3 +283,22 @@ it('keeps the order of pushes when a part takes time to move', async () => {
   holder.adopt({ ...name, copies: copy ? [copy] : [], isSplitting: true });
   assert.deepEqual((await pop('g', null, 20)).numbers, upTo(20));
 });
+
+for (const maxLength of [10, 37, 100]) {
+  it(`accepts exactly ${maxLength} of concurrent pushes, while the calls between parts are slow`, async () => {
+    const { holder, network, push, pop, configure, depth } = await filled(0);
+    configure({ maxLength });
+    for (let i = 0; i < 12; i++) await pop('g', `room-${i}`);
+    const turns = async (count: number) => {
+      for (let i = 0; i < count; i++) await settleTurn();
+    };
+    let calls = 0;
+    network.intercept = (call) => turns(calls++ % 11).then(() => holder.servePart(call));
+    const produce = async (_: unknown, i: number) => {
+      await turns(i * 3);
+      while ((await push('q', `room-${i}`)) === null);
+    };
+    await Promise.all(Array.from({ length: 12 }, produce));
+    assert.equal((await depth()).pending, maxLength);
+  });
+}
