@@ -127,13 +127,27 @@ for (const end of ['failing step', 'outage', 'error of its own']) {
   });
 }
 
+const reports = ['1 mails were not sent', 'failed for 1 of 3', 'could not deliver 1 mails', 'mail-2 bounced'];
+for (const text of [...reports, 'exit code 1', 'disk 2 is full', 'the mail server is down']) {
+  test(`the error "${text}" ${reports.includes(text) ? 'repeats' : 'keeps'} the failed item of a loop`, async () => {
+    const { attempt, repeated } = flaky(/2/);
+    await enqueue([
+      async (job) => {
+        for (const n of [1, 2, 3]) await attempt(job, `mail-${n}`);
+        if (job.attempt === 1) throw new Error(text);
+      },
+    ]);
+    assert.deepEqual([(await broker.drain()).completed, repeated], [1, reports.includes(text) ? ['mail-2'] : []]);
+  });
+}
+
 test('a loop over a query may have lost its last item by the retry', async () => {
   const { attempt, repeated } = flaky(/2/);
   await enqueue([
     async (job) => {
       let failed = 0;
       for (const id of job.attempt === 1 ? [1, 2, 3] : [1, 2]) if (await attempt(job, `mail-${id}`)) failed += 1;
-      assert.equal(failed, 0);
+      if (failed > 0) throw new Error(`${failed} mails were not sent`);
     },
   ]);
   assert.deepEqual([(await broker.drain()).completed, repeated], [1, ['mail-2']]);
@@ -200,6 +214,21 @@ test('the copy of an error takes the branch of the original, or the job gets a w
   const [ref] = refs;
   const { queue, partition, key: id } = ref.address;
   assert.doesNotMatch(JSON.stringify(await app.client.jobs.readLog({ queue, partition, id })), /secret/);
+});
+
+test('a strict task fails before it runs a step of another branch', async () => {
+  let hasRun = false;
+  const handlerOf = (field: string, other: Handler) => async (job: Job) => {
+    if (!(await caught(job))[field]) return await other(job);
+    await job.sleep('nap', '1d');
+    await job.step('after', () => {});
+  };
+  const step: Handler = (job) => job.step('other', () => (hasRun = true));
+  const handlers = [handlerOf('config', step), handlerOf('options', step), handlerOf('options', () => {})];
+  await enqueue(handlers, { caughtErrors: 'strict' });
+  const { completed, dead, errors } = await broker.drain({ skipSleeps: true });
+  assert.deepEqual([completed, dead, hasRun], [1, 2, false]);
+  for (const error of errors) assert.match(error, /called nap after the error of call, but not/);
 });
 
 test('a task that only logs an error may make other calls in its retry, and runs once before a wait', async () => {

@@ -133,6 +133,24 @@ def test_a_field_that_was_not_stored_may_be_logged(lanemq: LaneMQ, app: App, the
     assert ref.result(0) == ["-", None, "-", None]
 
 
+def test_a_strict_task_fails_before_it_runs_a_step_of_another_branch(lanemq: LaneMQ, app: App) -> None:
+    ran = []
+
+    @app.queue("jobs").task(caught_errors="strict")
+    async def work(job: Job, field: str, has_step: bool) -> None:
+        if hasattr(await incomplete_error(job), field):
+            await job.sleep("nap", "1d")
+            await job.step("after", int)
+        elif has_step:
+            await job.step("other", ran.append, 1)
+
+    for arguments in [("args", True), ("config", True), ("config", False)]:
+        work.enqueue(*arguments)
+    drained = lanemq.drain(app, skip_sleeps=True)
+    assert (drained.completed, drained.dead, ran) == (1, 2, [])
+    assert all("called nap after the error of call, but not" in error for error in drained.errors)
+
+
 def test_another_branch_for_lack_of_a_field_is_reported(lanemq: LaneMQ, app: App) -> None:
     @app.queue("jobs").task
     async def work(job: Job) -> None:

@@ -95,12 +95,31 @@ def test_an_agent_keeps_its_error_through_an_outage_or_a_failing_step(lanemq: La
     assert (lanemq.drain(app).completed, "act-2" in flaky.repeated) == (1, False)
 
 
+REPORTS = ["1 mails were not sent", "failed for 1 of 3", "could not deliver 1 mails", "mail-2 bounced"]
+
+
+@pytest.mark.parametrize("text", [*REPORTS, "exit code 1", "disk 2 is full", "the mail server is down"])
+def test_only_a_report_repeats_the_failed_item_of_a_loop(lanemq: LaneMQ, app: App, text: str) -> None:
+    flaky = Flaky("2")
+
+    @app.queue("jobs").task(retries=1)
+    async def work(job: Job) -> None:
+        for n in (1, 2, 3):
+            await flaky.attempt(job, f"mail-{n}")
+        if job.attempt == 1:
+            raise RuntimeError(text)
+
+    work.enqueue()
+    assert (lanemq.drain(app).completed, flaky.repeated) == (1, ["mail-2"] if text in REPORTS else [])
+
+
 def test_a_loop_over_a_query_may_have_lost_its_last_item_by_the_retry(lanemq: LaneMQ, app: App) -> None:
     flaky = Flaky("2")
 
     @app.queue("jobs").task(retries=1)
     async def work(job: Job) -> None:
-        assert not [n for n in [1, 2, 3][: 4 - job.attempt] if await flaky.attempt(job, f"mail-{n}")]
+        if failed := [n for n in [1, 2, 3][: 4 - job.attempt] if await flaky.attempt(job, f"mail-{n}")]:
+            raise RuntimeError(f"mails not sent: {failed}")
 
     work.enqueue()
     assert (lanemq.drain(app).completed, flaky.repeated) == (1, ["mail-2"])

@@ -137,7 +137,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     timeout: Duration | None = None
     run_in: Literal["thread", "process"] | None = None
     retry_on: RetryOn | None = None
-    caught_errors: Literal["keep", "repeat"] | None = None
+    caught_errors: Literal["keep", "repeat", "strict"] | None = None
     cron: str | None = None
     tz: str = "UTC"
     coalesce: bool = False

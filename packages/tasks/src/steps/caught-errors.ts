@@ -53,7 +53,7 @@ export class CaughtErrors {
 
   /** A task that now repeats every failed step may have kept errors before. */
   async load(): Promise<void> {
-    if (this.#job.repeatsCaughtErrors) await this.#repeat(keptFailures(this.#log));
+    if (this.#job.caughtErrors === 'repeat') await this.#repeat(keptFailures(this.#log));
   }
 
   get isEmpty(): boolean {
@@ -70,12 +70,16 @@ export class CaughtErrors {
     }
   }
 
-  /** A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query. So it only gets a warning. */
-  copyWarning(): string | undefined {
+  /**
+   * A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query.
+   * @param next a step that is about to run. If it has failed before, the calls after that are still to come.
+   */
+  copyWarning(next?: string): string | undefined {
     const copies = new Set(this.#errors.flatMap(({ seq, call }) => (call.failure?.inexact ? [seq] : [])));
     let failed: string | undefined;
     for (const [key, entry] of copies.size > 0 ? this.#log.checkpoints() : []) {
       const [[prefix, name], value] = [splitEntryName(key), Object(entry.value)];
+      if (prefix === 'failed' && value.name === next && !copies.has(value.seq)) break;
       if (prefix === 'failed' && copies.has(value.seq)) failed = value.name;
       const isCall =
         prefix === 'sleep' || prefix === 'wait' || prefix === 'gather' || (prefix === 'step' && value.outer);
@@ -91,7 +95,7 @@ export class CaughtErrors {
   }
 
   add(call: Call, error: unknown): void {
-    if (this.#job.repeatsCaughtErrors) return;
+    if (this.#job.caughtErrors === 'repeat') return;
     const ending = this.#endings.number(call);
     if (call.isStored && call.failure === undefined) {
       this.#finalErrors.push(error);

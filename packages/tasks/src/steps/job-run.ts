@@ -8,7 +8,7 @@ export interface JobRun extends RunningIn {
   readonly interruption: object | null;
   /** Null until the handler starts. */
   readonly onSuspend: unknown;
-  readonly repeatsCaughtErrors: boolean;
+  readonly caughtErrors: string | undefined;
   /** Shortly before the run times out, by `performance.now`. */
   readonly deadlineMs: number;
   readonly isInHooks: boolean;

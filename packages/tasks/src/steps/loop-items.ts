@@ -56,11 +56,22 @@ function isOwnError(error: unknown, { site }: Work): boolean {
   return !isOutage && framesOf(site).map(fileOf).includes(file);
 }
 
-/** Whether the error's message has the number of the failed items, or the ID of each. */
+/**
+ * Whether the error's message has the number of the failed items, or names each. A number may be there by chance, as in
+ * "exit code 1". So it counts only at the start, before the total, or beside a word that the names of the steps share.
+ */
 function isReport(error: unknown, items: readonly Work[]): boolean {
-  const mentioned = new Set(idsOf(String(Object(error).message)));
-  const failed = distinct(items.map(({ name }) => idsOf(name))).filter((_, n) => items[n].hasFailed);
-  return mentioned.has(String(failed.length)) || failed.every((ids) => ids.some((each) => mentioned.has(each)));
+  const said = wordsOf(String(Object(error).message));
+  const names = items.map(({ name }) => wordsOf(name));
+  const own = distinct(names);
+  const failed = own.filter((_, n) => items[n].hasFailed);
+  const isText = (word: string): boolean => /\p{L}/u.test(word) && word.length > 1;
+  const shared = names[0].filter((word) => isText(word) && !own[0].includes(word));
+  const namesLoop = shared.some((word) => said.some((each) => each.startsWith(word)));
+  const isNamed = (words: string[]): boolean =>
+    words.length > 0 && words.every((word) => said.includes(word)) && (namesLoop || words.some(isText));
+  const count = new RegExp(`^${failed.length} |\\b${failed.length} (out )?(of )?${items.length}\\b`);
+  return count.test(said.join(' ')) || (namesLoop && said.includes(String(failed.length))) || failed.every(isNamed);
 }
 
 /** Whether the data has a list with one element for each item, in order, which contains that item's words. */
@@ -104,8 +115,8 @@ export function loopItems(all: readonly Work[], thrown: Work | undefined, error:
   if (items.length < 2) return [];
   // A loop over providers or attempts ends with its first success.
   if (thrown === undefined && items.slice(0, -1).every(({ hasFailed }) => hasFailed)) return [];
-  // An agent numbers its steps too, and may have dealt with their errors. Then it does not report them.
-  if (!isFixed && thrown === undefined && !isReport(error, items)) return [];
+  // The task may have dealt with the errors of its items. Then it does not report them.
+  if (thrown === undefined && !isReport(error, items)) return [];
   // That error may have cut an agent short, whose earlier turns have dealt with their own errors.
   if (!isFixed && thrown === all.at(-1)) return [];
   // Another step has begun before that error, so it may be the fallback for an earlier one.

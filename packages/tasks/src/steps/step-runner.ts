@@ -123,6 +123,10 @@ export class StepRunner {
       const { schema } = options;
       const { tracing } = this.#app.options;
       if (this.#log.get(entryName('step', name)) === undefined) {
+        if (this.#calls === 1 && this.#job.caughtErrors === 'strict') {
+          this.#checkBranch(name);
+          this.throwIfMisused();
+        }
         this.#endings.reopen(call);
         await this.#caught.store(!call.isInStep);
         if (this.#log.get(entryName('rejected', name)) !== undefined) await this.#recover(call, schema);
@@ -225,10 +229,11 @@ export class StepRunner {
     this.#state = 'ended';
   }
 
-  #checkBranch(): void {
+  #checkBranch(next?: string): void {
     if (this.#job.interruption !== null || this.#misuse !== null) return;
-    const warning = this.#caught.copyWarning();
-    if (warning && !this.warnings.includes(warning)) this.warnings.push(warning);
+    const warning = this.#caught.copyWarning(next);
+    if (warning && this.#job.caughtErrors === 'strict') this.#misused(warning);
+    else if (warning && !this.warnings.includes(warning)) this.warnings.push(warning);
   }
 
   /** An application that handles unhandled rejections may leave optional steps to that handler, so those only get a warning. */

@@ -102,8 +102,11 @@ export interface RunOptions {
   readonly maxBackoff?: Duration;
   /** The errors that are retried; any other dead-letters the job. Default: all. */
   readonly retryOn?: ErrorClass | readonly ErrorClass[] | ((error: unknown) => boolean);
-  /** With `repeat`, every run repeats the steps whose errors the task has caught. Default: `LANEMQ_CAUGHT_ERRORS`, or `keep`. */
-  readonly caughtErrors?: 'keep' | 'repeat';
+  /**
+   * With `repeat`, every run repeats the steps whose errors the task has caught. `strict` keeps them, and dead-letters a job
+   * that takes another branch after the copy of one. Default: `LANEMQ_CAUGHT_ERRORS`, or `keep`.
+   */
+  readonly caughtErrors?: 'keep' | 'repeat' | 'strict';
   /** Default: none. */
   readonly timeout?: Duration;
   /** Runs the handler in a child process, which can be killed. Default: the worker's event loop. */
@@ -207,8 +210,8 @@ export function runnableOf(options: Declaration, handler: Runnable['handler']): 
   const retries = options.retries == null ? undefined : retriesOf(options.retries);
   const maxBackoffMs = options.maxBackoff == null ? undefined : millis('maxBackoff', options.maxBackoff);
   const caughtErrors = options.caughtErrors ?? variable('LANEMQ_CAUGHT_ERRORS') ?? 'keep';
-  if (caughtErrors !== 'keep' && caughtErrors !== 'repeat') {
-    throw new TypeError(`task ${name}: caughtErrors and LANEMQ_CAUGHT_ERRORS can only be 'keep' or 'repeat'`);
+  if (caughtErrors !== 'keep' && caughtErrors !== 'repeat' && caughtErrors !== 'strict') {
+    throw new TypeError(`task ${name}: caughtErrors and LANEMQ_CAUGHT_ERRORS can only be 'strict', 'keep' or 'repeat'`);
   }
   const isInProcess = runIn === 'process';
   return {

@@ -203,7 +203,7 @@ export async function run(
   hooks: readonly Hook[],
   call: Call = callHandler,
 ): Promise<Outcome> {
-  job.repeatsCaughtErrors = task.caughtErrors === 'repeat';
+  job.caughtErrors = task.caughtErrors;
   job.deadlineMs = job.startedAtMs + 0.9 * (task.timeoutMs ?? Infinity);
   Reflect.set(job.message, resultEncoderKey, (value: unknown) => outcomeOfValue(task, value, job.resultBytesMax));
   try {

@@ -26,7 +26,7 @@ export class RunningJob implements Job {
   readonly message: Job['message'];
   failures = 0;
   retriesLeft = 0;
-  repeatsCaughtErrors = false;
+  caughtErrors: string | undefined;
   deadlineMs = Infinity;
   readonly startedAtMs = performance.now();
   /** Why and when the job was told to stop. */

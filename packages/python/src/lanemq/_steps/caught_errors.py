@@ -78,11 +78,16 @@ class CaughtErrors:
     def is_empty(self) -> bool:
         return not self._errors
 
-    def copy_warning(self) -> str | None:
-        """A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query."""
+    def copy_warning(self, next_step: str | None = None) -> str | None:
+        """A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query.
+
+        `next_step` is about to run. If it has failed before, the calls after that are still to come.
+        """
         copies, failed = {seq for seq, (call, _) in self._errors.copy().items() if call.error}, None
         for key, value in self._log.checkpoints() if copies else ():
             prefix, _, name = key.partition(":")
+            if prefix == Prefix.FAILED and value["name"] == next_step and value["seq"] not in copies:
+                break
             if prefix == Prefix.FAILED and value.get("inexact") and value["seq"] in copies:
                 failed = value["name"]
             is_wait = prefix in (Prefix.SLEEP, Prefix.WAIT, Prefix.GATHER)

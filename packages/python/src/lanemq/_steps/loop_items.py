@@ -19,6 +19,7 @@ Site = tuple[tuple[int, int], ...]
 """The ID of a code object and a line, for a step's function and for each of its callers."""
 
 _FRAMES_MAX = 12
+_WORD = re.compile(r"[^\W_]+")
 # A UUID, a hash, a mail address or a number. `charge.ann@a.org` starts with an action, so a dot needs a prefix.
 _ID = re.compile(
     r"[\da-f]{8}-[\da-f-]{27}|\b[\da-f]{12,}\b|(?:(?<=[-: /])[a-z\d.+]+|[a-z\d]+)@[a-z\d]+\.[a-z]+|\d+", re.I | re.A
@@ -67,15 +68,28 @@ def _is_own_error(error: BaseException, work: Work) -> bool:
 
 
 def _is_report(error: BaseException, items: list[Work]) -> bool:
-    """Whether the error's message has the number of the failed items, or the ID of each."""
-    mentioned = set(_ID.findall(str(error)))
-    common = set.intersection(*(set(_ID.findall(item.name)) for item in items))
-    failed = [set(_ID.findall(item.name)) - common for item in items if item.has_failed]
-    return str(len(failed)) in mentioned or all(ids & mentioned for ids in failed)
+    """Whether the error's message has the number of the failed items, or names each.
+
+    A number may be there by chance, as in "exit code 1". So it counts only at the start, before the total, or beside a
+    word that the names of the steps share.
+    """
+    said = _WORD.findall(str(error).lower())
+    common = set.intersection(*(_words(item.name) for item in items))
+    failed = [_words(item.name) - common for item in items if item.has_failed]
+    names_loop = any(each.startswith(word) for word in filter(_is_text, common) for each in said)
+    if re.search(rf"^{len(failed)} |\b{len(failed)} (out )?(of )?{len(items)}\b", " ".join(said)):
+        return True
+    if names_loop and str(len(failed)) in said:
+        return True
+    return all(own and own.issubset(said) and (names_loop or any(map(_is_text, own))) for own in failed)
+
+
+def _is_text(word: str) -> bool:
+    return len(word) > 1 and not word.isdigit()
 
 
 def _words(value: object) -> set[str]:
-    return set(re.findall(r"[^\W_]+", str(value).lower()))
+    return set(_WORD.findall(str(value).lower()))
 
 
 def _has_list(data: object, words: list[set[str]]) -> bool:
@@ -114,8 +128,8 @@ def loop_items(works: list[Work], thrown: Work | None, error: BaseException, dat
     # A loop over providers or attempts ends with its first success.
     if thrown is None and all(item.has_failed for item in items[:-1]):
         return []
-    # An agent numbers its steps too, and may have dealt with their errors. Then it does not report them.
-    if not is_fixed and thrown is None and not _is_report(error, items):
+    # The task may have dealt with the errors of its items. Then it does not report them.
+    if thrown is None and not _is_report(error, items):
         return []
     # That error may have cut an agent short, whose earlier turns have dealt with their own errors.
     if not is_fixed and thrown is works[-1]:

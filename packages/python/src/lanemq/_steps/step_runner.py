@@ -145,6 +145,7 @@ class Steps:
         self._output = StepOutput(self.log, create_writer)
         self._endings = Endings(self.log, main_task)
         self._caught = CaughtErrors(self.log, self._endings, job, repeats_all=rules.caught_errors == "repeat")
+        self._is_strict = rules.caught_errors == "strict"
         self._branches: set[object] = set()
         """The asyncio tasks and threads that have made calls outside steps."""
         self._misuse: Exception | None = None
@@ -159,6 +160,8 @@ class Steps:
         async def run(ending: Call) -> LogEntry:
             if entry := self.log.get(Prefix.STEP.of(name)):
                 return entry
+            if self._is_strict and self._busy == 1 and (warning := self._caught.copy_warning(name)):
+                raise self.misused(warning)
             self._endings.reopen(ending)
             await self._caught.store(acts=not ending.is_in_step)
             value = self._recovered(name, converter, call) or await self._run(step, ending, call, converter)
@@ -573,7 +576,10 @@ class Steps:
 
     async def _store_success(self) -> None:
         if self._job._stop_reason is None and self._misuse is None and (warning := self._caught.copy_warning()):
-            self.warnings.append(warning)
+            if self._is_strict:
+                self.misused(warning)
+            else:
+                self.warnings.append(warning)
         await self._output.finish()
         if self._misuse is None:
             await release_children(self._job, self.log, self.gathers.values())

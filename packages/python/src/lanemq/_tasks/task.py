@@ -119,8 +119,11 @@ class RunOptions(TypedDict, total=False):
     """Default: the event loop for `async def`, and otherwise a thread."""
     retry_on: RetryOn
     """The exceptions that are retried, or a function that decides. Others dead-letter the job. Default: all."""
-    caught_errors: Literal["keep", "repeat"]
-    """With `repeat`, every run repeats the steps whose errors were caught. Default: `LANEMQ_CAUGHT_ERRORS`, or keep."""
+    caught_errors: Literal["keep", "repeat", "strict"]
+    """With `repeat`, every run repeats the steps whose errors were caught. Default: `LANEMQ_CAUGHT_ERRORS`, or keep.
+
+    `strict` keeps them, and dead-letters a job that takes another branch after the copy of one.
+    """
 
 
 class TaskOptions(RunOptions, JobDefaults, total=False):
@@ -539,8 +542,10 @@ class TaskHandler(Handler):
         default: RunIn = "loop" if inspect.iscoroutinefunction(function) else "thread"
         super().__init__(function, task.name, options.get("run_in", default), task.queue.app._hooks)
         self.caught_errors = options.get("caught_errors", os.environ.get("LANEMQ_CAUGHT_ERRORS") or "keep")
-        if self.caught_errors not in ("keep", "repeat"):
-            raise ValueError(f"task {task.name!r}: caught_errors and LANEMQ_CAUGHT_ERRORS must be 'keep' or 'repeat'")
+        if self.caught_errors not in ("keep", "repeat", "strict"):
+            raise ValueError(
+                f"task {task.name!r}: caught_errors and LANEMQ_CAUGHT_ERRORS must be 'strict', 'keep' or 'repeat'"
+            )
         self.task = task
         self.timeout = None if (timeout := options.get("timeout")) is None else seconds(timeout)
         retries = options.get("retries", 0)
