@@ -13,6 +13,7 @@ import { until } from './clock.ts';
 import { isOverTls } from './transport.ts';
 
 const { run } = await brokerModule<typeof cli>('cli/run.js');
+const longName = 'library.documents.services.background_tasks.reindex';
 
 function declareTasks(app: App) {
   const [docs, mail] = [app.queue('docs'), app.queue('mail', { perAccount: {}, options: { spread: 3 } })];
@@ -22,6 +23,7 @@ function declareTasks(app: App) {
     bounce,
     send: mail.task({ name: 'send' }, () => 'sent'),
     review: docs.task({ name: 'review' }, (_, job) => job.waitFor('approval', { timeout: '1h' })),
+    reindex: docs.task({ name: longName }, () => {}),
     translate: docs.declare({ name: 'translate' }),
   };
 }
@@ -364,6 +366,12 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       'the runs are reported',
     );
     assert.doesNotMatch(await lanemq('tasks --queue docs'), /mail/);
+  });
+
+  it('tells apart tasks whose names start with a long module path', async () => {
+    await tasks.reindex.enqueue();
+    assert.match(await lanemq(`jobs --task ${longName}`), /^library\.\S*…\S*\.reindex /m);
+    await until(async () => (await lanemq('tasks')).includes(longName), 'the whole name is listed');
   });
 
   it('keeps the last run of a schedule that is declared again, also over a restart', async () => {

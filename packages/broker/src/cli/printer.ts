@@ -23,8 +23,9 @@ export function cut(text: string, charsMax: number): string {
   return text.length <= charsMax ? text : `${text.slice(0, charsMax - 1)}…`;
 }
 
-/** For a name that must leave space for the rest of its row. */
-export const shortName = (name: string | null): string | null => name && cut(name, 40);
+/** For a name that must leave space for the rest of its row. Keeps the end, where the tasks of one module differ. */
+export const shortName = (name: string | null): string | null =>
+  name && name.length > 40 ? `${name.slice(0, 12)}…${name.slice(-27)}` : name;
 
 /** Aligned lines: figures to the right, everything else to the left. */
 export function tableLines<Row>(rows: readonly Row[], columns: Columns<Row>, charsMax = cellCharsMax): string[] {

@@ -23,7 +23,7 @@ export const tasks = callCommand({
     const rows = tasksOf(await admin.requireWorkers()).filter(({ queue }) => queues?.includes(queue) ?? true);
     if (rows.length === 0) printer.say('no worker has reported a task');
     printer.rows(rows, {
-      TASK: ({ task }) => shortName(task),
+      TASK: ({ task }) => task,
       QUEUE: ({ queue }) => shortName(queue),
       SUCCEEDED: ({ succeeded }) => succeeded,
       FAILED: ({ failed }) => failed,
