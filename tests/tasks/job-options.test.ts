@@ -149,7 +149,7 @@ test("Retry sets the delay, and retriesLeft follows the queue's limit", async (t
   assert.equal(Math.round((Date.parse(String(nextDeliveryAt)) - Date.now()) / 3.6e6), 10);
 });
 
-test('a key is refused if a job of another task has the same stored key', async () => {
+test('a key is refused if a job of another task has the same stored key', async (t) => {
   const short = app.queue('docs').task({ name: 'a' }, () => {});
   const first = await short.enqueue(undefined, { key: 'b:c' });
   assert.equal((await short.enqueue(undefined, { key: 'b:c' })).id, first.id);
@@ -167,6 +167,9 @@ test('a key is refused if a job of another task has the same stored key', async 
   assert.equal((await long.enqueue(undefined, { key: 'c', account: 'other' })).isNew, true);
   assert.equal((await short.enqueue(undefined, { key: 'b:c' })).id, first.id);
   assert.equal((await short.find('b:c'))?.id, first.id);
+  // If the lookup of that job fails, a push would run it twice.
+  t.mock.method(app.client.jobs, 'statuses', () => Promise.reject({ retriable: true }));
+  await assert.rejects(short.enqueue(undefined, { key: 'b:c' }), { retriable: true });
 });
 
 test('two tasks with the same plain key keep their own jobs, on each way to the broker', async () => {

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import time
 from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 
 import psycopg
 import pytest
@@ -58,7 +59,7 @@ def test_a_colon_in_a_name_does_not_join_the_jobs_of_two_tasks(lanemq, app, echo
     assert lanemq.drain(app).completed == 2
 
 
-def test_a_key_is_refused_if_a_job_of_another_task_has_the_same_stored_key(app, lanemq):
+def test_a_key_is_refused_if_a_job_of_another_task_has_the_same_stored_key(app, lanemq, monkeypatch):
     short = app.queue("docs").task(name="a")(lambda: None)
     first, again = (short.using(key="b:c").enqueue() for _ in range(2))
     long = app.queue("docs").task(name="a:b")(lambda: None)
@@ -77,6 +78,10 @@ def test_a_key_is_refused_if_a_job_of_another_task_has_the_same_stored_key(app, 
     assert "collides" in lanemq.drain(app).errors[0]
     assert long.using(key="c", account="other").enqueue().is_new
     assert short.using(key="b:c").enqueue().id == short.find("b:c").id == first.id
+    # If the lookup of that job fails, a push would run it twice.
+    monkeypatch.setattr("lanemq._tasks.find_job.read_statuses", Mock(side_effect=LaneError("busy", status=503)))
+    with pytest.raises(LaneError, match="busy"):
+        short.using(key="b:c").enqueue()
 
 
 @pytest.mark.parametrize("lane", [None, "one"])

@@ -47,7 +47,8 @@ export async function absorbingPayload(
     if (offset === null || (isUnique && final)) return undefined;
     const { records } = await client.admin.peek(name.queue, name.partition, { offset, limit: 1 });
     return records.find((record) => record.offset === offset)?.data;
-  } catch {
+  } catch (error) {
+    if (Object(error).retriable) throw error;
     // The token may only allow pushes.
     return undefined;
   }

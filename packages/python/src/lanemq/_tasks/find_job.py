@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-
 from .._base.errors import LaneError
 from .._client.client import Client
 from .._client.shared_keys import collision, escaped_key, read_record
@@ -48,9 +46,12 @@ async def find_job(
 async def absorbing_payload(client: Client, queue: str, partition: str, key: str, unique_key: str | None) -> object:
     """That of the job which a new one with these keys would be merged with, or None."""
     name = JobName(queue, partition, key if unique_key is None else f"{UNIQUE_HEADER}{SEPARATOR}{unique_key}")
-    # The token may only allow pushes.
-    with contextlib.suppress(LaneError):
+    try:
         [status] = await read_statuses(client, [name])
         if status["offset"] is not None and not (unique_key and status["final"]):
             return (await read_record(client, queue, partition, status["offset"], is_background=False)).get("data")
+    except LaneError as error:
+        # A token that only allows pushes must still be able to enqueue.
+        if error.retriable:
+            raise
     return None
