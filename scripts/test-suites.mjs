@@ -300,6 +300,7 @@ const oneShardFiles = {
   'cluster/late-copies': 'sets its own shards',
   'e2e/listening-threads': 'says itself how many shards there are, and which tenant is in which',
   'e2e/shards-on-threads': 'says itself how many shards there are, and which tenant is in which',
+  'e2e/command-line-bench': 'sets its own shards',
   'e2e/command-line-shards': 'sets its own shards',
   'e2e/command-line-tasks': 'sets its own shards',
   'e2e/spread-binary-push': 'sets its own shards',

@@ -89,7 +89,6 @@ export function readPopped(body: Uint8Array): Popped {
   for (at += 4; at < bytes.length; ) {
     const [partitionId, partition] = [String(bytes.readUIntLE(at, 6)), text(at + 8)];
     at += 10 + bytes.readUInt16LE(at + 8);
-    const deliveryAttempt = bytes.readUInt32LE(at);
     let blocks = bytes.readUInt32LE(at + 5);
     let record = 0;
     let offset = 0;
@@ -109,7 +108,7 @@ export function readPopped(body: Uint8Array): Popped {
         }
         const transactionId = idOf(record);
         position = Number.parseInt(transactionId.slice(positionAt), 16);
-        runs.push({ partitionId, transactionId, offset, deliveryAttempt, count: 1 });
+        runs.push({ partitionId, transactionId, offset, count: 1 });
       }
     }
     last.push({ partition, partitionId, transactionId: idOf(record), offset: offset - 1, leaseId });

@@ -1,6 +1,6 @@
 /** Sends the batches of `lanemq bench` with the SDK's routing, authentication and retries, but without its work per message. */
 import { LaneClient, LaneError } from '@lanemq/client';
-import { binaryForms, type Delivery, shardHints } from '@lanemq/protocol';
+import { binaryForms, type Delivery, type FetchedEntry, shardHints } from '@lanemq/protocol';
 import { Audit, hex } from './audit.ts';
 import { ackBody, type Batch, type Popped, readPopped, readPushed, sharedQueue } from './batches.ts';
 
@@ -12,6 +12,7 @@ const pushed = { type: binaryForms.pushed, read: readPushed };
 const popped = { type: binaryForms.popped, read: readPopped };
 /** With these, a broker or a proxy refuses the form or the size of a body. */
 const refusalsOfBody = [400, 403, 413, 415];
+const lookupsMax = 1000;
 
 export class LoadClient extends LaneClient {
   readonly audit = new Audit();
@@ -29,7 +30,7 @@ export class LoadClient extends LaneClient {
       const entries = batch.payloads.map((value, i) => ({ value, partition, transactionId: prefix + hex(i, 3) }));
       [{ offset }] = await this.queue(sharedQueue).pushMany(entries);
     }
-    this.audit.pushed(prefix, offset as number, batch.payloads.length);
+    this.audit.pushed(prefix, partition, offset as number, batch.payloads.length);
   }
 
   /** Resolves with the first offset, unless the body is refused. */
@@ -73,11 +74,29 @@ export class LoadClient extends LaneClient {
     const { runs, last } =
       'runs' in body ? body : { runs: body.messages.map((message) => ({ ...message, count: 1 })), last: body.messages };
     if (runs.length === 0) return 0;
-    for (const run of runs) this.audit.received(run);
+    this.audit.received(runs);
     const [{ partition, leaseId }] = last;
     transport.shards.delivered(sharedQueue, group, partition, leaseId, firstShard);
     if (!this.#isBinaryAccepted || !(await this.#ackBinary(last))) await this.ack(last, 'completed', { group });
     return runs.reduce((sum, { count }) => sum + count, 0);
+  }
+
+  /**
+   * A missing message may be leased, or another process may have received it. So this looks for such pushes in their
+   * partitions, and describes those that are not there.
+   */
+  async findLost(): Promise<string[]> {
+    const sought = this.audit.unreceived(lookupsMax);
+    if (sought.length === 0) return [];
+    const entries = sought.map(({ partition, offset }) => ({ queue: sharedQueue, partition, offset, maxBytes: 1 }));
+    const { body } = await this.context.transport.send({ method: 'POST', path: '/api/v1/fetch', body: { entries } });
+    const lost = sought.filter(({ offset, transactionId }, index) => {
+      const { error, records, highWatermark } = (body as { entries: FetchedEntry[] }).entries[index];
+      // Neither a deleted queue nor retention is a loss.
+      if (error === 'UNKNOWN_TOPIC_OR_PARTITION') return false;
+      return records[0]?.offset === offset ? records[0].transactionId !== transactionId : offset >= highWatermark;
+    });
+    return lost.map(({ partition, offset, transactionId }) => `${transactionId} at offset ${offset} of ${partition}`);
   }
 
   /** False: this body or an earlier one was refused. */

@@ -3,11 +3,13 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { QueueBuilder } from '@lanemq/client';
+import { LaneError, type QueueBuilder } from '@lanemq/client';
 import type { Audit } from '../bench/audit.ts';
 import { Batch, sharedQueue } from '../bench/batches.ts';
 import { LoadClient } from '../bench/load-client.ts';
 import { type Call, callCommand } from '../call.ts';
+import { count } from '../printer.ts';
+import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 
 interface Load {
@@ -116,7 +118,7 @@ async function steadily(
   { target, terminal }: Call,
   { lanes, parallel, batch, bytes }: Load,
   seconds: number,
-): Promise<Row[]> {
+): Promise<{ rows: Row[]; faults: string[] }> {
   // Unlike that of the other commands, this client retries. It would warn that its group is new and starts with a backlog.
   const client = new LoadClient({ url: target.url, bearerToken: target.token, handleSignals: false, logger: null });
   const { audit } = client;
@@ -140,14 +142,14 @@ async function steadily(
     for (;;) {
       const isDraining = producers === 0;
       if (isDraining && audit.foreign > 0 && performance.now() > endMs + sharedDrainMs) return 0;
-      const count = await client.consumeBatch(popLanes, popLanes * batch);
+      const received = await client.consumeBatch(popLanes, popLanes * batch);
       // After an empty pop, other processes have consumed what is missing.
-      lag = count === 0 ? 0 : lag - count;
-      if (count > 0 || isDraining) return count;
+      lag = received === 0 ? 0 : lag - received;
+      if (received > 0 || isDraining) return received;
     }
   };
   try {
-    await client.queue(sharedQueue).config({ spread: true }).create();
+    const { options } = await client.queue(sharedQueue).config({ spread: true }).create();
     endMs = performance.now() + seconds * 1000;
     const [pushed, consumed] = await Promise.all([
       measure(parallel, push, seconds),
@@ -155,10 +157,21 @@ async function steadily(
     ]);
     const { misordered, missing, foreign } = audit;
     terminal.err(`audit: ${misordered} out of order, ${missing} not received, ${foreign} from other processes`);
-    return [
+    const faults = misordered > 0 ? [`${count(misordered, 'message')} arrived out of order`] : [];
+    // A partition that was deleted for being idle starts again at offset 0, which would look like a loss.
+    const search = options.partitionIdleSeconds ? Promise.resolve([]) : client.findLost();
+    const lost = await search.catch((error: unknown) => {
+      if (!(error instanceof LaneError)) throw error;
+      terminal.err(`warning: could not check whether the messages not received are stored: ${error.message}`);
+      return [];
+    });
+    if (lost.length > 0)
+      faults.push(`the broker has lost at least ${lost.length} of the pushes that it confirmed, such as ${lost[0]}`);
+    const rows = [
       { work: 'push', ...pushed },
       { work: 'pop and ack', ...consumed, misordered, missing, foreign },
     ];
+    return { rows, faults };
   } finally {
     endMs = 0;
     await client.close();
@@ -194,7 +207,8 @@ export const bench = callCommand({
     };
     const seconds = given.number('--seconds', 1, 3600);
     if (seconds !== undefined) given.refuseBeside('--seconds', ['--messages']);
-    const rows = await (seconds === undefined ? inPhases(call, load) : steadily(call, load, seconds));
+    const { rows, faults } =
+      seconds === undefined ? { rows: await inPhases(call, load), faults: [] } : await steadily(call, load, seconds);
     printer.rows(rows, {
       WORK: ({ work }) => work,
       MESSAGES: ({ messages }) => messages,
@@ -203,5 +217,7 @@ export const bench = callCommand({
       'P99 MS': ({ p99Ms }) => p99Ms,
     });
     if (seconds !== undefined) terminal.err(`when all processes have ended, run: lanemq delete ${sharedQueue}`);
+    for (const fault of faults) terminal.err(`lanemq bench: ${fault}`);
+    return faults.length > 0 ? exitCode.failed : exitCode.done;
   },
 });
