@@ -312,6 +312,27 @@ describe('BullMQ and LaneMQ', { skip: without('redis-server') }, () => {
     assert.deepEqual(failures, [0, 1, 2, 0, 1, 2]);
   });
 
+  test('a stalled job runs again without retries, unless BullMQ has a maxStalledCount of 0', async (t) => {
+    const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+    const stalls = { lockDuration: 100, stalledInterval: 100, maxStalledCount: 0 };
+    const theirs = new Bull.Worker(bull.name, async () => ran.bull.push(block(200)), { ...options(), ...stalls });
+    t.after(() => theirs.close());
+    theirs.on('error', () => {}); // It reports the lost lock.
+    const job = await bull.add('work', {});
+    await until(() => job.isFailed(), 'BullMQ has failed the job');
+    assert.equal(ran.bull.length, 1);
+
+    const other = new App({ url: broker.url, bearerToken: broker.token, logger: null });
+    const stall = other.queue('stalls', { lease: '1s' }).task({ name: 'stall', retries: 0 }, (_, { attempt }) => {
+      if (attempt === 1) block(1500);
+      return attempt;
+    });
+    const ours = new Worker(other);
+    t.after(() => ours.stop().then(() => other.close()));
+    await ours.start();
+    assert.ok((await (await stall.enqueue({})).result()) > 1);
+  });
+
   test('only LaneMQ retries by default', async () => {
     await Promise.all([bull.add('work', { n: 1 }), work.enqueue({ n: 1 })]);
     const fail = () => Promise.reject(new Error('down'));
