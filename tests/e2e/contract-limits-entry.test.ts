@@ -5,7 +5,7 @@ import { LaneClient } from '@lanemq/client';
 import { BrokerProcess } from './broker-process.ts';
 
 it('refuses new groups above the largest entry, and still moves stored messages', async (t) => {
-  const env = { QUEEN_RAFT_ENTRY_MAX_BYTES: '134217728' };
+  const env = { LANEMQ_MAX_ENTRY_BYTES: '134217728' };
   const broker = await BrokerProcess.start({ env });
   t.after(() => broker.dispose());
   const { client } = broker;
@@ -13,7 +13,7 @@ it('refuses new groups above the largest entry, and still moves stored messages'
     (await client.request<{ success?: boolean; reason?: string }>('POST', `/api/v1/${path}`, { json })).body;
   const large = 'x'.repeat(5000);
   await client.push([{ queue: 'old', payload: large, transactionId: 'large' }]);
-  env.QUEEN_RAFT_ENTRY_MAX_BYTES = '4096';
+  env.LANEMQ_MAX_ENTRY_BYTES = '4096';
   await broker.killAndRestart();
 
   const items = ['a', 'b', 'a', 'c'].map((partition) => ({ queue: 'new', partition, payload: 'x'.repeat(3000) }));

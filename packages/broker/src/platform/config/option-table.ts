@@ -647,7 +647,6 @@ export const optionTable = {
     kind: 'bytes',
     flag: '--max-entry-bytes',
     variable: 'LANEMQ_MAX_ENTRY_BYTES',
-    alias: 'QUEEN_RAFT_ENTRY_MAX_BYTES',
     unit: 'bytes',
     default: limits.appendBytesMax,
     min: kiB,
