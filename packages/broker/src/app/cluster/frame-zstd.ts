@@ -10,15 +10,28 @@ const { zstdCompressSync, zstdDecompressSync, constants } = zlib as {
 };
 const params = { [constants['ZSTD_c_compressionLevel']]: 1 };
 
+/**
+ * From Node 24 on, zlib refers to its output buffer until the next full garbage collection, so a busy broker would need one
+ * for every few hundred frames. Transferring the memory to a new ArrayBuffer lets a minor collection free it.
+ */
+function takeOutput({ buffer, byteOffset, length }: Uint8Array, chunkSize: number): Uint8Array {
+  // A small output lies in Node's shared pool, which must not be transferred.
+  const isExclusive = buffer.byteLength === chunkSize;
+  const own = isExclusive ? (buffer as ArrayBuffer & { transfer(): ArrayBuffer }).transfer() : buffer;
+  return new Uint8Array(own, byteOffset, length);
+}
+
 export const frameZstd: Zstd = {
-  compress: zstdCompressSync && ((bytes) => zstdCompressSync(bytes, { chunkSize: bytes.length, params })),
+  compress:
+    zstdCompressSync &&
+    ((bytes) => takeOutput(zstdCompressSync(bytes, { chunkSize: bytes.length, params }), bytes.length)),
   decompress(bytes, length) {
     if (zstdDecompressSync === undefined) return unpackWholeZstd(bytes, length);
     try {
       // With a spare byte, zlib neither allocates a second buffer nor joins two.
       const chunkSize = Math.max(length + 1, constants['Z_MIN_CHUNK']);
       const plain = zstdDecompressSync(bytes, { chunkSize, maxOutputLength: length });
-      return plain.length === length ? new Uint8Array(plain.buffer, plain.byteOffset, length) : undefined;
+      return plain.length === length ? takeOutput(plain, chunkSize) : undefined;
     } catch {
       return undefined;
     }
