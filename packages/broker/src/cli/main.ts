@@ -147,6 +147,8 @@ const tools: Tools = {
   },
 };
 const args = process.argv.slice(2);
+// The load generator has a tiny heap and many short-lived buffers, so even a doubled heap would be marked three times a second.
+if (args[0] === 'bench') setFlagsFromString('--heap-growing-percent=500');
 // A broker needs neither the other commands nor the client that they load.
 const code =
   args[0] === 'serve' && !args.includes('--help') && !args.includes('-h')
