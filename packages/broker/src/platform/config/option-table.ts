@@ -650,7 +650,7 @@ export const optionTable = {
     unit: 'bytes',
     default: limits.appendBytesMax,
     min: kiB,
-    // An environment that was written for Queen MQ may have a higher value.
+    // A value that is copied from Queen MQ's setting may be higher.
     max: 64 * giB,
     meaning:
       'Maximum size of a log entry: the new messages of one push or transaction for one partition. Timers, ' +

@@ -351,6 +351,14 @@ export function parseConfig(
   const config = Object.freeze(values) as BrokerConfig;
   if (errors.length === 0) crossCheck(config, errors);
   if (errors.length > 0) return { ok: false, errors };
+  // Earlier releases ignored this variable. Applying it unasked would refuse pushes that they stored.
+  const queenEntryBytes = Number(environment['QUEEN_RAFT_ENTRY_MAX_BYTES']);
+  if (queenEntryBytes > 0 && queenEntryBytes < config.maxEntryBytes && !explicit.has('maxEntryBytes')) {
+    const { variable } = optionTable.maxEntryBytes;
+    warnings.push(
+      `QUEEN_RAFT_ENTRY_MAX_BYTES is not enforced: to refuse larger pushes, set ${variable}=${queenEntryBytes}`,
+    );
+  }
   if (config.eraseWithinMs > 0 && config.eraseWithinMs < limits.erasurePeriodMsMin) {
     warnings.push(
       `${optionTable.eraseWithinMs.flag} ${config.eraseWithinMs} cannot be met: erasure takes up to two minutes`,

@@ -258,6 +258,17 @@ describe('the configuration of a broker', () => {
     assert.deepEqual(parsed.warnings, ['the variable LANEMQ_PROT is not an option; did you mean LANEMQ_PORT?']);
   });
 
+  it("says how to enforce Queen MQ's limit on log entries", () => {
+    const environment = { QUEEN_RAFT_ENTRY_MAX_BYTES: '4096' };
+    const [ignored, chosen] = [parseConfig([], environment), parseConfig(['--max-entry-bytes=4096'], environment)];
+    assert.ok(ignored.ok && chosen.ok);
+    assert.match(ignored.warnings.join(), /not enforced.*LANEMQ_MAX_ENTRY_BYTES=4096$/);
+    assert.deepEqual(
+      [ignored.config.maxEntryBytes, chosen.config.maxEntryBytes, chosen.warnings],
+      [96 * 2 ** 20, 4096, []],
+    );
+  });
+
   it('gives every option a flag and a variable of its own', () => {
     const names = Object.values(optionTable).flatMap((facts) => [
       facts.flag,
