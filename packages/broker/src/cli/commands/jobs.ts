@@ -14,10 +14,11 @@ import {
   type ShownJob,
   waitsOf,
 } from '@lanemq/client/operator';
-import { decodeJobId, jobPhases } from '@lanemq/protocol';
+import { jobPhases } from '@lanemq/protocol';
 import type { FlagFacts } from '../arguments.ts';
 import { type Call, callCommand, destroyFlags, isWanted } from '../call.ts';
 import { stringifyExactly } from '../exact-numbers.ts';
+import { findJob } from '../job-operand.ts';
 import { parseJson } from '../json-input.ts';
 import { age, count, cut, shortName } from '../printer.ts';
 import { type ExitCode, exitCode } from '../terminal.ts';
@@ -59,7 +60,7 @@ export const jobs = callCommand({
     '`send` gives a job the event that it waits for: `lanemq jobs send ID approval true`.',
   operands: [
     { name: 'action', meaning: `${actions.join(', ')}. Default: list.` },
-    { name: 'job', meaning: 'A job ID.' },
+    { name: 'job', meaning: "A job ID, or the ID of a Django task's result." },
     { name: 'event', meaning: 'For send: the name of the event.' },
     { name: 'value', meaning: 'For send: its value, as JSON. Default: null.' },
   ],
@@ -86,12 +87,7 @@ export const jobs = callCommand({
       return action === 'list' ? list(call, admin, selection) : changeAll(call, admin, action as JobAction, selection);
     }
     if (action === 'list' || isSelection) throw new UsageError('a job ID cannot go with a list, a filter or --all');
-    try {
-      decodeJobId(id);
-    } catch (error) {
-      throw new UsageError((error as Error).message);
-    }
-    const job = await admin.show(id);
+    const job = await findJob(admin, id);
     if (action === 'send') return send(call, admin, job);
     return action === 'show' ? show(call, admin, job) : change(call, admin, action as JobAction, job);
   },

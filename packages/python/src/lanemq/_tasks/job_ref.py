@@ -27,6 +27,7 @@ from .._values.job_format import JobAddress, account_of
 from .errors import JobFailed
 from .job import current_job
 from .missing_workers import report_missing_worker
+from .outbox import dropped_keys
 from .output import Output
 from .result_waits import result_waits
 
@@ -71,7 +72,7 @@ class JobRef(Generic[R_co]):
 
     @property
     def _may_be_in_outbox(self) -> bool:
-        return time.time() < self._address.outbox_until
+        return time.time() < self._address.outbox_until and self._address.key not in dropped_keys
 
     async def _address_at_broker(self) -> JobAddress:
         """A broker of 0.7 knows no dated keys. It is recognised by its lack of a list of workers."""

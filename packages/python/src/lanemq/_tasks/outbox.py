@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import inspect
 import json
+from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -14,6 +15,10 @@ from typing import Any
 from .._base.drivers import run_blocking
 from .._client.client import Client
 from .._client.push import Push, push_all
+
+_DROPPED_KEYS_MAX = 10_000
+dropped_keys: OrderedDict[str, None] = OrderedDict()
+"""The keys of this process's latest jobs that waited for a commit, and will never be pushed."""
 
 
 @dataclass(frozen=True)
@@ -36,6 +41,15 @@ class PendingPush:
         pushes, self._pushes = self._pushes, []
         if pushes:
             run_blocking(push_all(self._client._transport, pushes, self._trace_headers))
+
+
+class _PushOnCommit(PendingPush):
+    def __del__(self) -> None:
+        # Django has no hook for a rollback. It only discards the callbacks.
+        for push in self._pushes:
+            dropped_keys[push.key] = None
+            if len(dropped_keys) > _DROPPED_KEYS_MAX:
+                dropped_keys.popitem(last=False)
 
 
 def is_async(database: Any) -> bool:
@@ -101,7 +115,7 @@ def _execute(database: Any, push: Push, trace_headers: Mapping[str, str]) -> Any
 
 def write(database: Any, push: Push, trace_headers: Mapping[str, str]) -> None:
     if isinstance(database, OnCommit):
-        database.connection.on_commit(PendingPush(database.client, push, trace_headers))
+        database.connection.on_commit(_PushOnCommit(database.client, push, trace_headers))
         return
     if is_async(database):
         raise TypeError(f"{type(database).__name__} is asynchronous: use `await aenqueue(...)`")

@@ -5,7 +5,11 @@ Those of the backend have the assertions of Django's tests for its immediate and
 
 import asyncio
 import contextlib
+import json
+import os
 import pickle
+import shlex
+import subprocess
 from dataclasses import replace
 from datetime import timedelta
 
@@ -16,7 +20,7 @@ from django.tasks.signals import task_finished
 from django.utils import timezone
 from django.utils.safestring import SafeString
 
-from lanemq import Debounce, Every, Unique, Worker
+from lanemq import Debounce, Every, JobFailed, Unique, Worker
 from lanemq.django import worker_app
 
 from . import tasks
@@ -263,12 +267,25 @@ def test_a_task_can_wait_for_the_commit_without_an_outbox(lanemq, settings):
     with transaction.atomic():
         result = note.enqueue("committed")
         with transaction.atomic():
-            note.enqueue("rolled back")
+            dropped = note.enqueue("rolled back")
             transaction.set_rollback(True)
+        with pytest.raises(JobFailed, match="never arrived"):
+            note.job(dropped.id).result()
         assert (queue.counts()["queued"], note.get_result(result.id).status) == (1, "READY")
     assert [job.args["args"] for job in queue.jobs()] == [["committed"], ["at once"]]
     lanemq.drain(worker_app("direct"))
     assert note.get_result(result.id).status == "SUCCESSFUL"
+
+
+def test_the_command_line_takes_the_id_of_a_result(lanemq):
+    def show(result_id):
+        command = [*shlex.split(os.environ["LANEMQ_COMMAND"]), "jobs", "show", result_id, "--url", lanemq.url]
+        return subprocess.run(command, capture_output=True, text=True, env=os.environ | {"LANEMQ_TOKEN": lanemq.token})
+
+    for task in (tasks.note, tasks.order.using(backend="direct")):
+        result = finished(lanemq, task.enqueue("ann", "Emma"))
+        assert json.loads(show(result.id).stdout)["task"] == task.module_path
+    assert "no queue" in show("0" * 40).stderr
 
 
 def test_a_coroutine_can_schedule_and_find(lanemq):
