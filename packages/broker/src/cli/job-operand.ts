@@ -12,7 +12,7 @@ export async function findJob(admin: JobAdmin, operand: string): Promise<ShownJo
   if (key === undefined) return admin.show(checkedId(operand.replace(djangoPrefix, '')));
   const address = {
     key,
-    partition: partition || `${escapeAccount(undefined)}:${key}`,
+    partition: partitionOf(partition, key),
     outboxUntil: Number.parseInt(until, 16),
   };
   // Django's ID does not name the queue. The key is random, so no other job has it.
@@ -26,6 +26,12 @@ export async function findJob(admin: JobAdmin, operand: string): Promise<ShownJo
   throw new UsageError(
     'no queue that you may read has the job of this Django result: it may be forgotten, or still in the outbox',
   );
+}
+
+function partitionOf(text: string, key: string): string {
+  // Release 0.7 put a job with a priority into an account, and wrote only its level.
+  if (/^-?\d{1,2}$/.test(text)) return `lanemq-priority${text.startsWith('-') ? '' : '+'}${text}:${key}`;
+  return text || `${escapeAccount(undefined)}:${key}`;
 }
 
 function checkedId(id: string): string {

@@ -18,7 +18,7 @@ from .._client.push import Push, push_all
 
 _DROPPED_KEYS_MAX = 10_000
 dropped_keys: OrderedDict[str, None] = OrderedDict()
-"""The keys of this process's latest jobs that waited for a commit, and will never be pushed."""
+"""The keys of this process's latest jobs that waited for a commit, and were rolled back or failed to be pushed."""
 
 
 @dataclass(frozen=True)
@@ -44,12 +44,24 @@ class PendingPush:
 
 
 class _PushOnCommit(PendingPush):
+    def __call__(self) -> None:
+        pushes = self._pushes
+        try:
+            super().__call__()
+        except BaseException:
+            _drop(pushes)
+            raise
+
     def __del__(self) -> None:
         # Django has no hook for a rollback. It only discards the callbacks.
-        for push in self._pushes:
-            dropped_keys[push.key] = None
-            if len(dropped_keys) > _DROPPED_KEYS_MAX:
-                dropped_keys.popitem(last=False)
+        _drop(self._pushes)
+
+
+def _drop(pushes: list[Push]) -> None:
+    for push in pushes:
+        dropped_keys[push.key] = None
+        if len(dropped_keys) > _DROPPED_KEYS_MAX:
+            dropped_keys.popitem(last=False)
 
 
 def is_async(database: Any) -> bool:

@@ -20,7 +20,7 @@ from django.tasks.signals import task_finished
 from django.utils import timezone
 from django.utils.safestring import SafeString
 
-from lanemq import Debounce, Every, JobFailed, Unique, Worker
+from lanemq import Debounce, Every, JobFailed, LaneError, Unique, Worker
 from lanemq.django import worker_app
 
 from . import tasks
@@ -275,6 +275,9 @@ def test_a_task_can_wait_for_the_commit_without_an_outbox(lanemq, settings):
     assert [job.args["args"] for job in queue.jobs()] == [["committed"], ["at once"]]
     lanemq.drain(worker_app("direct"))
     assert note.get_result(result.id).status == "SUCCESSFUL"
+    with pytest.raises(LaneError), transaction.atomic():
+        refused = note.using(headers={"too-long": "x" * 20_000}).enqueue("refused")
+    assert note.job(refused.id).status().state == "unknown"
 
 
 def test_the_command_line_takes_the_id_of_a_result(lanemq):
@@ -285,6 +288,11 @@ def test_the_command_line_takes_the_id_of_a_result(lanemq):
     for task in (tasks.note, tasks.order.using(backend="direct")):
         result = finished(lanemq, task.enqueue("ann", "Emma"))
         assert json.loads(show(result.id).stdout)["task"] == task.module_path
+    # Release 0.7 put a job with a priority into an account, and its level into the ID.
+    for key, level in (("a" * 24, 3), ("b" * 24, -10)):
+        payload = {"task": "old", "args": {}}
+        worker_app().client.push("default", payload, partition=f"lanemq-priority{level:+}:{key}", key=key)
+        assert json.loads(show(f"00000000{key}00000000{level}").stdout)["task"] == "old"
     assert "no queue" in show("0" * 40).stderr
 
 
