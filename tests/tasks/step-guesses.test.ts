@@ -231,6 +231,17 @@ test('a strict task fails before it runs a step of another branch', async () => 
   for (const error of errors) assert.match(error, /called nap after the error of call, but not/);
 });
 
+test('a strict task stays with a fallback that has failed', async () => {
+  const { repeated, attempt } = flaky(/./);
+  const handler: Handler = async (job) => {
+    const error = (await attempt(job, 'ship')) && (await attempt(job, 'refund'));
+    if (error) throw error;
+  };
+  await enqueue([handler], { caughtErrors: 'strict' });
+  await broker.drain();
+  assert.deepEqual(repeated, ['refund']);
+});
+
 test('a task that only logs an error may make other calls in its retry, and runs once before a wait', async () => {
   const lines: string[] = [];
   await enqueue([

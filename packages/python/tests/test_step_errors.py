@@ -151,6 +151,26 @@ def test_a_strict_task_fails_before_it_runs_a_step_of_another_branch(lanemq: Lan
     assert all("called nap after the error of call, but not" in error for error in drained.errors)
 
 
+def test_a_strict_task_stays_with_a_fallback_that_has_failed(lanemq: LaneMQ, app: App) -> None:
+    ran = []
+
+    def fail_once(name: str) -> None:
+        ran.append(name)
+        if ran.count(name) == 1:
+            raise ConnectionError
+
+    @app.queue("jobs").task(caught_errors="strict")
+    async def work(job: Job) -> None:
+        try:
+            await job.step("ship", fail_once, "ship")
+        except ConnectionError:
+            await job.step("refund", fail_once, "refund")
+
+    work.enqueue()
+    lanemq.drain(app)
+    assert ran == ["ship", "refund", "refund"]
+
+
 def test_another_branch_for_lack_of_a_field_is_reported(lanemq: LaneMQ, app: App) -> None:
     @app.queue("jobs").task
     async def work(job: Job) -> None:

@@ -10,8 +10,10 @@ import sqlalchemy as sa
 from sqlalchemy import orm
 from sqlalchemy.ext.mutable import MutableDict
 
-from lanemq import App, Job
+from lanemq import App, ConversionWarning, Job
 from lanemq.testing import LaneMQ
+
+pytestmark = pytest.mark.filterwarnings("error::lanemq.ConversionWarning")
 
 
 class Base(orm.DeclarativeBase): ...
@@ -139,3 +141,22 @@ def test_a_sqlmodel_row_with_unsaved_related_rows_is_refused(lanemq: LaneMQ, app
     alone, _ = work.enqueue(False), work.enqueue(True)
     assert "return its ID" in lanemq.drain(app).errors[0]
     assert alone.result(0) == 1
+
+
+def test_a_row_that_was_saved_by_a_merge_is_only_warned_of(lanemq: LaneMQ, app: App, tmp_path: Path) -> None:
+    engine = sa.create_engine(f"sqlite:///{tmp_path}/db", poolclass=sa.NullPool)
+    Base.metadata.create_all(engine)
+
+    def save() -> Order:
+        with orm.Session(engine) as session, session.begin():
+            session.merge(order := Order(id=7, items=[Item()]))
+        return order
+
+    @app.queue("jobs").task
+    def work(job: Job) -> int:
+        return job.sync.step("save", save).id
+
+    ref = work.enqueue()
+    with pytest.warns(ConversionWarning, match="without its unsaved related rows"):
+        lanemq.drain(app)
+    assert ref.result(0) == 7

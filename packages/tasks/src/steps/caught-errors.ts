@@ -178,7 +178,7 @@ export class CaughtErrors {
       const work = this.#work.get(call);
       if (work?.begunAtError === undefined) return false;
       const haveFallbacksFailed = seq > storedSeq && lastEffect < work.begunAtError && work.begunAtError < all.length;
-      return haveFallbacksFailed || items.has(work);
+      return (haveFallbacksFailed && this.#job.caughtErrors !== 'strict') || items.has(work);
     });
   }
 

@@ -53,8 +53,9 @@ def _is_withdrawn(call: Call, error: BaseException) -> bool:
 
 
 class CaughtErrors:
-    def __init__(self, log: JobLog, endings: Endings, job: Message, *, repeats_all: bool) -> None:
-        self._repeats_all = self._must_forget = repeats_all
+    def __init__(self, log: JobLog, endings: Endings, job: Message, mode: str) -> None:
+        self._repeats_all = self._must_forget = mode == "repeat"
+        self._is_strict = mode == "strict"
         self._job = job
         self._works: dict[Call, Work] = {}
         """In the order of their beginnings."""
@@ -210,7 +211,7 @@ class CaughtErrors:
         for seq, (call, error) in errors:
             work = self._works.get(call)
             begun = work.begun_at_error if work and not _is_withdrawn(call, error) else -1
-            have_fallbacks_failed = seq > stored_seq and last_effect < begun < len(works)
+            have_fallbacks_failed = not self._is_strict and seq > stored_seq and last_effect < begun < len(works)
             follows_repeated = _is_withdrawn(call, error) and seq - 1 in repeated
             if seq > acted_seq or id(error) in causes or have_fallbacks_failed or work in items or follows_repeated:
                 repeated.add(seq)

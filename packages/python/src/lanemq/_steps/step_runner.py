@@ -13,6 +13,7 @@ import inspect
 import math
 import os
 import threading
+import warnings
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -25,14 +26,14 @@ from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
 from .._base.entry_names import Prefix
-from .._base.errors import DeadLetter, EventTimeout, Suspended, Wait
+from .._base.errors import ConversionWarning, DeadLetter, EventTimeout, Suspended, Wait
 from .._base.internals import is_awaited, is_detached, may_signal, raise_in_waiters
 from .._base.runtime import executor_class, log
 from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.hints import rows_in
-from .._values.libraries import loses_changes
+from .._values.libraries import changes_of, has_related_changes
 from .._values.parts import is_json, loaded
 from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, Call, Endings, current_branch, current_task, settle
@@ -144,7 +145,7 @@ class Steps:
         self._cancelled_task: asyncio.Task[Any] | None = None
         self._output = StepOutput(self.log, create_writer)
         self._endings = Endings(self.log, main_task)
-        self._caught = CaughtErrors(self.log, self._endings, job, repeats_all=rules.caught_errors == "repeat")
+        self._caught = CaughtErrors(self.log, self._endings, job, rules.caught_errors)
         self._is_strict = rules.caught_errors == "strict"
         self._branches: set[object] = set()
         """The asyncio tasks and threads that have made calls outside steps."""
@@ -247,8 +248,12 @@ class Steps:
         try:
             value = loaded(value)
             rows = [] if is_json(value) else list(rows_in(value, set()))
-            if any(map(loses_changes, rows)):
-                raise UnfitValue("a row has an unsaved change to its key or its related rows")
+            if None in map(changes_of, rows):
+                raise UnfitValue("a row has an unsaved change to its key, or a deleted column")
+            # A row that `session.merge` has saved looks the same, so this cannot be an error.
+            if any(map(has_related_changes, rows)):
+                text = "a row comes back without its unsaved related rows: save them in the step, and return its ID"
+                warnings.warn(f"step {step.name!r}: {text}", ConversionWarning, stacklevel=1)
             return encode(converter)
         except Exception as error:
             cure, reason = "Return up to 1 MiB of the type that its function declares", without_values(error)

@@ -76,33 +76,23 @@ def _mapped_columns(row: Any) -> dict[str, Any]:
 
 
 def changes_of(row: Any) -> list[str] | None:
-    """The columns that SQLAlchemy has yet to update; Django saves all. None if columns cannot express the changes."""
-    if not hasattr(row, "__mapper__"):
+    """The columns that SQLAlchemy has yet to update; Django saves all. None if a copy could not update the same row."""
+    if not (is_row(type(row)) and hasattr(row, "__mapper__") and (state := _state_of(row)).has_identity):
         return []
-    state = _state_of(row)
-    changed = {each.key: history for each in state.attrs if (history := each.history).has_changes()}
-    links = [history for name, history in changed.items() if name in state.mapper.relationships]
-    # Saving the row would also save the related rows that it has loaded.
-    related = (each for _, _, each, _ in state.mapper.cascade_iterator("save-update", state))
-    if any(
-        each.modified and any(attr.history.has_changes() for attr in each.attrs)
-        for each in related
-        if each is not state
-    ):
-        return None
-    if not state.has_identity:
-        return None if any(each is not None for history in links for each in history.added) else []
-    columns = [name for name in changed if name in state.mapper.column_attrs]
-    return None if links or any(name in _key_of(state) or name not in state.dict for name in columns) else columns
+    columns = [each.key for each in state.mapper.column_attrs if state.attrs[each.key].history.has_changes()]
+    return None if any(name in _key_of(state) or name not in state.dict for name in columns) else columns
 
 
-def loses_changes(row: Any) -> bool:
-    """A SQLModel row comes back as a new object with all its columns, so only its relationships can lose any."""
-    if is_row(type(row)):
-        return changes_of(row) is None
+def has_related_changes(row: Any) -> bool:
+    """True if saving the row would also save other rows, or links to them. A copy of its columns does neither."""
+    if not hasattr(row, "__mapper__"):
+        return False
     state = _state_of(row)
-    links = [state.attrs[each.key].history for each in state.mapper.relationships]
-    return any(each is not None for link in links if link.has_changes() for each in (*link.added, *link.deleted))
+    links = [link for each in state.mapper.relationships if (link := state.attrs[each.key].history).has_changes()]
+    if any(state.has_identity or any(each is not None for each in link.added) for link in links):
+        return True
+    related = (each for _, _, each, _ in state.mapper.cascade_iterator("save-update", state) if each is not state)
+    return any(each.modified and any(attr.history.has_changes() for attr in each.attrs) for each in related)
 
 
 def database_of(row: Any) -> str | None:
