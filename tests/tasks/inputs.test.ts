@@ -137,6 +137,24 @@ test("a declared key and a schedule's ID are no templates either, and a form is 
   await assert.rejects(task.enqueue({ form: new URLSearchParams('a=1') }), /URLSearchParams/);
 });
 
+test('a key that only looks like a template can be used again once it is free', async (t) => {
+  const { app, queue, start } = open(t);
+  const task = queue.task({ name: 'fetch', unique: { key: 'GET /users/{id}' } }, ({ id }) => id);
+  await start();
+  for (const id of [1, 2]) {
+    assert.equal(await (await task.enqueue({ id })).result(), id);
+    assert.equal(await (await app.enqueueMany([task.prepare({ id: -id })]))[0].result(), -id);
+    await task.schedule('/users/{id}', { id }, { every: '1h' });
+    await task.unschedule('/users/{id}');
+  }
+});
+
+test('a zone is not refused for a schedule that runs all day', async (t) => {
+  const { queue, warnings } = open(t);
+  await queue.declare({ name: 'report' }).schedule('a', undefined, { cron: '*/5 * * * *', timeZone: 'BST' });
+  assertWarned(warnings, 'Europe/London');
+});
+
 test('a push takes a delay that has passed, or has a fraction', async (t) => {
   const { app, queue } = open(t);
   await app.client

@@ -33,7 +33,6 @@ from lanemq import (
 )
 from lanemq.__main__ import main
 from lanemq._base.warn import warn_once
-from lanemq._tasks.templates import _first_values
 
 TABLE = json.loads((ROOT / "tests/tasks/inputs.json").read_text())
 ID = UUID(int=1)
@@ -134,9 +133,24 @@ def test_a_template_is_refused_for_a_value_that_differs_from_that_of_another_pro
     task = queue.task(lambda doc: None).using(**options_of({option: "{doc}", "account": "acme"}))
     for _ in range(2):
         task.enqueue("d1")
-        _first_values.cache_clear()
     with pytest.raises(ValueError, match="pass the value itself"):
         task.enqueue("d2")
+
+
+def test_a_key_that_only_looks_like_a_template_can_be_used_again_once_it_is_free(lanemq, app, queue):
+    task = queue.task(lambda doc: doc)
+    for doc in (1, 2):
+        ref = task.using(**options_of({"unique": "GET /docs/{doc}"})).enqueue(doc)
+        lanemq.drain(app)
+        assert ref.result(0) == doc
+    for doc in (1, 2):
+        task.schedule("/docs/{doc}", Every("1h"), doc)
+        assert task.unschedule("/docs/{doc}")
+
+
+def test_a_zone_is_not_refused_for_a_schedule_that_runs_all_day(queue):
+    when = Cron("*/5 * * * *", tz=timezone(timedelta(hours=8), "CST"))
+    assert queue.task(lambda: None).schedule("a", when).minute % 5 == 0
 
 
 def test_the_id_of_a_schedule_is_no_template(queue):

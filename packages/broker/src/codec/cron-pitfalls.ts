@@ -26,11 +26,14 @@ const sharedZones = new Map([
   ['PST', ['America/Los_Angeles', 'Asia/Manila']],
 ]);
 
-function ofZone(name: string): CronPitfall[] {
+/** An expression that names only minutes and seconds runs as often in any zone. */
+const allDay = /^\s*(@hourly|(\S+\s+){1,2}\*\s+[*?]\s+\*\s+[*?])\s*$/;
+
+function ofZone(name: string, cron: string): CronPitfall[] {
   const zones = misreadZones.get(name) ?? sharedZones.get(name);
   if (zones === undefined) return [];
   const text = `the time zone ${name} is ambiguous, and stands for ${zones[0]} here: use a full name, such as that or ${zones[1]}`;
-  return [{ text, refuses: misreadZones.has(name) }];
+  return [{ text, refuses: misreadZones.has(name) && !allDay.test(cron) }];
 }
 
 function ofExpression(cron: string): CronPitfall[] {
@@ -52,5 +55,5 @@ function ofExpression(cron: string): CronPitfall[] {
 }
 
 export function cronPitfalls({ cron, timeZone }: Pick<TimerRepeat, 'cron' | 'timeZone'>): CronPitfall[] {
-  return [...ofExpression(cron), ...ofZone(timeZone.toUpperCase())];
+  return [...ofExpression(cron), ...ofZone(timeZone.toUpperCase(), cron)];
 }

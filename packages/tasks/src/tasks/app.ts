@@ -142,6 +142,7 @@ export class App {
       try {
         await pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch), stored);
       } finally {
+        this.queues.get(queue)?.placeholders.forget();
         await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));
       }
     });

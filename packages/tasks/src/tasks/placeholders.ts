@@ -55,13 +55,18 @@ export class Placeholders {
         const value = argumentAt(args, path);
         if (value === undefined || json.includes(found)) continue;
         const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
-        if (keys.includes(text) && this.#firstValue(`${place} ${found} ${text}`, value) !== value)
+        if (keys.includes(text) && this.#firstValue(`${task} ${place} ${found} ${text}`, value) !== value)
           throw new TypeError(message);
         warn(message);
         if (keys.includes(text)) suspects.push([path, message]);
       }
     }
     return suspects;
+  }
+
+  /** After a push, the stored job shows whether its key is still in use. A removed schedule uses none. */
+  forget(): void {
+    if (this.#values.size > 0) this.#values.clear();
   }
 
   #firstValue(key: string, value: string): string {

@@ -41,7 +41,7 @@ import {
 } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
-import { checkStoredJob, Placeholders } from './placeholders.ts';
+import { checkStoredJob } from './placeholders.ts';
 import type { Queue } from './queue.ts';
 import {
   headersOfRuns,
@@ -239,7 +239,6 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   failureHandler: ((failure: Failure) => unknown) | null = null;
   /** @internal */
   declaration: Declaration;
-  readonly #placeholders = new Placeholders();
 
   /** @internal */
   constructor(queue: Queue, options: Declaration) {
@@ -301,6 +300,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const mayExist = isUnique || !hasGeneratedKey;
     const ref = new JobRef<Result>(app, address, this.declaration.output, mayExist);
     await ref.onPushed(this.name, await app.client.jobs.push(item, json, !mayExist), headers);
+    this.queue.placeholders.forget();
     return ref;
   }
 
@@ -355,6 +355,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   /** False if there was no such schedule. A run that is enqueued already stays. */
   async unschedule(id: JobKey, ...none: []): Promise<boolean> {
     if (none.length > 0) throw new TypeError('unschedule() takes only an ID, which names one schedule in all accounts');
+    this.queue.placeholders.forget();
     return await removeTimer(this.queue, scheduleKey(this.name, id));
   }
 
@@ -412,7 +413,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
       const place = `${ownAccount ?? ''} ${ownLane ?? ''}`;
-      const suspects = this.#placeholders.check(
+      const suspects = queue.placeholders.check(
         this.name,
         [given, options.key, timerKey],
         [account, lane],
@@ -429,7 +430,13 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
           if (suspects.length === 0 || outboxUntil !== 0 || timerKey !== undefined) return job;
           const id = isUnique ? uniqueIdPrefix + own[jobHeaders.unique] : key;
           const name = { queue: queue.name, partition: address.partition, id };
-          return checkStoredJob(queue.app.client, name, isUnique, json, suspects).then(() => job);
+          return checkStoredJob(queue.app.client, name, isUnique, json, suspects).then(
+            () => job,
+            (error: unknown) => {
+              queue.placeholders.forget();
+              throw error;
+            },
+          );
         });
       });
     });

@@ -354,9 +354,9 @@ export function parseConfig(
   // Earlier releases ignored this variable. Applying it unasked would refuse pushes that they stored.
   const queenEntryBytes = Number(environment['QUEEN_RAFT_ENTRY_MAX_BYTES']);
   if (queenEntryBytes > 0 && queenEntryBytes < config.maxEntryBytes && !explicit.has('maxEntryBytes')) {
-    const { variable } = optionTable.maxEntryBytes;
+    const { variable, min } = optionTable.maxEntryBytes;
     warnings.push(
-      `QUEEN_RAFT_ENTRY_MAX_BYTES is not enforced: to refuse larger pushes, set ${variable}=${queenEntryBytes}`,
+      `QUEEN_RAFT_ENTRY_MAX_BYTES is not enforced: to refuse larger pushes, set ${variable}=${Math.max(min, queenEntryBytes)}`,
     );
   }
   if (config.eraseWithinMs > 0 && config.eraseWithinMs < limits.erasurePeriodMsMin) {

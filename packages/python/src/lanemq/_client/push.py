@@ -48,8 +48,8 @@ class Push:
     """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
 
     _task_name: str | None = None
-    _placeholders: Sequence[tuple[str, object, str]] = ()
-    """Each one in a job's keys, with its value, and the error for another value."""
+    _placeholders: Sequence[tuple[Callable[[Any], object], str]] = ()
+    """For each one in a job's keys: a function that reads its value from a payload, and the error for another."""
     _id: str | None = None
     """The message ID, once it is stored."""
     _unsent_key: object = None  # An instance that release 0.6 has pickled lacks it.

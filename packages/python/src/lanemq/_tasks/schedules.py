@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 import time
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass
@@ -29,6 +30,8 @@ TimerRow: TypeAlias = dict[str, Any]
 
 # Several regions use these abbreviations. The broker takes the one with this offset, in hours.
 _ASSUMED_OFFSETS = {"CST": -6, "IST": 5.5, "PST": -8}
+# An expression that names only minutes and seconds runs as often in any zone.
+_ALL_DAY = re.compile(r"\s*(@hourly|(\S+\s+){1,2}\*\s+[*?]\s+\*\s+[*?])\s*")
 
 
 async def _check_local_zone(client: Client, queue: str, key: str, zone: timezone) -> None:
@@ -132,7 +135,7 @@ async def _partitions_of(client: Client, queue: str, key: str) -> list[str]:
 
 async def put_timer(client: Client, key: str, job: Push, when: Cron | Every, *, is_spread: bool) -> datetime:
     """Returns the next run, which an unchanged time keeps."""
-    if isinstance(when, Cron) and isinstance(when.tz, timezone):
+    if isinstance(when, Cron) and isinstance(when.tz, timezone) and not _ALL_DAY.fullmatch(when.expression):
         await _check_local_zone(client, job.queue, key, when.tz)
     await require_options(client._transport, [job.headers])
     timer = {"op": "schedule", "queue": job.queue, "timerKey": key, "txn": key, "partition": job.partition}

@@ -75,6 +75,7 @@ from .signature import Signature, parameters_of
 from .templates import (
     argument_at,
     check_placeholders,
+    forget_placeholders,
     format_template,
     has_placeholder,
     template_fields,
@@ -255,6 +256,7 @@ class Task(Generic[P, R]):
 
     async def aunschedule(self, schedule_id: Key) -> bool:
         """False if there was no such schedule. A run that is enqueued already stays."""
+        forget_placeholders()
         return await remove_timer(self.queue.app.client, self.queue.name, schedule_key(self.name, schedule_id))
 
     def unschedule(self, schedule_id: Key) -> bool:
@@ -299,15 +301,17 @@ class PreparedJob(ChildJob[R_co]):
 
 
 async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
-    for job in jobs:
-        if job._placeholders:
-            await _check_stored_job(client, job)
+    suspects = [job for job in jobs if job._placeholders]
     unnamed = [(job, job.headers[ID_HEADER]) for job in jobs if job.ref._takes_message_id]
     for job, _ in unnamed:
         job.headers[ID_HEADER] = "message"
     try:
+        for job in suspects:
+            await _check_stored_job(client, job)
         results = await client.apush_many(jobs)
     finally:
+        if suspects:
+            forget_placeholders()
         for job, header in unnamed:
             if job._id and job.ref._takes_message_id:
                 job.ref._address = job.ref._address._replace(key=job._id)
@@ -347,8 +351,8 @@ async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
 async def _check_stored_job(client: Client, job: PreparedJob[Any]) -> None:
     """Another process may have used the key. Raises if the job that would absorb this one has another value."""
     stored = await absorbing_payload(client, job.queue, job.partition, job.key, job.headers.get(UNIQUE_HEADER))
-    for placeholder, value, error in job._placeholders:
-        if stored is not None and argument_at(stored, placeholder) != value:
+    for value_in, error in job._placeholders:
+        if stored is not None and value_in(stored) != value_in(json.loads(job._payload)):
             raise ValueError(error)
 
 
@@ -501,7 +505,9 @@ class Enqueuer(Generic[P, R]):
         if self._key is not None and SEPARATOR not in key:
             job._plain_place = self._place(named, headers, None)
         job._task_name = task.name
-        job._placeholders = [(each, argument_at(json.loads(payload), each), error) for each, error in suspects.items()]
+        job._placeholders = [
+            (functools.partial(argument_at, each, task._arguments_by_name), error) for each, error in suspects.items()
+        ]
         job.ref = task._ref(address)
         job.ref._takes_message_id = self._key is not None or UNIQUE_HEADER in headers
         job._decode_result = job.ref._decode

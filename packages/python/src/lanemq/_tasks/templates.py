@@ -6,7 +6,7 @@ import contextlib
 import functools
 import re
 import string
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import Any
 
@@ -54,6 +54,11 @@ def _first_values(_scope: tuple[object, ...]) -> dict[str, str]:
     return {}
 
 
+def forget_placeholders() -> None:
+    """After a push, the stored job shows whether its key is still in use. A removed schedule uses none."""
+    _first_values.cache_clear()
+
+
 def check_placeholders(
     queue: object, task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
 ) -> dict[str, str]:
@@ -82,8 +87,11 @@ def check_placeholders(
     return suspects
 
 
-def argument_at(payload: Any, placeholder: str) -> object:
-    """The value of a placeholder in a job's JSON."""
-    for name in ["args", *re.findall(r"\w+", placeholder)]:
-        payload = payload.get(name) if isinstance(payload, dict) else None
-    return payload
+def argument_at(placeholder: str, by_name: Callable[[Any], Mapping[str, Any]], payload: Any) -> object:
+    """The value of a placeholder in a job's JSON. For a property, which the JSON lacks, it is the whole object."""
+    value: Any = None
+    with contextlib.suppress(LookupError, TypeError, ValueError):
+        value = by_name(payload["args"])
+        for name in re.findall(r"\w+", placeholder):
+            value = value[int(name) if isinstance(value, list) else name]
+    return value
