@@ -53,7 +53,10 @@ const { anyValue } = fc.letrec((tie) => ({
       fc.uint8Array().map((bytes) => Buffer.from(bytes)),
     ),
     fc.array(tie('anyValue'), { maxLength: 3 }),
-    fc.dictionary(keys, tie('anyValue'), { maxKeys: 3 }),
+    // Release 0.7 kept every undefined property of a step's value, except one named `__proto__`.
+    fc
+      .dictionary(keys, tie('anyValue'), { maxKeys: 3 })
+      .filter((each) => !Object.entries(each).some(([key, part]) => key === '__proto__' && part === undefined)),
     tie('anyValue').map((part) => [part, part]),
     tie('anyValue').map((part) => new Row(part)),
     tie('anyValue').map((part) => new RowWithGetter(part)),
@@ -140,6 +143,8 @@ async function copiesOf(
   }
 }
 
+const printed = (value: unknown): string => inspect(value, { depth: null, sorted: true });
+
 const schemas = Object.entries({ 'no schema': undefined, 'typed()': typed(), 'a validator': v.any() });
 
 for (const [release, name, schema] of releases.flatMap((each) => schemas.map((row) => [each, ...row] as const))) {
@@ -163,7 +168,9 @@ for (const [release, name, schema] of releases.flatMap((each) => schemas.map((ro
       for (const [n, value] of values.entries()) {
         for (const place of places.filter((place) => place in expected[n])) {
           const [old, now] = [expected[n][place], comparable(actual[n][place])];
-          assert.deepEqual(now, old, inspect({ direction, place, value, old, now }, { depth: null }));
+          // Node 20 takes two invalid dates for different.
+          if (printed(old).includes('Invalid Date')) assert.equal(printed(now), printed(old));
+          else assert.deepEqual(now, old, inspect({ direction, place, value, old, now }, { depth: null }));
         }
       }
     }
