@@ -150,6 +150,11 @@ const sharedKey = 'is no longer refused beside a task';
 const childWithSharedKey = 'a child is not taken for the job of another task with the same stored key';
 
 const of08: Readonly<Record<string, Entries>> = {
+  'tests/client/narrowing.test.ts': {
+    'sends or refuses every narrowing option': {
+      privateDetail: 'selectNothing in scripts/openapi/scopes.ts, which lacks the parameters of later releases',
+    },
+  },
   'packages/python/tests/test_options.py': {
     test_each_option_that_acts_in_the_process_is_used_by_a_test: {
       privateDetail: "Which options the release's own tests use",
