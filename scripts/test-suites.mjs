@@ -114,6 +114,7 @@ const extended = [
   'tests/tasks/task-stats',
   'tests/tasks/worker',
   'tests/tidy/runner',
+  'packages/broker/tests/app/cluster/frame-zstd',
   'packages/broker/tests/app/routes',
   'packages/broker/tests/cli/process',
   'packages/broker/tests/http/access/enter',
