@@ -133,6 +133,7 @@ test("a declared key and a schedule's ID are no templates either, and a form is 
   await assert.rejects(keyed.enqueue({ doc: { id: 7 } }), /not filled in/);
   const task = queue.declare<object>({ name: 'plain' });
   await task.schedule('{doc}', { doc: 6 }, { every: '1h' });
+  await task.enqueue({ doc: 6 });
   await assert.rejects(task.schedule('{doc}', { doc: 7 }, { every: '1h' }), /not filled in/);
   await assert.rejects(task.enqueue({ form: new URLSearchParams('a=1') }), /URLSearchParams/);
 });

@@ -41,7 +41,7 @@ import {
 } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
-import { checkStoredJob } from './placeholders.ts';
+import { checkStoredJob, Placeholders } from './placeholders.ts';
 import type { Queue } from './queue.ts';
 import {
   headersOfRuns,
@@ -239,6 +239,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   failureHandler: ((failure: Failure) => unknown) | null = null;
   /** @internal */
   declaration: Declaration;
+  readonly #schedulePlaceholders = new Placeholders();
 
   /** @internal */
   constructor(queue: Queue, options: Declaration) {
@@ -355,7 +356,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   /** False if there was no such schedule. A run that is enqueued already stays. */
   async unschedule(id: JobKey, ...none: []): Promise<boolean> {
     if (none.length > 0) throw new TypeError('unschedule() takes only an ID, which names one schedule in all accounts');
-    this.queue.placeholders.forget();
+    this.#schedulePlaceholders.forget();
     return await removeTimer(this.queue, scheduleKey(this.name, id));
   }
 
@@ -413,7 +414,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
       const place = `${ownAccount ?? ''} ${ownLane ?? ''}`;
-      const suspects = queue.placeholders.check(
+      const placeholders = timerKey === undefined ? queue.placeholders : this.#schedulePlaceholders;
+      const suspects = placeholders.check(
         this.name,
         [given, options.key, timerKey],
         [account, lane],
