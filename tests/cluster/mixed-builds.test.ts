@@ -32,6 +32,11 @@ const alsoExpected: readonly Correction[] = [
     request: /^(?!GET)/,
     accepts: /^\/headers\/idempotent-replayed: was absent, now "false"/,
   },
+  {
+    reason: 'The owner of an ephemeral queue depends on the addresses, so it may be the other member',
+    request: /\/ephemeral\//,
+    accepts: /^\/headers\/lanemq-relayed: was absent, now "1"/,
+  },
   { reason: 'They change the cluster', request: /^(POST|DELETE) \S*\/raft\// },
 ];
 
