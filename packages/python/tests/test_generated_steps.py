@@ -147,14 +147,36 @@ class World:
         return "\n".join(lines)
 
 
+def worker_command(language):
+    if language == "typescript":
+        return [*broker_command(), "worker", "generated.mjs", "--concurrency", 100]
+    return [sys.executable, "-m", "lanemq", "worker", "generated:app", "--concurrency", 100]
+
+
+@pytest.mark.parametrize("language", ["python", "typescript"])
+def test_after_two_crashes_a_parent_with_a_hidden_wait_makes_room_for_its_children(language, tmp_path):
+    def node(kind, *parts):
+        return {"kind": kind, "name": f"0.{kind}", "parts": [*parts], "variant": False, "date": "2026-06-09T00:00:00Z"}
+
+    world = World(0, tmp_path)
+    for day in (1, 3):
+        with broker_at("12:00", ROOT, tmp_path / "data", day) as url:
+            task = world.connect(url)
+            if day == 1:
+                job_id = task.enqueue(node("hidden", node("gather", node("until")))).id
+            pop = "/api/v1/pop/queue/programs?retryPolicy=backoff&leaseSeconds=1&wait=true&timeout=20000"
+            for _ in range(day - 1):
+                assert world.app.client.request("GET", pop)["messages"]
+            env = {"LANEMQ_URL": url, "FOLDER": str(tmp_path), "AGENT": "none"}
+            with contextlib.closing(Process(worker_command(language), env, cwd=PROGRAMS)):
+                until(lambda: world.app.queue("programs").counts()["waiting"] == 2, world.app.job(job_id).status)
+
+
 @pytest.mark.parametrize("agent", ["none", "tracer"])
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("language", ["python", "typescript"])
 def test_no_run_contradicts_an_earlier_one(language, seed, agent, tmp_path):
     world = World(seed, tmp_path)
-    command = [sys.executable, "-m", "lanemq", "worker", "generated:app"]
-    if language == "typescript":
-        command = [*broker_command(), "worker", "generated.mjs"]
     for day in range(1, DAYS + 1):
         with broker_at("12:00", ROOT, tmp_path / "data", day) as url:
             task, cancelled_before = world.connect(url), set(world.cancelled)
@@ -162,7 +184,7 @@ def test_no_run_contradicts_an_earlier_one(language, seed, agent, tmp_path):
                 world.unfinished = {job: task.enqueue(program).id for job, program in enumerate(world.programs)}
             env = {"LANEMQ_URL": url, "FOLDER": str(tmp_path), "AGENT": agent}
             # Each day ends with a crash of the worker.
-            with contextlib.closing(Process([*command, "--concurrency", 100], env, cwd=PROGRAMS)) as worker:
+            with contextlib.closing(Process(worker_command(language), env, cwd=PROGRAMS)) as worker:
                 until(world.trace.read_text, worker.output)
                 if day < DAYS:
                     world.disturb()

@@ -17,6 +17,7 @@ export interface TraceNote {
 type MessageFacts = Omit<WireMessage, 'data' | 'headers'> & {
   readonly headers?: MessageHeaders | null;
   readonly payloadText?: string | null;
+  readonly isSuspect?: true;
 };
 
 /** One delivered message. `T` is the type of its payload. */
@@ -53,6 +54,8 @@ export class Message<T = unknown> {
   declare readonly redriven?: true;
   /** ISO time after which the job should not start. Absent if it has no expiry, or may have started before. */
   declare readonly expiresAt?: string;
+  /** @internal Present if the message may have crashed its workers. A process runs one such message at a time. */
+  declare readonly isSuspect?: true;
   readonly #context: ClientContext;
   readonly #queue: string;
   readonly #payloadText: string | null;
@@ -76,6 +79,7 @@ export class Message<T = unknown> {
     this.deliveryAttempt = wire.deliveryAttempt;
     this.offset = wire.offset;
     if (wire.hasLog) this.hasLog = true;
+    if (wire.isSuspect) this.isSuspect = true;
     if (wire.redriven) this.redriven = true;
     if (wire.expiresAt) this.expiresAt = wire.expiresAt;
   }

@@ -176,6 +176,7 @@ export async function popMessages(
     await release(context, target, messages);
     return await popMessages(context, target, settings, stop, isConsumer);
   }
+  if (body.suspect === true) Object.assign(messages[0], { isSuspect: true });
   const leaseMillis = typeof body.leaseMs === 'number' ? body.leaseMs : null;
   return {
     messages,

@@ -72,6 +72,7 @@ const run = app.queue('programs').task({ name: 'run', retries: 2, backoff: 10 },
     async sequence({ parts }, options) {
       for (const part of parts) await evaluate(part, options);
     },
+    hidden: ({ parts }, options) => wrappers.at(-1)(evaluate(parts[0], options)),
     all: ({ parts }, options) => Promise.all(parts.map((part) => evaluate(part, options))),
     async race({ name, parts, variant }, outer) {
       const losers = new AbortController();

@@ -94,6 +94,8 @@ async def run(job: Job, program: dict[str, Any]) -> list[str]:
                         group.create_task(evaluate(part))
             case "all":
                 await asyncio.gather(*map(evaluate, parts))
+            case "hidden":
+                await next(asyncio.as_completed([evaluate(parts[0])]))
             case "race":
                 tasks = [asyncio.create_task(evaluate(part)) for part in parts]
                 done, losers = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -28,6 +28,7 @@ export interface WaitCall {
 interface Run {
   /** Shortly before it times out, by `performance.now`. */
   readonly deadlineMs: number;
+  readonly isSuspect: boolean;
   /** The handler is running, and each call in progress is a blocked wait. */
   isIdle(): boolean;
   suspend(suspension: Suspension, name: string): void;
@@ -104,6 +105,9 @@ export class BlockedWaits {
       : [];
     if (used.length > 0 && !this.#endings.expectsCall()) {
       if (await this.#isAwaited(used)) return this.#suspend(used, Infinity);
+      // After two crashes, the children may be suspects too, and the worker gets none until this run has ended.
+      if (this.#run.isSuspect && used.some(({ kind }) => kind === 'children'))
+        return this.#suspend(used, doubtfulDelayMs(0));
       if (this.#hasDoubtExpired()) return this.#suspend(used, doubtfulDelayMs(this.#log.stalledMs));
     }
     if (this.#waits.size === 0) return;

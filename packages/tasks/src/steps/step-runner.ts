@@ -103,6 +103,7 @@ export class StepRunner {
     this.#caught = new CaughtErrors(this.#log, this.#endings, job);
     this.#waits = new BlockedWaits(this.#log, this.#endings, {
       deadlineMs: job.deadlineMs,
+      isSuspect: job.message.isSuspect === true,
       isIdle: () => this.#state === 'running' && this.#calls === 0,
       suspend: (suspension, name) => {
         this.#state = 'ending';

@@ -151,6 +151,7 @@ class Scheduler:
             lane = lease.lanes.get(partition_id)
             if lane is None:
                 lane = lease.lanes[partition_id] = Lane(lease, partition_id, now)
+            wire["suspect"] = response.get("suspect")
             wire["resultTtlSeconds"] = result_ttl
             wire["resultBytesMax"] = self._result_limits.get(queue)
             lane.messages.append(self._message_type(queue, wire, self._post_progress))

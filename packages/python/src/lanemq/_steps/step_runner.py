@@ -411,13 +411,22 @@ class Steps:
             await settle()
         return finished
 
+    def _may_block_children(self) -> bool:
+        """After two crashes, the children may be suspects too, and the worker gets none until this run has ended."""
+        return bool(self._job._wire.get("suspect")) and any(
+            each.kind == "gather" for each in self._waits.copy().values()
+        )
+
     def _doubt_end(self) -> float:
+        if self._may_block_children():
+            return 0
         self._doubt_until = until = self._doubt_until or monotonic() + _doubtful_run_seconds(self.log.stalled_seconds())
         return min(until, self._deadline)
 
     def _suspend(self, *, is_sure: bool) -> None:
         self._state, main = _State.SUSPENDED, self._main_task()
-        wake_at = math.inf if is_sure else monotonic() + _doubtful_delay_seconds(self.log.stalled_seconds())
+        stalled = 0 if is_sure or self._may_block_children() else self.log.stalled_seconds()
+        wake_at = math.inf if is_sure else monotonic() + _doubtful_delay_seconds(stalled)
         for call, wait in self._waits.copy().items():
             is_loser = is_sure and isinstance(call.branch, asyncio.Task) and not is_awaited(call.branch, main)
             early = max(0, wait.wake_at - wake_at)
