@@ -58,6 +58,7 @@ const hungMs = 5000;
 const outageWarningMs = 30_000;
 const closeMs = 2000;
 const unhealthyBlockMs = 30_000;
+const stoppedText = 'the worker was stopped, and runs no more jobs: create a new Worker for each start';
 const signals = ['SIGTERM', 'SIGINT'] as const;
 
 function memoryBytes(size: number | string | undefined): number {
@@ -149,10 +150,9 @@ export class Worker {
 
   #refuseRestart(): void {
     if (!this.#stopping.signal.aborted) return;
-    const text = 'the worker was stopped, and runs no more jobs: create a new Worker for each start';
-    if (this.#started !== null) throw this.#error ?? new TypeError(text);
+    if (this.#started !== null) throw this.#error ?? new TypeError(stoppedText);
     // An application that gets a signal while it boots stops its worker before the first start.
-    this.#app.warnOnce(text);
+    this.#app.warnOnce(stoppedText);
   }
 
   /** Returns the jobs that have not started, and gives the others the grace time. */
@@ -166,8 +166,8 @@ export class Worker {
    * after a second signal, or if a job cannot be stopped.
    */
   async run(): Promise<void> {
-    // While the worker is still stopping, this call waits for its end.
-    if (this.#state === 'stopped') this.#refuseRestart();
+    // An application may stop its worker between `start` and this call, which then only cleans up.
+    if (this.#state === 'stopped') this.#app.warnOnce(stoppedText);
     const onSignal = (signal: (typeof signals)[number]): void => {
       if (this.#stopping.signal.aborted) void this.#exit(128 + constants.signals[signal]);
       else this.#log('info', `${signal}: the worker stops within ${this.#graceMs / 1000} s`);
