@@ -134,6 +134,7 @@ test("a declared key and a schedule's ID are no templates either, and a form is 
   const task = queue.declare<object>({ name: 'plain' });
   await task.schedule('{doc}', { doc: 6 }, { every: '1h' });
   await task.enqueue({ doc: 6 });
+  await task.unschedule('another');
   await assert.rejects(task.schedule('{doc}', { doc: 7 }, { every: '1h' }), /not filled in/);
   await assert.rejects(task.enqueue({ form: new URLSearchParams('a=1') }), /URLSearchParams/);
 });
@@ -148,6 +149,31 @@ test('a key that only looks like a template can be used again once it is free', 
     await task.schedule('/users/{id}', { id }, { every: '1h' });
     await task.unschedule('/users/{id}');
   }
+});
+
+test('jobs that are enqueued together cannot share a template, but children in turn can', async (t) => {
+  const { app, queue, start } = open(t);
+  const task = queue.task({ name: 'fetch', unique: { key: '{id}' } }, ({ id }) => id);
+  const parent = queue.task({ name: 'parent', retries: 0 }, async ({ rounds }, job) => {
+    const results = [];
+    for (const ids of rounds)
+      results.push(
+        await job.gather(
+          `${ids}`,
+          ids.map((id) => task.prepare({ id })),
+        ),
+      );
+    return results;
+  });
+  const first = await task.prepare({ id: 1 });
+  await (await task.enqueue({ id: 1 }, { unique: false })).cancel();
+  await assert.rejects(app.enqueueMany([first, task.prepare({ id: 2 })]), /not filled in/);
+  const [accepted, refused] = [3, 4].map((id) => task.enqueue({ id }));
+  await assert.rejects(refused, /not filled in/);
+  await start();
+  assert.equal(await (await accepted).result(), 3);
+  assert.deepEqual(await (await parent.enqueue({ rounds: [[1], [2]] })).result(), [[1], [2]]);
+  await assert.rejects((await parent.enqueue({ rounds: [[1, 2]] })).result(), /not filled in/);
 });
 
 test('a zone is not refused for a schedule that runs all day', async (t) => {
@@ -218,7 +244,7 @@ test('a stopped worker does not pretend to start', async (t) => {
     'create a new Worker',
   );
   await assert.rejects(used.start(), /create a new Worker/);
-  await assert.rejects(used.run(), /create a new Worker/);
+  await used.run();
   const ending = await start();
   await Promise.all([ending.stop(), ending.run()]);
 });

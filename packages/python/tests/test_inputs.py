@@ -148,6 +148,21 @@ def test_a_key_that_only_looks_like_a_template_can_be_used_again_once_it_is_free
         assert task.unschedule("/docs/{doc}")
 
 
+def test_jobs_that_are_enqueued_together_cannot_share_a_template_but_children_in_turn_can(lanemq, app, queue):
+    task = queue.task(lambda doc: doc).using(unique=Unique("{doc}"))
+
+    @queue.task(retries=0)
+    def parent(job: Job, rounds):
+        return [job.sync.gather(str(docs), map(task.prepare, docs)) for docs in rounds]
+
+    with pytest.raises(ValueError, match="not filled in"):
+        app.enqueue_many([task.prepare(1), task.prepare(2)])
+    in_turn, together = parent.enqueue([[1], [2]]), parent.enqueue([[1, 2]])
+    lanemq.drain(app)
+    assert in_turn.result(0) == [[1], [2]]
+    assert "not filled in" in together.status().error
+
+
 def test_a_zone_is_not_refused_for_a_schedule_that_runs_all_day(queue):
     when = Cron("*/5 * * * *", tz=timezone(timedelta(hours=8), "CST"))
     assert queue.task(lambda: None).schedule("a", when).minute % 5 == 0
@@ -156,6 +171,7 @@ def test_a_zone_is_not_refused_for_a_schedule_that_runs_all_day(queue):
 def test_the_id_of_a_schedule_is_no_template(queue):
     task = queue.task(lambda doc: None)
     task.schedule("{doc[id]}", Every("1h"), {"id": 6})
+    task.unschedule("another")
     with pytest.raises(ValueError, match="not filled in"):
         task.schedule("{doc[id]}", Every("1h"), {"id": 7})
 

@@ -13,6 +13,7 @@ import {
 import { ownLaneError } from '../tasks/current-job.ts';
 import { ChildrenFailed, DeadLetter } from '../tasks/errors.ts';
 import { encodeId, forgetSecondsDefault, type JobAddress, messageNameOf, resultErrorKey } from '../tasks/job-format.ts';
+import { KeysInUse } from '../tasks/placeholders.ts';
 import { pushInBatches } from '../tasks/push-in-batches.ts';
 import { collision, mayCollide } from '../tasks/shared-keys.ts';
 import type { ChildOutcome } from '../tasks/steps.ts';
@@ -155,6 +156,9 @@ export class Gather {
           'a child cannot be debounced, since a later call would replace it: give it debounce: false',
         );
     }
+    const checks =
+      log.get(entryName('gather', name)) === undefined ? jobs.flatMap(({ keyCheck }) => keyCheck ?? []) : [];
+    if (checks.length > 0) await new KeysInUse().admit(log.client, checks);
     const js = hashOf(jobs);
     const notifying = Math.min(jobs.length, Math.floor((limits.logEntriesMax - log.length) / 4));
     const id = randomBytes(8).toString('hex');

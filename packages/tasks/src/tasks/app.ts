@@ -7,6 +7,7 @@ import { decodeId, idHeaders } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { tracingOfJobs } from './job-spans.ts';
 import { MissingWorkers } from './missing-workers.ts';
+import { KeysInUse } from './placeholders.ts';
 import { pushInBatches } from './push-in-batches.ts';
 import { Queue, type QueueOptions } from './queue.ts';
 import { ResultWaits } from './result-waits.ts';
@@ -41,6 +42,8 @@ export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>
 
 /** Holds queues and their tasks. It reads its variables and connects only when it is first used. */
 export class App {
+  /** @internal */
+  readonly keysInUse = new KeysInUse();
   /** @internal */
   readonly queues = new Map<string, Queue>();
   /** @internal */
@@ -131,6 +134,8 @@ export class App {
       refs.set(sent, ref);
       byQueue.get(ref.address.queue)?.push(sent);
     }
+    const checks = prepared.flatMap(({ keyCheck }) => keyCheck ?? []);
+    if (checks.length > 0) await this.keysInUse.admit(this.client, checks);
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(async ([queue, entries]) => {
       const stored: PushResult[] = [];
@@ -142,11 +147,12 @@ export class App {
       try {
         await pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch), stored);
       } finally {
-        this.queues.get(queue)?.placeholders.forget();
         await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));
       }
     });
-    for (const push of await Promise.allSettled(pushes)) if (push.status === 'rejected') throw push.reason;
+    const outcomes = await Promise.allSettled(pushes);
+    this.keysInUse.release(checks);
+    for (const push of outcomes) if (push.status === 'rejected') throw push.reason;
     return prepared.map(({ ref }) => ref);
   }
 

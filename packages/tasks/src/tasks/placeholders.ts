@@ -2,19 +2,35 @@
 import type { LaneClient } from '@lanemq/client';
 import { absorbingPayload } from './find-job.ts';
 
-/** A placeholder in a key: the path of its argument, and the error for a second value. */
-export type Suspect = readonly [path: string, message: string];
+/** A placeholder in a job's key. */
+export interface Placeholder {
+  readonly key: string;
+  /** Equal for all jobs that share the key. */
+  readonly scope: string;
+  /** That of its argument. */
+  readonly path: string;
+  readonly value: string;
+  /** The error for a second value. */
+  readonly message: string;
+}
+
+export interface KeyCheck {
+  readonly placeholders: readonly Placeholder[];
+  /** How to find the stored job that has the key. */
+  readonly name: { readonly queue: string; readonly partition: string; readonly id: string };
+  readonly isUnique: boolean;
+  readonly json: string;
+}
 
 interface Job {
   readonly args: unknown;
   /** The payload. */
   readonly json: string;
-  /** Its account and lane, as one text. */
+  /** Its queue, account and lane, as one text. */
   readonly place: string;
 }
 
 const placeholder = /\{(\w+(?:\.\w+)*)\}/g;
-const valuesMax = 1000;
 
 function argumentAt(args: unknown, path: string): string | undefined {
   const value = path
@@ -23,56 +39,61 @@ function argumentAt(args: unknown, path: string): string | undefined {
   return JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? String(part) : part));
 }
 
-/** Another process may have used the key. Throws if the job that would absorb this one has another value. */
-export async function checkStoredJob(
-  client: LaneClient,
-  name: { readonly queue: string; readonly partition: string; readonly id: string },
-  isUnique: boolean,
-  json: string,
-  suspects: readonly Suspect[],
-): Promise<void> {
-  const stored = Object(await absorbingPayload(client, name, isUnique)).args;
-  for (const [path, message] of stored === undefined ? [] : suspects)
-    if (argumentAt(stored, path) !== argumentAt(JSON.parse(json).args, path)) throw new TypeError(message);
+/** Warns of each placeholder, and returns those in the `keys`. */
+export function findPlaceholders(
+  task: string,
+  keys: readonly unknown[],
+  names: readonly unknown[],
+  { args, json, place }: Job,
+  warn: (text: string) => void,
+): Placeholder[] {
+  const inKeys: Placeholder[] = [];
+  for (const key of [...keys, ...names]) {
+    if (typeof key !== 'string' || !key.includes('{')) continue;
+    for (const [found, path] of key.matchAll(placeholder)) {
+      const value = argumentAt(args, path);
+      if (value === undefined || json.includes(found)) continue;
+      const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
+      warn(message);
+      if (keys.includes(key)) inKeys.push({ key, scope: `${task} ${place} ${found} ${key}`, path, value, message });
+    }
+  }
+  return inKeys;
 }
 
-export class Placeholders {
-  /** The value that each recent key was first used for. */
-  readonly #values = new Map<string, string>();
+/** Refuses a job that would share a key with one that has another value, since one of them would be dropped. */
+export class KeysInUse {
+  readonly #held = new Map<string, Placeholder>();
 
-  /** Warns of each. Throws once jobs with different values share one of the `keys`, since one would be dropped. */
-  check(
-    task: string,
-    keys: readonly unknown[],
-    names: readonly unknown[],
-    { args, json, place }: Job,
-    warn: (text: string) => void,
-  ): Suspect[] {
-    const suspects: Suspect[] = [];
-    for (const text of [...keys, ...names]) {
-      if (typeof text !== 'string' || !text.includes('{')) continue;
-      for (const [found, path] of text.matchAll(placeholder)) {
-        const value = argumentAt(args, path);
-        if (value === undefined || json.includes(found)) continue;
-        const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
-        if (keys.includes(text) && this.#firstValue(`${task} ${place} ${found} ${text}`, value) !== value)
-          throw new TypeError(message);
-        warn(message);
-        if (keys.includes(text)) suspects.push([path, message]);
-      }
+  hold(placeholders: readonly Placeholder[]): void {
+    for (const each of placeholders) {
+      const first = this.#held.get(each.scope) ?? each;
+      if (first.value !== each.value) throw new TypeError(each.message);
+      this.#held.set(each.scope, first);
     }
-    return suspects;
   }
 
-  /** After a push, the stored job shows whether its key is still in use. A removed schedule uses none. */
-  forget(): void {
-    if (this.#values.size > 0) this.#values.clear();
+  /** Compares jobs with those that are being pushed, and with stored ones. Call `release` after their push. */
+  async admit(client: LaneClient, checks: readonly KeyCheck[]): Promise<void> {
+    try {
+      for (const { placeholders } of checks) this.hold(placeholders);
+      for (const { placeholders, name, isUnique, json } of checks) {
+        const stored = Object(await absorbingPayload(client, name, isUnique)).args;
+        for (const { path, message } of stored === undefined ? [] : placeholders)
+          if (argumentAt(stored, path) !== argumentAt(JSON.parse(json).args, path)) throw new TypeError(message);
+      }
+    } catch (error) {
+      this.release(checks);
+      throw error;
+    }
   }
 
-  #firstValue(key: string, value: string): string {
-    const first = this.#values.get(key) ?? value;
-    if (this.#values.size >= valuesMax) this.#values.clear();
-    this.#values.set(key, first);
-    return first;
+  release(checks: readonly KeyCheck[]): void {
+    for (const each of checks.flatMap(({ placeholders }) => placeholders))
+      if (this.#held.get(each.scope) === each) this.#held.delete(each.scope);
+  }
+
+  releaseKey(key: string): void {
+    for (const each of this.#held.values()) if (each.key === key) this.#held.delete(each.scope);
   }
 }

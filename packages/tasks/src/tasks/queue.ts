@@ -9,7 +9,6 @@ import { CallOrder } from './call-order.ts';
 import { escapeAccount, forgetSecondsDefault, type JobPhase, separator } from './job-format.ts';
 import { askQueue, type BulkOptions, changeJobs, filterOf, type JobFilter, JobList } from './job-lists.ts';
 import { JobRef } from './job-ref.ts';
-import { Placeholders } from './placeholders.ts';
 import { Registrations } from './registrations.ts';
 import { listSchedules, type Schedule } from './schedules.ts';
 import { type Declaration, type Handler, type RunOptions, runnableOf, Task, type TaskOptions } from './task.ts';
@@ -67,8 +66,6 @@ export class Queue {
   readonly callOrder = new CallOrder();
   /** @internal */
   readonly registrations = new Registrations();
-  /** @internal */
-  readonly placeholders = new Placeholders();
 
   /** @internal */
   constructor(app: App, name: string) {

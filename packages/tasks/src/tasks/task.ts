@@ -41,7 +41,7 @@ import {
 } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
-import { checkStoredJob, Placeholders } from './placeholders.ts';
+import { findPlaceholders, type KeyCheck, KeysInUse } from './placeholders.ts';
 import type { Queue } from './queue.ts';
 import {
   headersOfRuns,
@@ -143,6 +143,8 @@ export interface PreparedJob<Result = unknown> {
   addressWith(key: string): JobAddress;
   /** @internal Its address with the plain key, if its key is escaped. */
   readonly plainAddress?: JobAddress | undefined;
+  /** @internal */
+  readonly keyCheck?: KeyCheck | undefined;
   /** Makes the job a push of a broker transaction. */
   addTo(transaction: Transaction): Transaction;
 }
@@ -150,6 +152,8 @@ export interface PreparedJob<Result = unknown> {
 interface CheckedJob {
   readonly address: JobAddress;
   readonly plainAddress?: JobAddress;
+  /** Present if its key looks like a template. */
+  readonly keyCheck?: KeyCheck;
   /** The payload. */
   readonly json: string;
   readonly timing: Timing;
@@ -239,7 +243,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   failureHandler: ((failure: Failure) => unknown) | null = null;
   /** @internal */
   declaration: Declaration;
-  readonly #schedulePlaceholders = new Placeholders();
+  readonly #scheduleKeys = new KeysInUse();
 
   /** @internal */
   constructor(queue: Queue, options: Declaration) {
@@ -300,8 +304,11 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const item = { queue, partition, transactionId, payload: { task: this.name }, ...timing, ...unlessEmpty(headers) };
     const mayExist = isUnique || !hasGeneratedKey;
     const ref = new JobRef<Result>(app, address, this.declaration.output, mayExist);
-    await ref.onPushed(this.name, await app.client.jobs.push(item, json, !mayExist), headers);
-    this.queue.placeholders.forget();
+    try {
+      await ref.onPushed(this.name, await app.client.jobs.push(item, json, !mayExist), headers);
+    } finally {
+      if (job.keyCheck) app.keysInUse.release([job.keyCheck]);
+    }
     return ref;
   }
 
@@ -356,7 +363,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   /** False if there was no such schedule. A run that is enqueued already stays. */
   async unschedule(id: JobKey, ...none: []): Promise<boolean> {
     if (none.length > 0) throw new TypeError('unschedule() takes only an ID, which names one schedule in all accounts');
-    this.#schedulePlaceholders.forget();
+    this.#scheduleKeys.releaseKey(scheduleKey(this.name, id));
     return await removeTimer(this.queue, scheduleKey(this.name, id));
   }
 
@@ -396,7 +403,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   #build(
     input: Input,
     { key: given, account, lane }: EnqueueOptions,
-    { outboxUntil = 0, timerKey }: Route,
+    { outboxUntil = 0, timerKey, isDirect }: Route,
     options: EncodedOptions,
     hasLane: boolean,
   ): CheckedJob | PromiseLike<CheckedJob> {
@@ -413,15 +420,15 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const own = options.headersFor(this.name, args);
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
-      const place = `${ownAccount ?? ''} ${ownLane ?? ''}`;
-      const placeholders = timerKey === undefined ? queue.placeholders : this.#schedulePlaceholders;
-      const suspects = placeholders.check(
+      const place = `${queue.name} ${ownAccount ?? ''} ${ownLane ?? ''}`;
+      const placeholders = findPlaceholders(
         this.name,
         [given, options.key, timerKey],
         [account, lane],
         { args, json, place },
         queue.app.warnOnce,
       );
+      if (timerKey !== undefined) this.#scheduleKeys.hold(placeholders.filter(({ key }) => key === timerKey));
       if (isUnique) this.#warnOfConstantKey(args);
       const naming = ownLane ?? (isUnique ? laneOfUnique(own[jobHeaders.unique]) : laneOfKey(timerKey ?? key));
       const isPushed = outboxUntil === 0 && timerKey === undefined && Object.keys(own).length > 0;
@@ -429,16 +436,12 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
         const address = { queue: queue.name, partition: prefix + laneName, key, outboxUntil };
         const job = { address, json, timing, headers, isUnique, prefix, hasLane, hasGeneratedKey: given === undefined };
         return andThen(isPushed ? queue.app.client.jobs.requireOptions(own) : undefined, () => {
-          if (suspects.length === 0 || outboxUntil !== 0 || timerKey !== undefined) return job;
+          if (placeholders.length === 0) return job;
           const id = isUnique ? uniqueIdPrefix + own[jobHeaders.unique] : key;
           const name = { queue: queue.name, partition: address.partition, id };
-          return checkStoredJob(queue.app.client, name, isUnique, json, suspects).then(
-            () => job,
-            (error: unknown) => {
-              queue.placeholders.forget();
-              throw error;
-            },
-          );
+          const keyCheck = { placeholders, name, isUnique, json };
+          const admission = isDirect ? queue.app.keysInUse.admit(queue.app.client, [keyCheck]) : undefined;
+          return andThen(admission, (): CheckedJob => ({ ...job, keyCheck }));
         });
       });
     });
@@ -509,6 +512,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       addressWith: (other) =>
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
       plainAddress: job.plainAddress,
+      keyCheck: job.keyCheck,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };

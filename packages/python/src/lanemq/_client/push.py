@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
@@ -17,6 +17,7 @@ from .._transport.resend import in_parts
 from .._transport.transport import Request, Transport, is_stored_in_part
 from .._values.encoding import check_names, to_json
 from .._values.job_options import BROKER_HEADERS
+from .._values.keys_in_use import KeysInUse, Placeholder
 
 # The broker stores a push of up to this many items whole or not at all.
 _PUSH_ITEMS_MAX = 4096
@@ -48,8 +49,9 @@ class Push:
     """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
 
     _task_name: str | None = None
-    _placeholders: Sequence[tuple[Callable[[Any], object], str]] = ()
-    """For each one in a job's keys: a function that reads its value from a payload, and the error for another."""
+    _placeholders: Sequence[Placeholder] = ()
+    _check_stored_job: Callable[[], Awaitable[None]] | None = None
+    """If its key has placeholders: raises if the job that would absorb this one has another value."""
     _id: str | None = None
     """The message ID, once it is stored."""
     _unsent_key: object = None  # An instance that release 0.6 has pickled lacks it.
@@ -175,3 +177,11 @@ def _requests_for(items: list[bytes]) -> Iterator[list[int]]:
         indexes.append(index)
         size += len(item)
     yield indexes
+
+
+async def admit_keys(keys: KeysInUse, jobs: Sequence[Push]) -> None:
+    """Compares jobs with those that are being pushed, and with stored ones."""
+    keys.hold(each for job in jobs for each in job._placeholders)
+    for job in jobs:
+        if job._check_stored_job:
+            await job._check_stored_job()

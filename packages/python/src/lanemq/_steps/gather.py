@@ -19,7 +19,7 @@ from .._base.drivers import driver
 from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, Wait
 from .._client.message import RESULT_ERROR, Message
-from .._client.push import EncodedJson, Push, push_all
+from .._client.push import EncodedJson, Push, admit_keys, push_all
 from .._client.shared_keys import collision, may_collide, read_record
 from .._transport.resend import in_parts
 from .._transport.transport import Request
@@ -27,6 +27,7 @@ from .._values.conversion import Converter, well_formed, without_values
 from .._values.encoding import to_json
 from .._values.job_format import ID_HEADER, JobAddress
 from .._values.job_options import MODE_HEADER, PRIORITY_HEADER, UNIQUE_HEADER
+from .._values.keys_in_use import KeysInUse
 from .._values.unset import parts_of
 from .._values.zones import may_lack_zone, with_zones
 from .child_ranges import store_child_ranges
@@ -169,6 +170,7 @@ class Gather:
             self._check_lanes()
             if any(job.headers.get(MODE_HEADER) == "debounce" for job in self._jobs):
                 raise DeadLetter("a child cannot be debounced, since a later call would replace it: use debounce=False")
+            await admit_keys(KeysInUse(), self._jobs)
             notifying = max(0, min(count, (ENTRIES_MAX - log.length) // 4))
             plan = {"id": secrets.token_hex(8), "count": count, "notifying": notifying, "ms": milliseconds}
             plan["redriven"] = is_redriven

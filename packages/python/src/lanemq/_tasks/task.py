@@ -33,7 +33,7 @@ from .._base.errors import DeadLetter, LaneError, Retry, RetryLater
 from .._base.runtime import log
 from .._client.client import Client
 from .._client.message import Ack, Handler, Message, RunIn, leaves
-from .._client.push import EncodedJson, Push, new_key
+from .._client.push import EncodedJson, Push, admit_keys, new_key
 from .._client.shared_keys import collision, may_collide, read_record, stored_key
 from .._steps.gather import ChildJob
 from .._values.conversion import without_values
@@ -64,6 +64,7 @@ from .._values.job_options import (
     own_headers,
     with_defaults,
 )
+from .._values.keys_in_use import KeysInUse, Placeholder
 from . import outbox
 from .errors import Failure
 from .find_job import absorbing_payload, find_job, lane_of_unique
@@ -74,8 +75,7 @@ from .schedules import Cron, Every, headers_of_runs, put_timer, remove_timer, sc
 from .signature import Signature, parameters_of
 from .templates import (
     argument_at,
-    check_placeholders,
-    forget_placeholders,
+    find_placeholders,
     format_template,
     has_placeholder,
     template_fields,
@@ -154,6 +154,7 @@ class Task(Generic[P, R]):
         for each in parameters.values():
             if each.kind not in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY):
                 raise TypeError(f"task {self.name!r}: arguments are sent by name, so it cannot have {each}")
+        self._schedule_keys = KeysInUse()
         self._defaults = {
             name: value for name in JobDefaults.__annotations__ if (value := options.get(name)) is not None
         }
@@ -256,7 +257,7 @@ class Task(Generic[P, R]):
 
     async def aunschedule(self, schedule_id: Key) -> bool:
         """False if there was no such schedule. A run that is enqueued already stays."""
-        forget_placeholders()
+        self._schedule_keys.release_key(schedule_key(self.name, schedule_id))
         return await remove_timer(self.queue.app.client, self.queue.name, schedule_key(self.name, schedule_id))
 
     def unschedule(self, schedule_id: Key) -> bool:
@@ -300,18 +301,20 @@ class PreparedJob(ChildJob[R_co]):
     ref: JobRef[R_co]
 
 
+_pushed_keys = KeysInUse()
+
+
 async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
-    suspects = [job for job in jobs if job._placeholders]
+    placeholders = [each for job in jobs for each in job._placeholders]
     unnamed = [(job, job.headers[ID_HEADER]) for job in jobs if job.ref._takes_message_id]
     for job, _ in unnamed:
         job.headers[ID_HEADER] = "message"
     try:
-        for job in suspects:
-            await _check_stored_job(client, job)
+        if placeholders:
+            await admit_keys(_pushed_keys, jobs)
         results = await client.apush_many(jobs)
     finally:
-        if suspects:
-            forget_placeholders()
+        _pushed_keys.release(placeholders)
         for job, header in unnamed:
             if job._id and job.ref._takes_message_id:
                 job.ref._address = job.ref._address._replace(key=job._id)
@@ -348,12 +351,13 @@ async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
     await push_jobs(client, [job])
 
 
-async def _check_stored_job(client: Client, job: PreparedJob[Any]) -> None:
-    """Another process may have used the key. Raises if the job that would absorb this one has another value."""
-    stored = await absorbing_payload(client, job.queue, job.partition, job.key, job.headers.get(UNIQUE_HEADER))
-    for value_in, error in job._placeholders:
+async def _check_stored_job(task: Task[..., Any], job: PreparedJob[Any]) -> None:
+    client, unique = task.queue.app.client, job.headers.get(UNIQUE_HEADER)
+    stored = await absorbing_payload(client, job.queue, job.partition, job.key, unique)
+    for each in job._placeholders:
+        value_in = functools.partial(argument_at, each.text, task._arguments_by_name)
         if stored is not None and value_in(stored) != value_in(json.loads(job._payload)):
-            raise ValueError(error)
+            raise ValueError(each.message)
 
 
 async def _name_as_original(client: Client, job: PreparedJob[Any], offset: int) -> None:
@@ -426,6 +430,7 @@ class Enqueuer(Generic[P, R]):
         if isinstance(self._options.get("expires"), datetime):
             raise ValueError("expires of a schedule must be a duration, for each run")
         job = self._build(args, kwargs, key)
+        self._task._schedule_keys.hold(each for each in job._placeholders if each.key == key)
         headers = headers_of_runs(job.headers, key, when)
         return Push(job.queue, EncodedJson(job._payload), partition=job.partition, headers=headers)
 
@@ -462,15 +467,15 @@ class Enqueuer(Generic[P, R]):
             lane = lane_of_unique(headers[UNIQUE_HEADER]) if UNIQUE_HEADER in headers else lane_of_key(timer_key or key)
         return f"{escape_account(self._account_of(named))}{SEPARATOR}{lane}", key
 
-    def _check_placeholders(self, named: dict[str, Any], timer_key: str | None) -> dict[str, str]:
+    def _find_placeholders(self, named: dict[str, Any], timer_key: str | None) -> list[Placeholder]:
         task, keyed = self._task, self._options.get("unique") or self._options.get("debounce")
         keys = (self._key, keyed and keyed.key, timer_key)
         if any(map(has_placeholder, (*keys, self._account, self._lane))):
             lane = task._format("lane", named) if self._lane is None else name_text(self._lane)
-            return check_placeholders(
-                task.queue, task.name, keys, [self._account_of(named), lane], task._arguments_by_name(named)
+            return find_placeholders(
+                task.queue.name, task.name, keys, [self._account_of(named), lane], task._arguments_by_name(named)
             )
-        return {}
+        return []
 
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:
         task = self._task
@@ -479,7 +484,6 @@ class Enqueuer(Generic[P, R]):
         if self._key is not None and not name_text(self._key):
             raise ValueError("a deduplication key cannot be empty")
         headers, delay = self._encode_options(named)
-        suspects = self._check_placeholders(named, timer_key)
         partition, key = self._place(named, headers, None, timer_key, task.queue.tasks)
         until = 0 if self._database is None else int(time.time()) + task.queue._forget_seconds
         address = JobAddress(task.queue.name, partition, key, until)
@@ -505,9 +509,9 @@ class Enqueuer(Generic[P, R]):
         if self._key is not None and SEPARATOR not in key:
             job._plain_place = self._place(named, headers, None)
         job._task_name = task.name
-        job._placeholders = [
-            (functools.partial(argument_at, each, task._arguments_by_name), error) for each, error in suspects.items()
-        ]
+        job._placeholders = self._find_placeholders(named, timer_key)
+        if job._placeholders:
+            job._check_stored_job = functools.partial(_check_stored_job, task, job)
         job.ref = task._ref(address)
         job.ref._takes_message_id = self._key is not None or UNIQUE_HEADER in headers
         job._decode_result = job.ref._decode

@@ -11,6 +11,7 @@ from enum import Enum
 from typing import Any
 
 from .._base.warn import warn_once
+from .._values.keys_in_use import Placeholder
 
 _PLACEHOLDER = re.compile(r"\{(\w+)(?:\.[a-zA-Z]\w*|\[\w+\])*\}")
 
@@ -48,26 +49,14 @@ def has_placeholder(text: object) -> bool:
     return isinstance(text, str) and "{" in text
 
 
-@functools.lru_cache(maxsize=1000)
-def _first_values(_scope: tuple[object, ...]) -> dict[str, str]:
-    """The values that the placeholders of a recent key were first used for."""
-    return {}
-
-
-def forget_placeholders() -> None:
-    """After a push, the stored job shows whether its key is still in use. A removed schedule uses none."""
-    _first_values.cache_clear()
-
-
-def check_placeholders(
-    queue: object, task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
-) -> dict[str, str]:
+def find_placeholders(
+    queue: str, task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
+) -> list[Placeholder]:
     """The keys of a call, and the `names` of its account and lane, are never filled in: they can be a user's text.
 
-    Warns of each. Raises once jobs with different values share a key, since one would be dropped.
-    Returns that error for each placeholder in a key.
+    Warns of each placeholder, and returns those in the keys.
     """
-    suspects = {}
+    in_keys = []
     for text in map(str, filter(has_placeholder, [*keys, *names])):
         for found in _PLACEHOLDER.finditer(text):
             value = None
@@ -79,12 +68,10 @@ def check_placeholders(
                 f"task {task!r}: {found[0]} in a key, account or lane is not filled in outside the task's declaration: "
                 f'pass the value itself, as in f"{found[0]}"'
             )
-            if text in keys and _first_values((queue, task, text, *names)).setdefault(found[0], value) != value:
-                raise ValueError(message)
             warn_once(message)
             if text in keys:
-                suspects[found[0]] = message
-    return suspects
+                in_keys.append(Placeholder(text, (queue, task, text, found[0], *names), found[0], value, message))
+    return in_keys
 
 
 def argument_at(placeholder: str, by_name: Callable[[Any], Mapping[str, Any]], payload: Any) -> object:
