@@ -11,6 +11,7 @@ from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from .._base.drivers import run_blocking
 from .._client.client import Client
@@ -43,13 +44,26 @@ class PendingPush:
             run_blocking(push_all(self._client._transport, pushes, self._trace_headers))
 
 
+_callbacks: WeakKeyDictionary[Any, WeakKeyDictionary[PendingPush, None]] = WeakKeyDictionary()
+"""The callbacks of each Django connection, oldest first."""
+
+
 class _PushOnCommit(PendingPush):
+    def __init__(self, database: OnCommit, push: Push, trace_headers: Mapping[str, str]) -> None:
+        super().__init__(database.client, push, trace_headers)
+        self._siblings = _callbacks.setdefault(database.connection, WeakKeyDictionary())
+        self._siblings[self] = None
+
     def __call__(self) -> None:
         pushes = self._pushes
         try:
             super().__call__()
         except BaseException:
             _drop(pushes)
+            # Django now skips the later callbacks, but the traceback keeps them from being deleted.
+            siblings = list(self._siblings)
+            for later in siblings[siblings.index(self) + 1 :]:
+                _drop(later._pushes)
             raise
 
     def __del__(self) -> None:
@@ -127,7 +141,7 @@ def _execute(database: Any, push: Push, trace_headers: Mapping[str, str]) -> Any
 
 def write(database: Any, push: Push, trace_headers: Mapping[str, str]) -> None:
     if isinstance(database, OnCommit):
-        database.connection.on_commit(_PushOnCommit(database.client, push, trace_headers))
+        database.connection.on_commit(_PushOnCommit(database, push, trace_headers))
         return
     if is_async(database):
         raise TypeError(f"{type(database).__name__} is asynchronous: use `await aenqueue(...)`")

@@ -275,9 +275,11 @@ def test_a_task_can_wait_for_the_commit_without_an_outbox(lanemq, settings):
     assert [job.args["args"] for job in queue.jobs()] == [["committed"], ["at once"]]
     lanemq.drain(worker_app("direct"))
     assert note.get_result(result.id).status == "SUCCESSFUL"
-    with pytest.raises(LaneError), transaction.atomic():
+    with pytest.raises(LaneError) as held, transaction.atomic():
         refused = note.using(headers={"too-long": "x" * 20_000}).enqueue("refused")
-    assert note.job(refused.id).status().state == "unknown"
+        skipped = note.enqueue("skipped")
+    assert [note.job(each.id).status().state for each in (refused, skipped)] == ["unknown", "unknown"]
+    assert held.value.status == 400
 
 
 def test_the_command_line_takes_the_id_of_a_result(lanemq):
