@@ -162,6 +162,7 @@ class APIError extends Error {
     agent: () => 'secret',
   };
   options = { key: 'secret' };
+  request = { id: 4, pass: 'secret' };
   text = 'x'.repeat(20_000);
   isRetryable() {
     return false;
@@ -190,6 +191,7 @@ test('the copy of an error takes the branch of the original, or the job gets a w
     (e) => [e.config?.params.since.toISOString()],
     (e) => e instanceof APIError && e.isRetryable(),
     (e) => e instanceof APIError && e instanceof Ours && e.delay(),
+    (e) => e.request.id === 4,
     (e) => e.config.url.includes('a.test/b'),
     (e) => [
       e.config?.data.length,

@@ -1,6 +1,6 @@
 /**
  * The errors of HTTP clients hold their requests, with credentials and payloads. Tasks test and log them, as in
- * `error.config?.data.length`, so the copy of a request has the same members. Only the method and the URL keep their values.
+ * `error.config?.data.length`, so the copy of a request has the same members. Only the ID, method and URL keep their values.
  */
 
 export const requestField = /^(req|request|config|options)$/;
@@ -66,6 +66,7 @@ export function requestShape(request: object, isBody = false): object {
       const isTop = copy === shape && !isBody;
       if (isTop && value && keptField.test(key))
         Reflect.set(copy, key, typeof value === 'number' ? value : redactedUrl(value));
+      else if (isTop && key === 'id' && /^(number|string)$/.test(typeof value)) Reflect.set(copy, key, value);
       else Reflect.set(copy, key, shapeOf(value, key));
       if (isTop && typeof value === 'string' && /^[[{]/.test(value))
         Reflect.set(copy, key, JSON.stringify(requestShape(JSON.parse(value), true)));
