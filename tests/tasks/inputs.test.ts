@@ -168,6 +168,10 @@ test('jobs that are enqueued together cannot share a template, but children in t
   const first = await task.prepare({ id: 1 });
   await (await task.enqueue({ id: 1 }, { unique: false })).cancel();
   await assert.rejects(app.enqueueMany([first, task.prepare({ id: 2 })]), /not filled in/);
+  await app.enqueueMany([
+    task.prepare({ id: 1 }, { account: 'a b', lane: 'c' }),
+    task.prepare({ id: 2 }, { account: 'a', lane: 'b c' }),
+  ]);
   const [accepted, refused] = [3, 4].map((id) => task.enqueue({ id }));
   await assert.rejects(refused, /not filled in/);
   await start();

@@ -420,7 +420,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const own = options.headersFor(this.name, args);
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
-      const place = `${queue.name} ${ownAccount ?? ''} ${ownLane ?? ''}`;
+      const place = `${queue.name} ${prefix}${ownLane ?? ''}`;
       const placeholders = findPlaceholders(
         this.name,
         [given, options.key, timerKey],
