@@ -132,6 +132,7 @@ test("a declared key and a schedule's ID are no templates either, and a form is 
   await keyed.enqueue({ doc: { id: 6 } });
   await assert.rejects(keyed.enqueue({ doc: { id: 7 } }), /not filled in/);
   const task = queue.declare<object>({ name: 'plain' });
+  await assert.rejects(task.schedule('{doc}', { doc: 5 }, { cron: '99 * * * *' }), /cron/);
   await task.schedule('{doc}', { doc: 6 }, { every: '1h' });
   await task.enqueue({ doc: 6 });
   await task.unschedule('another');

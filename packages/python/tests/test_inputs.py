@@ -170,6 +170,8 @@ def test_a_zone_is_not_refused_for_a_schedule_that_runs_all_day(queue):
 
 def test_the_id_of_a_schedule_is_no_template(queue):
     task = queue.task(lambda doc: None)
+    with pytest.raises(LaneError, match="cron"):
+        task.schedule("{doc[id]}", Cron("99 * * * *"), {"id": 5})
     task.schedule("{doc[id]}", Every("1h"), {"id": 6})
     task.unschedule("another")
     with pytest.raises(ValueError, match="not filled in"):

@@ -165,6 +165,12 @@ interface CheckedJob {
   readonly hasGeneratedKey: boolean;
 }
 
+const timerJobOf = ({ address, json, headers }: CheckedJob, timerKey: string, coalesce: boolean): TimerJob => ({
+  partition: address.partition,
+  value: JSON.parse(json),
+  headers: headersOfRuns(headers, timerKey, coalesce),
+});
+
 /** How a job reaches the broker. */
 interface Route {
   readonly isDirect?: boolean;
@@ -357,7 +363,14 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   async schedule(id: JobKey, input: Input, options: ScheduleOptions): Promise<Date> {
     const [key, time] = [scheduleKey(this.name, id), timeOf(options)];
     const { cron: _cron, timeZone: _timeZone, every: _every, coalesce = true, ...own } = options;
-    return await putTimer(this.queue.app.client, this.queue, key, await this.timerJob(key, input, own, coalesce), time);
+    const job = await this.#check(input, own, { timerKey: key });
+    this.#scheduleKeys.hold(job.keyCheck?.placeholders.filter((each) => each.key === key) ?? []);
+    try {
+      return await putTimer(this.queue.app.client, this.queue, key, timerJobOf(job, key, coalesce), time);
+    } catch (error) {
+      if (job.keyCheck) this.#scheduleKeys.release([job.keyCheck]);
+      throw error;
+    }
   }
 
   /** False if there was no such schedule. A run that is enqueued already stays. */
@@ -369,12 +382,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
 
   /** @internal */
   async timerJob(timerKey: string, input: Input, options: EnqueueOptions, coalesce: boolean): Promise<TimerJob> {
-    const { address, json, headers } = await this.#check(input, options, { timerKey });
-    return {
-      partition: address.partition,
-      value: JSON.parse(json),
-      headers: headersOfRuns(headers, timerKey, coalesce),
-    };
+    return timerJobOf(await this.#check(input, options, { timerKey }), timerKey, coalesce);
   }
 
   /** Jobs that may share a lane keep the order of their calls. */
@@ -383,8 +391,12 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil), this.queue.app.warnOnce);
     const hasLane = encoded.isUnique || (options.lane ?? this.declaration.lane) !== undefined;
     const { key } = options;
-    const job = andThen(this.#build(input, options, route, encoded, hasLane), (built) =>
+    const placed = andThen(this.#build(input, options, route, encoded, hasLane), (built) =>
       key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
+    );
+    const { app } = this.queue;
+    const job = andThen(placed, (each) =>
+      route.isDirect && each.keyCheck ? app.keysInUse.admit(app.client, [each.keyCheck]).then(() => each) : each,
     );
     return hasLane ? this.queue.callOrder.keep(job) : job;
   }
@@ -403,7 +415,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   #build(
     input: Input,
     { key: given, account, lane }: EnqueueOptions,
-    { outboxUntil = 0, timerKey, isDirect }: Route,
+    { outboxUntil = 0, timerKey }: Route,
     options: EncodedOptions,
     hasLane: boolean,
   ): CheckedJob | PromiseLike<CheckedJob> {
@@ -428,7 +440,6 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
         { args, json, place },
         queue.app.warnOnce,
       );
-      if (timerKey !== undefined) this.#scheduleKeys.hold(placeholders.filter(({ key }) => key === timerKey));
       if (isUnique) this.#warnOfConstantKey(args);
       const naming = ownLane ?? (isUnique ? laneOfUnique(own[jobHeaders.unique]) : laneOfKey(timerKey ?? key));
       const isPushed = outboxUntil === 0 && timerKey === undefined && Object.keys(own).length > 0;
@@ -439,9 +450,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
           if (placeholders.length === 0) return job;
           const id = isUnique ? uniqueIdPrefix + own[jobHeaders.unique] : key;
           const name = { queue: queue.name, partition: address.partition, id };
-          const keyCheck = { placeholders, name, isUnique, json };
-          const admission = isDirect ? queue.app.keysInUse.admit(queue.app.client, [keyCheck]) : undefined;
-          return andThen(admission, (): CheckedJob => ({ ...job, keyCheck }));
+          return { ...job, keyCheck: { placeholders, name, isUnique, json } };
         });
       });
     });

@@ -424,15 +424,21 @@ class Enqueuer(Generic[P, R]):
 
     async def _schedule(self, key: str, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]) -> datetime:
         queue, job = self._task.queue, self._timer_job(key, when, args, kwargs)
-        return await put_timer(queue.app.client, key, job, when, is_spread=bool(queue._options.get("spread")))
+        self._task._schedule_keys.hold(job._placeholders)
+        try:
+            return await put_timer(queue.app.client, key, job, when, is_spread=bool(queue._options.get("spread")))
+        except BaseException:
+            self._task._schedule_keys.release(job._placeholders)
+            raise
 
     def _timer_job(self, key: str, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Push:
         if isinstance(self._options.get("expires"), datetime):
             raise ValueError("expires of a schedule must be a duration, for each run")
         job = self._build(args, kwargs, key)
-        self._task._schedule_keys.hold(each for each in job._placeholders if each.key == key)
         headers = headers_of_runs(job.headers, key, when)
-        return Push(job.queue, EncodedJson(job._payload), partition=job.partition, headers=headers)
+        push = Push(job.queue, EncodedJson(job._payload), partition=job.partition, headers=headers)
+        push._placeholders = [each for each in job._placeholders if each.key == key]
+        return push
 
     def _encode_options(self, named: dict[str, Any]) -> tuple[dict[str, str], Duration | datetime | None]:
         task, is_sent_later = self._task, self._database is not None
