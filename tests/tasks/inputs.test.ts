@@ -181,6 +181,19 @@ test('jobs that are enqueued together cannot share a template, but children in t
   await assert.rejects((await parent.enqueue({ rounds: [[1, 2]] })).result(), /not filled in/);
 });
 
+test('later calls do not overtake a batch whose key looks like a template', async (t) => {
+  const { app, queue, start } = open(t);
+  const ran: number[] = [];
+  const task = queue.task({ name: 'fetch', lane: () => 'one' }, ({ id }) => ran.push(id));
+  const jobs = [await task.prepare({ id: 1 }, { key: '/users/{id}' }), await task.prepare({ id: 2 })];
+  const batches = jobs.map((job) => app.enqueueMany([job]));
+  await new Promise((resolve) => setImmediate(resolve));
+  const refs = await Promise.all([...batches, task.enqueue({ id: 3 })]);
+  await start();
+  for (const ref of refs.flat()) await ref.result();
+  assert.deepEqual(ran, [1, 2, 3]);
+});
+
 test('a zone is not refused for a schedule that runs all day', async (t) => {
   const { queue, warnings } = open(t);
   await queue.declare({ name: 'report' }).schedule('a', undefined, { cron: '*/5 * * * *', timeZone: 'BST' });
