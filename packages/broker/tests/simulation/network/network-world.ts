@@ -2,9 +2,11 @@
  * SDK clients and three brokers on a faulty network. No call may fail, take effect twice or late, or pause for long.
  * Faults follow each other, with a calm period between them.
  */
+
 import { beginHistory } from '../../../src/cluster/history.ts';
 import { createHasher, type Hasher } from '../../../src/codec/mod.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
+import { lateAnswerMs } from '../../../src/routing/shard-owner.ts';
 import { Violation } from '../audits/violation.ts';
 import { SimulatedDisk } from '../host/simulated-disk.ts';
 import { SimulatedRandom } from '../host/simulated-random.ts';
@@ -49,8 +51,11 @@ export interface NetworkReport {
 const names = ['a', 'b', 'c'];
 const strategies = ['affinity', 'round-robin', 'session'] as const;
 const pauseMsMax = 15_000;
-/** Counted from the last election. A proxy's faults can add any number of retries. */
-const pauseWithLeaderMsMax = 3000;
+/**
+ * Counted from the last election. Finding a silent member takes up to three seconds, and a request that was forwarded to it
+ * then waits for a late response. A proxy's faults can add any number of retries.
+ */
+const pauseWithLeaderMsMax = 3000 + lateAnswerMs.replaced;
 const calmMs = 6000;
 const restMsMax = 1000;
 /** In a world that idles, clients begin calls only at the start of each period. */
