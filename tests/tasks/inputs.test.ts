@@ -194,6 +194,42 @@ test('later calls do not overtake a batch whose key looks like a template', asyn
   assert.deepEqual(ran, [1, 2, 3]);
 });
 
+test('a batch does not overtake a call whose key looks like a template', async (t) => {
+  const { app, queue, start } = open(t);
+  const ran: number[] = [];
+  const task = queue.task({ name: 'fetch', lane: () => 'one' }, ({ id }) => ran.push(id));
+  const later = await task.prepare({ id: 2 });
+  const refs = await Promise.all([task.enqueue({ id: 1 }, { key: '/users/{id}' }), app.enqueueMany([later])]);
+  await start();
+  for (const ref of refs.flat()) await ref.result();
+  assert.deepEqual(ran, [1, 2]);
+});
+
+for (const options of [{ debounce: { key: '{id}', period: 1 } }, { unique: { key: '{id}', until: 'started' } }]) {
+  test(`a template in ${JSON.stringify(options)} is free once its job has started`, async (t) => {
+    const { queue, start } = open(t);
+    const task = queue.task(
+      { name: 'count' },
+      async ({ id }) => id > 1 || (await task.enqueue({ id: 2 }, options)).isNew,
+    );
+    await start();
+    const first = await task.enqueue({ id: 1 }, { ...options, retries: 0 });
+    assert.equal(await first.result(), true);
+  });
+}
+
+test('one template can be an idempotency key and a unique key, but not the ID of two schedules', async (t) => {
+  const { app, queue } = open(t);
+  const task = queue.declare<object>({ name: 'fetch' });
+  await app.enqueueMany([
+    task.prepare({ id: 1 }, { key: '{id}' }),
+    task.prepare({ id: 2 }, { unique: { key: '{id}' } }),
+  ]);
+  assert.equal((await queue.counts()).queued, 2);
+  await task.schedule('{id}', { id: 1 }, { every: '1h', account: 'a' });
+  await assert.rejects(task.schedule('{id}', { id: 2 }, { every: '1h', account: 'b' }), /not filled in/);
+});
+
 test('a zone is not refused for a schedule that runs all day', async (t) => {
   const { queue, warnings } = open(t);
   await queue.declare({ name: 'report' }).schedule('a', undefined, { cron: '*/5 * * * *', timeZone: 'BST' });

@@ -444,6 +444,20 @@ test('a schema that never ends holds back later jobs only for a while', async (t
   assert.equal(order.keep('at once'), 'at once');
 });
 
+test('a request that outlasts the wait for schemas still holds back later jobs', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const [order, { open, opened }, ended] = [new CallOrder(), gate(), []];
+  const calls = [order.keep(opened, Promise.resolve()), order.keep('next')];
+  const all = Promise.all(calls.map(async (call, n) => ended.push(await Promise.resolve(call).then(() => n))));
+  for (const ms of [0, 60_000, 0]) {
+    t.mock.timers.tick(ms);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  open();
+  await all;
+  assert.deepEqual(ended, [0, 1]);
+});
+
 test('a handler does not start after its job has timed out in a hook', async () => {
   const { app, queue } = await fresh();
   let runs = 0;

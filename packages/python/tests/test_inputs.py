@@ -1,6 +1,7 @@
 """What people type gives the right result or a clear error. tests/tasks/inputs.test.ts runs the same table."""
 
 import json
+import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -161,6 +162,39 @@ def test_jobs_that_are_enqueued_together_cannot_share_a_template_but_children_in
     lanemq.drain(app)
     assert in_turn.result(0) == [[1], [2]]
     assert "not filled in" in together.status().error
+
+
+@pytest.mark.parametrize("options", [{"debounce": Debounce("{doc}", "1ms")}, {"unique": Unique("{doc}", "started")}])
+def test_a_template_is_free_once_its_job_has_started(lanemq, app, queue, options):
+    @queue.task(retries=0)
+    def count(doc):
+        return doc > 1 or count.using(**options).enqueue(2).is_new
+
+    first = count.using(**options).enqueue(1)
+    lanemq.drain(app, delayed=True)
+    assert first.result(0) is True
+
+
+def test_one_template_can_be_an_idempotency_key_and_a_unique_key_but_not_the_id_of_two_schedules(app, queue):
+    task = queue.task(lambda doc: None)
+    app.enqueue_many([task.using(key="{doc}").prepare(1), task.using(unique=Unique("{doc}")).prepare(2)])
+    assert queue.counts()["queued"] == 2
+    task.using(account="a").schedule("{doc}", Every("1h"), 1)
+    with pytest.raises(ValueError, match="not filled in"):
+        task.using(account="b").schedule("{doc}", Every("1h"), 2)
+
+
+def test_an_app_that_waits_for_its_broker_does_not_hold_the_template_of_another():
+    def enqueue(port, doc):
+        queue = App(f"http://127.0.0.1:{port}", retry_for=0).queue("docs")
+        queue.task(name="index")(lambda doc: None).using(key="{doc}").enqueue(doc)
+
+    with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(60)
+        pool.submit(enqueue, silent.getsockname()[1], 1)
+        # The second call gets as far as its own broker, which is not there.
+        with silent.accept()[0], pytest.raises(LaneError):
+            enqueue(free_port(), 2)
 
 
 def test_a_zone_is_not_refused_for_a_schedule_that_runs_all_day(queue):

@@ -2,7 +2,7 @@
 import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } from '@lanemq/client';
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
-import { CallOrder } from './call-order.ts';
+import { keepInAll } from './call-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
@@ -45,7 +45,6 @@ export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>
 export class App {
   /** @internal */
   readonly keysInUse = new KeysInUse();
-  readonly #batchOrder = new CallOrder();
   /** @internal */
   readonly queues = new Map<string, Queue>();
   /** @internal */
@@ -137,12 +136,9 @@ export class App {
       byQueue.get(ref.address.queue)?.push(sent);
     }
     const checks = prepared.flatMap(({ keyCheck }) => keyCheck ?? []);
-    // Checking the keys takes requests, during which later calls must not overtake this one.
-    const admitted = this.#batchOrder.keep(checks.length > 0 ? this.keysInUse.admit(this.client, checks) : undefined);
-    if (admitted !== undefined) {
-      for (const queue of byQueue.keys()) void this.queues.get(queue)?.callOrder.keep(admitted);
-      await admitted;
-    }
+    const orders = [...byQueue.keys()].flatMap((queue) => this.queues.get(queue)?.callOrder ?? []);
+    const turn = keepInAll(orders, checks.length > 0 ? this.keysInUse.admit(this.client, checks) : undefined);
+    if (turn !== undefined) await turn;
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(async ([queue, entries]) => {
       const stored: PushResult[] = [];

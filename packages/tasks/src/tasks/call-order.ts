@@ -1,4 +1,4 @@
-/** Keeps enqueues in the order of their calls, although asynchronous schemas finish in any order. */
+/** Keeps enqueues in the order of their calls, although their checks, such as schemas and lookups of keys, finish in any order. */
 import { within } from '../values/time.ts';
 
 /** A schema that never ends must not block the queue's other jobs for good. */
@@ -10,19 +10,47 @@ export function andThen<T, U>(value: T | PromiseLike<T>, next: (value: T) => U |
   return typeof promise?.then === 'function' ? promise.then(next) : next(value as T);
 }
 
-export class CallOrder {
-  #last: Promise<unknown> | null = null;
+interface Call {
+  /** Settles when the earlier calls no longer hold this one back. */
+  readonly turn: Promise<unknown> | null;
+  readonly schema: unknown;
+  readonly ordered: Promise<unknown>;
+}
 
-  /** Settles like `check`, but after the checks of earlier calls. Without asynchronous checks it adds no delay. */
-  keep<T>(check: T | PromiseLike<T>): T | PromiseLike<T> {
+/** Requests to the broker end by themselves, even in an outage, so only the wait for a schema has a limit. */
+function endOf({ turn, schema, ordered }: Call): Promise<unknown> {
+  if (!('then' in Object(schema))) return ordered;
+  return within(waitMsMax, Promise.resolve(schema)).then((hasEnded) => (hasEnded ? ordered : turn));
+}
+
+export class CallOrder {
+  #last: Call | null = null;
+
+  /**
+   * Settles like `check`, but after the checks of earlier calls. Without asynchronous checks it adds no delay.
+   * @param schema the part of the check that runs the application's code
+   */
+  keep<T>(check: T | PromiseLike<T>, schema: unknown = check): T | PromiseLike<T> {
     if (this.#last === null && !('then' in Object(check))) return check;
-    const turn = this.#last === null ? null : within(waitMsMax, this.#last);
+    const turn = this.#last && endOf(this.#last);
     const ordered = Promise.allSettled([turn, check]).then(() => check);
     const forget = (): void => {
-      if (this.#last === ordered) this.#last = null;
+      if (this.#last?.ordered === ordered) this.#last = null;
     };
-    this.#last = ordered;
+    this.#last = { turn, schema, ordered };
     ordered.then(forget, forget);
     return ordered;
   }
+}
+
+/** For a batch, which takes its place in the order of each of its queues. Undefined if it need not wait. */
+export function keepInAll(
+  orders: readonly CallOrder[],
+  check: Promise<void> | undefined,
+): Promise<unknown> | undefined {
+  const waits = [check, ...orders.map((order) => order.keep(undefined))].filter(Boolean);
+  if (waits.length === 0) return undefined;
+  const ready = Promise.all(waits);
+  for (const order of orders) void order.keep(ready, null);
+  return ready;
 }

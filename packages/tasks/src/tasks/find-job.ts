@@ -36,15 +36,16 @@ export async function findJob(
   return addressOf({ ...records.find((record) => record.offset === offset), queue, partition, transactionId: key });
 }
 
-/** That of the job which a new one with this name would be merged with, or undefined. */
+/** That of the job which a new one with this name and `lanemq-unique-mode` would be merged with, or undefined. */
 export async function absorbingPayload(
   client: LaneClient,
   name: { readonly queue: string; readonly partition: string; readonly id: string },
-  isUnique: boolean,
+  mode?: string,
 ): Promise<unknown> {
   try {
-    const [{ offset, final }] = await client.jobs.statuses([name]);
-    if (offset === null || (isUnique && final)) return undefined;
+    const [{ offset, final, phase }] = await client.jobs.statuses([name]);
+    const isFree = mode === 'finished' ? final : mode !== undefined && phase !== 'queued' && phase !== 'delayed';
+    if (offset === null || isFree) return undefined;
     const { records } = await client.admin.peek(name.queue, name.partition, { offset, limit: 1 });
     return records.find((record) => record.offset === offset)?.data;
   } catch (error) {

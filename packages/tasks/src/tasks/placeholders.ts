@@ -18,7 +18,8 @@ export interface KeyCheck {
   readonly placeholders: readonly Placeholder[];
   /** How to find the stored job that has the key. */
   readonly name: { readonly queue: string; readonly partition: string; readonly id: string };
-  readonly isUnique: boolean;
+  /** The header `lanemq-unique-mode`, for a unique or debounced job. */
+  readonly mode: string | undefined;
   readonly json: string;
 }
 
@@ -48,14 +49,15 @@ export function findPlaceholders(
   warn: (text: string) => void,
 ): Placeholder[] {
   const inKeys: Placeholder[] = [];
-  for (const key of [...keys, ...names]) {
+  for (const [kind, key] of [...keys, ...names].entries()) {
     if (typeof key !== 'string' || !key.includes('{')) continue;
     for (const [found, path] of key.matchAll(placeholder)) {
       const value = argumentAt(args, path);
       if (value === undefined || json.includes(found)) continue;
       const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
       warn(message);
-      if (keys.includes(key)) inKeys.push({ key, scope: `${task} ${place} ${found} ${key}`, path, value, message });
+      const scope = JSON.stringify([task, place, kind, key, found]);
+      if (kind < keys.length) inKeys.push({ key, scope, path, value, message });
     }
   }
   return inKeys;
@@ -77,8 +79,8 @@ export class KeysInUse {
   async admit(client: LaneClient, checks: readonly KeyCheck[]): Promise<void> {
     try {
       for (const { placeholders } of checks) this.hold(placeholders);
-      for (const { placeholders, name, isUnique, json } of checks) {
-        const stored = Object(await absorbingPayload(client, name, isUnique)).args;
+      for (const { placeholders, name, mode, json } of checks) {
+        const stored = Object(await absorbingPayload(client, name, mode)).args;
         for (const { path, message } of stored === undefined ? [] : placeholders)
           if (argumentAt(stored, path) !== argumentAt(JSON.parse(json).args, path)) throw new TypeError(message);
       }

@@ -391,14 +391,18 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil), this.queue.app.warnOnce);
     const hasLane = encoded.isUnique || (options.lane ?? this.declaration.lane) !== undefined;
     const { key } = options;
-    const placed = andThen(this.#build(input, options, route, encoded, hasLane), (built) =>
+    if (key !== undefined && (typeof key !== 'string' || key === '')) {
+      throw new TypeError('a deduplication key must be a string that is not empty');
+    }
+    const [json, checking] = this.#encode(input);
+    const placed = andThen(this.#build(json, checking, options, route, encoded, hasLane), (built) =>
       key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
     );
     const { app } = this.queue;
     const job = andThen(placed, (each) =>
       route.isDirect && each.keyCheck ? app.keysInUse.admit(app.client, [each.keyCheck]).then(() => each) : each,
     );
-    return hasLane ? this.queue.callOrder.keep(job) : job;
+    return hasLane ? this.queue.callOrder.keep(job, checking) : job;
   }
 
   /** For a job with an escaped key. Release 0.7, or an app with fewer tasks, may have enqueued it with the plain one. */
@@ -407,13 +411,14 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const partition = job.hasLane ? job.address.partition : job.prefix + (await laneOfKey(key));
     const plainAddress = { ...job.address, partition, key };
     if (!isDirect || successorHeaders(plainAddress)) return { ...job, plainAddress };
-    const { task } = Object(await absorbingPayload(this.queue.app.client, messageNameOf(plainAddress), false));
+    const { task } = Object(await absorbingPayload(this.queue.app.client, messageNameOf(plainAddress)));
     return task === this.name ? { ...job, address: plainAddress } : job;
   }
 
   /** Synchronous if it can be, since keeping the order of promises costs a timer for each job. */
   #build(
-    input: Input,
+    json: string,
+    checking: unknown,
     { key: given, account, lane }: EnqueueOptions,
     { outboxUntil = 0, timerKey }: Route,
     options: EncodedOptions,
@@ -421,10 +426,6 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   ): CheckedJob | PromiseLike<CheckedJob> {
     const { queue } = this;
     const { timing, isUnique } = options;
-    if (given !== undefined && (typeof given !== 'string' || given === '')) {
-      throw new TypeError('a deduplication key must be a string that is not empty');
-    }
-    const [json, checking] = this.#encode(input);
     return andThen(checking, (args) => {
       const key = given === undefined ? newTransactionId() : storedKey(this.name, given, queue.tasks.keys());
       const ownAccount = this.#nameOf('account', account, args);
@@ -432,7 +433,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const own = options.headersFor(this.name, args);
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
-      const place = `${queue.name} ${prefix}${ownLane ?? ''}`;
+      // The ID of a schedule applies across accounts and lanes.
+      const place = timerKey === undefined ? `${queue.name} ${prefix}${ownLane ?? ''}` : queue.name;
       const placeholders = findPlaceholders(
         this.name,
         [given, options.key, timerKey],
@@ -450,7 +452,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
           if (placeholders.length === 0) return job;
           const id = isUnique ? uniqueIdPrefix + own[jobHeaders.unique] : key;
           const name = { queue: queue.name, partition: address.partition, id };
-          return { ...job, keyCheck: { placeholders, name, isUnique, json } };
+          const mode = isUnique ? (own[jobHeaders.uniqueMode] ?? 'finished') : undefined;
+          return { ...job, keyCheck: { placeholders, name, mode, json } };
         });
       });
     });

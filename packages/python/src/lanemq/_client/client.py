@@ -20,6 +20,7 @@ from .._base.runtime import log
 from .._transport.credentials import TLS, TokenSource
 from .._transport.transport import Request, Settings, Transport
 from .._values.encoding import check_names, check_options, path, result_seconds, to_json
+from .._values.keys_in_use import KeysInUse
 from .consumer import Consumer
 from .message import DEFAULT_GROUP, Handler, Hook, Message
 from .push import Push, SendSpan, push_all
@@ -73,6 +74,7 @@ class Client:
         self._hooks: list[Hook] = []
         self._has_dated_keys = False
         self._unreadable_queues: set[str] = set()
+        self._pushed_keys = KeysInUse()
         if options.get("tracing"):
             from . import tracing
 

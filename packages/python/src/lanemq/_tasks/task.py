@@ -301,9 +301,6 @@ class PreparedJob(ChildJob[R_co]):
     ref: JobRef[R_co]
 
 
-_pushed_keys = KeysInUse()
-
-
 async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
     placeholders = [each for job in jobs for each in job._placeholders]
     unnamed = [(job, job.headers[ID_HEADER]) for job in jobs if job.ref._takes_message_id]
@@ -311,10 +308,10 @@ async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
         job.headers[ID_HEADER] = "message"
     try:
         if placeholders:
-            await admit_keys(_pushed_keys, jobs)
+            await admit_keys(client._pushed_keys, jobs)
         results = await client.apush_many(jobs)
     finally:
-        _pushed_keys.release(placeholders)
+        client._pushed_keys.release(placeholders)
         for job, header in unnamed:
             if job._id and job.ref._takes_message_id:
                 job.ref._address = job.ref._address._replace(key=job._id)
@@ -344,7 +341,7 @@ async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
     if job._plain_place and not (
         running and (running.queue, (running.partition, running.key)) == (job.queue, job._plain_place)
     ):
-        stored = await absorbing_payload(client, job.queue, *job._plain_place, None)
+        stored = await absorbing_payload(client, job.queue, *job._plain_place, {})
         if isinstance(stored, dict) and stored.get("task") == job._task_name:
             job.partition, job.key = job._plain_place
             job.ref._address = JobAddress(job.queue, *job._plain_place)
@@ -352,8 +349,7 @@ async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
 
 
 async def _check_stored_job(task: Task[..., Any], job: PreparedJob[Any]) -> None:
-    client, unique = task.queue.app.client, job.headers.get(UNIQUE_HEADER)
-    stored = await absorbing_payload(client, job.queue, job.partition, job.key, unique)
+    stored = await absorbing_payload(task.queue.app.client, job.queue, job.partition, job.key, job.headers)
     for each in job._placeholders:
         value_in = functools.partial(argument_at, each.text, task._arguments_by_name)
         if stored is not None and value_in(stored) != value_in(json.loads(job._payload)):
@@ -478,9 +474,10 @@ class Enqueuer(Generic[P, R]):
         keys = (self._key, keyed and keyed.key, timer_key)
         if any(map(has_placeholder, (*keys, self._account, self._lane))):
             lane = task._format("lane", named) if self._lane is None else name_text(self._lane)
-            return find_placeholders(
-                task.queue.name, task.name, keys, [self._account_of(named), lane], task._arguments_by_name(named)
-            )
+            names = [self._account_of(named), lane]
+            # The ID of a schedule applies across accounts and lanes.
+            place = (task.queue.name, *(names if timer_key is None else ()))
+            return find_placeholders(place, task.name, keys, names, task._arguments_by_name(named))
         return []
 
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:

@@ -50,14 +50,16 @@ def has_placeholder(text: object) -> bool:
 
 
 def find_placeholders(
-    queue: str, task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
+    place: tuple[object, ...], task: str, keys: Sequence[object], names: Sequence[object], arguments: Mapping[str, Any]
 ) -> list[Placeholder]:
     """The keys of a call, and the `names` of its account and lane, are never filled in: they can be a user's text.
 
-    Warns of each placeholder, and returns those in the keys.
+    Warns of each placeholder, and returns those in the keys. Jobs can share a key only in the same `place`.
     """
     in_keys = []
-    for text in map(str, filter(has_placeholder, [*keys, *names])):
+    for kind, text in enumerate([*keys, *names]):
+        if not isinstance(text, str):
+            continue
         for found in _PLACEHOLDER.finditer(text):
             value = None
             with contextlib.suppress(AttributeError, LookupError, TypeError, ValueError):
@@ -69,8 +71,8 @@ def find_placeholders(
                 f'pass the value itself, as in f"{found[0]}"'
             )
             warn_once(message)
-            if text in keys:
-                in_keys.append(Placeholder(text, (queue, task, text, found[0], *names), found[0], value, message))
+            if kind < len(keys):
+                in_keys.append(Placeholder(text, (place, task, kind, text, found[0]), found[0], value, message))
     return in_keys
 
 
