@@ -44,14 +44,14 @@ class PendingPush:
             run_blocking(push_all(self._client._transport, pushes, self._trace_headers))
 
 
-_callbacks: WeakKeyDictionary[Any, WeakKeyDictionary[PendingPush, None]] = WeakKeyDictionary()
+_pending_pushes: WeakKeyDictionary[Any, WeakKeyDictionary[PendingPush, None]] = WeakKeyDictionary()
 """The callbacks of each Django connection, oldest first."""
 
 
 class _PushOnCommit(PendingPush):
     def __init__(self, database: OnCommit, push: Push, trace_headers: Mapping[str, str]) -> None:
         super().__init__(database.client, push, trace_headers)
-        self._siblings = _callbacks.setdefault(database.connection, WeakKeyDictionary())
+        self._siblings = _pending_pushes.setdefault(database.connection, WeakKeyDictionary())
         self._siblings[self] = None
 
     def __call__(self) -> None:
