@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { EventEmitter, once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { after, type TestContext, test } from 'node:test';
 import { App, Retry, RetryLater } from 'lanemq/tasks';
@@ -205,6 +206,41 @@ test('a batch does not overtake a call whose key looks like a template', async (
   assert.deepEqual(ran, [1, 2]);
 });
 
+for (const options of [{}, { key: '/users/{id}' }]) {
+  test(`a call with ${JSON.stringify(options)} does not overtake a batch of the same tick`, async (t) => {
+    const { app, queue, start } = open(t);
+    const ran: number[] = [];
+    const task = queue.task({ name: 'fetch', lane: () => 'one' }, ({ id }) => ran.push(id));
+    const [second, fourth] = await Promise.all([2, 4].map((id) => task.prepare({ id })));
+    const refs = await Promise.all([
+      task.enqueue({ id: 1 }),
+      app.enqueueMany([second]),
+      task.enqueue({ id: 3 }, options),
+      app.enqueueMany([fourth]),
+    ]);
+    await start();
+    for (const ref of refs.flat()) await ref.result();
+    assert.deepEqual(ran, [1, 2, 3, 4]);
+  });
+}
+
+test('a call that waits for the broker holds back neither the outbox nor a batch in another queue', async (t) => {
+  const { app, queue } = open(t);
+  const outage = new EventEmitter();
+  const tasks = [queue, app.queue(randomUUID())].map((each) => each.declare({ name: 'edit', lane: () => 'one' }));
+  const batch = await Promise.all(tasks.map((task) => task.prepare({ id: 1 })));
+  t.mock.method(app.client.jobs, 'requireOptions', () => once(outage, 'end'));
+  const waiting = [tasks[0].enqueue({ id: 2 }, { priority: 1 }), app.enqueueMany(batch)];
+  const query = t.mock.fn(async () => ({ rows: [] }));
+  await tasks[0].using({ query }).enqueue({ id: 3 });
+  await tasks[1].enqueue({ id: 4 });
+  assert.equal(query.mock.callCount(), 1);
+  assert.equal((await tasks[1].queue.counts()).queued, 2);
+  assert.equal((await queue.counts()).queued, 0);
+  outage.emit('end');
+  await Promise.all(waiting);
+});
+
 for (const options of [{ debounce: { key: '{id}', period: 1 } }, { unique: { key: '{id}', until: 'started' } }]) {
   test(`a template in ${JSON.stringify(options)} is free once its job has started`, async (t) => {
     const { queue, start } = open(t);
@@ -225,7 +261,8 @@ test('one template can be an idempotency key and a unique key, but not the ID of
     task.prepare({ id: 1 }, { key: '{id}' }),
     task.prepare({ id: 2 }, { unique: { key: '{id}' } }),
   ]);
-  assert.equal((await queue.counts()).queued, 2);
+  await app.enqueueMany([3, 4].map((id) => task.prepare({ id }, { key: '{id}', unique: { key: id } })));
+  assert.equal((await queue.counts()).queued, 4);
   await task.schedule('{id}', { id: 1 }, { every: '1h', account: 'a' });
   await assert.rejects(task.schedule('{id}', { id: 2 }, { every: '1h', account: 'b' }), /not filled in/);
 });

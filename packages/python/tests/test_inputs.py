@@ -178,7 +178,8 @@ def test_a_template_is_free_once_its_job_has_started(lanemq, app, queue, options
 def test_one_template_can_be_an_idempotency_key_and_a_unique_key_but_not_the_id_of_two_schedules(app, queue):
     task = queue.task(lambda doc: None)
     app.enqueue_many([task.using(key="{doc}").prepare(1), task.using(unique=Unique("{doc}")).prepare(2)])
-    assert queue.counts()["queued"] == 2
+    app.enqueue_many([task.using(key="{doc}", unique=Unique(str(doc))).prepare(doc) for doc in (3, 4)])
+    assert queue.counts()["queued"] == 4
     task.using(account="a").schedule("{doc}", Every("1h"), 1)
     with pytest.raises(ValueError, match="not filled in"):
         task.using(account="b").schedule("{doc}", Every("1h"), 2)

@@ -2,7 +2,6 @@
 import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } from '@lanemq/client';
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
-import { keepInAll } from './call-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
@@ -127,7 +126,11 @@ export class App {
   async enqueueMany<Result>(
     jobs: Iterable<PreparedJob<Result> | PromiseLike<PreparedJob<Result>>>,
   ): Promise<JobRef<Result>[]> {
-    const prepared = await Promise.all(jobs);
+    // Jobs that are prepared already take their place in the order of calls at once.
+    const given = [...jobs];
+    const prepared = given.some((job) => 'then' in Object(job))
+      ? await Promise.all(given)
+      : (given as PreparedJob<Result>[]);
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
     const refs = new Map<PushEntry<unknown>, JobRef<Result>>();
     for (const { ref, entry } of prepared) {
@@ -136,11 +139,14 @@ export class App {
       byQueue.get(ref.address.queue)?.push(sent);
     }
     const checks = prepared.flatMap(({ keyCheck }) => keyCheck ?? []);
-    const orders = [...byQueue.keys()].flatMap((queue) => this.queues.get(queue)?.callOrder ?? []);
-    const turn = keepInAll(orders, checks.length > 0 ? this.keysInUse.admit(this.client, checks) : undefined);
-    if (turn !== undefined) await turn;
+    const admitted = checks.length > 0 ? this.keysInUse.admit(this.client, checks) : undefined;
+    const withLanes = new Set(prepared.filter(({ hasLane }) => hasLane).map(({ ref }) => ref.address.queue));
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(async ([queue, entries]) => {
+      const order = withLanes.has(queue) ? this.queues.get(queue)?.callOrder : undefined;
+      const turn = order ? order.keep(admitted, null) : admitted;
+      // An `await` without a reason would let the next call overtake this one.
+      if (turn !== undefined) await turn;
       const stored: PushResult[] = [];
       const pending = entries.entries();
       const nameJobs = async (): Promise<void> => {

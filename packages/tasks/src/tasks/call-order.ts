@@ -42,15 +42,3 @@ export class CallOrder {
     return ordered;
   }
 }
-
-/** For a batch, which takes its place in the order of each of its queues. Undefined if it need not wait. */
-export function keepInAll(
-  orders: readonly CallOrder[],
-  check: Promise<void> | undefined,
-): Promise<unknown> | undefined {
-  const waits = [check, ...orders.map((order) => order.keep(undefined))].filter(Boolean);
-  if (waits.length === 0) return undefined;
-  const ready = Promise.all(waits);
-  for (const order of orders) void order.keep(ready, null);
-  return ready;
-}

@@ -27,7 +27,7 @@ interface Job {
   readonly args: unknown;
   /** The payload. */
   readonly json: string;
-  /** Its queue, account and lane, as one text. */
+  /** Where its keys apply: its queue and partition, as one text. */
   readonly place: string;
 }
 

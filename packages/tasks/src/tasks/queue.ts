@@ -64,6 +64,8 @@ export class Queue {
   readonly options: QueueOptionChanges = {};
   /** @internal Shared by all lanes, because a job's lane is known only after its schema has run. */
   readonly callOrder = new CallOrder();
+  /** @internal Jobs for the outbox must not wait for calls that need the broker. */
+  readonly outboxOrder = new CallOrder();
   /** @internal */
   readonly registrations = new Registrations();
 

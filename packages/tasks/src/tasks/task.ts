@@ -145,6 +145,8 @@ export interface PreparedJob<Result = unknown> {
   readonly plainAddress?: JobAddress | undefined;
   /** @internal */
   readonly keyCheck?: KeyCheck | undefined;
+  /** @internal True if other jobs may share its lane. */
+  readonly hasLane: boolean;
   /** Makes the job a push of a broker transaction. */
   addTo(transaction: Transaction): Transaction;
 }
@@ -402,7 +404,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const job = andThen(placed, (each) =>
       route.isDirect && each.keyCheck ? app.keysInUse.admit(app.client, [each.keyCheck]).then(() => each) : each,
     );
-    return hasLane ? this.queue.callOrder.keep(job, checking) : job;
+    const order = route.outboxUntil ? this.queue.outboxOrder : this.queue.callOrder;
+    return hasLane ? order.keep(job, checking) : job;
   }
 
   /** For a job with an escaped key. Release 0.7, or an app with fewer tasks, may have enqueued it with the plain one. */
@@ -415,7 +418,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return task === this.name ? { ...job, address: plainAddress } : job;
   }
 
-  /** Synchronous if it can be, since keeping the order of promises costs a timer for each job. */
+  /** Synchronous if it can be, since keeping the order of promises costs CPU for each job. */
   #build(
     json: string,
     checking: unknown,
@@ -433,21 +436,21 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const own = options.headersFor(this.name, args);
       const headers = timerKey === undefined ? Object.assign(this.#hookHeaders(prefix, args), own) : own;
       const ownLane = this.#nameOf('lane', lane, args);
-      // The ID of a schedule applies across accounts and lanes.
-      const place = timerKey === undefined ? `${queue.name} ${prefix}${ownLane ?? ''}` : queue.name;
-      const placeholders = findPlaceholders(
-        this.name,
-        [given, options.key, timerKey],
-        [account, lane],
-        { args, json, place },
-        queue.app.warnOnce,
-      );
       if (isUnique) this.#warnOfConstantKey(args);
       const naming = ownLane ?? (isUnique ? laneOfUnique(own[jobHeaders.unique]) : laneOfKey(timerKey ?? key));
       const isPushed = outboxUntil === 0 && timerKey === undefined && Object.keys(own).length > 0;
       return andThen(naming, (laneName) => {
         const address = { queue: queue.name, partition: prefix + laneName, key, outboxUntil };
         const job = { address, json, timing, headers, isUnique, prefix, hasLane, hasGeneratedKey: given === undefined };
+        // The ID of a schedule applies across accounts and lanes.
+        const place = timerKey === undefined ? `${queue.name} ${address.partition}` : queue.name;
+        const placeholders = findPlaceholders(
+          this.name,
+          [given, options.key, timerKey],
+          [account, lane],
+          { args, json, place },
+          queue.app.warnOnce,
+        );
         return andThen(isPushed ? queue.app.client.jobs.requireOptions(own) : undefined, () => {
           if (placeholders.length === 0) return job;
           const id = isUnique ? uniqueIdPrefix + own[jobHeaders.unique] : key;
@@ -525,6 +528,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
       plainAddress: job.plainAddress,
       keyCheck: job.keyCheck,
+      hasLane,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };

@@ -469,16 +469,14 @@ class Enqueuer(Generic[P, R]):
             lane = lane_of_unique(headers[UNIQUE_HEADER]) if UNIQUE_HEADER in headers else lane_of_key(timer_key or key)
         return f"{escape_account(self._account_of(named))}{SEPARATOR}{lane}", key
 
-    def _find_placeholders(self, named: dict[str, Any], timer_key: str | None) -> list[Placeholder]:
+    def _find_placeholders(self, named: dict[str, Any], partition: str, timer_key: str | None) -> list[Placeholder]:
         task, keyed = self._task, self._options.get("unique") or self._options.get("debounce")
-        keys = (self._key, keyed and keyed.key, timer_key)
-        if any(map(has_placeholder, (*keys, self._account, self._lane))):
-            lane = task._format("lane", named) if self._lane is None else name_text(self._lane)
-            names = [self._account_of(named), lane]
-            # The ID of a schedule applies across accounts and lanes.
-            place = (task.queue.name, *(names if timer_key is None else ()))
-            return find_placeholders(place, task.name, keys, names, task._arguments_by_name(named))
-        return []
+        keys, names = (self._key, keyed and keyed.key, timer_key), (self._account, self._lane)
+        if not any(map(has_placeholder, (*keys, *names))):
+            return []
+        # The ID of a schedule applies across accounts and lanes.
+        place = (task.queue.name, partition if timer_key is None else None)
+        return find_placeholders(place, task.name, keys, names, task._arguments_by_name(named))
 
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:
         task = self._task
@@ -512,7 +510,7 @@ class Enqueuer(Generic[P, R]):
         if self._key is not None and SEPARATOR not in key:
             job._plain_place = self._place(named, headers, None)
         job._task_name = task.name
-        job._placeholders = self._find_placeholders(named, timer_key)
+        job._placeholders = self._find_placeholders(named, partition, timer_key)
         if job._placeholders:
             job._check_stored_job = functools.partial(_check_stored_job, task, job)
         job.ref = task._ref(address)
