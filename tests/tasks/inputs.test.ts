@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { after, type TestContext, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { App, Retry, RetryLater } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess, brokerMain, repositoryRoot } from '../e2e/broker-process.ts';
@@ -224,6 +225,45 @@ for (const options of [{}, { key: '/users/{id}' }]) {
   });
 }
 
+test('no call overtakes a batch whose jobs are still being prepared', async (t) => {
+  const { app, queue, start } = open(t);
+  const ran: number[] = [];
+  const checks = [(value) => ({ value }), async (value) => ({ value }), (value) => delay(20, { value })];
+  const tasks = checks.map((validate, n) => {
+    const input = { '~standard': { version: 1, vendor: 'test', validate } };
+    return queue.task({ name: `edit-${n}`, input, lane: () => 'one' }, ({ id }) => ran.push(id));
+  });
+  const refs = [];
+  for (const first of tasks) {
+    for (const second of tasks) {
+      for (const options of [{}, { key: `{id} ${refs.length}-` }]) {
+        const id = refs.length;
+        const calls = [app.enqueueMany([first.prepare({ id }, options)]), second.enqueue({ id: id + 1 })];
+        refs.push(...(await Promise.all(calls)).flat());
+      }
+    }
+  }
+  await start();
+  for (const ref of refs) await ref.result();
+  assert.deepEqual(ran, [...refs.keys()]);
+});
+
+test('a batch may wait for a later call, and its iterator may throw after a job that is refused', async (t) => {
+  const { app, queue } = open(t);
+  const task = queue.declare({ name: 'edit', lane: ({ doc }) => doc });
+  const afterAnother = async () => {
+    await delay(1);
+    await task.enqueue({ doc: 'a' });
+    return task.prepare({ doc: 'a' });
+  };
+  await app.enqueueMany([task.prepare({ doc: 'a' }), afterAnother()]);
+  function* parsed(lines: string[]) {
+    for (const line of lines) yield task.prepare(JSON.parse(line));
+  }
+  await assert.rejects(app.enqueueMany(parsed(['{"no":"doc"}', '{"cut off'])), SyntaxError);
+  assert.equal((await queue.counts()).queued, 3);
+});
+
 test('a call that waits for the broker holds back neither the outbox nor a batch in another queue', async (t) => {
   const { app, queue } = open(t);
   const outage = new EventEmitter();
@@ -263,6 +303,9 @@ test('one template can be an idempotency key and a unique key, but not the ID of
   ]);
   await app.enqueueMany([3, 4].map((id) => task.prepare({ id }, { key: '{id}', unique: { key: id } })));
   assert.equal((await queue.counts()).queued, 4);
+  const inOneLane = (id: number) => task.enqueue({ id }, { key: '{id}', unique: { key: id }, lane: 'one' });
+  await inOneLane(5);
+  await assert.rejects(inOneLane(6), /not filled in/);
   await task.schedule('{id}', { id: 1 }, { every: '1h', account: 'a' });
   await assert.rejects(task.schedule('{id}', { id: 2 }, { every: '1h', account: 'b' }), /not filled in/);
 });

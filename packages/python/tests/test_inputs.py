@@ -180,6 +180,9 @@ def test_one_template_can_be_an_idempotency_key_and_a_unique_key_but_not_the_id_
     app.enqueue_many([task.using(key="{doc}").prepare(1), task.using(unique=Unique("{doc}")).prepare(2)])
     app.enqueue_many([task.using(key="{doc}", unique=Unique(str(doc))).prepare(doc) for doc in (3, 4)])
     assert queue.counts()["queued"] == 4
+    task.using(key="{doc}", unique=Unique("5"), lane="one").enqueue(5)
+    with pytest.raises(ValueError, match="not filled in"):
+        task.using(key="{doc}", unique=Unique("6"), lane="one").enqueue(6)
     task.using(account="a").schedule("{doc}", Every("1h"), 1)
     with pytest.raises(ValueError, match="not filled in"):
         task.using(account="b").schedule("{doc}", Every("1h"), 2)

@@ -2,6 +2,7 @@
 import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } from '@lanemq/client';
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
+import { andThen, isPending, takeTurns } from './call-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
@@ -39,6 +40,18 @@ export interface WorkerInfo {
 
 /** @internal */
 export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>;
+
+/** If the iterator throws, the promises that it has yielded must not become unhandled rejections. */
+function listOf<T>(items: Iterable<T>): T[] {
+  const list: T[] = [];
+  try {
+    for (const item of items) list.push(item);
+    return list;
+  } catch (error) {
+    void Promise.allSettled(list);
+    throw error;
+  }
+}
 
 /** Holds queues and their tasks. It reads its variables and connects only when it is first used. */
 export class App {
@@ -126,11 +139,18 @@ export class App {
   async enqueueMany<Result>(
     jobs: Iterable<PreparedJob<Result> | PromiseLike<PreparedJob<Result>>>,
   ): Promise<JobRef<Result>[]> {
-    // Jobs that are prepared already take their place in the order of calls at once.
-    const given = [...jobs];
-    const prepared = given.some((job) => 'then' in Object(job))
-      ? await Promise.all(given)
-      : (given as PreparedJob<Result>[]);
+    const given = listOf(jobs);
+    const all = given.some(isPending) ? Promise.all(given) : (given as PreparedJob<Result>[]);
+    const admitted = andThen(all, (prepared) => {
+      const checks = prepared.flatMap(({ keyCheck }) => keyCheck ?? []);
+      return andThen(checks.length > 0 ? this.keysInUse.admit(this.client, checks) : null, () => ({
+        prepared,
+        checks,
+      }));
+    });
+    const turns = takeTurns(given, admitted, all);
+    // Here and below, an `await` without a reason would let the next call overtake this one.
+    const { prepared, checks } = 'then' in admitted ? await admitted : admitted;
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
     const refs = new Map<PushEntry<unknown>, JobRef<Result>>();
     for (const { ref, entry } of prepared) {
@@ -138,15 +158,10 @@ export class App {
       refs.set(sent, ref);
       byQueue.get(ref.address.queue)?.push(sent);
     }
-    const checks = prepared.flatMap(({ keyCheck }) => keyCheck ?? []);
-    const admitted = checks.length > 0 ? this.keysInUse.admit(this.client, checks) : undefined;
-    const withLanes = new Set(prepared.filter(({ hasLane }) => hasLane).map(({ ref }) => ref.address.queue));
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(async ([queue, entries]) => {
-      const order = withLanes.has(queue) ? this.queues.get(queue)?.callOrder : undefined;
-      const turn = order ? order.keep(admitted, null) : admitted;
-      // An `await` without a reason would let the next call overtake this one.
-      if (turn !== undefined) await turn;
+      const turn = turns.get(this.queues.get(queue)?.callOrder);
+      if (isPending(turn)) await turn;
       const stored: PushResult[] = [];
       const pending = entries.entries();
       const nameJobs = async (): Promise<void> => {

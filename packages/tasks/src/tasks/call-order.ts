@@ -4,6 +4,8 @@ import { within } from '../values/time.ts';
 /** A schema that never ends must not block the queue's other jobs for good. */
 const waitMsMax = 10_000;
 
+export const isPending = (value: unknown): value is PromiseLike<unknown> => typeof Object(value).then === 'function';
+
 /** Like `then`, but without a delay for a value that is no promise. */
 export function andThen<T, U>(value: T | PromiseLike<T>, next: (value: T) => U | PromiseLike<U>): U | PromiseLike<U> {
   const promise = value as PromiseLike<T> | undefined;
@@ -19,7 +21,7 @@ interface Call {
 
 /** Requests to the broker end by themselves, even in an outage, so only the wait for a schema has a limit. */
 function endOf({ turn, schema, ordered }: Call): Promise<unknown> {
-  if (!('then' in Object(schema))) return ordered;
+  if (!isPending(schema)) return ordered;
   return within(waitMsMax, Promise.resolve(schema)).then((hasEnded) => (hasEnded ? ordered : turn));
 }
 
@@ -31,7 +33,7 @@ export class CallOrder {
    * @param schema the part of the check that runs the application's code
    */
   keep<T>(check: T | PromiseLike<T>, schema: unknown = check): T | PromiseLike<T> {
-    if (this.#last === null && !('then' in Object(check))) return check;
+    if (this.#last === null && !isPending(check)) return check;
     const turn = this.#last && endOf(this.#last);
     const ordered = Promise.allSettled([turn, check]).then(() => check);
     const forget = (): void => {
@@ -41,4 +43,14 @@ export class CallOrder {
     ordered.then(forget, forget);
     return ordered;
   }
+}
+
+/**
+ * Gives a batch its place in the order of each queue in which it has a job with a lane. `prepare` notes that order on
+ * its job and on its promise. Any other promise might wait for a later call, so a batch with one takes no place.
+ */
+export function takeTurns(jobs: readonly unknown[], check: unknown, schemas: unknown): Map<unknown, unknown> {
+  const orders = new Set<CallOrder | null | undefined>(jobs.map((job) => Object(job).order));
+  if (orders.has(undefined)) return new Map();
+  return new Map([...orders].map((order) => [order, order?.keep(check, schemas)]));
 }

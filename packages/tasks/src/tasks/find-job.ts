@@ -1,6 +1,6 @@
 /** Finds a job by its key. */
-import type { LaneClient } from '@lanemq/client';
-import { uniqueIdPrefix } from '@lanemq/protocol';
+import type { LaneClient, MessageHeaders } from '@lanemq/client';
+import { jobHeaders, uniqueIdPrefix } from '@lanemq/protocol';
 import { addressOf, type JobAddress, laneOfKey, separator } from './job-format.ts';
 import { uniqueKeyOf } from './job-options.ts';
 import { collision, escapedKey, plainKey } from './shared-keys.ts';
@@ -36,17 +36,19 @@ export async function findJob(
   return addressOf({ ...records.find((record) => record.offset === offset), queue, partition, transactionId: key });
 }
 
-/** That of the job which a new one with this name and `lanemq-unique-mode` would be merged with, or undefined. */
+/** That of the job which a new one with this address and these headers would be merged with, or undefined. */
 export async function absorbingPayload(
   client: LaneClient,
-  name: { readonly queue: string; readonly partition: string; readonly id: string },
-  mode?: string,
+  { queue, partition, key }: JobAddress,
+  headers: MessageHeaders,
 ): Promise<unknown> {
+  const { [jobHeaders.unique]: uniqueKey, [jobHeaders.uniqueMode]: mode = 'finished' } = headers;
+  const id = uniqueKey === undefined ? key : uniqueIdPrefix + uniqueKey;
   try {
-    const [{ offset, final, phase }] = await client.jobs.statuses([name]);
-    const isFree = mode === 'finished' ? final : mode !== undefined && phase !== 'queued' && phase !== 'delayed';
-    if (offset === null || isFree) return undefined;
-    const { records } = await client.admin.peek(name.queue, name.partition, { offset, limit: 1 });
+    const [{ offset, final, phase }] = await client.jobs.statuses([{ queue, partition, id }]);
+    const isFree = mode === 'finished' ? final : phase !== 'queued' && phase !== 'delayed';
+    if (offset === null || (uniqueKey !== undefined && isFree)) return undefined;
+    const { records } = await client.admin.peek(queue, partition, { offset, limit: 1 });
     return records.find((record) => record.offset === offset)?.data;
   } catch (error) {
     if (Object(error).retriable) throw error;

@@ -131,7 +131,16 @@ function expiryHeaders(expires: Duration | Date, start: Timing, isSentLater: boo
     : { [jobHeaders.expiresIn]: String(delayMs) };
 }
 
-/** The job's options on top of the task's. Either of its `unique` and `debounce` replaces both of the task's. */
+/** Either of the job's `unique` and `debounce` replaces both of the task's. */
+export function keyOptions(
+  task: JobDefaults<AnyKey>,
+  job: JobOptions<AnyKey>,
+): { unique: Unique<AnyKey> | false | undefined; debounce: Debounce<AnyKey> | false | undefined } {
+  const { unique = !job.debounce && task.unique, debounce = !job.unique && task.debounce } = job;
+  return { unique, debounce };
+}
+
+/** The job's options on top of the task's. */
 export class EncodedOptions {
   readonly timing: Timing;
   readonly isUnique: boolean;
@@ -141,7 +150,7 @@ export class EncodedOptions {
   /** @param isSentLater the job waits in the outbox, which counts towards its expiry */
   constructor(task: JobDefaults<AnyKey>, job: JobOptions<AnyKey>, isSentLater = false, warn?: (text: string) => void) {
     const { priority = task.priority, expires = task.expires, retries, backoff, timeout } = job;
-    const { unique = !job.debounce && task.unique, debounce = !job.unique && task.debounce } = job;
+    const { unique, debounce } = keyOptions(task, job);
     if (unique && debounce) throw new TypeError('give unique or debounce, not both: a debounced job is unique already');
     if (debounce && job.delay !== undefined) throw new TypeError('a debounced job takes no delay: its period is one');
     const headers = task.headers === undefined ? {} : ownHeaders(task.headers);

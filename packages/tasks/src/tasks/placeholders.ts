@@ -1,10 +1,13 @@
 /** Finds keys and names that look like templates, such as `{doc}`. They are never filled in, since they can be a user's text. */
-import type { LaneClient } from '@lanemq/client';
+import type { LaneClient, MessageHeaders } from '@lanemq/client';
 import { absorbingPayload } from './find-job.ts';
+import type { JobAddress } from './job-format.ts';
 
 /** A placeholder in a job's key. */
 export interface Placeholder {
   readonly key: string;
+  /** True for the key of `unique` or `debounce`. */
+  readonly isUnique: boolean;
   /** Equal for all jobs that share the key. */
   readonly scope: string;
   /** That of its argument. */
@@ -16,10 +19,8 @@ export interface Placeholder {
 
 export interface KeyCheck {
   readonly placeholders: readonly Placeholder[];
-  /** How to find the stored job that has the key. */
-  readonly name: { readonly queue: string; readonly partition: string; readonly id: string };
-  /** The header `lanemq-unique-mode`, for a unique or debounced job. */
-  readonly mode: string | undefined;
+  readonly address: JobAddress;
+  readonly headers: MessageHeaders;
   readonly json: string;
 }
 
@@ -40,7 +41,7 @@ function argumentAt(args: unknown, path: string): string | undefined {
   return JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? String(part) : part));
 }
 
-/** Warns of each placeholder, and returns those in the `keys`. */
+/** Warns of each placeholder, and returns those in the `keys`, the first of which is that of `unique` or `debounce`. */
 export function findPlaceholders(
   task: string,
   keys: readonly unknown[],
@@ -57,7 +58,7 @@ export function findPlaceholders(
       const message = `task ${task}: ${found} in a key, account or lane is not filled in: pass the value itself, as in \`\${${path}}\``;
       warn(message);
       const scope = JSON.stringify([task, place, kind, key, found]);
-      if (kind < keys.length) inKeys.push({ key, scope, path, value, message });
+      if (kind < keys.length) inKeys.push({ key, isUnique: kind === 0, scope, path, value, message });
     }
   }
   return inKeys;
@@ -79,10 +80,12 @@ export class KeysInUse {
   async admit(client: LaneClient, checks: readonly KeyCheck[]): Promise<void> {
     try {
       for (const { placeholders } of checks) this.hold(placeholders);
-      for (const { placeholders, name, mode, json } of checks) {
-        const stored = Object(await absorbingPayload(client, name, mode)).args;
-        for (const { path, message } of stored === undefined ? [] : placeholders)
-          if (argumentAt(stored, path) !== argumentAt(JSON.parse(json).args, path)) throw new TypeError(message);
+      for (const { placeholders, address, headers, json } of checks) {
+        for (const { isUnique, path, message } of placeholders) {
+          const stored = Object(await absorbingPayload(client, address, isUnique ? headers : {})).args;
+          if (stored !== undefined && argumentAt(stored, path) !== argumentAt(JSON.parse(json).args, path))
+            throw new TypeError(message);
+        }
       }
     } catch (error) {
       this.release(checks);

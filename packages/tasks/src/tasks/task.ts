@@ -7,14 +7,14 @@ import {
   type StandardSchema,
   type Transaction,
 } from '@lanemq/client';
-import { jobHeaders, jobIdHeader, uniqueIdPrefix } from '@lanemq/protocol';
+import { jobHeaders, jobIdHeader } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { encode } from '../values/encoder.ts';
 import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
-import { andThen } from './call-order.ts';
+import { andThen, type CallOrder } from './call-order.ts';
 import { successorHeaders } from './current-job.ts';
 import { variable } from './environment.ts';
 import { absorbingPayload, findJob, laneOfUnique } from './find-job.ts';
@@ -24,7 +24,6 @@ import {
   idHeaders,
   type JobAddress,
   laneOfKey,
-  messageNameOf,
   outboxHeader,
   separator,
 } from './job-format.ts';
@@ -34,6 +33,7 @@ import {
   type JobDefaults,
   type JobKey,
   type JobOptions,
+  keyOptions,
   keyText,
   ownHeaders,
   retriesOf,
@@ -145,8 +145,8 @@ export interface PreparedJob<Result = unknown> {
   readonly plainAddress?: JobAddress | undefined;
   /** @internal */
   readonly keyCheck?: KeyCheck | undefined;
-  /** @internal True if other jobs may share its lane. */
-  readonly hasLane: boolean;
+  /** @internal Null if no other job can share its lane. */
+  readonly order: CallOrder | null;
   /** Makes the job a push of a broker transaction. */
   addTo(transaction: Transaction): Transaction;
 }
@@ -336,7 +336,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
 
   /** Builds a job for `job.gather`, `app.enqueueMany` or a broker transaction. */
   prepare(input: Input, options: EnqueueOptions = {}): Promise<PreparedJob<Result>> {
-    return this.#prepare(input, options, 0);
+    const order = this.#hasLane(Object(options)) ? this.queue.callOrder : null;
+    return Object.assign(this.#prepare(input, options, 0), { order });
   }
 
   /** Like `app.job`, but the result has this task's type. */
@@ -387,11 +388,16 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return timerJobOf(await this.#check(input, options, { timerKey }), timerKey, coalesce);
   }
 
+  #hasLane(options: EnqueueOptions): boolean {
+    const { unique, debounce } = keyOptions(this.declaration, options);
+    return Boolean(unique || debounce) || (options.lane ?? this.declaration.lane) !== undefined;
+  }
+
   /** Jobs that may share a lane keep the order of their calls. */
   #check(input: Input, options: EnqueueOptions, route: Route): CheckedJob | PromiseLike<CheckedJob> {
     checkOptions('a job', options, jobOptionNames);
     const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil), this.queue.app.warnOnce);
-    const hasLane = encoded.isUnique || (options.lane ?? this.declaration.lane) !== undefined;
+    const hasLane = this.#hasLane(options);
     const { key } = options;
     if (key !== undefined && (typeof key !== 'string' || key === '')) {
       throw new TypeError('a deduplication key must be a string that is not empty');
@@ -414,7 +420,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const partition = job.hasLane ? job.address.partition : job.prefix + (await laneOfKey(key));
     const plainAddress = { ...job.address, partition, key };
     if (!isDirect || successorHeaders(plainAddress)) return { ...job, plainAddress };
-    const { task } = Object(await absorbingPayload(this.queue.app.client, messageNameOf(plainAddress)));
+    const { task } = Object(await absorbingPayload(this.queue.app.client, plainAddress, {}));
     return task === this.name ? { ...job, address: plainAddress } : job;
   }
 
@@ -446,17 +452,14 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
         const place = timerKey === undefined ? `${queue.name} ${address.partition}` : queue.name;
         const placeholders = findPlaceholders(
           this.name,
-          [given, options.key, timerKey],
+          [options.key, given, timerKey],
           [account, lane],
           { args, json, place },
           queue.app.warnOnce,
         );
         return andThen(isPushed ? queue.app.client.jobs.requireOptions(own) : undefined, () => {
           if (placeholders.length === 0) return job;
-          const id = isUnique ? uniqueIdPrefix + own[jobHeaders.unique] : key;
-          const name = { queue: queue.name, partition: address.partition, id };
-          const mode = isUnique ? (own[jobHeaders.uniqueMode] ?? 'finished') : undefined;
-          return { ...job, keyCheck: { placeholders, name, mode, json } };
+          return { ...job, keyCheck: { placeholders, address, headers: own, json } };
         });
       });
     });
@@ -528,7 +531,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
       plainAddress: job.plainAddress,
       keyCheck: job.keyCheck,
-      hasLane,
+      order: hasLane ? queue.callOrder : null,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };

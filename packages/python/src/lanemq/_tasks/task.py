@@ -349,8 +349,9 @@ async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
 
 
 async def _check_stored_job(task: Task[..., Any], job: PreparedJob[Any]) -> None:
-    stored = await absorbing_payload(task.queue.app.client, job.queue, job.partition, job.key, job.headers)
     for each in job._placeholders:
+        headers = job.headers if each.is_unique else {}
+        stored = await absorbing_payload(task.queue.app.client, job.queue, job.partition, job.key, headers)
         value_in = functools.partial(argument_at, each.text, task._arguments_by_name)
         if stored is not None and value_in(stored) != value_in(json.loads(job._payload)):
             raise ValueError(each.message)
@@ -471,7 +472,7 @@ class Enqueuer(Generic[P, R]):
 
     def _find_placeholders(self, named: dict[str, Any], partition: str, timer_key: str | None) -> list[Placeholder]:
         task, keyed = self._task, self._options.get("unique") or self._options.get("debounce")
-        keys, names = (self._key, keyed and keyed.key, timer_key), (self._account, self._lane)
+        keys, names = (keyed and keyed.key, self._key, timer_key), (self._account, self._lane)
         if not any(map(has_placeholder, (*keys, *names))):
             return []
         # The ID of a schedule applies across accounts and lanes.

@@ -54,7 +54,8 @@ def find_placeholders(
 ) -> list[Placeholder]:
     """The keys of a call, and the `names` of its account and lane, are never filled in: they can be a user's text.
 
-    Warns of each placeholder, and returns those in the keys. Jobs can share a key only in the same `place`.
+    Warns of each placeholder, and returns those in the keys, the first of which is that of `unique` or `debounce`.
+    Jobs can share a key only in the same `place`.
     """
     in_keys = []
     for kind, text in enumerate([*keys, *names]):
@@ -72,7 +73,9 @@ def find_placeholders(
             )
             warn_once(message)
             if kind < len(keys):
-                in_keys.append(Placeholder(text, (place, task, kind, text, found[0]), found[0], value, message))
+                in_keys.append(
+                    Placeholder(text, kind == 0, (place, task, kind, text, found[0]), found[0], value, message)
+                )
     return in_keys
 
 

@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 class Placeholder(NamedTuple):
     key: str
+    is_unique: bool
+    """True for the key of `unique` or `debounce`."""
     scope: tuple[object, ...]
     """Equal for all jobs that share the key."""
     text: str
