@@ -150,7 +150,7 @@ export class App {
     });
     const turns = takeTurns(given, admitted, all);
     // Here and below, an `await` without a reason would let the next call overtake this one.
-    const { prepared, checks } = 'then' in admitted ? await admitted : admitted;
+    const { prepared, checks } = isPending(admitted) ? await admitted : admitted;
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
     const refs = new Map<PushEntry<unknown>, JobRef<Result>>();
     for (const { ref, entry } of prepared) {

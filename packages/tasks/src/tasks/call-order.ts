@@ -8,8 +8,7 @@ export const isPending = (value: unknown): value is PromiseLike<unknown> => type
 
 /** Like `then`, but without a delay for a value that is no promise. */
 export function andThen<T, U>(value: T | PromiseLike<T>, next: (value: T) => U | PromiseLike<U>): U | PromiseLike<U> {
-  const promise = value as PromiseLike<T> | undefined;
-  return typeof promise?.then === 'function' ? promise.then(next) : next(value as T);
+  return isPending(value) ? (value as PromiseLike<T>).then(next) : next(value as T);
 }
 
 interface Call {
