@@ -19,12 +19,17 @@ import * as signatures from './arguments/signatures.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
-import { type MessageOptions, outgoingItem, runPush, type SentItem } from './producer/push.ts';
+import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type SentItem } from './producer/push.ts';
 import { longPollOptions, sendIfSupported } from './queues/partition-calls.ts';
 import { pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
 import { jsonOf } from './transport/snapshot.ts';
 import type { Call } from './transport/transport.ts';
+
+type Entry = MessageOptions & { readonly value: unknown };
+
+const itemOf = (queue: string, entry: Entry): OutgoingItem =>
+  outgoingItem(queue, entry.partition ?? 'Default', entry.value, entry);
 
 /** A message in one group. */
 export type MessageName = Omit<StatusesBody['entries'][number], 'waitIfUnknown'>;
@@ -165,6 +170,24 @@ export class JobCalls {
     return ((await runPush(this.#context, open, {}, undefined)) as PushResult[])[0];
   }
 
+  /**
+   * @internal Pushes any number of jobs. Later pushes to their partitions wait for the last one. The call can fail halfway,
+   * so it sets the item of `stored` for each job that is stored.
+   */
+  async pushAll(queue: string, entries: readonly Entry[], stored: PushResult[]): Promise<void> {
+    const { order, producer } = this.#context;
+    const open = order.beginPush(
+      queue,
+      entries.map((entry) => itemOf(queue, entry)),
+    );
+    try {
+      if (open.ready !== undefined) await open.ready;
+      await producer.sendAll(open.items, stored);
+    } finally {
+      order.endPush(open);
+    }
+  }
+
   /** @internal Rejects if the broker would ignore the job options among these headers. Undefined if it is known not to. */
   requireOptions(headers: MessageHeaders | null | undefined): Promise<void> | undefined {
     if (this.#hasOptions || !headers || !optionHeaders.some((name) => headers[name] !== undefined)) return undefined;
@@ -203,10 +226,7 @@ export class JobCalls {
     queue: string,
     entries: readonly (MessageOptions & { readonly value: unknown })[],
   ): Promise<PushResult[]> {
-    const items = entries.map((entry) => ({
-      ignoresMaxSize: true,
-      ...outgoingItem(queue, entry.partition ?? 'Default', entry.value, entry),
-    }));
+    const items = entries.map((entry) => ({ ignoresMaxSize: true, ...itemOf(queue, entry) }));
     const results = await this.#context.producer.sendBatch(items, undefined);
     if (results.every(({ status }) => status !== 'error')) return results;
     const message = "some of the messages exceed the broker's --max-entry-bytes, and were not stored: see results";

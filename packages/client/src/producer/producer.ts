@@ -1,14 +1,14 @@
 /** Sends pushes. Concurrent pushes share requests, and each partition stores them in call order. */
-import { binaryForms, type MessageHeaders, type PushResult } from '@lanemq/protocol';
+import { binaryForms, type MessageHeaders, type PushResult, pushInBatches } from '@lanemq/protocol';
 import { afterLostAnswer, LaneError } from '../errors.ts';
 import type { Tracing } from '../tracing.ts';
 import { arrayIn } from '../transport/answers.ts';
 import { sendInBestForm } from '../transport/binary-fallback.ts';
-import { type MergedCall, Merger } from '../transport/merger.ts';
+import { type BatchFacts, type MergedCall, Merger, type RequestOptions } from '../transport/merger.ts';
 import type { Answer, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
 import { fullAccountOf } from './full-accounts.ts';
-import { itemText, type OutgoingItem } from './push.ts';
+import { itemText, type OutgoingItem, refusalOf } from './push.ts';
 import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pushes.ts';
 
 /** Smaller pushes gain nothing from the binary form. */
@@ -60,6 +60,28 @@ export class Producer {
       const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, this.#commonShard(sent), signal));
       return sent.length === 1 ? results : results.catch((error) => Promise.reject(this.#withResults(error, sent)));
     });
+  }
+
+  /** Like `send`, in as many requests as the items need. It stops at a refusal, and notes each stored item in `stored`. */
+  async sendAll(items: readonly OutgoingItem[], stored: PushResult[]): Promise<void> {
+    const results = await this.#traced(items, (sent) => {
+      const sendAlone = async (options: RequestOptions, facts: BatchFacts): Promise<PushResult[]> => {
+        await pushInBatches(sent, (part) => this.#sendPart(part, options, facts), stored);
+        return stored;
+      };
+      const call = { ...mergedCall(sent, this.#commonShard(sent), undefined), sendAlone };
+      return this.#merger.send(sent[0].item.queue, call);
+    });
+    for (const [index, result] of results.entries()) stored[index] = result;
+  }
+
+  async #sendPart(part: readonly OutgoingItem[], options: RequestOptions, facts: BatchFacts): Promise<PushResult[]> {
+    const results = await this.#shared.send(part, options, facts).catch((error) => {
+      throw this.#withResults(error, part);
+    });
+    const refusal = refusalOf(results);
+    if (refusal !== null) throw refusal;
+    return results;
   }
 
   /** Adds the result of each item to the error of a push that was stored in part, if they are all known. */
@@ -217,7 +239,7 @@ function mergedCall(
   items: readonly OutgoingItem[],
   shard: number | undefined,
   signal: AbortSignal | undefined,
-): MergedCall<OutgoingItem> {
+): MergedCall<OutgoingItem, PushResult> {
   const keys: string[] = [];
   const ids: string[] = [];
   let size = 0;

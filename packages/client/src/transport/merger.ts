@@ -4,7 +4,7 @@
  * - Calls are sent at the end of the event-loop turn in which they were made. There is no linger timer.
  * - Calls with a common ordering key are sent in call order, and never in two requests at once, so a retry cannot
  *   reorder them.
- * - A request that is refused for its content is halved until the offending call is alone. A call is never split.
+ * - A request that is refused for its content is halved until the offending call is alone. Only `sendAlone` splits a call.
  * - The size and number of requests in flight are bounded; further calls wait, which slows callers that await them.
  * - A call that is refused for lack of capacity retries outside that bound, so it holds up only calls with its keys.
  * - A lone call is sent in its caller's async context, and a shared request in that of no caller.
@@ -17,7 +17,7 @@ import { afterTurn } from '../host.ts';
 import { type AsyncContext, currentContext, sharedContext } from './async-context.ts';
 import { abortedError, type Call } from './transport.ts';
 
-export interface MergedCall<Item> {
+export interface MergedCall<Item, Result = unknown> {
   readonly items: readonly Item[];
   /** Approximate length on the wire, in UTF-16 code units. */
   readonly size: number;
@@ -30,6 +30,8 @@ export interface MergedCall<Item> {
   /** As in {@link Call}. `mayFollow` must keep calls that differ in this apart. */
   readonly repeatable?: boolean;
   readonly signal?: AbortSignal | undefined;
+  /** Sends the call if it shares no request. It may make several requests, and later calls with its keys wait for them all. */
+  readonly sendAlone?: (options: RequestOptions, facts: BatchFacts) => Promise<Result[]>;
 }
 
 /** Options that the merger sets on a request. */
@@ -62,7 +64,7 @@ export interface MergedRoute<Item, Result> {
 }
 
 interface Pending<Item, Result> {
-  readonly call: MergedCall<Item>;
+  readonly call: MergedCall<Item, Result>;
   readonly sequence: number;
   readonly context: AsyncContext;
   readonly resolve: (results: Result[]) => void;
@@ -102,7 +104,7 @@ export class Merger<Item, Result extends object> {
   }
 
   /** Only calls of the same channel share requests. A result's `index` counts from the first item of its own call. */
-  send(channelName: string, call: MergedCall<Item>): Promise<Result[]> {
+  send(channelName: string, call: MergedCall<Item, Result>): Promise<Result[]> {
     if (call.signal?.aborted) return Promise.reject(abortedError());
     let channel = this.#channels.get(channelName);
     if (channel === undefined) {
@@ -151,7 +153,7 @@ class Channel<Item, Result extends object> {
     this.#onIdle = onIdle;
   }
 
-  add(call: MergedCall<Item>): Promise<Result[]> {
+  add(call: MergedCall<Item, Result>): Promise<Result[]> {
     return new Promise((resolve, reject) => {
       const pending: Pending<Item, Result> = {
         call,
@@ -298,7 +300,9 @@ class Channel<Item, Result extends object> {
     this.#callsInFlight += batch.length;
     try {
       const options = { signal: this.#signalOf(batch), retriesRefusal, repeatable };
-      this.#deliver(batch, await this.#route.send(items, options, { calls: batch.length, size, shard }));
+      const facts = { calls: batch.length, size, shard };
+      const sendAlone = batch.length === 1 ? batch[0].call.sendAlone : undefined;
+      this.#deliver(batch, await (sendAlone?.(options, facts) ?? this.#route.send(items, options, facts)));
       discard(items);
     } catch (error) {
       const isSentAgain = isDeferred || (batch.length > 1 && isAboutContent(error));
@@ -364,7 +368,9 @@ class Channel<Item, Result extends object> {
       const own = results.slice(at, at + pending.call.items.length);
       if (at > 0) for (const [index, result] of own.entries()) if ('index' in result) result.index = index;
       at += own.length;
-      if (isRefusal !== undefined && own.some(isRefusal) && batch.some((other) => shareKey(pending.call, other.call))) {
+      const { call } = pending;
+      const isRefused = isRefusal !== undefined && own.some(isRefusal);
+      if (isRefused && (call.sendAlone !== undefined || batch.some((other) => shareKey(call, other.call)))) {
         pending.callsMax = 1;
         continue;
       }

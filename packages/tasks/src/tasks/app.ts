@@ -9,7 +9,6 @@ import { JobRef } from './job-ref.ts';
 import { tracingOfJobs } from './job-spans.ts';
 import { MissingWorkers } from './missing-workers.ts';
 import { KeysInUse } from './placeholders.ts';
-import { pushInBatches } from './push-in-batches.ts';
 import { Queue, type QueueOptions } from './queue.ts';
 import { ResultWaits } from './result-waits.ts';
 import type { Job, PreparedJob } from './task.ts';
@@ -149,7 +148,7 @@ export class App {
       }));
     });
     const turns = takeTurns(given, admitted, all);
-    // Here and below, an `await` without a reason would let the next call overtake this one.
+    // An `await` without a reason would let the next call overtake this one.
     const { prepared, checks } = isPending(admitted) ? await admitted : admitted;
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
     const refs = new Map<PushEntry<unknown>, JobRef<Result>>();
@@ -160,8 +159,8 @@ export class App {
     }
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(async ([queue, entries]) => {
-      const turn = turns.get(this.queues.get(queue)?.callOrder);
-      if (isPending(turn)) await turn;
+      // `enqueue` awaits its turn even if that is no promise. So a batch does too, or it would overtake such a call.
+      await turns.get(this.queues.get(queue)?.callOrder);
       const stored: PushResult[] = [];
       const pending = entries.entries();
       const nameJobs = async (): Promise<void> => {
@@ -169,7 +168,7 @@ export class App {
           if (stored[index]) await refs.get(entry)?.onPushed(Object(entry.value).task, stored[index], entry.headers);
       };
       try {
-        await pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch), stored);
+        await this.client.jobs.pushAll(queue, entries, stored);
       } finally {
         await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));
       }
