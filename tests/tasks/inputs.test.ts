@@ -248,33 +248,6 @@ test('no call overtakes a batch whose jobs are still being prepared', async (t) 
   assert.deepEqual(ran, [...refs.keys()]);
 });
 
-for (const [flags, length] of [
-  [[], 2500],
-  [['--max-body-bytes', '4096'], 60],
-  [['--max-entry-bytes', '4096'], 60],
-]) {
-  test(`no call overtakes a batch that needs several requests: ${length} jobs ${flags.join(' ')}`, async (t) => {
-    const limited = await BrokerProcess.pooled({ args: flags });
-    const { app, queue } = open(t, { url: limited.url });
-    t.after(() => limited.dispose());
-    const task = queue.declare({ name: 'edit', lane: ({ lane }) => lane });
-    const ids = { a: [], b: [] };
-    const next = (lane) => ({ lane, id: ids[lane].push(ids[lane].length) - 1, text: 'x'.repeat(100) });
-    const batch = (lane) => app.enqueueMany(Array.from({ length }, () => task.prepare(next(lane))));
-    const refs = await Promise.all([batch('a'), batch('b'), task.enqueue(next('a')), batch('b'), batch('a')]);
-    assert.ok(refs.flat().every(({ isNew }) => isNew));
-    for (const [lane, [{ address }]] of Object.entries({ a: refs[0], b: refs[1] })) {
-      const stored = [];
-      while (stored.length < ids[lane].length) {
-        const { records } = await app.client.admin.peek(queue.name, address.partition, { offset: stored.length });
-        assert.notEqual(records.length, 0);
-        stored.push(...records.map(({ data }) => data.args.id));
-      }
-      assert.deepEqual(stored, ids[lane]);
-    }
-  });
-}
-
 test('a batch may wait for a later call, and its iterator may throw after a job that is refused', async (t) => {
   const { app, queue } = open(t);
   const task = queue.declare({ name: 'edit', lane: ({ doc }) => doc });

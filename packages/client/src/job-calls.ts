@@ -20,6 +20,7 @@ import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type SentItem } from './producer/push.ts';
+import { pushItemsMax } from './producer/shared-pushes.ts';
 import { longPollOptions, sendIfSupported } from './queues/partition-calls.ts';
 import { pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
@@ -174,12 +175,13 @@ export class JobCalls {
    * @internal Pushes any number of jobs. Later pushes to their partitions wait for the last one. The call can fail halfway,
    * so it sets the item of `stored` for each job that is stored.
    */
-  async pushAll(queue: string, entries: readonly Entry[], stored: PushResult[]): Promise<void> {
+  async pushAll(queue: string, entries: readonly Entry[], stored: (PushResult | undefined)[]): Promise<void> {
     const { order, producer } = this.#context;
     const open = order.beginPush(
       queue,
       entries.map((entry) => itemOf(queue, entry)),
     );
+    if (entries.length > pushItemsMax) order.hold(open);
     try {
       if (open.ready !== undefined) await open.ready;
       await producer.sendAll(open.items, stored);

@@ -265,7 +265,6 @@ export {
 } from './partitions.ts';
 export type { Delivery, WireMessage } from './pop.ts';
 export type { MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';
-export { pushInBatches } from './push-in-batches.ts';
 export { queueOptionWarnings } from './queue-option-warnings.ts';
 export {
   accountLimitOptions,

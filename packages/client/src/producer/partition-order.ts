@@ -17,6 +17,17 @@ function keyOf(queue: string, partition: string): string {
   return JSON.stringify([queue, partition]);
 }
 
+function keysOf(queue: string, items: readonly OutgoingItem[]): string[] {
+  return [...new Set(items.map(({ item }) => keyOf(queue, item.partition)))];
+}
+
+function endOf(push: OpenPush): Promise<void> {
+  return new Promise((resolve) => {
+    push.waiters ??= [];
+    push.waiters.push(resolve);
+  });
+}
+
 export class PartitionOrder {
   readonly #pushes = new Set<OpenPush>();
   /** By partition: what the next push or call waits for. These promises never reject. */
@@ -31,6 +42,11 @@ export class PartitionOrder {
     };
     this.#pushes.add(push);
     return push;
+  }
+
+  /** A push that is sent in several calls keeps later pushes to its partitions waiting until it ends. */
+  hold(push: OpenPush): void {
+    void this.#close(keysOf(push.queue, push.items), [endOf(push)]);
   }
 
   endPush(push: OpenPush): void {
@@ -48,12 +64,7 @@ export class PartitionOrder {
     const waits: Promise<void>[] = [];
     for (const push of this.#pushes) {
       if (push.queue !== queue || !push.items.some(({ item }) => includes(item.partition))) continue;
-      waits.push(
-        new Promise((resolve) => {
-          push.waiters ??= [];
-          push.waiters.push(resolve);
-        }),
-      );
+      waits.push(endOf(push));
     }
     return Promise.all(waits);
   }
@@ -67,7 +78,7 @@ export class PartitionOrder {
 
   /** A push that has to wait closes all its partitions, so that no later push overtakes it. */
   #turnOf(queue: string, items: readonly OutgoingItem[]): Promise<void> | undefined {
-    const keys = [...new Set(items.map(({ item }) => keyOf(queue, item.partition)))];
+    const keys = keysOf(queue, items);
     const gates = keys.flatMap((key) => this.#gates.get(key) ?? []);
     return gates.length === 0 ? undefined : this.#close(keys, gates);
   }

@@ -1,5 +1,5 @@
 /** Sends pushes. Concurrent pushes share requests, and each partition stores them in call order. */
-import { binaryForms, type MessageHeaders, type PushResult, pushInBatches } from '@lanemq/protocol';
+import { binaryForms, isTooLarge, type MessageHeaders, type PushResult, sendInParts } from '@lanemq/protocol';
 import { afterLostAnswer, LaneError } from '../errors.ts';
 import type { Tracing } from '../tracing.ts';
 import { arrayIn } from '../transport/answers.ts';
@@ -62,26 +62,38 @@ export class Producer {
     });
   }
 
-  /** Like `send`, in as many requests as the items need. It stops at a refusal, and notes each stored item in `stored`. */
-  async sendAll(items: readonly OutgoingItem[], stored: PushResult[]): Promise<void> {
-    const results = await this.#traced(items, (sent) => {
-      const sendAlone = async (options: RequestOptions, facts: BatchFacts): Promise<PushResult[]> => {
-        await pushInBatches(sent, (part) => this.#sendPart(part, options, facts), stored);
-        return stored;
-      };
-      const call = { ...mergedCall(sent, this.#commonShard(sent), undefined), sendAlone };
-      return this.#merger.send(sent[0].item.queue, call);
-    });
-    for (const [index, result] of results.entries()) stored[index] = result;
+  /** Like `send`, in as many requests as the items need. It stops at a refusal. `stored` gets the result of each stored item. */
+  async sendAll(items: readonly OutgoingItem[], stored: (PushResult | undefined)[]): Promise<void> {
+    try {
+      for (let start = 0; start < items.length; start += pushItemsMax) {
+        const part = items.slice(start, start + pushItemsMax);
+        stored.push(...(await this.#traced(part, (sent) => this.#sendSplitting(sent))));
+      }
+    } catch (error) {
+      this.#noteStored(items.slice(0, stored.length), stored as PushResult[]);
+      for (const [index, item] of items.entries()) stored[index] = this.#storedResult(item);
+      throw this.#withResults(error, items);
+    }
   }
 
-  async #sendPart(part: readonly OutgoingItem[], options: RequestOptions, facts: BatchFacts): Promise<PushResult[]> {
-    const results = await this.#shared.send(part, options, facts).catch((error) => {
-      throw this.#withResults(error, part);
-    });
-    const refusal = refusalOf(results);
-    if (refusal !== null) throw refusal;
-    return results;
+  /** If the broker refuses the items for their size, they are sent in halves, and no later call comes between those. */
+  #sendSplitting(items: readonly OutgoingItem[]): Promise<PushResult[]> {
+    const sendAlone = async (options: RequestOptions, facts: BatchFacts): Promise<PushResult[]> => {
+      const all: PushResult[] = [];
+      const send = async (part: readonly OutgoingItem[]): Promise<void> => {
+        const results = await this.#shared.send(part, options, facts);
+        if (part.length < items.length) this.#noteStored(part, results);
+        const refusal = refusalOf(results);
+        if (refusal !== null) throw refusal;
+        all.push(...results);
+      };
+      await sendInParts(items, send, {
+        splitsAfter: (error) => isTooLarge(error) || Object(error).code === 'items_refused',
+      });
+      return all;
+    };
+    const call = mergedCall(items, this.#commonShard(items), undefined);
+    return this.#merger.send(items[0].item.queue, { ...call, sendAlone });
   }
 
   /** Adds the result of each item to the error of a push that was stored in part, if they are all known. */
@@ -173,7 +185,10 @@ export class Producer {
       if (results.some(isRefusal)) this.#noteStored(unsent, results);
       if (unsent.length === items.length) return results;
       let next = 0;
-      return items.map((item, index) => ({ ...(this.#storedResult(item) ?? results[next++]), index }));
+      return items.map((item, index) => {
+        const result = item === unsent[next] ? results[next++] : (this.#storedResult(item) as PushResult);
+        return { ...result, index };
+      });
     } catch (error) {
       if (!(error instanceof LaneError)) throw error;
       const hasResults = error.results.length === unsent.length;

@@ -7,7 +7,6 @@ import {
   jobIdHeader,
   limits,
   preparedMsOf,
-  pushInBatches,
   sendInParts,
   splitEntryName,
 } from '@lanemq/protocol';
@@ -15,6 +14,7 @@ import { ownLaneError } from '../tasks/current-job.ts';
 import { ChildrenFailed, DeadLetter } from '../tasks/errors.ts';
 import { encodeId, forgetSecondsDefault, type JobAddress, messageNameOf, resultErrorKey } from '../tasks/job-format.ts';
 import { KeysInUse } from '../tasks/placeholders.ts';
+import { pushInBatches } from '../tasks/push-in-batches.ts';
 import { collision, mayCollide } from '../tasks/shared-keys.ts';
 import type { ChildOutcome } from '../tasks/steps.ts';
 import type { Job, PreparedJob } from '../tasks/task.ts';

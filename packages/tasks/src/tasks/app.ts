@@ -161,11 +161,13 @@ export class App {
     const pushes = [...byQueue].map(async ([queue, entries]) => {
       // `enqueue` awaits its turn even if that is no promise. So a batch does too, or it would overtake such a call.
       await turns.get(this.queues.get(queue)?.callOrder);
-      const stored: PushResult[] = [];
+      const stored: (PushResult | undefined)[] = [];
       const pending = entries.entries();
       const nameJobs = async (): Promise<void> => {
-        for (const [index, entry] of pending)
-          if (stored[index]) await refs.get(entry)?.onPushed(Object(entry.value).task, stored[index], entry.headers);
+        for (const [index, entry] of pending) {
+          const result = stored[index];
+          if (result) await refs.get(entry)?.onPushed(Object(entry.value).task, result, entry.headers);
+        }
       };
       try {
         await this.client.jobs.pushAll(queue, entries, stored);

@@ -4,6 +4,7 @@
  */
 import type { DeadLetter, KvEntry, LaneClient } from '@lanemq/client';
 import { accountOf, addressOf, defaultGroup, encodeId } from '../tasks/job-format.ts';
+import { pushInBatches } from '../tasks/push-in-batches.ts';
 import type { Queue } from '../tasks/queue.ts';
 import { type Runnable, runnableOf, type Task } from '../tasks/task.ts';
 import { read } from '../values/json.ts';
@@ -109,7 +110,7 @@ export class FailureSweep {
       const args: Reference = { id, partition, failed_at: failedAt };
       return { partition: `_:${id}`, transactionId: id, value: { task: `${task}.on_failure`, args } };
     });
-    await this.#client.jobs.pushAll(this.queueName, entries, []);
+    await pushInBatches(entries, (batch) => this.#client.queue(this.queueName).pushMany(batch));
   }
 
   /** Undefined if it was redriven, purged or erased. */

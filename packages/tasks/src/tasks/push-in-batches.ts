@@ -1,14 +1,13 @@
 /** Pushes any number of messages, whatever the broker's limits on a body and on a log entry are. */
-import type { PushResult } from './push.ts';
-import { isTooLarge, sendInParts } from './send-in-parts.ts';
+import type { LaneError, PushEntry, PushResult } from '@lanemq/client';
+import { isTooLarge, sendInParts } from '@lanemq/protocol';
 
-const exceedsEntry = (error: unknown): error is { results: readonly PushResult[] } =>
-  Object(error).code === 'items_refused';
+const exceedsEntry = (error: unknown): error is LaneError => Object(error).code === 'items_refused';
 
 /** Sets the item of `stored` for each entry that is stored, and skips such entries, so that a repeated call goes on from there. */
-export function pushInBatches<Entry>(
-  entries: readonly Entry[],
-  push: (batch: readonly Entry[]) => PromiseLike<readonly PushResult[]>,
+export function pushInBatches(
+  entries: readonly PushEntry<unknown>[],
+  push: (batch: readonly PushEntry<unknown>[]) => PromiseLike<readonly PushResult[]>,
   stored: PushResult[] = [],
 ): Promise<void> {
   const send = async (part: readonly number[]): Promise<void> => {
