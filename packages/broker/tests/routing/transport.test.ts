@@ -27,7 +27,15 @@ import { openShard } from '../runtime/open-shard.ts';
 const ignore = (): void => undefined;
 const folder = await mkdtemp(join(tmpdir(), 'lanemq-transport-'));
 const shard = await openShard(folder);
-const state = { decidesHere: true, owner: null, self: { node: 'b1', url: '' }, watch: ignore, nodes: () => [] };
+const state = {
+  decidesHere: true,
+  owner: null,
+  self: { node: 'b1', url: '' },
+  watch: ignore,
+  nodes: () => [],
+  // A heartbeat reads these if it falls into a moment in which the shard has another owner.
+  facts: () => ({ sharedLog: 'receiving' }),
+};
 const view = state as unknown as ClusterView;
 const peers = new Peers('secret', () => ({}), ignore);
 const parsed = parseConfig(['--port', '0', '--host', '127.0.0.1'], {});
