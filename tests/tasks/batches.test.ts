@@ -1,14 +1,16 @@
 /** Batches of jobs that need several requests: their order, their neighbours, and what a failure reports. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import * as tracing from '@opentelemetry/api';
 import { App } from 'lanemq/tasks';
+import { FaultyProxy } from '../client/faulty-proxy.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 
 const range = (length: number): number[] => [...Array(length).keys()];
 
-async function open(t, args: string[] = []) {
+async function open(t, args: string[] = [], options = {}) {
   const broker = await BrokerProcess.pooled({ args });
-  const app = new App({ url: broker.url, logger: null, retry429: { maxAttempts: 1 } });
+  const app = new App({ url: broker.url, logger: null, retry429: { maxAttempts: 1 }, ...options });
   t.after(() => app.close().then(() => broker.dispose()));
   const task = app.queue('docs').declare({ name: 'edit', lane: ({ lane }) => lane });
   const configure = async (options: object): Promise<void> => {
@@ -24,7 +26,7 @@ async function open(t, args: string[] = []) {
     }
   };
   const prepare = (length: number, lane: string) => Promise.all(range(length).map(() => task.prepare({ lane })));
-  return { app, task, configure, recordsIn, prepare };
+  return { app, broker, task, configure, recordsIn, prepare };
 }
 
 for (const [flags, length] of [
@@ -104,4 +106,36 @@ test('jobs that some shards stored before a refusal are new after the repeat', a
   await assert.rejects(app.enqueueMany(jobs), { code: 'queue_full' });
   await configure({ maxSizePerAccount: 0 });
   assert.ok((await app.enqueueMany(jobs)).every(({ isNew }) => isNew));
+});
+
+test('a batch that waits for room does not hold the lanes that it has finished', async (t) => {
+  const { app, configure, task } = await open(t, [], { retry429: { maxAttempts: 1000 } });
+  await configure({ maxSize: 1050 });
+  const batch = app.enqueueMany(range(1200).map((lane) => task.prepare({ lane })));
+  await task.enqueue({ lane: 0 });
+  assert.equal((await task.queue.counts()).queued, 1001);
+  await configure({ maxSize: 0 });
+  await batch;
+});
+
+test('in an outage, batches that wait for each other fail together', async (t) => {
+  const { app, broker, prepare } = await open(t, [], { retryAttempts: 2, retryDelayMillis: 1 });
+  const batches = await Promise.all(range(3).map(() => prepare(1001, 'a')));
+  await broker.kill();
+  const [first, second, third] = await Promise.all(
+    batches.map((jobs) => app.enqueueMany(jobs).catch((error) => error)),
+  );
+  assert.equal(second.cause, first);
+  assert.equal(third.cause, second);
+  assert.equal(third.outcomeUnknown, false);
+});
+
+test('with tracing, jobs whose response was lost are not reported as missing', async (t) => {
+  const { broker, task, prepare } = await open(t);
+  using proxy = await FaultyProxy.start(broker.url);
+  proxy.faultOf = () => (proxy.count('/push') > 1 ? 'drop-response' : 'none');
+  const app = new App({ url: proxy.url, logger: null, tracing, retryAttempts: 2, retryDelayMillis: 1 });
+  t.after(() => app.close());
+  await assert.rejects(app.enqueueMany(await prepare(1500, 'a')), { outcomeUnknown: true, results: [] });
+  assert.equal((await task.queue.counts()).queued, 1500);
 });

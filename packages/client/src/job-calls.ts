@@ -20,7 +20,7 @@ import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type SentItem } from './producer/push.ts';
-import { pushItemsMax } from './producer/shared-pushes.ts';
+import { pushInParts } from './producer/push-in-parts.ts';
 import { longPollOptions, sendIfSupported } from './queues/partition-calls.ts';
 import { pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
@@ -171,23 +171,10 @@ export class JobCalls {
     return ((await runPush(this.#context, open, {}, undefined)) as PushResult[])[0];
   }
 
-  /**
-   * @internal Pushes any number of jobs. Later pushes to their partitions wait for the last one. The call can fail halfway,
-   * so it sets the item of `stored` for each job that is stored.
-   */
-  async pushAll(queue: string, entries: readonly Entry[], stored: (PushResult | undefined)[]): Promise<void> {
-    const { order, producer } = this.#context;
-    const open = order.beginPush(
-      queue,
-      entries.map((entry) => itemOf(queue, entry)),
-    );
-    if (entries.length > pushItemsMax) order.hold(open);
-    try {
-      if (open.ready !== undefined) await open.ready;
-      await producer.sendAll(open.items, stored);
-    } finally {
-      order.endPush(open);
-    }
+  /** @internal Pushes any number of jobs. It can fail halfway, so `stored` gets the result of each job that is stored. */
+  pushAll(queue: string, entries: readonly Entry[], stored: (PushResult | undefined)[]): Promise<void> {
+    const items = entries.map((entry) => itemOf(queue, entry));
+    return pushInParts(this.#context, items, stored);
   }
 
   /** @internal Rejects if the broker would ignore the job options among these headers. Undefined if it is known not to. */

@@ -2,15 +2,19 @@
  * Orders calls on a partition, such as its deletion, with the pushes to it. A call waits for earlier pushes, and later
  * pushes wait for it. Other partitions go on, unless one push has messages for both.
  */
+import { LaneError } from '../errors.ts';
 import type { OutgoingItem } from './push.ts';
+
+/** Never rejects. If it has waited for a held push that ended in an outage, it resolves with that error. */
+type Gate = Promise<LaneError | undefined>;
 
 /** A push from its call until it is stored, refused or in a buffer. */
 export interface OpenPush {
   readonly queue: string;
   readonly items: readonly OutgoingItem[];
   /** Resolves when the push may go on, which it must do without another wait. Undefined: at once. */
-  readonly ready: Promise<void> | undefined;
-  waiters: (() => void)[] | null;
+  readonly ready: Gate | undefined;
+  waiters: ((outage: LaneError | undefined) => void)[] | null;
 }
 
 function keyOf(queue: string, partition: string): string {
@@ -21,7 +25,7 @@ function keysOf(queue: string, items: readonly OutgoingItem[]): string[] {
   return [...new Set(items.map(({ item }) => keyOf(queue, item.partition)))];
 }
 
-function endOf(push: OpenPush): Promise<void> {
+function endOf(push: OpenPush): Gate {
   return new Promise((resolve) => {
     push.waiters ??= [];
     push.waiters.push(resolve);
@@ -30,8 +34,8 @@ function endOf(push: OpenPush): Promise<void> {
 
 export class PartitionOrder {
   readonly #pushes = new Set<OpenPush>();
-  /** By partition: what the next push or call waits for. These promises never reject. */
-  readonly #gates = new Map<string, Promise<void>>();
+  /** By partition: what the next push or call waits for. */
+  readonly #gates = new Map<string, Gate>();
 
   beginPush(queue: string, items: readonly OutgoingItem[]): OpenPush {
     const push = {
@@ -44,13 +48,15 @@ export class PartitionOrder {
     return push;
   }
 
-  /** A push that is sent in several calls keeps later pushes to its partitions waiting until it ends. */
+  /** For a push that is sent only later, as a part of a batch. Later pushes to its partitions wait until it has ended. */
   hold(push: OpenPush): void {
-    void this.#close(keysOf(push.queue, push.items), [endOf(push)]);
+    void this.#close(keysOf(push.queue, push.items), [
+      Promise.all([push.ready, endOf(push)]).then(([, outage]) => outage),
+    ]);
   }
 
-  endPush(push: OpenPush): void {
-    if (this.#pushes.delete(push) && push.waiters !== null) for (const wake of push.waiters) wake();
+  endPush(push: OpenPush, outage?: LaneError): void {
+    if (this.#pushes.delete(push) && push.waiters !== null) for (const wake of push.waiters) wake(outage);
   }
 
   /** Resolves when the pushes and calls made so far on the partition have ended. */
@@ -61,7 +67,7 @@ export class PartitionOrder {
 
   /** Resolves when the pushes made so far to the partitions that `includes` accepts have ended. */
   earlierPushes(queue: string, includes: (partition: string) => boolean): Promise<unknown> {
-    const waits: Promise<void>[] = [];
+    const waits: Gate[] = [];
     for (const push of this.#pushes) {
       if (push.queue !== queue || !push.items.some(({ item }) => includes(item.partition))) continue;
       waits.push(endOf(push));
@@ -77,14 +83,16 @@ export class PartitionOrder {
   }
 
   /** A push that has to wait closes all its partitions, so that no later push overtakes it. */
-  #turnOf(queue: string, items: readonly OutgoingItem[]): Promise<void> | undefined {
+  #turnOf(queue: string, items: readonly OutgoingItem[]): Gate | undefined {
     const keys = keysOf(queue, items);
     const gates = keys.flatMap((key) => this.#gates.get(key) ?? []);
     return gates.length === 0 ? undefined : this.#close(keys, gates);
   }
 
-  #close(keys: readonly string[], until: readonly Promise<unknown>[]): Promise<void> {
-    const gate: Promise<void> = Promise.allSettled(until).then(() => {});
+  #close(keys: readonly string[], until: readonly Promise<unknown>[]): Gate {
+    const gate: Gate = Promise.allSettled(until).then((ends) =>
+      ends.map((end) => Object(end).value).find((value) => value instanceof LaneError),
+    );
     for (const key of keys) this.#gates.set(key, gate);
     // A microtask after the push that awaits the gate has gone on.
     void gate.then().then(() => {

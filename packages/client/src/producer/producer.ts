@@ -8,7 +8,7 @@ import { type BatchFacts, type MergedCall, Merger, type RequestOptions } from '.
 import type { Answer, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
 import { fullAccountOf } from './full-accounts.ts';
-import { itemText, type OutgoingItem, refusalOf } from './push.ts';
+import { itemText, type OutgoingItem } from './push.ts';
 import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pushes.ts';
 
 /** Smaller pushes gain nothing from the binary form. */
@@ -62,45 +62,50 @@ export class Producer {
     });
   }
 
-  /** Like `send`, in as many requests as the items need. It stops at a refusal. `stored` gets the result of each stored item. */
-  async sendAll(items: readonly OutgoingItem[], stored: (PushResult | undefined)[]): Promise<void> {
-    try {
-      for (let start = 0; start < items.length; start += pushItemsMax) {
-        const part = items.slice(start, start + pushItemsMax);
-        stored.push(...(await this.#traced(part, (sent) => this.#sendSplitting(sent))));
-      }
-    } catch (error) {
-      this.#noteStored(items.slice(0, stored.length), stored as PushResult[]);
-      for (const [index, item] of items.entries()) stored[index] = this.#storedResult(item);
-      throw this.#withResults(error, items);
-    }
+  /** Like `send`. If the broker refuses the items for their size, they go in halves, and no later call comes between those. */
+  sendSplitting(items: readonly OutgoingItem[]): Promise<PushResult[]> {
+    return this.#traced(items, (sent) =>
+      this.#merger.send(sent[0].item.queue, {
+        ...mergedCall(sent, this.#commonShard(sent), undefined),
+        sendAlone: (options, facts) => this.#sendInHalves(sent, options, facts),
+      }),
+    );
   }
 
-  /** If the broker refuses the items for their size, they are sent in halves, and no later call comes between those. */
-  #sendSplitting(items: readonly OutgoingItem[]): Promise<PushResult[]> {
-    const sendAlone = async (options: RequestOptions, facts: BatchFacts): Promise<PushResult[]> => {
-      const all: PushResult[] = [];
-      const send = async (part: readonly OutgoingItem[]): Promise<void> => {
-        const results = await this.#shared.send(part, options, facts);
-        if (part.length < items.length) this.#noteStored(part, results);
-        const refusal = refusalOf(results);
-        if (refusal !== null) throw refusal;
-        all.push(...results);
-      };
-      await sendInParts(items, send, {
-        splitsAfter: (error) => isTooLarge(error) || Object(error).code === 'items_refused',
-      });
-      return all;
+  async #sendInHalves(
+    items: readonly OutgoingItem[],
+    options: RequestOptions,
+    facts: BatchFacts,
+  ): Promise<PushResult[]> {
+    const all: PushResult[] = [];
+    const send = async (part: readonly OutgoingItem[]): Promise<void> => {
+      const results = await this.#shared.send(part, options, facts);
+      if (part.length < items.length) this.#noteStored(part, results);
+      if (results.some(isRefusal)) {
+        const message = "a message exceeds the broker's --max-entry-bytes";
+        throw new LaneError({ code: 'items_refused', status: 201, message, results });
+      }
+      all.push(...results);
     };
-    const call = mergedCall(items, this.#commonShard(items), undefined);
-    return this.#merger.send(items[0].item.queue, { ...call, sendAlone });
+    await sendInParts(items, send, {
+      splitsAfter: (error) => isTooLarge(error) || Object(error).code === 'items_refused',
+    });
+    return all;
+  }
+
+  /** The error of a push that failed after its first parts, whose results are in `stored`. Adds those of the failed part there. */
+  afterParts(error: unknown, items: readonly OutgoingItem[], stored: (PushResult | undefined)[]): unknown {
+    this.#noteStored(items.slice(0, stored.length), stored as PushResult[]);
+    for (const [index, item] of items.entries()) stored[index] = this.#storedResult(item);
+    return this.#withResults(error, items);
   }
 
   /** Adds the result of each item to the error of a push that was stored in part, if they are all known. */
   #withResults(error: unknown, items: readonly OutgoingItem[]): unknown {
     if (!(error instanceof LaneError) || error.aborted) return error;
     const missing = items.filter((item) => this.#storedResult(item) === undefined);
-    if (missing.length === items.length || missing.some((item) => this.#unconfirmed.has(item))) return error;
+    if (missing.length === items.length || missing.some((item) => this.#unconfirmed.has(item.original ?? item)))
+      return error;
     const results = items.map((outgoing, index): PushResult => {
       const { queue: queueName, transactionId: transaction_id } = outgoing.item;
       return {
@@ -194,7 +199,7 @@ export class Producer {
       const hasResults = error.results.length === unsent.length;
       // The broker's `outcome_unknown` has results only if they are certain.
       if (error.outcomeUnknown && !(hasResults && error.code === 'outcome_unknown'))
-        for (const item of unsent) this.#unconfirmed.add(item);
+        for (const item of unsent) this.#unconfirmed.add(item.original ?? item);
       if (!hasResults) throw error;
       this.#noteStored(unsent, error.results);
       if (options.handlesError?.(error, error.outcomeUnknown)) throw error;

@@ -262,7 +262,7 @@ export async function report(
   return refusal;
 }
 
-export function refusalOf(results: readonly PushResult[]): LaneError | null {
+function refusalOf(results: readonly PushResult[]): LaneError | null {
   const refused = results.filter((result) => !isStored(result) && result.status !== 'duplicate').length;
   if (refused === 0) return null;
   const message = `${refused} of ${results.length} pushed items were not stored`;

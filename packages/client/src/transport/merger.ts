@@ -381,12 +381,11 @@ class Channel<Item, Result extends object> {
 
   /** A request has run out of retries. Calls that waited all that time fail too; after a refusal they get one attempt. */
   #expire(shard: number | undefined, before: number, cause: LaneError): void {
-    const { code, message, status, retryAfterSeconds } = cause;
     if (lacksCapacity(cause)) {
       this.#overdueBefore = Math.max(this.#overdueBefore, before);
       return;
     }
-    const error = new LaneError({ code, message, status, retryAfterSeconds, outcomeUnknown: false, cause });
+    const error = notSentBecauseOf(cause);
     for (const pending of this.#waiting)
       if (pending.sequence < before && pending.call.shard === shard) this.#fail(pending, error);
   }
@@ -396,7 +395,13 @@ function shareKey(a: MergedCall<unknown>, b: MergedCall<unknown>): boolean {
   return a !== b && (a.keys ?? none).some((key) => b.keys?.includes(key));
 }
 
-function lacksCapacity({ status, code }: LaneError): boolean {
+/** The error of a call that was waiting for a request which has run out of retries. */
+export function notSentBecauseOf(cause: LaneError): LaneError {
+  const { code, message, status, retryAfterSeconds } = cause;
+  return new LaneError({ code, message, status, retryAfterSeconds, outcomeUnknown: false, cause });
+}
+
+export function lacksCapacity({ status, code }: LaneError): boolean {
   return status === 429 || capacityCodes.includes(code);
 }
 
