@@ -118,16 +118,27 @@ test('a batch that waits for room does not hold the lanes that it has finished',
   await batch;
 });
 
-test('in an outage, batches that wait for each other fail together', async (t) => {
+test('in an outage, a batch fails unsent only if it has waited through all the retries of another', async (t) => {
   const { app, broker, prepare } = await open(t, [], { retryAttempts: 2, retryDelayMillis: 1 });
-  const batches = await Promise.all(range(3).map(() => prepare(1001, 'a')));
+  const batches = await Promise.all(range(4).map(() => prepare(1001, 'a')));
   await broker.kill();
-  const [first, second, third] = await Promise.all(
-    batches.map((jobs) => app.enqueueMany(jobs).catch((error) => error)),
+  const errors = await Promise.all(batches.map((jobs) => app.enqueueMany(jobs).catch((error) => error)));
+  assert.deepEqual(
+    errors.map(({ cause }) => errors.indexOf(cause)),
+    [-1, -1, 1, 1],
   );
-  assert.equal(second.cause, first);
-  assert.equal(third.cause, second);
-  assert.equal(third.outcomeUnknown, false);
+});
+
+test('a batch that has failed does not make its lanes wait for an earlier batch', async (t) => {
+  const { app, configure, task } = await open(t, ['--max-body-bytes', '500000'], { retry429: { maxAttempts: 1000 } });
+  await configure({ accountSeparator: ':', maxSizePerAccount: 1100 });
+  const job = (account, text = '') => task.prepare({ lane: 'a', text }, { account });
+  const waiting = app.enqueueMany(range(1200).map(() => job('full')));
+  const failing = [job('free', 'x'.repeat(500_000)), ...range(1000).map(() => job('free')), job('full')];
+  await assert.rejects(app.enqueueMany(failing), { status: 413 });
+  assert.ok((await task.enqueue({ lane: 'a' }, { account: 'free' })).isNew);
+  await configure({ maxSizePerAccount: 0 });
+  await waiting;
 });
 
 test('with tracing, jobs whose response was lost are not reported as missing', async (t) => {

@@ -19,8 +19,8 @@ import * as signatures from './arguments/signatures.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
+import { LargePushes } from './producer/large-pushes.ts';
 import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type SentItem } from './producer/push.ts';
-import { pushInParts } from './producer/push-in-parts.ts';
 import { longPollOptions, sendIfSupported } from './queues/partition-calls.ts';
 import { pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
@@ -66,6 +66,7 @@ const logPath = ({ queue, partition, id }: MessageName): string =>
  */
 export class JobCalls {
   readonly #context: ClientContext;
+  readonly #largePushes: LargePushes;
   #hasOptions = false;
   #optionsProbe: Promise<void> | undefined;
   /** Items are JSON. */
@@ -94,6 +95,7 @@ export class JobCalls {
   /** @internal */
   constructor(context: ClientContext) {
     this.#context = context;
+    this.#largePushes = new LargePushes(context);
   }
 
   /**
@@ -174,7 +176,7 @@ export class JobCalls {
   /** @internal Pushes any number of jobs. It can fail halfway, so `stored` gets the result of each job that is stored. */
   pushAll(queue: string, entries: readonly Entry[], stored: (PushResult | undefined)[]): Promise<void> {
     const items = entries.map((entry) => itemOf(queue, entry));
-    return pushInParts(this.#context, items, stored);
+    return this.#largePushes.send(queue, items, stored);
   }
 
   /** @internal Rejects if the broker would ignore the job options among these headers. Undefined if it is known not to. */

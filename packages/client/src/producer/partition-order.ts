@@ -2,19 +2,15 @@
  * Orders calls on a partition, such as its deletion, with the pushes to it. A call waits for earlier pushes, and later
  * pushes wait for it. Other partitions go on, unless one push has messages for both.
  */
-import { LaneError } from '../errors.ts';
 import type { OutgoingItem } from './push.ts';
-
-/** Never rejects. If it has waited for a held push that ended in an outage, it resolves with that error. */
-type Gate = Promise<LaneError | undefined>;
 
 /** A push from its call until it is stored, refused or in a buffer. */
 export interface OpenPush {
   readonly queue: string;
   readonly items: readonly OutgoingItem[];
   /** Resolves when the push may go on, which it must do without another wait. Undefined: at once. */
-  readonly ready: Gate | undefined;
-  waiters: ((outage: LaneError | undefined) => void)[] | null;
+  readonly ready: Promise<void> | undefined;
+  waiters: (() => void)[] | null;
 }
 
 function keyOf(queue: string, partition: string): string {
@@ -25,7 +21,7 @@ function keysOf(queue: string, items: readonly OutgoingItem[]): string[] {
   return [...new Set(items.map(({ item }) => keyOf(queue, item.partition)))];
 }
 
-function endOf(push: OpenPush): Gate {
+function endOf(push: OpenPush): Promise<void> {
   return new Promise((resolve) => {
     push.waiters ??= [];
     push.waiters.push(resolve);
@@ -34,8 +30,8 @@ function endOf(push: OpenPush): Gate {
 
 export class PartitionOrder {
   readonly #pushes = new Set<OpenPush>();
-  /** By partition: what the next push or call waits for. */
-  readonly #gates = new Map<string, Gate>();
+  /** By partition: what the next push or call waits for. These promises never reject. */
+  readonly #gates = new Map<string, Promise<void>>();
 
   beginPush(queue: string, items: readonly OutgoingItem[]): OpenPush {
     const push = {
@@ -48,15 +44,29 @@ export class PartitionOrder {
     return push;
   }
 
-  /** For a push that is sent only later, as a part of a batch. Later pushes to its partitions wait until it has ended. */
-  hold(push: OpenPush): void {
-    void this.#close(keysOf(push.queue, push.items), [
-      Promise.all([push.ready, endOf(push)]).then(([, outage]) => outage),
-    ]);
+  /**
+   * Like `beginPush`, for a part of a push that is sent only after the other parts before it. Later pushes to its partitions
+   * wait until it has ended. It may end unsent, so each partition also keeps waiting for its own earlier gate, but not for the others.
+   */
+  beginPart(queue: string, items: readonly OutgoingItem[]): OpenPush {
+    const keysByGate = new Map<Promise<void> | undefined, string[]>();
+    for (const key of keysOf(queue, items)) {
+      const gate = this.#gates.get(key);
+      const keys = keysByGate.get(gate) ?? [];
+      keys.push(key);
+      keysByGate.set(gate, keys);
+    }
+    const gates = [...keysByGate.keys()].filter((gate) => gate !== undefined);
+    const ready = gates.length === 0 ? undefined : Promise.all(gates).then(() => {});
+    const part = { queue, items, ready, waiters: null };
+    this.#pushes.add(part);
+    const end = endOf(part);
+    for (const [gate, keys] of keysByGate) void this.#close(keys, gate === undefined ? [end] : [gate, end]);
+    return part;
   }
 
-  endPush(push: OpenPush, outage?: LaneError): void {
-    if (this.#pushes.delete(push) && push.waiters !== null) for (const wake of push.waiters) wake(outage);
+  endPush(push: OpenPush): void {
+    if (this.#pushes.delete(push) && push.waiters !== null) for (const wake of push.waiters) wake();
   }
 
   /** Resolves when the pushes and calls made so far on the partition have ended. */
@@ -67,7 +77,7 @@ export class PartitionOrder {
 
   /** Resolves when the pushes made so far to the partitions that `includes` accepts have ended. */
   earlierPushes(queue: string, includes: (partition: string) => boolean): Promise<unknown> {
-    const waits: Gate[] = [];
+    const waits: Promise<void>[] = [];
     for (const push of this.#pushes) {
       if (push.queue !== queue || !push.items.some(({ item }) => includes(item.partition))) continue;
       waits.push(endOf(push));
@@ -83,16 +93,14 @@ export class PartitionOrder {
   }
 
   /** A push that has to wait closes all its partitions, so that no later push overtakes it. */
-  #turnOf(queue: string, items: readonly OutgoingItem[]): Gate | undefined {
+  #turnOf(queue: string, items: readonly OutgoingItem[]): Promise<void> | undefined {
     const keys = keysOf(queue, items);
     const gates = keys.flatMap((key) => this.#gates.get(key) ?? []);
     return gates.length === 0 ? undefined : this.#close(keys, gates);
   }
 
-  #close(keys: readonly string[], until: readonly Promise<unknown>[]): Gate {
-    const gate: Gate = Promise.allSettled(until).then((ends) =>
-      ends.map((end) => Object(end).value).find((value) => value instanceof LaneError),
-    );
+  #close(keys: readonly string[], until: readonly Promise<unknown>[]): Promise<void> {
+    const gate: Promise<void> = Promise.allSettled(until).then(() => {});
     for (const key of keys) this.#gates.set(key, gate);
     // A microtask after the push that awaits the gate has gone on.
     void gate.then().then(() => {
