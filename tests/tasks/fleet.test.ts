@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { App } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../e2e/broker-process.ts';
-import { until } from '../e2e/clock.ts';
+import { eventually, until } from '../e2e/clock.ts';
 import { clock } from '../e2e/manual-clock.ts';
 
 const send = fetch;
@@ -69,14 +69,17 @@ test('an idle worker sends the same requests for one queue and for thirty', asyn
     () => ['1', '30'].every((name) => pathsOf(name).slice(-4).filter(isBeat).length === 4),
     'only heartbeats are sent',
   );
-  // Polls that began apart are merged when they end.
-  await until(async () => {
+  // Polls that began apart are merged when they end. The worker does that only once its own clock has reached their end.
+  const [now, originMs] = [performance.now.bind(performance), clock.nowMs()];
+  t.mock.method(performance, 'now', () => now() + clock.nowMs() - originMs);
+  const renewsOnePoll = async (): Promise<boolean> => {
     requests.length = 0;
     await clock.advance(31_000);
     await until(() => requests.some(({ path }) => !isBeat(path)), 'the polls are renewed');
     await parked(62);
     return ['1', '30'].every((name) => String(pathsOf(name).filter((path) => !isBeat(path))) === 'pop/queues');
-  }, 'each worker has one poll');
+  };
+  await eventually(renewsOnePoll, 100 * 31_000, 'each worker has one poll');
 });
 
 for (const queues of [1, 3]) {
