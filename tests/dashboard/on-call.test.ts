@@ -97,6 +97,20 @@ describe('on call', { skip: withoutBrowser }, () => {
       );
     }));
 
+  it('stays at a link that was followed while the first view was loading', () =>
+    stage.show('#/broker', async (page) => {
+      // The browser reports a new address in a later task. Without that event, the page stays in between.
+      await page.addInitScript(() => addEventListener('hashchange', (event) => event.stopImmediatePropagation()));
+      await page.route('**/api/v1/workers', async (route) => {
+        await page.evaluate(() => location.assign('#/tasks'));
+        await route.continue();
+      });
+      await page.goto(stage.broker.url);
+      await page.getByRole('heading', { name: 'Jobs' }).waitFor();
+      await page.unrouteAll({ behavior: 'wait' });
+      assert.equal(await page.evaluate(() => location.hash), '#/tasks');
+    }));
+
   it("retries one customer's failed jobs", () =>
     stage.show('', async (page) => {
       const others = await jobs('--account', 'hooli', '--phase', 'failed');

@@ -48,11 +48,18 @@ export function go(link: string): void {
   location.hash = link;
 }
 
+/** Replaces the address of the view that is shown, without a new entry in the browser's history. */
+export function redirect(link: string): void {
+  // After a click on a link, the old view stays until `hashchange` arrives. It must not undo that click.
+  if (hash.peek() !== location.hash) return;
+  history.replaceState(null, '', link);
+  hash.value = location.hash;
+}
+
 /** Changes parameters of the view that is shown, without a new entry in the browser's history. */
 export function changeQuery(changes: Readonly<Record<string, string | undefined>>): void {
   const { path, query } = place.value;
-  history.replaceState(null, '', linkTo(path, { ...query, ...changes }));
-  hash.value = location.hash;
+  redirect(linkTo(path, { ...query, ...changes }));
 }
 
 export const queueLink = (queue: string): string => linkTo(['queues', queue]);

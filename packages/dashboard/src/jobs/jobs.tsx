@@ -2,7 +2,7 @@
 import { isCountable, tasksOf } from '@lanemq/client/operator';
 import { jobPhases } from '@lanemq/protocol';
 import { useLayoutEffect } from 'preact/hooks';
-import { changeQuery, linkTo, place } from '../frame/place.ts';
+import { changeQuery, linkTo, place, redirect } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
 import { Filter } from '../parts/filter.tsx';
 import { Heading } from '../parts/heading.tsx';
@@ -22,7 +22,7 @@ export function JobsView({ application }: { readonly application: Application })
   const [queue, task, account, phase, from, to] = filtersOf('queue', 'task', 'account', 'phase', 'from', 'to');
   // As the first view, it takes its own address, which its filters and copied commands build on.
   useLayoutEffect(() => {
-    if (place.value.path.length === 0) location.replace(linkTo(['jobs'], place.value.query));
+    if (place.value.path.length === 0) redirect(linkTo(['jobs'], place.value.query));
   });
   const filter: JobFilter = { queue, task, account, phase, from, to };
   const selection = { queues: queue === undefined ? application.queues : [queue], account, task, phase, from, to };

@@ -1,6 +1,6 @@
 /** Opens the message with a transactionId or message ID, which is all that a parent and its children know of each other. */
 import { useEffect } from 'preact/hooks';
-import { messageLink, queueLink } from '../frame/place.ts';
+import { messageLink, queueLink, redirect } from '../frame/place.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
@@ -15,7 +15,7 @@ export function MessageById({ queue, lane, id }: Omit<LogFacts, 'group'>) {
   const status = live.value.value;
   const offset = status?.offset;
   useEffect(() => {
-    if (offset != null) location.replace(messageLink(queue, lane, offset));
+    if (offset != null) redirect(messageLink(queue, lane, offset));
   }, [queue, lane, offset]);
   return (
     <>
