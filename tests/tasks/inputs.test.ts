@@ -225,28 +225,45 @@ for (const options of [{}, { key: '/users/{id}' }]) {
   });
 }
 
-test('no call overtakes a batch whose jobs are still being prepared', async (t) => {
-  const { app, queue, start } = open(t);
-  const ran: number[] = [];
-  const checks = [(value) => ({ value }), async (value) => ({ value }), (value) => delay(20, { value })];
-  const tasks = checks.map((validate, n) => {
-    const input = { '~standard': { version: 1, vendor: 'test', validate } };
-    return queue.task({ name: `edit-${n}`, input, lane: () => 'one' }, ({ id }) => ran.push(id));
-  });
-  const refs = [];
-  for (const first of tasks) {
-    for (const second of tasks) {
-      for (const options of [{}, { key: `{id} ${refs.length}-` }]) {
-        const id = refs.length;
-        const calls = [app.enqueueMany([first.prepare({ id }, options)]), second.enqueue({ id: id + 1 })];
-        refs.push(...(await Promise.all(calls)).flat());
+const schemaOf = (validate) => ({ '~standard': { version: 1, vendor: 'test', validate } });
+const promisesOf = { prepare: (job) => job, 'an async function': async (job) => await job };
+
+for (const [source, promiseOf] of Object.entries(promisesOf)) {
+  test(`no call overtakes a batch of unresolved promises from ${source}`, async (t) => {
+    const { app, queue, start } = open(t);
+    const ran: number[] = [];
+    const checks = [(value) => ({ value }), async (value) => ({ value }), (value) => delay(20, { value })];
+    const tasks = checks.map((validate, n) =>
+      queue.task({ name: `edit-${n}`, input: schemaOf(validate), lane: () => 'one' }, ({ id }) => ran.push(id)),
+    );
+    const refs = [];
+    for (const first of tasks) {
+      for (const second of tasks) {
+        for (const options of [{}, { key: `{id} ${refs.length}-` }]) {
+          const id = refs.length;
+          const calls = [app.enqueueMany([promiseOf(first.prepare({ id }, options))]), second.enqueue({ id: id + 1 })];
+          refs.push(...(await Promise.all(calls)).flat());
+        }
       }
     }
-  }
-  await start();
-  for (const ref of refs) await ref.result();
-  assert.deepEqual(ran, [...refs.keys()]);
-});
+    await start();
+    for (const ref of refs) await ref.result();
+    assert.deepEqual(ran, [...refs.keys()]);
+  });
+
+  test(`batches of promises from ${source} keep their place during a slow check in another queue`, async (t) => {
+    const { app, queue, start } = open(t);
+    const ran: number[] = [];
+    const task = queue.task({ name: 'edit', lane: () => 'one' }, ({ id }) => ran.push(id));
+    const slow = app.queue(randomUUID()).declare({ name: 'slow', input: schemaOf((value) => delay(20, { value })) });
+    const batches = [1, 2].map((id) => [task.prepare({ id }), slow.prepare({})].map(promiseOf));
+    const calls = [...batches.map((batch) => app.enqueueMany(batch)), task.enqueue({ id: 3 })];
+    const last = (await Promise.all(calls)).at(-1);
+    await start();
+    await last.result();
+    assert.deepEqual(ran, [1, 2, 3]);
+  });
+}
 
 test('a batch may wait for a later call, and its iterator may throw after a job that is refused', async (t) => {
   const { app, queue } = open(t);
@@ -256,7 +273,11 @@ test('a batch may wait for a later call, and its iterator may throw after a job 
     await task.enqueue({ doc: 'a' });
     return task.prepare({ doc: 'a' });
   };
-  await app.enqueueMany([task.prepare({ doc: 'a' }), afterAnother()]);
+  const batch = [task.prepare({ doc: 'a' }), afterAnother()];
+  // The batch must not depend on the time limit for schemas.
+  t.mock.timers.enable({ apis: ['setTimeout', 'setImmediate'] });
+  await app.enqueueMany(batch);
+  t.mock.timers.reset();
   function* parsed(lines: string[]) {
     for (const line of lines) yield task.prepare(JSON.parse(line));
   }

@@ -14,7 +14,7 @@ import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
-import { andThen, type CallOrder } from './call-order.ts';
+import { andThen, type CallOrder, isPending } from './call-order.ts';
 import { successorHeaders } from './current-job.ts';
 import { variable } from './environment.ts';
 import { absorbingPayload, findJob, laneOfUnique } from './find-job.ts';
@@ -505,7 +505,9 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   }
 
   async #prepare(input: Input, options: EnqueueOptions, outboxUntil: number): Promise<PreparedJob<Result>> {
-    const job = await this.#check(input, options, { outboxUntil });
+    const checking = this.#check(input, options, { outboxUntil });
+    if (isPending(checking)) void this.queue.app.preparing.keep(checking);
+    const job = await checking;
     const { address, json, timing, isUnique, prefix, hasLane, hasGeneratedKey } = job;
     const { queue, declaration } = this;
     const { partition, key } = address;

@@ -17,7 +17,8 @@ export const millisLeft = (name: string, duration: Duration): number =>
 
 const yearMs = 366 * 86_400_000;
 const warned = new Set<string>();
-const host = (globalThis as { process?: { emitWarning?(text: string): void } }).process;
+const host = (globalThis as { process?: { emitWarning?(text: string): void; getBuiltinModule?(id: string): unknown } })
+  .process;
 
 /** Some durations are read where no app, and so no logger, is known. */
 function warnOnce(text: string): void {
@@ -36,6 +37,14 @@ export const startTimer = (work: () => void, delayMs: number): ReturnType<typeof
   setTimeout(work, Math.min(delayMs, 2 ** 31 - 1));
 
 export const sleep = (delayMs: number): Promise<void> => new Promise((resolve) => startTimer(resolve, delayMs));
+
+// The fake timers of a test replace the globals, and must not stall a call.
+const { setImmediate: defer = setTimeout } = (host?.getBuiltinModule?.('node:timers') ?? globalThis) as {
+  setImmediate?: (work: () => void) => unknown;
+};
+
+/** Resolves after all pending promise callbacks, and those that they add. */
+export const nextTurn = (): Promise<undefined> => new Promise((resolve) => defer(() => resolve(undefined)));
 
 /** Resolves true if the work settles in time. */
 export async function within(limitMs: number, work: Promise<unknown>): Promise<boolean> {
