@@ -265,6 +265,23 @@ for (const [source, promiseOf] of Object.entries(promisesOf)) {
   });
 }
 
+test('a batch from async functions neither holds back another queue nor waits for it', async (t) => {
+  const { app, queue } = open(t);
+  const audit = app.queue(randomUUID()).declare({ name: 'audit', lane: () => 'one' });
+  const audited = async (value) => {
+    await null;
+    await audit.enqueue(value);
+    return { value };
+  };
+  const task = queue.declare({ name: 'edit', lane: () => 'one', input: schemaOf(audited) });
+  // A wait for the time limit of schemas would never end.
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  await app.enqueueMany([1, 2].map(async (id) => await task.prepare({ id })));
+  t.mock.timers.reset();
+  assert.deepEqual([(await queue.counts()).queued, (await audit.queue.counts()).queued], [2, 2]);
+  await assert.rejects(app.enqueueMany([Promise.reject(new Error('no job'))]), /no job/);
+});
+
 test('a batch may wait for a later call, and its iterator may throw after a job that is refused', async (t) => {
   const { app, queue } = open(t);
   const task = queue.declare({ name: 'edit', lane: ({ doc }) => doc });

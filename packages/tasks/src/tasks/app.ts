@@ -2,7 +2,8 @@
 import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } from '@lanemq/client';
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
-import { andThen, CallOrder, isPending, takeTurns } from './call-order.ts';
+import { BatchOrder } from './batch-order.ts';
+import { andThen, isPending } from './call-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
@@ -56,8 +57,8 @@ function listOf<T>(items: Iterable<T>): T[] {
 export class App {
   /** @internal */
   readonly keysInUse = new KeysInUse();
-  /** @internal The unfinished calls of `prepare`, in all queues. */
-  readonly preparing = new CallOrder();
+  /** @internal */
+  readonly batchOrder = new BatchOrder();
   /** @internal */
   readonly queues = new Map<string, Queue>();
   /** @internal */
@@ -149,7 +150,7 @@ export class App {
         checks,
       }));
     });
-    const turns = takeTurns({ given, jobs: all, check: admitted }, this.queues.values(), this.preparing);
+    const turns = this.batchOrder.takeTurns(given, all, admitted);
     // An `await` without a reason would let the next call overtake this one.
     const { prepared, checks } = isPending(admitted) ? await admitted : admitted;
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));

@@ -1,5 +1,5 @@
 /** Keeps enqueues in the order of their calls, although their checks, such as schemas and lookups of keys, finish in any order. */
-import { nextTurn, within } from '../values/time.ts';
+import { within } from '../values/time.ts';
 
 /** A schema that never ends must not block the queue's other jobs for good. */
 const waitMsMax = 10_000;
@@ -42,38 +42,4 @@ export class CallOrder {
     ordered.then(forget, forget);
     return ordered;
   }
-}
-
-interface Batch {
-  /** The jobs and promises of the call. */
-  readonly given: readonly unknown[];
-  /** The jobs, once the promises have resolved. */
-  readonly jobs: Jobs | PromiseLike<Jobs>;
-  /** Settles when the batch may be pushed. */
-  readonly check: unknown;
-}
-type Jobs = readonly { readonly order: CallOrder | null }[];
-
-/**
- * Gives a batch its place in the order of each queue in which it has a job with a lane. `prepare` notes that order on
- * its job and on its promise.
- * @param preparing the app's unfinished calls of `prepare`
- */
-export function takeTurns(
-  { given, jobs, check }: Batch,
-  queues: Iterable<{ readonly callOrder: CallOrder }>,
-  preparing: CallOrder,
-): Map<unknown, unknown> {
-  const orders = new Set<CallOrder | null | undefined>(given.map((job) => Object(job).order));
-  if (!orders.has(undefined)) return new Map([...orders].map((order) => [order, order?.keep(check, jobs)]));
-  // Any other promise, such as that of an async function, does not name its queue, so the batch takes a place in all.
-  // The promise might be waiting for a later call. So the batch leaves those places if its jobs are still missing
-  // after the earlier calls of `prepare` have ended.
-  const inTime = Promise.race([jobs, Promise.resolve(preparing.keep(null)).then(nextTurn)]);
-  return new Map(
-    Array.from(queues, ({ callOrder }) => {
-      const held = inTime.then((prepared) => prepared?.some(({ order }) => order === callOrder) && check);
-      return [callOrder, callOrder.keep(held, inTime)];
-    }),
-  );
 }

@@ -14,7 +14,7 @@ import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
-import { andThen, type CallOrder, isPending } from './call-order.ts';
+import { andThen, type CallOrder } from './call-order.ts';
 import { successorHeaders } from './current-job.ts';
 import { variable } from './environment.ts';
 import { absorbingPayload, findJob, laneOfUnique } from './find-job.ts';
@@ -506,7 +506,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
 
   async #prepare(input: Input, options: EnqueueOptions, outboxUntil: number): Promise<PreparedJob<Result>> {
     const checking = this.#check(input, options, { outboxUntil });
-    if (isPending(checking)) void this.queue.app.preparing.keep(checking);
+    const order = this.#hasLane(options) ? this.queue.callOrder : null;
+    this.queue.app.batchOrder.notePrepare(order, checking);
     const job = await checking;
     const { address, json, timing, isUnique, prefix, hasLane, hasGeneratedKey } = job;
     const { queue, declaration } = this;
@@ -533,7 +534,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
       plainAddress: job.plainAddress,
       keyCheck: job.keyCheck,
-      order: hasLane ? queue.callOrder : null,
+      order,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };
