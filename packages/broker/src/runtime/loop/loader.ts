@@ -208,7 +208,8 @@ export class Loader {
     const isWaited = then !== null && this.#leave(then);
     const givesUp = isWaited && [...damage.values()].includes('bucket') && ++then.facts.unreadLoads > unreadLoadsMax;
     this.#pace.loaded(bytes, isWaited && !givesUp ? then : null);
-    for (const missing of rows) {
+    // Each row returns to the head of its line, so the first one must return last.
+    for (const missing of rows.toReversed()) {
       const { row, slot } = missing;
       const stillThere = cursors.subscription[row] >= 0 && cursors.slot[row] === slot;
       if (!stillThere) continue;
