@@ -251,6 +251,19 @@ for (const [source, promiseOf] of Object.entries(promisesOf)) {
     assert.deepEqual(ran, [...refs.keys()]);
   });
 
+  test(`a batch of older promises from ${source} does not overtake an earlier call`, async (t) => {
+    const { app, queue, start } = open(t);
+    const ran: number[] = [];
+    const input = schemaOf((value) => delay(20, { value }));
+    const task = queue.task({ name: 'edit', input, lane: () => 'one' }, ({ id }) => ran.push(id));
+    const batch = [2, 3].map((id) => promiseOf(task.prepare({ id })));
+    await Promise.all(batch);
+    const refs = await Promise.all([task.enqueue({ id: 1 }), app.enqueueMany(batch)]);
+    await start();
+    for (const ref of refs.flat()) await ref.result();
+    assert.deepEqual(ran, [1, 2, 3]);
+  });
+
   test(`batches of promises from ${source} keep their place during a slow check in another queue`, async (t) => {
     const { app, queue, start } = open(t);
     const ran: number[] = [];

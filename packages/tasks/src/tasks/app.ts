@@ -150,12 +150,14 @@ export class App {
         checks,
       }));
     });
-    const turns = this.batchOrder.takeTurns(given, all, admitted);
+    const turns = this.batchOrder.takeTurns(given, all, admitted, this.queues.values());
     // An `await` without a reason would let the next call overtake this one.
     const { prepared, checks } = isPending(admitted) ? await admitted : admitted;
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
     const refs = new Map<PushEntry<unknown>, JobRef<Result>>();
-    for (const { ref, entry } of prepared) {
+    const turnByQueue = new Map<string, unknown>();
+    for (const { ref, entry, order } of prepared) {
+      if (order) turnByQueue.set(ref.address.queue, turns.get(order));
       const sent = ref.takesMessageId ? { ...entry, headers: { ...entry.headers, ...idHeaders } } : entry;
       refs.set(sent, ref);
       byQueue.get(ref.address.queue)?.push(sent);
@@ -163,7 +165,7 @@ export class App {
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(async ([queue, entries]) => {
       // `enqueue` awaits its turn even if that is no promise. So a batch does too, or it would overtake such a call.
-      await turns.get(this.queues.get(queue)?.callOrder);
+      await turnByQueue.get(queue);
       const stored: (PushResult | undefined)[] = [];
       const pending = entries.entries();
       const nameJobs = async (): Promise<void> => {

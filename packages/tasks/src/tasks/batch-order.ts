@@ -23,8 +23,14 @@ export class BatchOrder {
    * @param given the jobs and promises of the call
    * @param prepared settles when those promises have
    * @param check settles when the batch may be pushed
+   * @param queues all queues of the app
    */
-  takeTurns(given: readonly unknown[], prepared: unknown, check: unknown): Map<unknown, unknown> {
+  takeTurns(
+    given: readonly unknown[],
+    prepared: unknown,
+    check: unknown,
+    queues: Iterable<{ readonly callOrder: CallOrder }>,
+  ): Map<unknown, unknown> {
     const known = new Set<CallOrder | null | undefined>(given.map((job) => Object(job).order));
     if (!known.delete(undefined)) return new Map([...known].map((order) => [order, order?.keep(check, prepared)]));
 
@@ -37,6 +43,10 @@ export class BatchOrder {
     const isInTime = Promise.race([Promise.allSettled([prepared]), ended.then(nextTurn)]).then(Boolean);
     const orders = new Set([...known, ...recent.orders]);
     const held = (): Promise<unknown> => isInTime.then((inTime) => inTime && check);
-    return new Map([...orders].map((order) => [order, order?.keep(held(), isInTime)]));
+    const turns = new Map([...orders].map((order) => [order, order?.keep(held(), isInTime)]));
+
+    // The promise may also hold a job of any other queue. There the batch follows earlier calls, but delays no later one.
+    for (const { callOrder } of queues) if (!turns.has(callOrder)) turns.set(callOrder, callOrder.keep(null));
+    return turns;
   }
 }
