@@ -46,7 +46,7 @@ export class BatchOrder {
     const turns = new Map([...orders].map((order) => [order, order?.keep(held(), isInTime)]));
 
     // The promise may also hold a job of any other queue. There the batch follows earlier calls, but delays no later one.
-    for (const { callOrder } of queues) if (!turns.has(callOrder)) turns.set(callOrder, callOrder.keep(null));
+    for (const { callOrder } of queues) if (!turns.has(callOrder)) turns.set(callOrder, callOrder.follow());
     return turns;
   }
 }

@@ -42,4 +42,9 @@ export class CallOrder {
     ordered.then(forget, forget);
     return ordered;
   }
+
+  /** Settles after the checks of earlier calls. Consecutive callers share one place, because each batch may call it for every queue. */
+  follow(): unknown {
+    return this.#last?.schema === null ? this.#last.ordered : this.keep(null);
+  }
 }
