@@ -39,15 +39,17 @@ const steadyHost = [
   replacing(/http-machine\.ts$/, '16_384, snapshotLogBytes: 32_768', '2 ** 21, snapshotLogBytes: 2 ** 22'),
 ];
 
+/** Up to 0.8, the partitions that a pop read from disk were delivered in reverse. */
+const orderOfReads = replacing(/loop\/loader\.js$/, 'const missing of rows)', 'const missing of rows.toReversed())');
+
 /** Compiles the simulated host of a checkout against its built sources. A release is built without its tests. */
-async function machineOf(root: string): Promise<MachineClass> {
+async function machineOf(root: string, ...corrections: Plugin[]): Promise<MachineClass> {
   const folder = await mkdtemp(join(tmpdir(), 'lanemq-release-host-'));
   const builtSources: Plugin = {
     name: 'built-sources',
     setup: ({ onResolve }) =>
       onResolve({ filter: /\.\.\/src\// }, ({ path, resolveDir }) => ({
         path: resolve(resolveDir, path).replace('/broker/src/', '/broker/dist/src/').replace(/\.ts$/, '.js'),
-        external: true,
       })),
   };
   try {
@@ -59,7 +61,7 @@ async function machineOf(root: string): Promise<MachineClass> {
       bundle: true,
       format: 'esm',
       platform: 'node',
-      plugins: [builtSources, ...steadyHost],
+      plugins: [builtSources, ...steadyHost, ...corrections],
     });
     return (await import(pathToFileURL(outfile).href)).HttpMachine;
   } finally {
@@ -72,7 +74,7 @@ async function assertDeliversAs(release: string, t: TestContext): Promise<void> 
   const { SimulatedRandom } = (await import(`${simulation}/host/simulated-random.js`)) as {
     SimulatedRandom: new (seed: number) => Random;
   };
-  const builds = [await machineOf(await buildRelease(release)), await machineOf(checkout)];
+  const builds = [await machineOf(await buildRelease(release), orderOfReads), await machineOf(checkout)];
   const lines: string[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
     const transcripts: string[][] = [];
