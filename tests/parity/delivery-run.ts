@@ -114,15 +114,14 @@ export class DeliveryRun {
   }
 
   #push(to: readonly string[]): Promise<unknown> {
-    const items = to.map((partition, index) => {
+    const items = to.map((partition) => {
       const name = { partition, transactionId: `m${this.#pushed.length}` };
       this.#pushed.push(name);
       return {
         queue: 'q',
         ...name,
         payload: { n: this.#pick([0, 1, 1]) },
-        // Releases up to 0.8 deliver messages with equal due times in no useful order.
-        ...(this.#random.chance(0.1) && { delayMs: 2000 + index }),
+        ...(this.#random.chance(0.1) && { delayMs: 2000 }),
       };
     });
     return this.#send('POST', 'push', { items });

@@ -39,11 +39,16 @@ const steadyHost = [
   replacing(/http-machine\.ts$/, '16_384, snapshotLogBytes: 32_768', '2 ** 21, snapshotLogBytes: 2 ** 22'),
 ];
 
-/** Up to 0.8, the partitions that a pop read from disk were delivered in reverse. */
-const orderOfReads = replacing(/loop\/loader\.js$/, 'const missing of rows)', 'const missing of rows.toReversed())');
+/** Releases up to 0.8 order some partitions differently. For the comparison, this build does as they did. */
+const oldOrder = [
+  // Partitions that one pop read from disk were delivered in reverse.
+  replacing(/loop\/loader\.js$/, 'rows.toReversed()', 'rows'),
+  // Equal deadlines had no order. Ordering some changes the shape of the heap, and so the order of the others.
+  replacing(/readiness\/schedule\.js$/, '(a, b) => this.#wasPushedBefore(a, b)', 'null'),
+];
 
 /** Compiles the simulated host of a checkout against its built sources. A release is built without its tests. */
-async function machineOf(root: string, ...corrections: Plugin[]): Promise<MachineClass> {
+async function machineOf(root: string, changes: Plugin[] = []): Promise<MachineClass> {
   const folder = await mkdtemp(join(tmpdir(), 'lanemq-release-host-'));
   const builtSources: Plugin = {
     name: 'built-sources',
@@ -61,7 +66,7 @@ async function machineOf(root: string, ...corrections: Plugin[]): Promise<Machin
       bundle: true,
       format: 'esm',
       platform: 'node',
-      plugins: [builtSources, ...steadyHost, ...corrections],
+      plugins: [builtSources, ...steadyHost, ...changes],
     });
     return (await import(pathToFileURL(outfile).href)).HttpMachine;
   } finally {
@@ -74,7 +79,7 @@ async function assertDeliversAs(release: string, t: TestContext): Promise<void> 
   const { SimulatedRandom } = (await import(`${simulation}/host/simulated-random.js`)) as {
     SimulatedRandom: new (seed: number) => Random;
   };
-  const builds = [await machineOf(await buildRelease(release), orderOfReads), await machineOf(checkout)];
+  const builds = [await machineOf(await buildRelease(release)), await machineOf(checkout, oldOrder)];
   const lines: string[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
     const transcripts: string[][] = [];
