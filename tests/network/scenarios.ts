@@ -89,8 +89,8 @@ export const scenarios: readonly Scenario[] = [...withOneShard, ...withOneShard.
 
 /**
  * True if NATS can lose its leader again and again while the fault lasts. Behind a bridge, the end that hears no leader calls
- * an election, until the server in the middle wins one.
+ * an election, until the server in the middle wins one. A server that flaps can win an election, and is then cut off again.
  */
 export function keepsDisruptingNats({ name }: Scenario): boolean {
-  return /bridge|NATS leader flaps/.test(name);
+  return /bridge|flaps/.test(name);
 }
