@@ -29,8 +29,11 @@ before(async () => {
     'app/edge/route.js': route('edge'),
     'app/enqueue/route.js': `import { App } from 'lanemq/tasks';
       export const runtime = 'edge';
-      const task = new App('${broker.url}').queue('enqueued').declare({ name: 'resize' });
+      const app = new App('${broker.url}');
+      const task = app.queue('enqueued').declare({ name: 'resize' });
       export async function GET() {
+        // Elsewhere, a batch from async functions uses setImmediate, and a timestamp as a duration causes a warning.
+        await app.enqueueMany([1, 2].map(async () => task.prepare({}, { timeout: Date.now() })));
         const job = await task.enqueue({}, { key: 'k'.repeat(100) });
         return Response.json((await task.job(job.id).status()).state);
       }`,

@@ -17,12 +17,18 @@ export const millisLeft = (name: string, duration: Duration): number =>
 
 const yearMs = 366 * 86_400_000;
 const warned = new Set<string>();
-const host = (globalThis as { process?: { emitWarning?(text: string): void; getBuiltinModule?(id: string): unknown } })
-  .process;
+
+interface Host {
+  readonly process?: { emitWarning?(text: string): void; getBuiltinModule?(id: 'node:timers'): Host };
+  readonly setImmediate?: (work: () => void) => unknown;
+}
+
+/** The edge runtime of Next.js has stand-ins for Node's APIs that throw. */
+const host: Host = 'EdgeRuntime' in globalThis ? {} : (globalThis as Host);
 
 /** Some durations are read where no app, and so no logger, is known. */
 function warnOnce(text: string): void {
-  if (!warned.has(text)) host?.emitWarning?.(`lanemq: ${text}`);
+  if (!warned.has(text)) host.process?.emitWarning?.(`lanemq: ${text}`);
   warned.add(text);
 }
 
@@ -39,9 +45,7 @@ export const startTimer = (work: () => void, delayMs: number): ReturnType<typeof
 export const sleep = (delayMs: number): Promise<void> => new Promise((resolve) => startTimer(resolve, delayMs));
 
 // The fake timers of a test replace the globals, and must not stall a call.
-const { setImmediate: defer = setTimeout } = (host?.getBuiltinModule?.('node:timers') ?? globalThis) as {
-  setImmediate?: (work: () => void) => unknown;
-};
+const { setImmediate: defer = setTimeout } = host.process?.getBuiltinModule?.('node:timers') ?? host;
 
 /** Resolves after all pending promise callbacks, and those that they add. */
 export const nextTurn = (): Promise<undefined> => new Promise((resolve) => defer(() => resolve(undefined)));
