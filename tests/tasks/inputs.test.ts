@@ -264,6 +264,30 @@ for (const [source, promiseOf] of Object.entries(promisesOf)) {
     assert.deepEqual(ran, [1, 2, 3]);
   });
 
+  test(`a batch of resolved promises from ${source} keeps its place`, async (t) => {
+    const { app, queue, start } = open(t);
+    const ran: number[] = [];
+    const input = schemaOf((value) => (value.isSlow ? delay(20, { value }) : { value }));
+    const task = queue.task({ name: 'edit', input, lane: () => 'one' }, ({ id }) => ran.push(id));
+    const other = app.queue(randomUUID()).declare({ name: 'other', input });
+    const batches = [(job) => app.enqueueMany([job]), (job) => app.enqueueMany([job, other.prepare({ isSlow: true })])];
+    const calls = [...batches, (_, id) => task.enqueue({ id }), (_, id) => task.enqueue({ id, isSlow: true })];
+    let count = 0;
+    for (const first of calls) {
+      for (const second of calls) {
+        for (const options of [{}, { key: `{id} ${count}-` }]) {
+          const jobs = [task.prepare({ id: count }, options), task.prepare({ id: count + 1 })].map(promiseOf);
+          await Promise.all(jobs);
+          await Promise.all([first(jobs[0], count), second(jobs[1], count + 1)]);
+          count += 2;
+        }
+      }
+    }
+    await start();
+    await until(() => ran.length === count, 'all jobs have run');
+    assert.deepEqual(ran, [...Array(count).keys()]);
+  });
+
   test(`batches of promises from ${source} keep their place during a slow check in another queue`, async (t) => {
     const { app, queue, start } = open(t);
     const ran: number[] = [];
@@ -277,6 +301,21 @@ for (const [source, promiseOf] of Object.entries(promisesOf)) {
     assert.deepEqual(ran, [1, 2, 3]);
   });
 }
+
+test('a batch that has waited for its jobs follows earlier calls, and no call passes it afterwards', async (t) => {
+  const { app, queue, start } = open(t);
+  const ran: number[] = [];
+  const input = schemaOf((value) => (value.id === 1 ? delay(50, { value }) : { value }));
+  const task = queue.task({ name: 'edit', input, lane: () => 'one' }, ({ id }) => ran.push(id));
+  const jobs = [await task.prepare({ id: 2 }), await task.prepare({ id: 3 }, { key: '/users/{id}' })];
+  await Promise.all([task.enqueue({ id: 1 }), app.enqueueMany([delay(5, jobs[0])])]);
+  const arrived = delay(5, jobs[1]);
+  const last = arrived.then(() => new Promise(setImmediate)).then(() => task.enqueue({ id: 4 }));
+  await app.enqueueMany([arrived]);
+  await start();
+  await (await last).result();
+  assert.deepEqual(ran, [1, 2, 3, 4]);
+});
 
 test('a batch from async functions neither holds back another queue nor waits for it', async (t) => {
   const { app, queue } = open(t);

@@ -150,7 +150,7 @@ export class App {
         checks,
       }));
     });
-    const turns = this.batchOrder.takeTurns(given, all, admitted, this.queues.values());
+    const turns = this.batchOrder.takeTurns(given, all, admitted);
     // An `await` without a reason would let the next call overtake this one.
     const { prepared, checks } = isPending(admitted) ? await admitted : admitted;
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));

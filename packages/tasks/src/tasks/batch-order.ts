@@ -1,6 +1,10 @@
 /** Gives a batch its place in the order of each queue in which it has a job with a lane. */
 import { nextTurn } from '../values/time.ts';
-import type { CallOrder } from './call-order.ts';
+import { type CallOrder, isPending, postpone } from './call-order.ts';
+
+/** `prepare` notes the order on its job and on its promise. It is null for a job without a lane. */
+const orderOf = (job: unknown): CallOrder | null | undefined => Object(job).order;
+const ignore = (): void => {};
 
 export class BatchOrder {
   /** The calls of `prepare` that the application has made since its last `await`. */
@@ -19,34 +23,41 @@ export class BatchOrder {
   }
 
   /**
-   * Returns the batch's turn in each order. `prepare` notes the order on its job and on its promise.
+   * Returns the batch's turn in each order. The map is complete once `check` has resolved.
    * @param given the jobs and promises of the call
-   * @param prepared settles when those promises have
+   * @param prepared the jobs, or a promise of them
    * @param check settles when the batch may be pushed
-   * @param queues all queues of the app
    */
   takeTurns(
     given: readonly unknown[],
-    prepared: unknown,
+    prepared: readonly unknown[] | Promise<readonly unknown[]>,
     check: unknown,
-    queues: Iterable<{ readonly callOrder: CallOrder }>,
   ): Map<unknown, unknown> {
-    const known = new Set<CallOrder | null | undefined>(given.map((job) => Object(job).order));
-    if (!known.delete(undefined)) return new Map([...known].map((order) => [order, order?.keep(check, prepared)]));
+    const orders = new Set(given.map(orderOf));
+    if (!orders.has(undefined) || !isPending(prepared))
+      return new Map([...orders].map((order) => [order, order?.keep(check, prepared)]));
 
     // Any other promise, as in `items.map(async (item) => task.prepare(item))`, may hold a job of a recent `prepare`.
-    // But it may also be waiting for a later call. So the batch gives up its places if its jobs are still missing
-    // once the known calls of `prepare` have ended.
+    // If it has already resolved, it shows its job in a microtask, just before the batch takes its places.
     const recent = this.#recent ?? { orders: [], checks: [] };
-    const ended = Promise.allSettled([...recent.checks, ...given.filter((job) => 'order' in Object(job))]);
+    for (const order of recent.orders) orders.add(order);
+    for (const job of given) if (job instanceof Promise) job.then((value) => orders.add(orderOf(value)), ignore);
+
+    // Such a promise may also be waiting for a later call. So if jobs are still missing once the known calls of
+    // `prepare` have ended, the batch gives up its places.
+    const ended = Promise.allSettled([...recent.checks, ...given.filter((job) => orderOf(job) !== undefined)]);
     recent.checks = [ended];
     const isInTime = Promise.race([Promise.allSettled([prepared]), ended.then(nextTurn)]).then(Boolean);
-    const orders = new Set([...known, ...recent.orders]);
-    const held = (): Promise<unknown> => isInTime.then((inTime) => inTime && check);
-    const turns = new Map([...orders].map((order) => [order, order?.keep(held(), isInTime)]));
+    const turns = new Map<unknown, unknown>();
+    const hold = (): Promise<unknown> => isInTime.then((inTime) => (inTime ? check : turns.clear()));
+    void postpone(() => {
+      for (const order of orders) turns.set(order, order?.keep(hold(), isInTime, false));
+    });
 
-    // The promise may also hold a job of any other queue. There the batch follows earlier calls, but delays no later one.
-    for (const { callOrder } of queues) if (!turns.has(callOrder)) turns.set(callOrder, callOrder.follow());
+    // When the jobs have arrived, the batch goes to the end of each order in which it has no place.
+    prepared.then((jobs) => {
+      for (const order of jobs.map(orderOf)) if (!turns.has(order)) turns.set(order, order?.keep(check, null));
+    }, ignore);
     return turns;
   }
 }

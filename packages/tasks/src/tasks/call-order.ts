@@ -11,40 +11,44 @@ export function andThen<T, U>(value: T | PromiseLike<T>, next: (value: T) => U |
   return isPending(value) ? (value as PromiseLike<T>).then(next) : next(value as T);
 }
 
-interface Call {
-  /** Settles when the earlier calls no longer hold this one back. */
-  readonly turn: Promise<unknown> | null;
-  readonly schema: unknown;
-  readonly ordered: Promise<unknown>;
-}
+/** The number of calls that have yet to take their places. */
+let postponed = 0;
 
-/** Requests to the broker end by themselves, even in an outage, so only the wait for a schema has a limit. */
-function endOf({ turn, schema, ordered }: Call): Promise<unknown> {
-  if (!isPending(schema)) return ordered;
-  return within(waitMsMax, Promise.resolve(schema)).then((hasEnded) => (hasEnded ? ordered : turn));
+/** Runs `takePlace` in a microtask. Until then, later calls postpone theirs too, so that they stay behind it. */
+export function postpone<T>(takePlace: () => T): Promise<T> {
+  postponed++;
+  return Promise.resolve().then(() => {
+    postponed--;
+    return takePlace();
+  });
 }
 
 export class CallOrder {
-  #last: Call | null = null;
+  /** Returns a promise that settles when the latest call no longer holds others back. */
+  #endOfLast: (() => Promise<unknown>) | null = null;
 
   /**
    * Settles like `check`, but after the checks of earlier calls. Without asynchronous checks it adds no delay.
    * @param schema the part of the check that runs the application's code
    */
-  keep<T>(check: T | PromiseLike<T>, schema: unknown = check): T | PromiseLike<T> {
-    if (this.#last === null && !isPending(check)) return check;
-    const turn = this.#last && endOf(this.#last);
+  keep<T>(check: T | PromiseLike<T>, schema: unknown = check, isPostponed = postponed > 0): T | PromiseLike<T> {
+    if (this.#endOfLast === null && !isPostponed && !isPending(check)) return check;
+    // Requests to the broker end by themselves, even in an outage, so only the wait for a schema has a limit.
+    const end = (): Promise<unknown> =>
+      isPending(schema)
+        ? within(waitMsMax, Promise.resolve(schema)).then((hasEnded) => (hasEnded ? ordered : turn))
+        : ordered;
+    const takePlace = (): unknown => {
+      const endOfPrevious = this.#endOfLast;
+      this.#endOfLast = end;
+      return endOfPrevious?.();
+    };
+    const turn = isPostponed ? postpone(takePlace) : takePlace();
     const ordered = Promise.allSettled([turn, check]).then(() => check);
     const forget = (): void => {
-      if (this.#last?.ordered === ordered) this.#last = null;
+      if (this.#endOfLast === end) this.#endOfLast = null;
     };
-    this.#last = { turn, schema, ordered };
     ordered.then(forget, forget);
     return ordered;
-  }
-
-  /** Settles after the checks of earlier calls. Consecutive callers share one place, because each batch may call it for every queue. */
-  follow(): unknown {
-    return this.#last?.schema === null ? this.#last.ordered : this.keep(null);
   }
 }
