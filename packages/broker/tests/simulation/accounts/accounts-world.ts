@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import type * as Json from '@lanemq/protocol';
 import { limits } from '@lanemq/protocol';
 import { SimulatedRandom } from '../host/simulated-random.ts';
+import { SimulatedScheduler, settleAllTurns } from '../host/simulated-scheduler.ts';
 import type { Delivery } from '../links/http-machine.ts';
 import { AccountsMachine, accountOf, path } from './accounts-machine.ts';
 
@@ -69,7 +70,7 @@ export class AccountsWorld {
 
   constructor(seed: number, shards: number) {
     this.#random = new SimulatedRandom(seed, 1);
-    this.#machine = new AccountsMachine(shards);
+    this.#machine = new AccountsMachine(shards, new SimulatedScheduler(shards > 1 ? settleAllTurns : undefined));
   }
 
   get #nowMs(): number {

@@ -143,6 +143,12 @@ export function settleTurn(): Promise<void> {
   });
 }
 
+/** Like `settleTurn`, until no code waits for a turn. A call between shards takes several, and the clock must not jump meanwhile. */
+export async function settleAllTurns(): Promise<void> {
+  do await settleTurn();
+  while (process.getActiveResourcesInfo().includes('Immediate'));
+}
+
 /** All promise reactions that are due have run when this resolves: the host runs them before the next tick callback. */
 function settlePromises(): Promise<void> {
   return new Promise((resolve) => {
