@@ -17,7 +17,7 @@ import { killPrograms, lanemq, Program } from '../connectors/command.ts';
 import { chooseCount, chooseSeed, SeededRandom } from '../crash/seeded-random.ts';
 import { BackgroundWork } from '../e2e/background-work.ts';
 import { BrokerProcess, sized } from '../e2e/broker-process.ts';
-import { passed, until } from '../e2e/clock.ts';
+import { eventually, passed, until } from '../e2e/clock.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 import { check } from './steps/checker.ts';
@@ -135,6 +135,7 @@ async function runWithFaults(t: TestContext, server: BrokerProcess | BrokerClust
   await Promise.all(workers.map((worker) => worker.printed(/the worker is ready/)));
   // After a change of leader, nothing expires or is forgotten for five minutes.
   if (cluster === null) await leaveOldDeadLetters(workload, languages);
+  const startedAtMs = performance.now();
   const sending: Promise<void>[] = [];
   const sender = setInterval(() => sending.push(workload.sendEvents(events, 15)), 200);
   try {
@@ -150,20 +151,24 @@ async function runWithFaults(t: TestContext, server: BrokerProcess | BrokerClust
   }
   await Promise.all([...thaws, ...sending]);
 
+  /** Fails if the list stops shrinking. When a child expires, its parent notices that only after up to half of its own age. */
   async function untilNone(what: string, look: () => Promise<string[]>): Promise<void> {
     let paths: string[] = [];
-    const isDone = async (): Promise<boolean> => {
+    const areFewer = async (count: number): Promise<boolean> => {
       await passed(300);
       await workload.sendEvents(events, 100);
       paths = await look();
-      return paths.length === 0;
+      return paths.length < count;
     };
-    await until(isDone, what).catch(async (error) => {
+    try {
+      for (let count = Number.POSITIVE_INFINITY; count > 0; count = paths.length)
+        await eventually(() => areFewer(count), 120_000 + Math.round((performance.now() - startedAtMs) / 2), what);
+    } catch (error) {
       const related = [...workload.jobs.keys()].filter((path) => `${path}/`.startsWith(`${paths[0]}/`));
       const jobs = await Promise.all(related.map((path) => workload.describe(path)));
       const logs = workers.map(({ stderr }) => stderr.slice(-1000));
       assert.fail([error.message, `not ${paths}`, ...jobs, ...logs].join('\n'));
-    });
+    }
   }
   await untilNone('jobs succeed after redrives', () => redriveAll().then(() => workload.unsuccessful()));
   await untilNone('every job ends', () => workload.unfinished());
