@@ -187,6 +187,12 @@ class World {
         await this.#client.ask('workers');
       }
     },
+    /** On a loaded machine, `rest` can end before a worker has fetched anything. A scenario that needs a job to have started waits for it. */
+    started: (label) =>
+      this.#eventually(async () => {
+        await this.#call({ name: 'started' }, () => {});
+        return this.#model.jobs.get(this.#ids.get(label)).runs > 0 ? null : `a job never starts: ${label}`;
+      }),
     audit: () => this.#eventually(() => this.#disagreement()),
   };
 
