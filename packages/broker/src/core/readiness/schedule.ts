@@ -85,7 +85,7 @@ export class Schedule implements StateObserver {
   readonly #places: BlockPlaces;
   readonly #listener: ReadyListener;
   readonly deadlines: Heap;
-  /** Orders equal deadlines. By cursor row: the stamp of its delayed message, or of the lane of a job that waits; else 0. */
+  /** Orders equal deadlines. By cursor row: the stamp of its delayed message, or of its lane in a queue of jobs; else 0. */
   #pushedUs = new Float64Array(0);
   /** Partitions by the moment at which records of them, or the partition, may have to be removed. */
   readonly expiry: Expiry;
@@ -488,9 +488,9 @@ export class Schedule implements StateObserver {
   #setDeadline({ row, slot, offset, isLeased, subscription }: Head, untilUs: number): void {
     const { due } = this.#state;
     const delayed = isLeased || due.waiting === 0 ? -1 : due.find(this.#partitions.pid[slot], offset);
-    const isWaitingJob = !isLeased && subscription.queue.isJobQueue;
+    const { isJobQueue } = subscription.queue;
     const isDelayed = delayed >= 0 && due.dueUsOf(delayed) === untilUs;
-    const pushedUs = isDelayed ? due.stampOf(delayed) : isWaitingJob ? this.#partitions.createdAtUs[slot] : 0;
+    const pushedUs = isDelayed ? due.stampOf(delayed) : isJobQueue ? this.#partitions.createdAtUs[slot] : 0;
     if (pushedUs > 0 && row >= this.#pushedUs.length) this.#pushedUs = grownFloat64(this.#pushedUs, 2 * (row + 1));
     if (row < this.#pushedUs.length) this.#pushedUs[row] = pushedUs;
     this.deadlines.set(row, untilUs);

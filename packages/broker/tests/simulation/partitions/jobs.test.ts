@@ -188,3 +188,16 @@ it('a job of hours keeps its result for the period, whatever the restarts', asyn
     assert.equal((await status('a')).result, result);
   }
 });
+
+for (const accountSeparator of ['', ':']) {
+  it(`jobs whose leases expire together return in order, with the separator "${accountSeparator}"`, async (t) => {
+    const { machine, push } = await started(t, 1, { forgetAfterSeconds: 60, leaseTime: 10, accountSeparator });
+    const jobs = [...'lkjihgfedcba'].map((name) => `acme:${name}`);
+    for (const job of jobs) await push(job);
+    for (const attempt of [1, 2]) {
+      const popped = await machine.pop('q', { partitions: jobs.length, batch: jobs.length });
+      assert.deepEqual([attempt, popped.map(({ transactionId }) => transactionId)], [attempt, jobs]);
+      await machine.pass(15);
+    }
+  });
+}
