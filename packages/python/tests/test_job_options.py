@@ -179,6 +179,20 @@ def test_options_and_the_headers_of_a_hook_pass_the_outbox(lanemq, app, echo, da
         assert (n, retries, headers["from"], headers["own"], "absent" in headers) == (2, 3, "echo", "yes", False)
 
 
+def test_drain_runs_a_job_that_becomes_due_after_it_was_listed(lanemq, app, monkeypatch):
+    job = app.queue("reminders").task(name="remind")(lambda: "done").using(delay="1h").enqueue()
+    request = lanemq.client.arequest
+
+    async def late_request(method, route, *body):
+        if method == "POST":
+            await request(method, route, *body)
+        return await request(method, route, *body)
+
+    monkeypatch.setattr(lanemq.client, "arequest", late_request)
+    lanemq.drain(app, delayed=True)
+    assert job.result(0) == "done"
+
+
 def test_an_urgent_lane_gets_the_next_free_slot(lanemq, app, no_overdue_pops):
     ran = []
 

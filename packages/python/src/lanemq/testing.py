@@ -343,7 +343,12 @@ class LaneMQ:
                     route = path(
                         "due/queues/{}/partitions/{}/{}", queue, message["partition"], message["transactionId"]
                     )
-                    await self.client.arequest("POST", route, {"delayMs": 0})
+                    try:
+                        await self.client.arequest("POST", route, {"delayMs": 0})
+                    except LaneError as error:
+                        # The job has become due since it was listed, or was cancelled.
+                        if error.code != "not_waiting":
+                            raise
                 if due["messages"]:
                     return False
             route = path("resources/queues/{}/depth?partitionsLimit=1&group={}", queue, DEFAULT_GROUP)
