@@ -193,6 +193,8 @@ class World {
         await this.#call({ name: 'started' }, () => {});
         return this.#model.jobs.get(this.#ids.get(label)).runs > 0 ? null : `a job never starts: ${label}`;
       }),
+    /** Waits until the proxy has dropped the responses that `lose` has named. */
+    lost: () => this.#eventually(async () => (this.#losses.size === 0 ? null : 'a response is never lost')),
     audit: () => this.#eventually(() => this.#disagreement()),
   };
 
