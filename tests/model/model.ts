@@ -92,11 +92,11 @@ export class Model {
       this.schedules.set(id, version);
     },
     start: ({ pid, slots }) => this.workers.set(pid, { slots, racingStarts: 0 }),
-    skip: ({ seconds }) => {
+    skip: ({ seconds, fetched }) => {
       this.#disrupt();
       // Workers cannot renew their leases during a skip. Only after a long one does the broker extend them.
       if (seconds > 100 || this.workers.size === 0) return;
-      for (const job of this.jobs.values()) job.mayBeLost ||= !job.mayLosePop;
+      for (const job of this.jobs.values()) job.mayBeLost ||= fetched.has(job.label);
     },
     fault: ({ pid, keepsWorkers }) => {
       this.#disrupt();
@@ -204,7 +204,7 @@ export class Model {
     assert.ok(Math.max(...sizes) + unseen + list.length > backlog, 'a job is refused although the backlog is not full');
   }
 
-  #enqueue({ task, options, endMs, mayLosePop }, args, { id, isNew }, index): void {
+  #enqueue({ task, options, endMs }, args, { id, isNew }, index): void {
     const { account = null, lane, unique, debounce, delay, delayUntil, expires } = options;
     const name = options.key ?? (unique ?? debounce)?.key;
     const key = name && JSON.stringify([task, account, lane, name]);
@@ -225,7 +225,7 @@ export class Model {
     const holder = key && [...this.jobs.values()].findLast((job) => job.key === key);
     const dueMs = delayUntil ?? this.nowMs + millis(delay ?? debounce?.period);
     this.jobs.set(id, {
-      ...{ id, task, account, key, holder, index, options, dueMs, mayLosePop, ...args, ...times },
+      ...{ id, task, account, key, holder, index, options, dueMs, ...args, ...times },
       lane: lane ? JSON.stringify([account, lane]) : options.key ? id : (key ?? id),
       header: options.headers.label,
       isDelayed: dueMs > this.nowMs,

@@ -1,7 +1,7 @@
 /** The application processes of a history, and the proxy through which they reach the broker. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer, request } from 'node:http';
+import { createServer, type IncomingMessage, request } from 'node:http';
 import { createInterface } from 'node:readline';
 
 const replyTimeoutMs = 120_000;
@@ -42,12 +42,25 @@ export class Application {
   }
 }
 
-/** For each word in `losses`, it drops the next successful response to a path with that segment. */
-export async function startProxy(brokerUrl: () => string, losses: Set<string>) {
+function noteLabels(response: IncomingMessage, labels: Set<string>): void {
+  let body = '';
+  response.on('data', (chunk) => {
+    body += chunk.toString('latin1');
+    for (const [, label] of body.matchAll(/"label": ?"([^"]*)"/g)) labels.add(label);
+  });
+}
+
+/**
+ * For each word in `losses`, it drops the next successful response to a path with that segment.
+ * It adds the labels of the jobs that it passes on to a worker to `fetched`.
+ */
+export async function startProxy(brokerUrl: () => string, losses: Set<string>, fetched: Set<string>) {
   const server = createServer((incoming, outgoing) => {
     const { method, headers, url } = incoming;
     const upstream = request(brokerUrl(), { method, headers, path: url }, (response) => {
-      const isLost = response.statusCode !== 204 && url.split(/[/?]/).some((segment) => losses.delete(segment));
+      const segments = url.split(/[/?]/);
+      const isLost = response.statusCode !== 204 && segments.some((segment) => losses.delete(segment));
+      if (!isLost && segments.includes('pop')) noteLabels(response, fetched);
       response.on('error', () => outgoing.destroy());
       if (isLost) response.resume().on('end', () => outgoing.destroy());
       else response.pipe(outgoing.writeHead(response.statusCode, response.headers));

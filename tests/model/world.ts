@@ -43,6 +43,7 @@ class World {
   readonly #events = join(this.#directory, 'events');
   readonly #workers = new Map<string, Application>();
   readonly #losses = new Set<string>();
+  readonly #fetched = new Set<string>();
   /** Job IDs by label. */
   readonly #ids = new Map<string, string>();
   readonly #held: string[] = [];
@@ -64,7 +65,7 @@ class World {
     const { backlog = 0, isEncrypted = false } = this.#history;
     writeFileSync(this.#events, '');
     writeFileSync(join(this.#directory, 'offset'), Float64Array.of(this.#offsetMs));
-    this.#proxy = await startProxy(() => this.#broker.url, this.#losses);
+    this.#proxy = await startProxy(() => this.#broker.url, this.#losses, this.#fetched);
     this.#client = this.#spawn();
     this.#broker = await BrokerProcess.start({
       nodeArgs: ['--import', new URL('./broker-preload.js', import.meta.url).href],
@@ -97,7 +98,7 @@ class World {
       const options = { ...given, headers: { label }, ...(dueIn && { delayUntil: this.#nowMs + dueIn * 1000 }) };
       const counted = () => this.#history.backlog && this.#client.ask('queue', 'counts');
       this.#held.push(...list.filter((args) => args.does === 'hold').map((args) => args.label));
-      await this.#call({ name: 'enqueue', task, list, options, mayLosePop: this.#losses.has('pop') }, async () => {
+      await this.#call({ name: 'enqueue', task, list, options }, async () => {
         const before = await counted();
         const reply = await this.#client.attempt('enqueue', task, list, options, via);
         for (const [index, { id }] of (reply.result ?? []).entries()) this.#ids.set(list[index].label, id);
@@ -175,7 +176,7 @@ class World {
       }),
     lose: (word) => this.#call({ name: 'fault', keepsWorkers: word === 'pop' }, () => void this.#losses.add(word)),
     skip: (seconds) =>
-      this.#call({ name: 'skip', seconds }, () => {
+      this.#call({ name: 'skip', seconds, fetched: this.#fetched }, () => {
         this.#advance(seconds * 1000);
         return this.#catchUp();
       }),
