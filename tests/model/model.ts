@@ -304,7 +304,8 @@ export class Model {
     const isPossible = {
       queued: true,
       delayed: job.isDelayed || job.runs > 0,
-      running: this.#hasFault || this.#runs.some(({ id }) => id === job.id),
+      // A jump of the time can make a worker give up a pop that the broker has served.
+      running: this.#hasDisruption || this.#runs.some(({ id }) => id === job.id),
       retrying: job.runs > 0 || this.#hasDisruption,
       waiting: job.runs > 0 && waitsFor?.length > 0,
       succeeded:
