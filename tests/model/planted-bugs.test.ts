@@ -29,9 +29,10 @@ describe('the job model', { concurrency: 2 }, () => {
   for (const [words, rule, ...plantedBug] of bugs) {
     const history = scenarios.find(({ name }) => name.includes(words));
     it(`notices unless ${history.name}`, async () => {
-      // Some faults show only if a worker has fetched a job at the right moment.
+      // Some faults show only if a worker has fetched a job at the right moment, which a loaded machine makes rarer.
       const search = async () => {
-        for (let run = 0; run < 5; run++) await play(history, { command: typescript(), timeoutMs: 10_000, plantedBug });
+        for (let run = 0; run < 25; run++)
+          await play(history, { command: typescript(), timeoutMs: 10_000, plantedBug });
       };
       await assert.rejects(search, new RegExp(rule));
     });
