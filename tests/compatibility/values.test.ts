@@ -53,10 +53,10 @@ const { anyValue } = fc.letrec((tie) => ({
       fc.uint8Array().map((bytes) => Buffer.from(bytes)),
     ),
     fc.array(tie('anyValue'), { maxLength: 3 }),
-    // Release 0.7 kept every undefined property of a step's value, except one named `__proto__`.
+    // Release 0.7 kept every undefined property of a step's value, except one named `__proto__`. A toJSON can make it undefined too.
     fc
       .dictionary(keys, tie('anyValue'), { maxKeys: 3 })
-      .filter((each) => !Object.entries(each).some(([key, part]) => key === '__proto__' && part === undefined)),
+      .filter((each) => !Object.entries(each).some(([key, part]) => key === '__proto__' && !JSON.stringify(part))),
     tie('anyValue').map((part) => [part, part]),
     tie('anyValue').map((part) => new Row(part)),
     tie('anyValue').map((part) => new RowWithGetter(part)),
@@ -135,7 +135,11 @@ async function copiesOf(
       if ('step' in copies[n]) await suspended[n].send('resume').then(() => suspended[n].result());
       await from.argument.enqueue({ n, value: values[n] }).then((ref) => ref.result(), skipRefused);
       const event = await from.event.enqueue({ n });
-      await event.send('value', values[n]).then(() => event.result(), skipRefused);
+      await event.send('value', values[n]).then(
+        () => event.result(),
+        // If toJSON returns undefined, release 0.7 refuses the event with an error of JSON.parse.
+        (error) => (writer !== current && error instanceof SyntaxError) || skipRefused(error),
+      );
     });
     return copies;
   } finally {
@@ -151,7 +155,7 @@ for (const [release, name, schema] of releases.flatMap((each) => schemas.map((ro
   test(`values with ${name} convert as in ${release}`, async () => {
     const released = await sdkOf(release);
     const comparable = release === release07 ? withPlainBuffers : (value: unknown) => value;
-    const values = fc.sample(anyValue, sized(50, 300));
+    const values = [{ toJSON: () => undefined }, ...fc.sample(anyValue, sized(50, 300))];
     const expected = await copiesOf(values, schema, released, released);
     for (const place of places)
       assert.ok(
