@@ -193,6 +193,32 @@ def test_drain_runs_a_job_that_becomes_due_after_it_was_listed(lanemq, app, monk
     assert job.result(0) == "done"
 
 
+def test_drain_goes_on_if_a_job_is_cancelled_after_it_was_listed(lanemq, app, echo, monkeypatch):
+    cancelled, kept = (echo.using(account="é/50%", lane="a:b", key=key, delay="1h").enqueue(1) for key in ("?", "#"))
+    request = lanemq.client.arequest
+
+    async def late_request(method, route, *body):
+        if method == "POST":
+            await cancelled.acancel()
+        return await request(method, route, *body)
+
+    monkeypatch.setattr(lanemq.client, "arequest", late_request)
+    assert lanemq.drain(app, delayed=True).completed == 1
+    assert (cancelled.status().phase, kept.status().phase) == ("cancelled", "succeeded")
+
+
+def test_drain_raises_other_errors_of_moving_a_delayed_job(lanemq, app, echo, monkeypatch):
+    echo.using(delay="1h").enqueue(1)
+    request = lanemq.client.arequest
+
+    async def invalid_request(method, route, *body):
+        return await request(method, route, *([{"delayMs": "soon"}] if method == "POST" else body))
+
+    monkeypatch.setattr(lanemq.client, "arequest", invalid_request)
+    with pytest.raises(LaneError, match="delayMs"):
+        lanemq.drain(app, delayed=True)
+
+
 def test_an_urgent_lane_gets_the_next_free_slot(lanemq, app, no_overdue_pops):
     ran = []
 
