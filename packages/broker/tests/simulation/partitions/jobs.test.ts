@@ -201,3 +201,21 @@ for (const accountSeparator of ['', ':']) {
     }
   });
 }
+
+for (const source of ['the log', 'a snapshot']) {
+  it(`jobs that were leased at a restart from ${source} return in order`, async (t) => {
+    const { machine, push, restart } = await started(t, 1, { forgetAfterSeconds: 60, leaseTime: 10 });
+    const jobs = [...'lkjihgfedcba'];
+    for (const job of jobs) await push(job);
+    // The grace period after the restart gives the leases of these separate pops one deadline.
+    for (const job of [...jobs].reverse()) await machine.pop(`q/partition/${job}`);
+    await machine.pass(9);
+    // With no text to damage, `damage` only restarts from a new snapshot.
+    await (source === 'a snapshot' ? machine.damage([]) : restart());
+    await machine.pass(15);
+    for (const job of jobs) {
+      const [{ transactionId, deliveryAttempt }] = await machine.pop('q');
+      assert.deepEqual([transactionId, deliveryAttempt], [job, 2]);
+    }
+  });
+}
