@@ -494,6 +494,53 @@ test('drain leaves the jobs of a paused queue', async () => {
   assert.equal((await broker.drain()).completed, 1);
 });
 
+for (const account of ['acme', '50%', 'org:42', 'é/ü']) {
+  test(`drain leaves the jobs of the paused customer ${account}`, async () => {
+    const { app, queue } = await fresh();
+    const task = queue.task({ name: 'held' }, () => {});
+    await broker.drain(); // Declares the queue's accounts.
+    for (const each of [account, account, 'other']) await task.enqueue({}, { account: each });
+    await app.client.queue('docs').account(account).pause();
+    assert.equal((await broker.drain()).completed, 1);
+    await app.client.queue('docs').account(account).resume();
+    assert.equal((await broker.drain()).completed, 2);
+  });
+}
+
+test('drain leaves the jobs of a paused lane', async () => {
+  const { app, queue } = await fresh();
+  const task = queue.task({ name: 'held' }, () => {});
+  for (const lane of ['a', 'b']) await task.enqueue({}, { account: 'acme', lane });
+  await app.client.queue('docs').partition('acme:a').pause();
+  assert.equal((await broker.drain()).completed, 1);
+});
+
+test('drain waits for a rate limit behind more than a page of paused jobs', async () => {
+  const { app, queue } = await fresh();
+  const task = queue.task({ name: 'held' }, () => {});
+  await broker.drain();
+  await app.client.queue('docs').account('acme').pause();
+  await app.client.queue('docs').account('other').configure({ maxPerSecond: 2 });
+  await app.enqueueMany(Array.from({ length: 1100 }, () => task.prepare({}, { account: 'acme' })));
+  for (let count = 0; count < 3; count++) await task.enqueue({}, { account: 'other' });
+  assert.equal((await broker.drain()).completed, 3);
+});
+
+test('drain goes on if a customer is erased after its delayed job was listed', async (t) => {
+  const { app, queue } = await fresh();
+  const task = queue.task({ name: 'remind' }, () => {});
+  for (const account of ['acme', 'other']) await task.enqueue({}, { account, delay: '1h' });
+  const docs = app.client.queue('docs');
+  const { due } = docs;
+  const listThenErase = async () => {
+    const page = await due.call(docs);
+    await docs.account('acme').delete();
+    return page;
+  };
+  t.mock.method(Object.getPrototypeOf(docs), 'due', listThenErase, { times: 1 });
+  assert.equal((await broker.drain({ delayed: true })).completed, 1);
+});
+
 test('drain gives up on a job that never ends', async () => {
   const { queue } = await fresh();
   await queue.task({ name: 'endless' }, fail(new RetryLater(1))).enqueue();

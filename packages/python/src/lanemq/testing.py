@@ -21,7 +21,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from urllib.parse import urlencode
 
 import pytest
 
@@ -42,6 +41,7 @@ from ._tasks import outbox
 from ._tasks.app import App
 from ._tasks.job import Job
 from ._tasks.queue import Queue
+from ._test_backlog import end_delays, has_runnable_jobs
 from ._transport.transport import TEST_BROKER
 from ._values.encoding import path
 from ._worker.worker import Worker
@@ -337,24 +337,7 @@ class LaneMQ:
             if status["backlog"]:
                 return False
         for queue in queues:
-            if delayed:
-                due = await self.client.arequest("GET", f"/api/v1/due?{urlencode({'queue': queue})}")
-                for message in due["messages"]:
-                    route = path(
-                        "due/queues/{}/partitions/{}/{}", queue, message["partition"], message["transactionId"]
-                    )
-                    try:
-                        await self.client.arequest("POST", route, {"delayMs": 0})
-                    except LaneError as error:
-                        # The job has become due since it was listed, or was cancelled.
-                        if error.code != "not_waiting":
-                            raise
-                if due["messages"]:
-                    return False
-            route = path("resources/queues/{}/depth?partitionsLimit=1&group={}", queue, DEFAULT_GROUP)
-            depth = await self.client.arequest("GET", route)
-            is_paused = any(reason.endswith("_paused") for reason in depth.get("blockedBy", ()))
-            if depth["processing"] or (depth["ready"] and not is_paused):
+            if (delayed and await end_delays(self.client, queue)) or await has_runnable_jobs(self.client, queue):
                 return False
         return True
 

@@ -5,15 +5,14 @@ import { once } from 'node:events';
 import { WaitingJobs } from '../steps/waiting-jobs.ts';
 import type { App } from '../tasks/app.ts';
 import { TimeoutError } from '../tasks/errors.ts';
-import { defaultGroup } from '../tasks/job-format.ts';
 import type { Queue } from '../tasks/queue.ts';
 import { laneOfTimer, schedulePrefix, timersOf } from '../tasks/schedules.ts';
 import type { Task } from '../tasks/task.ts';
-import { isLaneError } from '../values/classes.ts';
 import { checkOptions } from '../values/options.ts';
 import { type Duration, millis, sleep, within } from '../values/time.ts';
 import { programPath } from '../worker/program-path.ts';
 import { Worker } from '../worker/worker.ts';
+import { endDelays, hasRunnableJobs } from './backlog.ts';
 import type { RelayRequest, Reply } from './test-broker.ts';
 
 export interface DrainOptions {
@@ -179,20 +178,8 @@ export class TestBroker {
   async #isEmpty(worker: Worker, { delayed, outbox }: DrainOptions): Promise<boolean> {
     const { runners, sweeps } = worker;
     const { client } = this.#app;
-    const isQueueEmpty = async ({ name }: Worker['runners'][number]): Promise<boolean> => {
-      const due = delayed ? (await client.queue(name).due()).messages : [];
-      for (const { partition, transactionId } of due) {
-        try {
-          await client.queue(name).partition(partition).moveDue(transactionId, { delayMs: 0 });
-        } catch (error) {
-          // The job has become due since it was listed, or was cancelled.
-          if (!(isLaneError(error) && error.code === 'not_waiting')) throw error;
-        }
-      }
-      const depth = await client.admin.getQueueDepth(name, defaultGroup, { partitionsLimit: 1 });
-      const isPaused = depth.blockedBy?.some((reason) => reason.endsWith('_paused'));
-      return due.length + (isPaused ? 0 : depth.ready) + depth.processing === 0;
-    };
+    const isQueueEmpty = async ({ name }: Worker['runners'][number]): Promise<boolean> =>
+      !(delayed && (await endDelays(client, name))) && !(await hasRunnableJobs(client, name));
     const areEmpty = async (): Promise<boolean> => (await Promise.all(runners.map(isQueueEmpty))).every(Boolean);
     if (!(await areEmpty())) return false;
     if (outbox !== undefined) {
