@@ -526,6 +526,26 @@ test('drain waits for a rate limit behind more than a page of paused jobs', asyn
   assert.equal((await broker.drain()).completed, 3);
 });
 
+test('drain waits for the customer "..", beside more than a page of paused customers', async () => {
+  const { app, queue } = await fresh();
+  const task = queue.task({ name: 'held' }, () => {});
+  await broker.drain();
+  const docs = app.client.queue('docs');
+  await docs.configure({ maxPerSecondPerAccount: 2 });
+  const paused = Array.from({ length: 110 }, (_, index) => `c${index}`);
+  await Promise.all(paused.map((account) => docs.account(account).pause()));
+  await app.enqueueMany([...paused, '..', '..', '..'].map((account) => task.prepare({}, { account })));
+  assert.equal((await broker.drain()).completed, 3);
+});
+
+test('drain goes on if a job deletes another queue', async () => {
+  const { app, queue } = await fresh();
+  queue.task({ name: 'unused' }, () => {});
+  const cleanUp = app.queue('chores').task({ name: 'clean-up' }, () => app.client.queue('docs').delete());
+  await cleanUp.enqueue();
+  assert.equal((await broker.drain({ delayed: true })).completed, 1);
+});
+
 test('drain goes on if a customer is erased after its delayed job was listed', async (t) => {
   const { app, queue } = await fresh();
   const task = queue.task({ name: 'remind' }, () => {});

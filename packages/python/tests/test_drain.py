@@ -40,6 +40,23 @@ def test_drain_waits_for_a_rate_limit_behind_more_than_a_page_of_paused_jobs(lan
     assert lanemq.drain(app).completed == 3
 
 
+def test_drain_waits_for_a_customer_named_with_dots_beside_more_than_a_page_of_paused_customers(lanemq, app):
+    task = app.queue("docs").task(name="held")(lambda: None)
+    lanemq.drain(app)
+    app.client.configure("docs", maxPerSecondPerAccount=2)
+    paused = [f"c{index}" for index in range(110)]
+    for account in paused:
+        app.client.request("POST", f"{DOCS}/accounts/{account}/pause", {})
+    app.enqueue_many(task.using(account=account).prepare() for account in [*paused, "..", "..", ".."])
+    assert lanemq.drain(app).completed == 3
+
+
+def test_drain_goes_on_if_a_job_deletes_another_queue(lanemq, app):
+    app.queue("docs").task(name="unused")(lambda: None)
+    app.queue("chores").task(name="clean-up")(lambda: app.client.request("DELETE", DOCS)).enqueue()
+    assert lanemq.drain(app, delayed=True).completed == 1
+
+
 def test_drain_goes_on_if_a_customer_is_erased_after_its_delayed_job_was_listed(lanemq, app, monkeypatch):
     task = app.queue("docs").task(name="remind")(lambda: None)
     for account in ("acme", "other"):

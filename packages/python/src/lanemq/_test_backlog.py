@@ -25,28 +25,42 @@ async def end_delays(client: Client, queue: str) -> bool:
 
 
 async def has_runnable_jobs(client: Client, queue: str) -> bool:
-    """Whether a job is running or could start. The broker counts the jobs of paused lanes and accounts as ready too."""
-    paused_accounts: set[str] = set()
-    route = path("resources/queues/{}", queue)
-    query = {"group": DEFAULT_GROUP}
-    while True:
-        depth = await client.arequest("GET", f"{route}/depth?{urlencode(query)}")
-        if depth["processing"]:
-            return True
-        if not depth["ready"] or any(reason.endswith("_paused") for reason in depth.get("blockedBy", ())):
+    """Whether a job is running or could start."""
+    try:
+        return await _find_runnable_job(client, path("resources/queues/{}", queue))
+    except LaneError as error:
+        # A job has deleted the queue (404), and a pop may have created it again without accounts (409).
+        if error.status in (404, 409):
             return False
-        separator = (await client.arequest("GET", f"{route}?partitionsLimit=1"))["options"].get("accountSeparator")
+        raise
+
+
+async def _find_runnable_job(client: Client, route: str) -> bool:
+    """The broker counts the jobs of paused lanes and accounts as ready too."""
+    depth_route = f"{route}/depth?{urlencode({'group': DEFAULT_GROUP})}"
+    depth = await client.arequest("GET", depth_route)
+    if depth["processing"]:
+        return True
+    if not depth["ready"] or any(reason.endswith("_paused") for reason in depth.get("blockedBy", ())):
+        return False
+    separator = (await client.arequest("GET", f"{route}?partitionsLimit=1"))["options"].get("accountSeparator")
+    held = await _paused_accounts(client, route) if separator else set()
+    while True:
         for lane in depth["partitions"]:
-            if not lane["ready"] or lane.get("paused"):
-                continue
-            if not separator:
-                return True
+            name = lane["partition"]
             # A separator at the start of a name is part of the account.
-            account = lane["partition"][0] + lane["partition"][1:].partition(separator)[0]
-            account_route = path("resources/queues/{}/accounts/{}", queue, account)
-            if account not in paused_accounts and not (await client.arequest("GET", account_route))["paused"]:
+            is_paused = lane.get("paused") or (held and name[:1] + name[1:].partition(separator)[0] in held)
+            if lane["processing"] or (lane["ready"] and not is_paused):
                 return True
-            paused_accounts.add(account)
         if not depth.get("partitionsNext"):
             return False
-        query["partitionsAfter"] = depth["partitionsNext"]
+        depth = await client.arequest("GET", f"{depth_route}&{urlencode({'partitionsAfter': depth['partitionsNext']})}")
+
+
+async def _paused_accounts(client: Client, route: str) -> set[str]:
+    names: set[str] = set()
+    query = {"overridden": "true", "sort": "name", "limit": "100"}
+    while accounts := (await client.arequest("GET", f"{route}/accounts?{urlencode(query)}"))["accounts"]:
+        names.update(each["account"] for each in accounts if each["paused"])
+        query["after"] = accounts[-1]["account"]
+    return names

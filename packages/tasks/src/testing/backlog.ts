@@ -1,6 +1,6 @@
 /** What `drain` asks the broker about the jobs of one queue. */
 import type { LaneClient } from '@lanemq/client';
-import { accountOf } from '@lanemq/protocol';
+import { accountOf, limits } from '@lanemq/protocol';
 import { defaultGroup } from '../tasks/job-format.ts';
 import { isLaneError } from '../values/classes.ts';
 
@@ -18,23 +18,39 @@ export async function endDelays(client: LaneClient, queue: string): Promise<bool
   return messages.length > 0;
 }
 
-/** Whether a job is running or could start. The broker counts the jobs of paused lanes and accounts as ready too. */
+/** Whether a job is running or could start. */
 export async function hasRunnableJobs(client: LaneClient, queue: string): Promise<boolean> {
-  const pausedAccounts = new Set<string>();
-  let partitionsAfter: string | undefined;
-  do {
-    const depth = await client.admin.getQueueDepth(queue, defaultGroup, { partitionsAfter });
-    if (depth.processing > 0) return true;
-    if (depth.ready === 0 || depth.blockedBy?.some((reason) => reason.endsWith('_paused'))) return false;
-    const { accountSeparator } = (await client.admin.getQueue(queue, { partitionsLimit: 1 })).options;
-    for (const { partition, ready, paused } of depth.partitions) {
-      if (ready === 0 || paused) continue;
-      if (!accountSeparator) return true;
-      const account = accountOf(partition, accountSeparator);
-      if (!pausedAccounts.has(account) && !(await client.queue(queue).account(account).get()).paused) return true;
-      pausedAccounts.add(account);
-    }
-    partitionsAfter = depth.partitionsNext ?? undefined;
-  } while (partitionsAfter !== undefined);
-  return false;
+  try {
+    return await findRunnableJob(client, queue);
+  } catch (error) {
+    // A job has deleted the queue (404), and a pop may have created it again without accounts (409).
+    if (isLaneError(error) && [404, 409].includes(error.status)) return false;
+    throw error;
+  }
+}
+
+/** The broker counts the jobs of paused lanes and accounts as ready too. */
+async function findRunnableJob(client: LaneClient, queue: string): Promise<boolean> {
+  let depth = await client.admin.getQueueDepth(queue, defaultGroup);
+  if (depth.processing > 0) return true;
+  if (depth.ready === 0 || depth.blockedBy?.some((reason) => reason.endsWith('_paused'))) return false;
+  const { accountSeparator = '' } = (await client.admin.getQueue(queue, { partitionsLimit: 1 })).options;
+  const held = accountSeparator ? await pausedAccounts(client, queue) : new Set();
+  for (;;) {
+    for (const { partition, processing, ready, paused } of depth.partitions)
+      if (processing > 0 || (ready > 0 && !paused && !held.has(accountOf(partition, accountSeparator)))) return true;
+    if (!depth.partitionsNext) return false;
+    depth = await client.admin.getQueueDepth(queue, defaultGroup, { partitionsAfter: depth.partitionsNext });
+  }
+}
+
+async function pausedAccounts(client: LaneClient, queue: string): Promise<Set<string>> {
+  const names = new Set<string>();
+  const query = { overridden: true, sort: 'name', limit: limits.accountsPageMax } as const;
+  let { accounts } = await client.queue(queue).accounts(query);
+  while (accounts.length > 0) {
+    for (const { account, paused } of accounts) if (paused) names.add(account);
+    ({ accounts } = await client.queue(queue).accounts({ ...query, after: accounts[accounts.length - 1].account }));
+  }
+  return names;
 }
