@@ -405,20 +405,40 @@ for (const [mode, setup] of neighbours) {
 }
 
 for (const caughtErrors of ['keep', 'strict']) {
-  const isDone = caughtErrors === 'keep';
-  test(`with ${caughtErrors}, a repeated step ${isDone ? 'need not' : 'must'} be followed by its cleanup`, async () => {
-    const { attempt, repeated } = flaky(/charge/);
+  test(`with ${caughtErrors}, a repeated step need not be followed by its cleanup`, async () => {
+    const joins: ((charge: Promise<unknown>, slow: () => Promise<unknown>) => Promise<unknown>)[] = [
+      (charge) => charge,
+      (charge, slow) => Promise.all([charge, slow()]),
+      (charge, slow) => Promise.allSettled([charge, slow()]).then(() => charge),
+    ];
     let shipped = 0;
-    const handler: Handler = async (job) => {
-      await job.step('optional', () => Promise.reject(new (class Inexact extends Error {})())).catch(() => {});
-      await attempt(job, 'reserve');
-      const error = await attempt(job, 'charge');
-      if (error) await attempt(job, 'notify').then(() => Promise.reject(error));
+    const handlers = joins.map((join) => async (job: Job) => {
+      await caught(job);
+      try {
+        const charge = job.step('charge', () => assert.ok(job.attempt > 1));
+        await join(charge, () => job.step('reserve', () => sleep(20)));
+      } catch (error) {
+        await job.step('notify', () => {});
+        throw error;
+      }
       await job.step('ship', () => (shipped += 1));
       await job.sleep('nap', '1d');
-    };
-    await enqueue([handler], { caughtErrors });
-    const { completed } = await broker.drain({ skipSleeps: true });
-    assert.deepEqual([completed, shipped, repeated], [Number(isDone), Number(isDone), ['charge']]);
+    });
+    await enqueue(handlers, { caughtErrors });
+    assert.deepEqual([(await broker.drain({ skipSleeps: true })).completed, shipped], [3, 3]);
   });
 }
+
+test('the failure of a parallel branch does not excuse a second branch after a copy', async () => {
+  const ran: string[] = [];
+  const handler: Handler = async (job) => {
+    const other = job.step('other', () => sleep(20).then(() => assert.ok(job.attempt > 1)));
+    const [error] = await Promise.all([caught(job), other.catch(() => {})]);
+    const name = error.options ? 'invoice' : 'cancel';
+    await job.step(name, () => ran.push(name));
+    await other;
+  };
+  await enqueue([handler]);
+  assert.match((await broker.drain()).errors[0], /called invoice after the error of call, but not/);
+  assert.deepEqual(ran, ['invoice']);
+});

@@ -177,7 +177,8 @@ def test_the_copy_of_a_request_can_be_parsed_and_has_no_secret(lanemq: LaneMQ, a
 
 
 @pytest.mark.parametrize("mode", ["keep", "strict"])
-def test_a_repeated_step_need_not_be_followed_by_its_cleanup(lanemq: LaneMQ, app: App, mode: Any) -> None:
+@pytest.mark.parametrize("way", ["alone", "gather", "group"])
+def test_a_repeated_step_need_not_be_followed_by_its_cleanup(lanemq: LaneMQ, app: App, mode: Any, way: str) -> None:
     flaky = Flaky("charge")
 
     def optional() -> None:
@@ -187,16 +188,23 @@ def test_a_repeated_step_need_not_be_followed_by_its_cleanup(lanemq: LaneMQ, app
     async def work(job: Job) -> None:
         with contextlib.suppress(ValueError):
             await job.step("optional", optional)
-        await job.step("reserve", int)
-        if error := await flaky.attempt(job, "charge"):
+        try:
+            charge = job.step("charge", flaky.work, "charge")
+            if way == "group":
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(charge)
+                    group.create_task(job.step("reserve", asyncio.sleep, 0.05))
+            else:
+                await asyncio.gather(charge, *([job.step("reserve", asyncio.sleep, 0.05)] if way == "gather" else []))
+        except Exception:
             await job.step("notify", int)
-            raise error
+            raise
         await flaky.attempt(job, "ship")
         await job.sleep("nap", "1d")
 
     work.enqueue()
     completed = lanemq.drain(app, skip_sleeps=True).completed
-    assert (completed, "ship" in flaky.ran, flaky.repeated) == (mode == "keep", mode == "keep", ["charge"])
+    assert (completed, "ship" in flaky.ran, flaky.repeated) == (1, True, ["charge"])
 
 
 def test_a_replay_of_many_steps_looks_once_for_a_signal(

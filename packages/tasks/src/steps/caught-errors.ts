@@ -93,21 +93,26 @@ export class CaughtErrors {
     const kept = new Set(keptFailures(this.#log).map(({ seq }) => seq));
     const timesFailed = new Map<string, number>();
     const failuresOfNext = new Set<number>();
+    const calledSinceCopy = new Set<string>();
     let failed: string | undefined;
     let isExcused = false;
     for (const [key, entry] of this.#log.checkpoints()) {
       const [[prefix, name], value] = [splitEntryName(key), Object(entry.value)];
       if (prefix === 'failed' && value.name === next && !copies.has(value.seq)) failuresOfNext.add(value.seq);
       if (prefix === 'retried') for (const seq of value) failuresOfNext.delete(seq);
-      if (prefix === 'failed' && copies.has(value.seq)) failed = value.name;
+      if (prefix === 'failed' && copies.has(value.seq)) {
+        failed = value.name;
+        calledSinceCopy.clear();
+      }
       if (prefix === 'failed' && kept.has(value.seq))
         timesFailed.set(value.name, (timesFailed.get(value.name) ?? 0) + 1);
-      // What followed an error that a retry has repeated was its handling, unless other calls were in progress.
+      // What followed an error that a retry has repeated was its handling, unless its call overlapped with the copy's.
       const isRepeated = prefix === 'failed' && !kept.has(value.seq) && this.#endings.timesCalled(value.name) > 0;
-      if (isRepeated && !value.raced && this.#job.caughtErrors !== 'strict') failed = undefined;
+      if (isRepeated && (!value.raced || calledSinceCopy.has(value.name))) failed = undefined;
       const isCall =
         prefix === 'sleep' || prefix === 'wait' || prefix === 'gather' || (prefix === 'step' && value.outer);
       const called = prefix === 'began' ? String(entry.value) : isCall && name;
+      if (called) calledSinceCopy.add(called);
       if (!failed || !called || this.#endings.timesCalled(called) > (timesFailed.get(called) ?? 0)) continue;
       if (failuresOfNext.size === 0)
         return `the task called ${called} after the error of ${failed}, but not after the stored copy of that error. If a detail of the error decides that, catch it inside the step. If a deploy has removed or moved ${called}, restore it for this job`;

@@ -95,7 +95,7 @@ class CaughtErrors:
         if copies == self._retraced:
             return None
         kept, times_failed = kept_failures(self._log), Counter[str]()
-        failures_of_next, is_excused = set[int](), False
+        failures_of_next, called_since_copy, is_excused = set[int](), set[str](), False
         for key, value in self._log.checkpoints():
             prefix, _, name = key.partition(":")
             if prefix == Prefix.FAILED and value["name"] == next_step and value["seq"] not in copies:
@@ -103,19 +103,21 @@ class CaughtErrors:
             if prefix == Prefix.RETRIED:
                 failures_of_next.difference_update(value)
             if prefix == Prefix.FAILED and value.get("inexact") and value["seq"] in copies:
-                failed = value["name"]
+                failed, called_since_copy = value["name"], set()
             if prefix == Prefix.FAILED and value["seq"] in kept:
                 times_failed[value["name"]] += 1
-            # What followed an error that a retry has repeated was its handling, unless other calls were in progress.
+            # What followed an error that a retry has repeated was its handling, unless its call overlapped the copy's.
             is_repeated = (
                 prefix == Prefix.FAILED and value["seq"] not in kept and self._endings.times_called(value["name"])
             )
-            if is_repeated and not (value.get("raced") or self._is_strict):
+            if is_repeated and (not value.get("raced") or value["name"] in called_since_copy):
                 failed = None
             is_wait = prefix in (Prefix.SLEEP, Prefix.WAIT, Prefix.GATHER)
             is_call = is_wait or (prefix == Prefix.STEP and value.get("outer"))
             if prefix == Prefix.BEGAN:
                 is_call, name = True, value
+            if is_call:
+                called_since_copy.add(name)
             if not (failed and is_call) or self._endings.times_called(name) > times_failed[name]:
                 continue
             if not failures_of_next:
