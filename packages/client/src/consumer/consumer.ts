@@ -36,6 +36,7 @@ import { type ConsumerState, Delivery } from './delivery.ts';
 import { type Fetched, Fetcher } from './fetcher.ts';
 import { HandlerWatch } from './handler-watch.ts';
 import type { HandlerContext } from './handling.ts';
+import type { LeaseKeeper } from './lease.ts';
 import type { Message } from './message.ts';
 import type { PopSettings, PopTarget } from './pop.ts';
 import { batchMillis, rateLimited } from './pop-sizer.ts';
@@ -77,6 +78,8 @@ export interface ConsumeOptions {
   readonly pool?: PoolOptions | undefined;
   /** @internal For the task worker, whose handler asks `mayStart` of its context. */
   readonly confirmsStarts?: boolean;
+  /** @internal For the task worker. */
+  readonly keeper?: LeaseKeeper | undefined;
 }
 
 /** Callbacks for each handled message, or for each batch without `each()`. */

@@ -75,6 +75,7 @@ export class Delivery<T> {
       progressTtlSeconds: settings.results?.ttlSeconds,
       abortsOnCancel: settings.abortsOnCancel,
       confirmsStarts: job.options.confirmsStarts,
+      keeper: job.options.keeper,
       isNeeded: () => !state.isStopped,
       neededMillis: () => state.closesAtMs + leaseRestMillis - performance.now(),
       onLost: (reason, lost) => {

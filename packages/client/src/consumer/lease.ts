@@ -14,13 +14,21 @@ import type { ClientContext } from '../context.ts';
 import { LaneError } from '../errors.ts';
 import { startTimer } from '../host.ts';
 import { errorText } from '../log.ts';
-import { pause } from '../transport/transport.ts';
+import { pause, type Transport } from '../transport/transport.ts';
 import { extendLease } from './ack.ts';
 import type { BatchAcks } from './batch-acks.ts';
 import { Handling } from './handling.ts';
 import type { ProgressTerms } from './progress.ts';
 import { confirmHeaders, StartWindow } from './start-window.ts';
 import { endSuspect } from './suspects.ts';
+
+/** Renews leases from another thread while this one is blocked. */
+export interface LeaseKeeper {
+  add(leaseId: string, lengthMillis: number, transport: Pick<Transport, 'routes'>): void;
+  remove(leaseId: string): void;
+  /** Until when it has renewed the lease, by `performance.now()`. */
+  endOf(leaseId: string): number;
+}
 
 /** Facts of a lease when its messages arrive. */
 export interface LeaseTerms {
@@ -42,6 +50,7 @@ export interface LeaseTerms {
   readonly abortsOnCancel?: boolean | undefined;
   /** True if handlers ask `mayStart`. */
   readonly confirmsStarts?: boolean | undefined;
+  readonly keeper?: LeaseKeeper | undefined;
   /** Called once for every lost partition, together with the others lost at the same moment. */
   readonly onLost: (reason: LaneError, partitionIds: readonly string[]) => void;
 }
@@ -115,6 +124,7 @@ export class Lease {
     this.#endsAtMs = (terms.renews && nowMs < this.#doubtfulAtMs ? terms.askedAtMs : nowMs) + this.#lengthMillis;
     this.#startByMs = terms.confirmsStarts ? context.leases.startWindow.endOf(terms.askedAtMs) : 0;
     context.leases.add(terms.leaseId, this);
+    terms.keeper?.add(terms.leaseId, this.#lengthMillis, context.transport);
     this.#renewalDueAtMs = terms.askedAtMs + this.#intervalMillis;
     // At least half of the lease is left, else it is confirmed at once: quick handlers end before the first request.
     if (terms.renews) this.#speakAt(nowMs + Math.min(this.#pauseMillis, this.#lengthMillis / 6));
@@ -172,18 +182,21 @@ export class Lease {
 
   /** Time until the lease ends unless it is renewed. */
   get leftMillis(): number {
-    return Math.max(0, this.#endsAtMs - performance.now());
+    const nowMs = performance.now();
+    if (nowMs >= this.#doubtfulAtMs && this.#terms.keeper !== undefined)
+      this.#endsAtMs = Math.max(this.#endsAtMs, this.#terms.keeper.endOf(this.#terms.leaseId));
+    return Math.max(0, this.#endsAtMs - nowMs);
   }
 
   /** True: another worker may have the partition. */
   isLost(partitionId: string): boolean {
-    if (performance.now() >= this.#endsAtMs) this.#end();
+    if (this.leftMillis === 0) this.#end();
     return this.#lost.has(partitionId);
   }
 
   /** True if `isLost` is true for any partition. */
   get hasLost(): boolean {
-    if (performance.now() >= this.#endsAtMs) this.#end();
+    if (this.leftMillis === 0) this.#end();
     return this.#lost.size > 0;
   }
 
@@ -322,6 +335,7 @@ export class Lease {
     if (this.#renewing !== null || this.#confirming !== null) this.#over?.abort();
     clearTimeout(this.#renewTimer);
     clearTimeout(this.#endTimer);
+    this.#terms.keeper?.remove(this.#terms.leaseId);
     this.#context.leases.remove(this.#terms.leaseId, this);
   }
 

@@ -118,6 +118,12 @@ export interface Hop {
   send(call: Call): Promise<Answer>;
 }
 
+/** An address, with the headers of every request to it. */
+export interface Route {
+  readonly url: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
 /** A 2xx answer. */
 export interface Answer {
   readonly status: number;
@@ -195,6 +201,7 @@ export class Transport {
   #consumes = true;
   /** The client's headers, once a request has checked them. */
   #headers: Readonly<Record<string, string>> | undefined;
+  #routes: { readonly token: string | null; readonly list: readonly Route[] } | undefined;
   /** The event loop has read its sockets since this time. */
   #polledSinceMs = Number.NEGATIVE_INFINITY;
 
@@ -232,6 +239,17 @@ export class Transport {
         return health !== null && (hasUnlimitedConnections() || (health.silentMembers ?? 0) > 0);
       },
     });
+  }
+
+  /** For a thread that sends requests in place of this one. It is the same list until there is a new token. */
+  get routes(): readonly Route[] {
+    const token = this.#token.held;
+    if (this.#routes === undefined || (token !== null && token !== this.#routes.token))
+      this.#routes = {
+        token,
+        list: this.#settings.urls.map((url) => ({ url, headers: this.#headersWith(url, token) })),
+      };
+    return this.#routes.list;
   }
 
   /** Ends all requests under way; later calls are refused with the code `closed`. */

@@ -37,9 +37,15 @@ function rereading<Value>(read: () => Value): () => Value {
   };
 }
 
+export const tokenFile = (): string | undefined =>
+  variable('LANEMQ_TOKEN') === undefined ? variable('LANEMQ_TOKEN_FILE') : undefined;
+
+/** Each option of `tls.connect` that a variable sets, with the path of its file. */
+export const tlsFiles = (): (string | undefined)[][] =>
+  ['ca', 'cert', 'key'].map((option, index) => [option, variable(tlsVariables[index])]).filter(([, path]) => path);
+
 export function defaultToken(): string | (() => string) | null {
-  const token = variable('LANEMQ_TOKEN');
-  if (token !== undefined || variable('LANEMQ_TOKEN_FILE') === undefined) return token ?? null;
+  if (tokenFile() === undefined) return variable('LANEMQ_TOKEN') ?? null;
   return rereading(() => {
     const text = readFile('LANEMQ_TOKEN_FILE').trim();
     if (/^[!-~]+$/.test(text)) return text;

@@ -5,11 +5,11 @@ import type { LaneError } from '@lanemq/client';
 import type { HeartbeatBody, HeartbeatResult, TaskRuns } from '@lanemq/protocol';
 import type { QueueRunner, RunnerContext } from './queue-runner.ts';
 
-const intervalMs = 2000;
+export const heartbeatMs = 2000;
 const timeoutMillis = 10_000;
 const otherQueuesMax = 1000;
 
-interface Context extends Pick<RunnerContext, 'app' | 'control' | 'log'> {
+interface Context extends Pick<RunnerContext, 'app' | 'control' | 'log' | 'leaseThread'> {
   readonly runners: readonly QueueRunner[];
   readonly slots: number;
   /** The queues whose children the worker sweeps. */
@@ -40,7 +40,7 @@ export class Heartbeat {
   /** Resolves after the first heartbeat, whether or not it has arrived. */
   start(): Promise<void> {
     this.#beating = this.#beat().then(() => {
-      if (!this.#isStopped) this.#timer = setTimeout(() => this.start(), intervalMs);
+      if (!this.#isStopped) this.#timer = setTimeout(() => this.start(), heartbeatMs);
     });
     return this.#beating;
   }
@@ -78,7 +78,7 @@ export class Heartbeat {
   }
 
   async #send(queues: HeartbeatBody['queues']): Promise<HeartbeatResult['queues']> {
-    const { control, slots, log, runners, sweptQueues } = this.#context;
+    const { control, slots, log, runners, sweptQueues, leaseThread } = this.#context;
     const others = new Set(sweptQueues());
     for (const { name } of runners) others.delete(name);
     if (this.#unconfirmedRuns.length === 0) {
@@ -98,6 +98,7 @@ export class Heartbeat {
       runsSequence: this.#runsSequence,
       ...(others.size > 0 && { otherQueues: [...others].slice(0, otherQueuesMax) }),
     };
+    if (leaseThread !== null) leaseThread.heartbeat = { id: body.id, name: body.name, slots, queues };
     const call = {
       method: 'POST',
       path: '/api/v1/workers/heartbeat',

@@ -17,6 +17,7 @@ import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
 import { LateJobs } from './late-jobs.ts';
+import type { LeaseThread } from './lease-thread.ts';
 import { type RunResult, TaskMetrics } from './metrics.ts';
 import type { Child, ProcessPool } from './processes.ts';
 import { RetryPolicy } from './retry-policy.ts';
@@ -37,6 +38,8 @@ export interface RunnerContext {
   readonly unknownTasks: UnknownTasks;
   /** Null: every task runs in the worker's own process. */
   readonly processes: ProcessPool | null;
+  /** Null in tests. */
+  readonly leaseThread: LeaseThread | null;
   /** True in tests, where no job waits for its retry. */
   readonly skipsDelays: boolean;
   /** Null except in tests. */
@@ -126,6 +129,7 @@ export class QueueRunner {
         onTrouble,
         pool: this.slots.pool,
         confirmsStarts: true,
+        keeper: this.#context.leaseThread ?? undefined,
       });
   }
 
@@ -145,7 +149,7 @@ export class QueueRunner {
     } catch (error) {
       return await this.#deadLetter(name, message, lease, `invalid headers: ${(error as Error).message}`);
     }
-    const { app, processes, waitingJobs, onRun, log } = this.#context;
+    const { app, processes, leaseThread, waitingJobs, onRun, log } = this.#context;
     const isChild = message.headers?.[parentHeader] !== undefined;
     if (isChild && !(await this.#isAwaited(message, lease))) return undefined;
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
@@ -175,10 +179,12 @@ export class QueueRunner {
     job.failures = failures;
     job.retriesLeft = Math.max(0, this.retryPolicy.limitOf(task) - failures);
     const timer = task.timeoutMs === null ? undefined : this.#limit(job, task.timeoutMs, metrics);
+    const row = leaseThread?.addJob(message.leaseId, job.startedAtMs + (task.timeoutMs ?? Infinity));
     this.running.add(job);
     if (child === null) this.recent.add(task.name);
     const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
     this.running.delete(job);
+    leaseThread?.free(row);
     if (timer !== undefined) clearTimeout(timer);
     metrics.observe((performance.now() - job.startedAtMs) / 1000);
     if (outcome.type === 'completed') {

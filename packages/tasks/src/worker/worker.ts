@@ -17,6 +17,7 @@ import { Crons } from './crons.ts';
 import { Declarations } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { Heartbeat } from './heartbeat.ts';
+import { LeaseThread } from './lease-thread.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
 import { ProcessPool } from './processes.ts';
@@ -95,6 +96,7 @@ export class Worker {
   readonly #stopping = new AbortController();
   readonly #exits = { max_tasks: 0, max_memory: 0, crashed: 0, killed: 0 };
   #heartbeat: Heartbeat | null = null;
+  #leaseThread: LeaseThread | null = null;
   #processes: ProcessPool | null = null;
   #reaper: Reaper | null = null;
   #server: Server | null = null;
@@ -213,6 +215,8 @@ export class Worker {
     this.#holdDeclarations([...queues.keys()]);
     await this.#serveHealth();
     this.#stopping.signal.throwIfAborted();
+    if (this.observer === null) this.#leaseThread = new LeaseThread(this.#log);
+    const threadStarted = this.#leaseThread?.start(this.#app);
     // A module that a child cannot load fails the start, before any job is taken.
     this.#processes?.release(await this.#processes.acquire());
     const context = this.#runnerContext();
@@ -227,6 +231,7 @@ export class Worker {
     await this.#whenAvailable(() => this.#probe(this.#app.client)).catch(() => {});
     this.#stopping.signal.throwIfAborted();
     await this.#startHeartbeat(context, declarations, crons);
+    await threadStarted;
     this.#stopping.signal.throwIfAborted();
     this.#reaper = new Reaper(
       (job) => this.runners.some(({ running }) => running.has(job as RunningJob)),
@@ -304,6 +309,7 @@ export class Worker {
       stopping: this.#stopping.signal,
       unknownTasks: this.#unknownTasks,
       processes: this.#processes,
+      leaseThread: this.#leaseThread,
       skipsDelays: this.observer !== null,
       waitingJobs: this.waitingJobs,
       log: this.#log,
@@ -400,7 +406,7 @@ export class Worker {
     const tasks = this.runners.flatMap(({ recent }) => [...recent]);
     if (this.#blockedForMs > tickMs && tasks.length > 0) {
       const blocked = `the event loop was blocked for ${Math.round(this.#blockedForMs / 1000)} s`;
-      const advice = "No lease is renewed meanwhile: give CPU-bound tasks runIn: 'process'";
+      const advice = "All other jobs wait meanwhile: give CPU-bound tasks runIn: 'process'";
       this.#log('warn', `${blocked} while these tasks ran: ${tasks.join(', ')}. ${advice}`);
     }
     for (const { recent, running, tasks } of this.runners) {
@@ -473,6 +479,7 @@ export class Worker {
     this.#state = 'stopped';
     clearTimeout(this.#timer);
     this.#reaper?.close(this.#running().length > 0);
+    await within(tickMs, Promise.resolve(this.#leaseThread?.stop()));
     await within(tickMs, Promise.resolve(this.#heartbeat?.stop()));
     await Promise.all([this.#control.close(), this.#processes?.close()]);
     await within(tickMs, Promise.resolve(this.#started));
