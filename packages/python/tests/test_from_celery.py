@@ -3,12 +3,13 @@
 import subprocess
 import sys
 import time
+from contextvars import ContextVar
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from uuid import UUID
 
 import pytest
-from celery import Celery, beat, chord, signals
+from celery import Celery, beat, chord, current_task, signals
 from celery.contrib.testing.worker import start_worker
 from celery.exceptions import MaxRetriesExceededError, TaskRevokedError
 from celery.schedules import crontab
@@ -50,6 +51,10 @@ def celery():
     @app.task(name="now")
     def now():
         return time.time()
+
+    @app.task(name="current")
+    def current():
+        return current_task.request.id
 
     @app.task(name="describe", bind=True)
     def describe(self):
@@ -114,6 +119,25 @@ def test_a_result_is_read_by_id(celery, app, double, run):
     theirs, ours = celery.tasks["double"].delay(2), double.enqueue(2)
     assert get(celery.AsyncResult(theirs.id)) == run(app.job(ours.id)) == 4
     assert len(theirs.id) == 36 < len(ours.id)
+
+
+def test_a_chosen_id_becomes_a_key(celery, double, run):
+    assert get(celery.tasks["double"].apply_async([2], task_id="order-7")) == get(celery.AsyncResult("order-7")) == 4
+    ours = double.using(key="order-7").enqueue(2)
+    assert ours.id == double.using(key="order-7").enqueue(3).id != "order-7"
+    assert run(double.find(key="order-7")) == 4
+
+
+def test_a_hook_provides_the_current_job(celery, app, queue, run):
+    current = ContextVar("current")
+
+    @app.hook
+    def remember(job):
+        current.set(job)
+        yield
+
+    theirs, ours = celery.tasks["current"].delay(), queue.task(name="current")(lambda: current.get().id).enqueue()
+    assert (get(theirs), run(ours)) == (theirs.id, ours.id)
 
 
 def test_a_task_is_sent_by_name(celery, double, run):
