@@ -5,7 +5,7 @@ import shlex
 import pytest
 from servers import ROOT, postgres
 
-from lanemq import App
+from lanemq import App, Worker
 
 for name in [name for name in os.environ if name.startswith("LANEMQ_") and name != "LANEMQ_COMMAND"]:
     del os.environ[name]
@@ -22,6 +22,12 @@ def own():
 @pytest.fixture
 def app(lanemq):
     return App()
+
+
+@pytest.fixture
+def real_children(monkeypatch):
+    """`drain` uses child processes, as a worker does."""
+    monkeypatch.setattr("lanemq.testing._DrainingWorker._create_executors", Worker._create_executors)
 
 
 @pytest.fixture

@@ -1,8 +1,12 @@
-"""`drain` with customers that are paused or erased."""
+"""`drain` with rate limits, mocks, and customers that are paused or erased."""
 
+import importlib
 from urllib.parse import quote
 
 import pytest
+from servers import PROGRAMS
+
+from lanemq import Limits
 
 DOCS = "/api/v1/resources/queues/docs"
 ACME = f"{DOCS}/accounts/acme"
@@ -29,15 +33,40 @@ def test_drain_leaves_the_jobs_of_a_paused_lane(lanemq, app):
     assert lanemq.drain(app).completed == 1
 
 
-def test_drain_waits_for_a_rate_limit_behind_more_than_a_page_of_paused_jobs(lanemq, app):
+def test_drain_skips_a_rate_limit_behind_more_than_a_page_of_paused_jobs(lanemq, app):
     task = app.queue("docs").task(name="held")(lambda: None)
     lanemq.drain(app)
     app.client.request("POST", f"{ACME}/pause", {})
-    app.client.request("POST", f"{DOCS}/accounts/other/configure", {"maxPerSecond": 2})
+    app.client.request("POST", f"{DOCS}/accounts/other/configure", {"maxPerSecond": 0.001})
     app.enqueue_many(task.using(account="acme").prepare() for _ in range(1100))
     for _ in range(3):
         task.using(account="other").enqueue()
     assert lanemq.drain(app).completed == 3
+    assert app.client.request("GET", f"{DOCS}/accounts/other")["settings"]["maxPerSecond"] == 0.001
+
+
+def test_drain_skips_the_declared_rate_limits_and_restores_those_that_no_job_has_changed(lanemq, app):
+    slow = Limits(per_second=0.001)
+
+    @app.queue("docs", limits=slow, per_account=slow).task(account="acme", lane="a")
+    def send(n: int) -> None:
+        if n == 2:
+            app.client.configure("docs", maxPerSecond=5)
+
+    for n in range(3):
+        send.enqueue(n)
+    assert lanemq.drain(app).completed == 3
+    options = app.client.request("GET", DOCS)["options"]
+    assert (options["maxPerSecond"], options["maxPerSecondPerAccount"]) == (5, 0.001)
+
+
+def test_drain_runs_the_task_of_a_child_process_with_the_mocks_of_the_test(lanemq, monkeypatch):
+    monkeypatch.syspath_prepend(PROGRAMS)
+    tasks = importlib.import_module("processes")
+    monkeypatch.setattr(tasks, "terminate_a_fork", lambda: 42)
+    ref = tasks.fork_in_process.enqueue()
+    lanemq.drain(tasks.app)
+    assert ref.result() == 42
 
 
 def test_drain_waits_for_a_customer_named_with_dots_beside_more_than_a_page_of_paused_customers(lanemq, app):

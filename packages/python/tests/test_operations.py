@@ -247,14 +247,14 @@ def test_a_child_that_freezes_while_it_is_idle_is_replaced_and_fails_no_job(prog
     beside([Worker(tasks.app, grace=0)], test)
 
 
-def test_a_child_keeps_one_event_loop(lanemq, program):
+def test_a_child_keeps_one_event_loop(lanemq, real_children, program):
     tasks = program("children")
     first, _, last = (tasks.use_shared_connection.enqueue(exits) for exits in (False, True, False))
     assert lanemq.drain(tasks.app).dead == 1
     assert first.result() == last.result()
 
 
-def test_a_child_outlasts_what_its_earlier_jobs_left_behind(lanemq, program, tmp_path):
+def test_a_child_outlasts_what_its_earlier_jobs_left_behind(lanemq, real_children, program, tmp_path):
     tasks = program("children")
     tasks.leave_a_reporter.enqueue(True)
     second = tasks.leave_a_reporter.enqueue(False)
@@ -266,7 +266,7 @@ def test_a_child_outlasts_what_its_earlier_jobs_left_behind(lanemq, program, tmp
     assert "uploaded" in (tmp_path / "events").read_text()
 
 
-def test_hooks_and_retry_on_see_every_failure_of_a_process(lanemq, program, tmp_path):
+def test_hooks_and_retry_on_see_every_failure_of_a_process(lanemq, real_children, program, tmp_path):
     tasks = program("children")
     for how in ("key", "value", "hang", "crash"):
         tasks.hang.enqueue() if how == "hang" else tasks.fail.enqueue(how)

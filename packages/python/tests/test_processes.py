@@ -9,11 +9,11 @@ import pytest
 from servers import PROGRAMS, Broker, Process, beside, is_running, until
 
 from lanemq import App, JobFailed, Worker
-from lanemq._worker.processes import _Child
+from lanemq._worker.processes import ProcessExecutor, _Child
 
 
 @pytest.fixture
-def tasks(lanemq, monkeypatch):
+def tasks(lanemq, real_children, monkeypatch):
     monkeypatch.syspath_prepend(PROGRAMS)
     return importlib.import_module("processes")
 
@@ -33,9 +33,42 @@ def test_a_process_is_reused_and_its_crash_fails_only_its_job(lanemq, tasks):
 
 def test_a_timeout_ends_the_process_and_what_it_started(lanemq, tasks):
     job = tasks.spin_briefly.enqueue()
-    assert lanemq.drain(tasks.app).errors == ["TimeoutError: the job ran for more than 0.5 s"]
+    [error] = lanemq.drain(tasks.app).errors
+    assert error.startswith("TimeoutError: the job ran for more than 0.5 s") and 're.match("(a+)+$"' in error
     pids = job.status().progress
     until(lambda: not any(map(is_running, pids)))
+
+
+@pytest.mark.parametrize("name", ["sleep_in_step", "wait_in_coroutine", "block_coroutine"])
+def test_a_timeout_raises_inside_the_task(lanemq, tasks, name):
+    job = getattr(tasks, name).enqueue()
+    [error] = lanemq.drain(tasks.app).errors
+    assert error.startswith("TimeoutError: the job ran for more than 0.3 s") and "sleep(600)" in error
+    assert job.status().progress == "cleaned up"
+
+
+def test_a_task_that_ignores_its_timeout_is_killed(lanemq, tasks, monkeypatch):
+    monkeypatch.setattr("lanemq._worker.processes._CLEANUP_SECONDS", 0.3)
+    tasks.ignore_timeout.enqueue()
+    assert lanemq.drain(tasks.app).errors == ["TimeoutError: the job ran for more than 0.3 s"]
+
+
+def test_a_child_starts_with_the_worker_and_logs_as_it_does(lanemq, own):
+    worker = own(Process([sys.executable, PROGRAMS / "logs.py"]))
+    worker.wait_for("the worker is ready")
+    assert worker.output().count("imported") == 2
+    App().queue("logs").declare(name="speak")(lambda: None).enqueue().result(60)
+    worker.wait_for("last")
+    lines = [line for line in worker.output().splitlines() if not line.startswith(("  ", "root lanemq"))]
+    assert lines == [
+        *["imported"] * 2,
+        "audit: in speak",
+        "root shop: debug 1 for acme",
+        "root shop: failed",
+        "Traceback (most recent call last):",
+        "ValueError: the cause for None",
+        "root shop: last for None",
+    ]
 
 
 def test_a_second_signal_stops_the_worker_and_its_processes_at_once(tasks, own):
@@ -99,7 +132,7 @@ def test_the_command_explains_bad_arguments(arguments, reason, monkeypatch, caps
     assert reason in capsys.readouterr().err
 
 
-def test_retry_on_does_not_apply_to_a_process_that_could_not_start(lanemq, tmp_path, monkeypatch):
+def test_retry_on_does_not_apply_to_a_process_that_could_not_start(lanemq, real_children, tmp_path, monkeypatch):
     (tmp_path / "picky.py").write_text("""if True:
         import lanemq
         app = lanemq.App()
@@ -166,6 +199,7 @@ def test_a_job_expires_while_its_process_starts(lanemq, tasks, monkeypatch):
         return await start()
 
     monkeypatch.setattr(_Child, "start", start_late)
+    monkeypatch.setattr(ProcessExecutor, "preload", lambda *_: asyncio.sleep(0))
     ref = tasks.write.using(expires="1s").enqueue(1)
     drained = lanemq.drain(tasks.app)
     assert (ref.status().phase, drained.completed, drained.retried) == ("expired", 0, 0)

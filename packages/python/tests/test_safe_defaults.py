@@ -33,7 +33,7 @@ async def aswap_user(name: str) -> str:
     return swap_user(name)
 
 
-def test_a_job_in_a_child_process_does_not_see_the_context_of_an_earlier_one(lanemq):
+def test_a_job_in_a_child_process_does_not_see_the_context_of_an_earlier_one(lanemq, real_children):
     refs = [task.enqueue("ann") for task in (swap_user, swap_user, aswap_user, aswap_user)]
     lanemq.drain(contexts.app)
     assert [ref.result(0) for ref in refs] == ["nobody"] * 4

@@ -87,7 +87,7 @@ def test_output_is_stored_before_the_jobs_own_ack(lanemq, way):
     assert (chunks(ref), ref.result(60)) == (["first", "second", "third"], "done")
 
 
-def test_a_step_survives_the_crash_of_its_process(lanemq):
+def test_a_step_survives_the_crash_of_its_process(lanemq, real_children):
     ref = stepping.crash.enqueue()
     assert (lanemq.drain(stepping.app).retried, ref.result(60)) == (1, 1)
 

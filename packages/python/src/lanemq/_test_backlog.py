@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+from typing import Any
 from urllib.parse import urlencode
 
 from ._base.errors import LaneError
@@ -44,7 +46,7 @@ async def _find_runnable_job(client: Client, route: str) -> bool:
     if not depth["ready"] or any(reason.endswith("_paused") for reason in depth.get("blockedBy", ())):
         return False
     separator = (await client.arequest("GET", f"{route}?partitionsLimit=1"))["options"].get("accountSeparator")
-    held = await _paused_accounts(client, route) if separator else set()
+    held = {each["account"] async for each in overridden_accounts(client, route) if each["paused"]} if separator else ()
     while True:
         for lane in depth["partitions"]:
             name = lane["partition"]
@@ -57,10 +59,10 @@ async def _find_runnable_job(client: Client, route: str) -> bool:
         depth = await client.arequest("GET", f"{depth_route}&{urlencode({'partitionsAfter': depth['partitionsNext']})}")
 
 
-async def _paused_accounts(client: Client, route: str) -> set[str]:
-    names: set[str] = set()
+async def overridden_accounts(client: Client, route: str) -> AsyncIterator[dict[str, Any]]:
+    """Those with settings or a pause."""
     query = {"overridden": "true", "sort": "name", "limit": "100"}
     while accounts := (await client.arequest("GET", f"{route}/accounts?{urlencode(query)}"))["accounts"]:
-        names.update(each["account"] for each in accounts if each["paused"])
+        for each in accounts:
+            yield each
         query["after"] = accounts[-1]["account"]
-    return names

@@ -42,6 +42,7 @@ from ._tasks.app import App
 from ._tasks.job import Job
 from ._tasks.queue import Queue
 from ._test_backlog import end_delays, has_runnable_jobs
+from ._test_rates import RateLimits
 from ._transport.transport import TEST_BROKER
 from ._values.encoding import path
 from ._worker.worker import Worker
@@ -171,16 +172,15 @@ class _DrainingWorker(Worker):
         super().__init__(app, concurrency=1 if shares_connections else concurrency, grace=0, unknown_task_wait=0)
         for pool in self._pools:
             pool.fetcher.long_poll_seconds = 0.02
-        self._shares_connections = shares_connections
         self._suspensions = suspensions
         self._runs = 0
         self.counts: Counter[str] = Counter()
         self.errors: list[str] = []
 
     def _create_executors(self) -> dict[RunIn, Executor]:
-        """A child process could not see the data of a test's transaction."""
+        """A child process would see neither a test's mocks nor the data of its transaction."""
         executors = super()._create_executors()
-        return executors | {"process": executors["thread"]} if self._shares_connections else executors
+        return executors | {"process": executors["thread"]}
 
     async def _declare(self, queue: Queue) -> None:
         """Leaves out cron jobs, which would make a test depend on the time of day."""
@@ -255,7 +255,7 @@ class LaneMQ:
         concurrency: int = 1,
         timeout: Duration = 30,
     ) -> Drained:
-        """Runs the app's jobs, and those that they enqueue, until none is left. Retries do not wait for their backoff.
+        """Runs the app's jobs, and those that they enqueue, until none is left. It skips backoff and rate limits.
 
         Jobs with a delay or a debounce run only with `delayed`. `schedules` first enqueues one run of each schedule and
         cron job. Suspended jobs are left, unless `skip_sleeps` ends their sleeps, or `skip_timeouts` lets their
@@ -300,9 +300,8 @@ class LaneMQ:
         deadline = monotonic() + seconds(timeout)
         self._suspensions.changed()
         shares_connections = bool(shared and shared.connections)
-        async with _DrainingWorker(
-            app, concurrency, self._suspensions, shares_connections=shares_connections
-        ) as worker:
+        worker = _DrainingWorker(app, concurrency, self._suspensions, shares_connections=shares_connections)
+        async with RateLimits(self.client) as rates, worker:
             for queue in app.queues.values() if schedules else ():
                 await _fire_schedules(queue)
             while not worker._is_stopping:
@@ -311,7 +310,7 @@ class LaneMQ:
                     if shared is not None:
                         shared.relay()
                     await on_io_thread(worker.sweep())
-                is_idle = before is not None and await self._is_empty(list(worker._queues), delayed)
+                is_idle = before is not None and await self._is_empty(list(worker._queues), delayed, rates)
                 is_idle = is_idle and before == await on_io_thread(worker.activity())
                 if is_idle and not await on_io_thread(self._suspensions.wake(list(worker._queues), skipped_kinds)):
                     break
@@ -321,7 +320,7 @@ class LaneMQ:
         counts = worker.counts
         return Drained(counts["completed"], counts["failed"] + counts["retry"], counts["dlq"], worker.errors)
 
-    async def _is_empty(self, queues: list[str], delayed: bool) -> bool:
+    async def _is_empty(self, queues: list[str], delayed: bool, rates: RateLimits) -> bool:
         for database_url, (relay, log_file) in self._relays.items():
             if relay.poll() is not None:
                 raise RuntimeError(f"the relay has ended:\n{log_file.read_text()}")
@@ -332,6 +331,7 @@ class LaneMQ:
                 return False
         for queue in queues:
             if (delayed and await end_delays(self.client, queue)) or await has_runnable_jobs(self.client, queue):
+                await rates.lift(queue)
                 return False
         return True
 

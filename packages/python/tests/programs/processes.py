@@ -1,6 +1,7 @@
 """Tasks that run in child processes. As a script, it is its own worker."""
 
 import asyncio
+import contextlib
 import ctypes
 import multiprocessing
 import os
@@ -45,6 +46,41 @@ def spin_briefly(job: Job) -> None:
 @queue.task(run_in="process")
 def spin_forever(job: Job) -> None:
     spin(job)
+
+
+@queue.task(run_in="process", retries=0, timeout=0.3)
+def sleep_in_step(job: Job) -> None:
+    try:
+        with contextlib.suppress(Exception):
+            job.sync.step("sleep", lambda: time.sleep(600))
+    finally:
+        time.sleep(0.25)
+        job.progress("cleaned up")
+
+
+@queue.task(run_in="process", retries=0, timeout=0.3)
+async def wait_in_coroutine(job: Job) -> None:
+    try:
+        await asyncio.sleep(600)
+    finally:
+        await asyncio.sleep(0.25)
+        job.progress("cleaned up")
+
+
+@queue.task(run_in="process", retries=0, timeout=0.3)
+async def block_coroutine(job: Job) -> None:
+    try:
+        time.sleep(600)
+    finally:
+        await asyncio.sleep(0.25)
+        job.progress("cleaned up")
+
+
+@queue.task(run_in="process", retries=0, timeout=0.3)
+def ignore_timeout() -> None:
+    while True:
+        with contextlib.suppress(BaseException):
+            time.sleep(600)
 
 
 def start_programs(job: Job) -> None:

@@ -60,6 +60,8 @@ class Message:
     _stop_reason: StopReason | None = None
     _stopped_at: float | None = None
     _has_seen_stop = False
+    _is_unwinding = False
+    """A signal has raised inside the task. A cancellation would now interrupt its cleanup."""
     _thread_calls: ThreadCalls | None = None
     _began_at: float | None = None
     _flush_acks: Callable[[Message], Awaitable[None]] | None = None
@@ -501,7 +503,7 @@ async def _until_cancelled(work: Coroutine[Any, Any, Any], message: Message) -> 
     # Once it has begun, it can handle the cancellation.
     await asyncio.sleep(0)
     while not task.done():
-        if message.cancelled:
+        if message.cancelled and not message._is_unwinding:
             task.cancel(message._stop_reason)
             break
         await asyncio.wait([task], timeout=0.1)

@@ -9,7 +9,6 @@ import fcntl
 import functools
 import importlib
 import json
-import logging
 import os
 import queue
 import resource
@@ -22,7 +21,6 @@ from types import ModuleType
 from typing import Any
 
 from .._base.clock import monotonic
-from .._base.runtime import log
 from .._client.consumer import flush_output, handling_signals
 from .._client.message import Ack, Handler, Message, StopReason
 from .._steps.job_log import Appender, JobLog
@@ -30,9 +28,11 @@ from .._steps.output_writer import Writer
 from .._steps.step_runner import Rules
 from .._tasks.job import Job
 from .._tasks.task import TaskHandler
+from .child_logging import ChildLogging
 from .child_output import ChildOutput
+from .child_timeout import raise_on_timeout
 from .processes import handler_in
-from .worker import LOG_FORMAT, Worker
+from .worker import Worker
 
 IMPORT_NAME = "__lanemq_main__"
 
@@ -87,15 +87,17 @@ def main(settings: dict[str, int]) -> None:
     # A service manager signals every process, but only the worker knows when the grace time ends.
     with handling_signals(lambda *_: None):
         _end_with_parent(settings["lifeline"])
-        _serve(socket.socket(fileno=settings["socket"]), settings["logLevel"])
+        _serve(socket.socket(fileno=settings["socket"]), settings["log"])
 
 
-def _serve(connection: socket.socket, log_level: int) -> None:
+def _serve(connection: socket.socket, log_pipe: int) -> None:
     connection.set_inheritable(False)
+    os.set_inheritable(log_pipe, False)
     inbox: queue.SimpleQueue[bytes] = queue.SimpleQueue()
     lock = threading.RLock()
     running: Job | None = None
     output: ChildOutput | None = None
+    sender: threading.Thread | None = None
 
     def receive() -> None:
         with contextlib.suppress(OSError):
@@ -107,8 +109,13 @@ def _serve(connection: socket.socket, log_level: int) -> None:
         inbox.put(b"")
 
     def send(*event: Any) -> None:
+        nonlocal sender
         with lock:
-            connection.sendall(json.dumps(event).encode() + b"\n")
+            sender = threading.current_thread()
+            try:
+                connection.sendall(json.dumps(event).encode() + b"\n")
+            finally:
+                sender = None
 
     def send_for(job: Message, *event: Any) -> bool:
         """The worker takes each event for one of the running job, but an earlier job may have left a thread or task."""
@@ -153,18 +160,32 @@ def _serve(connection: socket.socket, log_level: int) -> None:
     runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
     appender_of = functools.cache(Appender)
     threading.Thread(target=receive, name="lanemq-receive", daemon=True).start()
+    logs = ChildLogging(log_pipe, json.loads(inbox.get() or "{}"))
+    handlers: dict[str, Handler] = {}
+
+    def load(place: dict[str, Any]) -> Handler:
+        if (key := json.dumps(place)) not in handlers:
+            handlers[key] = _find_handler(place)
+            logs.apply()
+        return handlers[key]
+
     for line in iter(inbox.get, b""):
         send("received")
         request = json.loads(line)
         try:
-            handler = _find_handler(request["task"])
+            if "preload" in request:
+                # A forwarder on the root logger would turn a later import's `basicConfig` into a no-op.
+                for place in request["preload"]:
+                    _find_handler(place)
+                send("loaded", None)
+                continue
+            handler = load(request["task"])
         except BaseException as error:
             send("not_loaded", Ack.of(error).error)
             continue
-        logging.basicConfig(level=log_level, format=LOG_FORMAT)
-        log.disabled = False
-        send("began")
         running = ProcessJob(request["queue"], request["message"], report_progress)
+        raise_on_timeout(running, lambda: sender is threading.main_thread())
+        send("began")
         running._lease_end = functools.partial(float, request["until"])
         assert isinstance(handler, TaskHandler)
         running._appender = appender_of(handler.task.queue.app.client)

@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import functools
 import json
-import logging
 import operator
 import os
 import signal
@@ -17,8 +16,8 @@ import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Any, cast
 
 from .._base import orm
 from .._base.clock import monotonic
@@ -27,6 +26,7 @@ from .._base.runtime import log, runtime
 from .._client.executors import OnDone
 from .._client.message import Ack, Handler, Message
 from .._tasks.job import Job
+from .child_logging import describe_loggers, handle_records
 from .child_output import OutputRelay
 
 # Escaping can triple the size of a chunk of output.
@@ -35,6 +35,10 @@ _LINE_BYTES_MAX = 4 * 1024 * 1024
 _EXIT_SECONDS = 2.0
 # A job's timeout counts from when it begins, so it cannot end a child that has frozen while it was idle.
 _BEGIN_SECONDS = 10.0
+_PRELOAD_SECONDS = 60.0
+# From a job's timeout to the kill. After five seconds, the job would count as hung.
+_CLEANUP_SECONDS = 3.0
+_SIGNAL_INTERVAL = 0.1
 
 _starting = threading.RLock()
 
@@ -88,6 +92,7 @@ class _Child:
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
         lifeline: int,
+        log_pipe: int,
     ) -> None:
         self.process = process
         self.reader = reader
@@ -95,10 +100,15 @@ class _Child:
         self._lifeline = lifeline
         self.jobs = 0
         """How many it has begun."""
+        self.is_proven = False
+        """It has loaded a task, so if it dies before a job begins, that job is not the cause."""
         self.has_received = False
         """Whether it has read the latest job."""
         self.memory = 0
         """Its resident size after the last job, in bytes."""
+        self._log_reader = threading.Thread(target=handle_records, args=[log_pipe], name="lanemq-log", daemon=True)
+        self._log_reader.start()
+        writer.write(json.dumps(describe_loggers()).encode() + b"\n")
         self.ended = runtime().spawn(self._reap())
 
     @staticmethod
@@ -106,9 +116,10 @@ class _Child:
         ours, theirs = socket.socketpair()
         # The child's process group ends when this pipe is closed, also by the death of the worker.
         watched, lifeline = os.pipe()
+        log_pipe, log_end = os.pipe()
         _starting.acquire()
         try:
-            settings = {"socket": theirs.fileno(), "lifeline": watched, "logLevel": logging.getLogger().level}
+            settings = {"socket": theirs.fileno(), "lifeline": watched, "log": log_end}
             # Before Python 3.14, asyncio's processes need the child watcher of the loop policy, which uvloop's lacks.
             process = subprocess.Popen(
                 [
@@ -118,18 +129,20 @@ class _Child:
                     f"from lanemq._worker.child import main; main({settings!r})",
                 ],
                 stdin=subprocess.DEVNULL,
-                pass_fds=(theirs.fileno(), watched),
+                pass_fds=(theirs.fileno(), watched, log_end),
                 start_new_session=True,
             )
         except BaseException:
             ours.close()
             os.close(lifeline)
+            os.close(log_pipe)
             raise
         finally:
             _starting.release()
             theirs.close()
             os.close(watched)
-        return _Child(process, *await asyncio.open_connection(sock=ours, limit=_LINE_BYTES_MAX), lifeline)
+            os.close(log_end)
+        return _Child(process, *await asyncio.open_connection(sock=ours, limit=_LINE_BYTES_MAX), lifeline, log_pipe)
 
     def send(self, *event: object) -> None:
         if not self.writer.is_closing():
@@ -140,6 +153,23 @@ class _Child:
         if not self.ended.done():
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(self.process.pid, signal.SIGKILL)
+
+    async def preload(self, handlers: Sequence[Handler]) -> str | None:
+        """Imports the modules of these tasks. Returns why that has failed."""
+        self.writer.write(json.dumps({"preload": [import_path(each) for each in handlers]}).encode() + b"\n")
+        while (line := await self.reader.readline()).endswith(b"\n"):
+            match json.loads(line):
+                case ["loaded" | "not_loaded", error]:
+                    return cast("str | None", error)
+        return "it has ended"
+
+    async def time_out(self) -> None:
+        """See `child_timeout.py`."""
+        kill_at = monotonic() + _CLEANUP_SECONDS
+        while not self.ended.done() and monotonic() < kill_at:
+            self.process.send_signal(signal.SIGUSR1)
+            await asyncio.wait([self.ended], timeout=_SIGNAL_INTERVAL)
+        self.kill()
 
     async def retire(self) -> None:
         """A child exits at the end of its input."""
@@ -152,6 +182,8 @@ class _Child:
         self.kill()
         self.writer.close()
         os.close(self._lifeline)
+        # Its last records come before the worker's report of its end, unless a fork keeps the pipe open.
+        await asyncio.to_thread(self._log_reader.join, 0.2)
         return code
 
 
@@ -171,8 +203,30 @@ class ProcessExecutor:
         runtime().spawn(self._run(handler, message))
 
     def interrupt(self, message: Message) -> None:
-        if message in self._busy:
-            self._busy[message].kill()
+        if (child := self._busy.get(message)) is None:
+            return
+        if message._stop_reason == "timeout":
+            runtime().spawn(child.time_out())
+        else:
+            child.kill()
+
+    async def preload(self, handlers: Sequence[Handler]) -> None:
+        """Starts a child, so that the first job does not wait for imports. After a failure, each job tries again."""
+        try:
+            child = await _Child.start()
+            # From there, a stop ends it.
+            self._idle.append(child)
+            error = await asyncio.wait_for(child.preload(handlers), _PRELOAD_SECONDS)
+        except TimeoutError:
+            error = f"its imports took more than {_PRELOAD_SECONDS:g} s"
+        except OSError as cause:
+            error = repr(cause)
+        if error is None:
+            child.is_proven = True
+        else:
+            log.error("a child process could not load its tasks: %s", error)
+            self.close()
+            self._idle.clear()
 
     def close(self) -> None:
         for child in self._idle:
@@ -204,7 +258,7 @@ class ProcessExecutor:
         child = self._busy[message] = self._idle.pop() if self._idle else await _Child.start()
 
         def kill_if_frozen() -> None:
-            if child.jobs > 0 and not child.has_received:
+            if child.is_proven and not child.has_received:
                 log.warning("process %d does not respond, so it is replaced", child.process.pid)
                 child.kill()
 
@@ -220,6 +274,9 @@ class ProcessExecutor:
         if outcome is not None and message._stop_reason is None:
             self._reuse_or_retire(child)
             return outcome
+        if outcome is not None and message._stop_reason == "timeout":
+            # Its hooks may have reported the error, which an exit handler still has to send.
+            await child.retire()
         child.kill()
         code = await child.ended
         self._exits["crashed" if message._stop_reason is None else "killed"] += 1
@@ -229,7 +286,7 @@ class ProcessExecutor:
             return handler.timeout_error(message)
         if message._stop_reason is not None:
             return Ack("retry", is_unhandled=message._began_at is None)
-        if message._began_at is None and child.jobs > 0:
+        if message._began_at is None and child.is_proven:
             # It died while it was idle, which is not this job's failure.
             return await self._run_in_child(handler, message)
         how = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
@@ -266,6 +323,7 @@ class ProcessExecutor:
                     case ["began"]:
                         message._began_at = monotonic()
                         child.jobs += 1
+                        child.is_proven = True
                     case ["progress", value]:
                         message._on_progress(message, value.encode())
                     case ["output", step, chunk]:

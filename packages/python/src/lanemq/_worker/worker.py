@@ -277,6 +277,9 @@ class Worker(Consumer):
         if self._is_in_child:
             raise RuntimeError('a task\'s process cannot run a worker: start it under `if __name__ == "__main__"`')
         await self._serve_health()
+        handlers = [task._handler for queue in self._queues.values() for task in _handled_tasks(queue)]
+        if in_children := [each for each in handlers if self._executors[each.run_in] is self._processes]:
+            await self._processes.preload(in_children)
         for queue in self._queues.values():
             await self._declare(queue)
         await self._heartbeat.start()
