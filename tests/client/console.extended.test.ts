@@ -201,6 +201,7 @@ test('what a handler threw is told with its causes, on the console and in the de
     ],
     [`throw new TypeError('')`, /^TypeError$/],
     [`throw ''`, /^an empty string was thrown$/],
+    [`throw { status: 403, token: 'hidden' }`, /^\{ status: 403 \}$/],
     [`throw {}`, /^an object without a message was thrown$/],
     [`const error = new Error('a ring'); error.cause = error; throw error`, /^a ring$/],
   ] as const;

@@ -1,5 +1,5 @@
 /** Log of events that no call reports: a handler that threw, a lost lease, an unreachable address. */
-import { counted, parseBoolean } from '@lanemq/protocol';
+import { counted, fieldsText, parseBoolean } from '@lanemq/protocol';
 import { LaneError } from './errors.ts';
 import { environmentVariable } from './host.ts';
 
@@ -165,7 +165,8 @@ export function errorText(error: unknown, depth = causeDepthMax): string {
   if (typeof error !== 'object' || error === null) return String(error).trim() || 'an empty string was thrown';
   const { message, name, code, errors, cause } = error as ErrorFacts;
   const said = typeof message === 'string' ? message.trim() : '';
-  let text = said || [name, code].filter(Boolean).join(' ') || 'an object without a message was thrown';
+  const label = (): string => (name === undefined ? fieldsText(error) : [name, code].filter(Boolean).join(' '));
+  let text = said || label() || String(code ?? 'an object without a message was thrown');
   // The message of a LaneError contains its cause already.
   if (depth === 0 || error instanceof LaneError) return text;
   if (Array.isArray(errors) && errors.length > 0) {

@@ -95,6 +95,7 @@ export type {
   MissedEvent,
 } from './ephemeral.ts';
 export { foldError } from './error-cause.ts';
+export { fieldsText, isSecretField, isSkippedField } from './error-fields.ts';
 export { errorTypeOf } from './error-type.ts';
 export { type ErrorBody, type ErrorBodyV1, type ErrorCode, type ErrorFacts, errorTable } from './errors.ts';
 export { parseJson, stringifyJson } from './exact-json.ts';

@@ -1,4 +1,5 @@
 /** Stores an error that a task has caught, so that the `catch` of a later run decides as the first did. */
+import { isSecretField, isSkippedField } from '@lanemq/protocol';
 import { ChildrenFailed } from '../tasks/errors.ts';
 import { isRequest, requestField, requestShape, withoutCredentials } from './request-shape.ts';
 
@@ -20,11 +21,6 @@ const textMax = 16_000;
 const fieldsLengthMax = 48_000;
 const requestsMax = 4;
 const childErrorsLengthMax = 100_000;
-/** The errors of HTTP clients hold their requests, with the credentials. */
-const skippedField =
-  /^(_(?!tag$)|(req|request(?!ed|_?id)\w*|config|options|socket|stack|auth(orization)?|(set-)?cookies?)$)/i;
-const secretField = /(authorization|password|secret|(api|secret|access|private)[-_]?key)$/i;
-const tokenField = /(^|access|auth|api|refresh|session|security)[-_]?token$/i;
 /** Like a getter, such a method without parameters is called once, and its response is stored. */
 const predicate = /^(is|has|can|should)[A-Z]/;
 
@@ -55,7 +51,7 @@ function marksOf(error: unknown): string[] {
 }
 
 const isPublicEntry = ([key, value]: readonly unknown[]): boolean =>
-  typeof key !== 'string' || !(skippedField.test(key) || isSecret(key, value));
+  typeof key !== 'string' || !(isSkippedField(key) || isSecret(key, value));
 
 /** The values that JSON would lose, by class: how to turn each into fields, and back. */
 export const conversions = new Map<
@@ -92,12 +88,12 @@ function keysOf(value: object): string[] {
       if (get || predicate.test(key) || requestField.test(key)) keys.push(key);
   }
   return [...new Set(keys)]
-    .filter((key) => key in value && (requestField.test(key) || !skippedField.test(key)))
+    .filter((key) => key in value && (requestField.test(key) || !isSkippedField(key)))
     .slice(0, keysMax);
 }
 
 const isSecret = (key: string, value: unknown): boolean =>
-  (typeof value === 'string' || Buffer.isBuffer(value)) && (secretField.test(key) || tokenField.test(key));
+  (typeof value === 'string' || Buffer.isBuffer(value)) && isSecretField(key);
 
 const isCopied = (value: object, depth: number): boolean =>
   !ArrayBuffer.isView(value) &&

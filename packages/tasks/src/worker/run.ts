@@ -1,6 +1,6 @@
 /** One run of a job: its arguments, hooks and handler, and the outcome. It is the same in a child process. */
 import type { RetryLater } from '@lanemq/client';
-import { errorTypeOf, isDeeperThan, limits, parseJson, stringifyJson } from '@lanemq/protocol';
+import { errorTypeOf, fieldsText, isDeeperThan, limits, parseJson, stringifyJson } from '@lanemq/protocol';
 import { awaitHandler } from '../steps/await-probe.ts';
 import { current, type Suspension } from '../steps/step-runner.ts';
 import { decoded } from '../steps/stored-values.ts';
@@ -47,13 +47,20 @@ const resultDepthMax = limits.jsonDepthMax / 2;
 const causeOf = (error: unknown): unknown =>
   Object(error).name === 'AggregateError' ? (Object(error).cause ?? Object(error).errors?.[0]) : Object(error).cause;
 
+function textOf(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return String(value);
+  const own = typeof value.toString === 'function' ? String(value) : '';
+  if (own !== '' && !own.includes('[object ')) return own;
+  return fieldsText(value) || 'an object without a message was thrown';
+}
+
 /** The error comes first, for lists of dead letters. Its other fields are left out, since they often hold secrets. */
 export function describe(error: unknown): string {
   try {
     const parts: string[] = [];
     for (let each = error; each !== undefined && parts.length < causesMax; each = causeOf(each)) {
       const { stack, name, message } = Object(each);
-      const head = message === undefined ? String(each) : `${name ?? 'Error'}: ${message}`;
+      const head = message === undefined ? textOf(each) : `${name ?? 'Error'}: ${textOf(message)}`;
       const frames = String(stack).match(/^\s+at .*/gm) ?? [];
       parts.push([head.slice(0, 1000), ...frames].join('\n'));
     }
