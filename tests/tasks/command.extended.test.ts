@@ -1,14 +1,16 @@
 /** `lanemq worker`, and tasks in child processes. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { App } from 'lanemq/tasks';
-import { BrokerProcess } from '../support/broker-process.ts';
+import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
 import { eventually, until } from '../support/clock.ts';
 import { killPrograms, lanemq, Program } from '../support/connector-command.ts';
 import { without } from '../support/programs.ts';
@@ -276,6 +278,23 @@ test('--watch restarts the worker when an imported file changes', async (t) => {
   worker.child.kill('SIGTERM');
   await worker.exitCode;
   await until(async () => !worker.stdout.match(/(?<=(first|second) )\d+/g).some(isRunning), 'all have ended');
+});
+
+test('with --watch, --inspect debugs the worker and not its supervisor', async (t) => {
+  const main = join(directory, 'inspected.mjs');
+  const report = 'import { url } from "node:inspector"; console.log("inspector:", url());';
+  await writeFile(main, `${report} export * from ${JSON.stringify(tasks)};`);
+  const probe = createServer();
+  await once(probe.listen(0, '127.0.0.1'), 'listening');
+  const { port } = probe.address();
+  await once(probe.close(), 'close');
+  const command = [process.execPath, `--inspect=127.0.0.1:${port}`, brokerMain, 'worker', main, '--watch'];
+  const worker = new Program(command, { LANEMQ_URL: broker.url, QUEUE: 'inspected' });
+  t.after(() => worker.child.kill('SIGTERM'));
+  assert.match((await worker.printed(/inspector: (\S+)/))[1], new RegExp(`^ws://127.0.0.1:${port}/`));
+  await worker.printed(/is ready/);
+  worker.child.kill('SIGTERM');
+  await worker.exitCode;
 });
 
 test('mistakes are named', async () => {

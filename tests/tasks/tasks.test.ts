@@ -528,15 +528,52 @@ test('drain leaves the jobs of a paused lane', async () => {
   assert.equal((await broker.drain()).completed, 1);
 });
 
-test('drain waits for a rate limit behind more than a page of paused jobs', async () => {
+test('drain skips a rate limit behind more than a page of paused jobs', async () => {
   const { app, queue } = await fresh();
   const task = queue.task({ name: 'held' }, () => {});
   await broker.drain();
   await app.client.queue('docs').account('acme').pause();
-  await app.client.queue('docs').account('other').configure({ maxPerSecond: 2 });
+  await app.client.queue('docs').account('other').configure({ maxPerSecond: 0.001 });
   await app.enqueueMany(Array.from({ length: 1100 }, () => task.prepare({}, { account: 'acme' })));
   for (let count = 0; count < 3; count++) await task.enqueue({}, { account: 'other' });
   assert.equal((await broker.drain()).completed, 3);
+  assert.equal((await app.client.queue('docs').account('other').get()).settings.maxPerSecond, 0.001);
+});
+
+test('drain skips the declared rate limits, and restores those that no job has changed', async () => {
+  const { app } = await fresh();
+  const slow = { perSecond: 0.001 };
+  const queue = app.queue('mail', { limits: slow, perAccount: slow });
+  const task = queue.task({ name: 'send' }, async ({ n }) => {
+    if (n === 2) await app.client.queue('mail').configure({ maxPerSecond: 5 });
+  });
+  for (const n of [0, 1, 2]) await task.enqueue({ n }, { account: 'acme', lane: 'a' });
+  assert.equal((await broker.drain()).completed, 3);
+  const { options } = await app.client.admin.getQueue('mail');
+  assert.deepEqual([options.maxPerSecond, options.maxPerSecondPerAccount], [5, 0.001]);
+});
+
+test('the error of a job shows the fields of a thrown object, without its secrets', async () => {
+  const { queue } = await fresh();
+  const thrown = [
+    { status: 403, body: { error: 'denied', apiKey: 'hidden' }, headers: { 'x-key': 'hidden' }, config: { a: 1 } },
+    Object.assign(Object.create(null), { code: 7n }),
+    { message: { status: 403 } },
+    [{ status: 403 }],
+    {},
+    new Response('', { status: 403 }),
+  ];
+  const task = queue.task({ name: 'throws', retries: 0 }, ({ n }) => Promise.reject(thrown[n]));
+  for (const n of thrown.keys()) await task.enqueue({ n }, { lane: 'a' });
+  const { errors } = await broker.drain();
+  assert.deepEqual(errors.slice(0, -1), [
+    '{ status: 403, body: { error: "denied" } }',
+    '{ code: 7 }',
+    'Error: { status: 403 }',
+    '{ 0: { status: 403 } }',
+    'an object without a message was thrown',
+  ]);
+  assert.match(errors[5], /status: 403/);
 });
 
 test('drain waits for the customer "..", beside more than a page of paused customers', async () => {

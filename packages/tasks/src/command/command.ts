@@ -120,6 +120,8 @@ function optionsOf(values: Values): Record<string, unknown> {
 async function watch(subcommand: readonly string[], values: Values): Promise<Error | null> {
   const kept = [...new Map([['--grace', '1s'], ...values])].filter(([name]) => !watchFlags.includes(name));
   const args = kept.map(([name, text]) => (name === 'module' ? text : text === '' ? name : `${name}=${text}`));
+  // This process only supervises, and must leave the port of `--inspect` to the worker.
+  if (process.features.inspector) (await import('node:inspector')).close();
   const node = ['--watch', '--watch-preserve-output', ...process.execArgv];
   const child = spawn(process.execPath, [...node, process.argv[1], ...subcommand, ...args], { stdio: 'inherit' });
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => child.kill(signal));

@@ -1,6 +1,6 @@
 /** What `drain` asks the broker about the jobs of one queue. */
 import type { LaneClient } from '@lanemq/client';
-import { accountOf, limits } from '@lanemq/protocol';
+import { type Account, accountOf, limits } from '@lanemq/protocol';
 import { defaultGroup } from '../tasks/job-format.ts';
 import { isLaneError } from '../values/classes.ts';
 
@@ -35,7 +35,8 @@ async function findRunnableJob(client: LaneClient, queue: string): Promise<boole
   if (depth.processing > 0) return true;
   if (depth.ready === 0 || depth.blockedBy?.some((reason) => reason.endsWith('_paused'))) return false;
   const { accountSeparator = '' } = (await client.admin.getQueue(queue, { partitionsLimit: 1 })).options;
-  const held = accountSeparator ? await pausedAccounts(client, queue) : new Set();
+  const accounts = accountSeparator ? await overriddenAccounts(client, queue) : [];
+  const held = new Set(accounts.filter(({ paused }) => paused).map(({ account }) => account));
   for (;;) {
     for (const { partition, processing, ready, paused } of depth.partitions)
       if (processing > 0 || (ready > 0 && !paused && !held.has(accountOf(partition, accountSeparator)))) return true;
@@ -44,13 +45,14 @@ async function findRunnableJob(client: LaneClient, queue: string): Promise<boole
   }
 }
 
-async function pausedAccounts(client: LaneClient, queue: string): Promise<Set<string>> {
-  const names = new Set<string>();
+/** Those with settings or a pause. */
+export async function overriddenAccounts(client: LaneClient, queue: string): Promise<Account[]> {
+  const all: Account[] = [];
   const query = { overridden: true, sort: 'name', limit: limits.accountsPageMax } as const;
   let { accounts } = await client.queue(queue).accounts(query);
   while (accounts.length > 0) {
-    for (const { account, paused } of accounts) if (paused) names.add(account);
+    all.push(...accounts);
     ({ accounts } = await client.queue(queue).accounts({ ...query, after: accounts[accounts.length - 1].account }));
   }
-  return names;
+  return all;
 }

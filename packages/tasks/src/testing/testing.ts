@@ -13,6 +13,7 @@ import { type Duration, millis, sleep, within } from '../values/time.ts';
 import { programPath } from '../worker/program-path.ts';
 import { Worker } from '../worker/worker.ts';
 import { endDelays, hasRunnableJobs } from './backlog.ts';
+import { RateLimits } from './rate-limits.ts';
 import type { RelayRequest, Reply } from './test-broker.ts';
 
 export interface DrainOptions {
@@ -106,7 +107,7 @@ export class TestBroker {
     await this.#app.close();
   }
 
-  /** Runs the app's jobs, and those that they enqueue, until each has ended or is waiting. Retries do not wait for their backoff. */
+  /** Runs the app's jobs, and those that they enqueue, until each has ended or is waiting. It skips backoff and rate limits. */
   async drain(options: DrainOptions = {}): Promise<Drained> {
     checkOptions('drain()', options, [
       'delayed',
@@ -123,6 +124,7 @@ export class TestBroker {
     const timeoutMs = millis('timeout', timeout);
     const worker = new Worker(this.#app, { concurrency, module, grace: 0, unknownTaskWait: 0 });
     const drained = { completed: 0, retried: 0, dead: 0, errors: [] as string[] };
+    const rates = new RateLimits(this.#app);
     let runs = 0;
     const waitingJobs = this.#waitingJobs;
     const skipped = [
@@ -148,6 +150,7 @@ export class TestBroker {
         const isBusy = worker.runners.some(
           ({ settling, running }) => settling > 0 || [...running].some((job) => job.interruption === null),
         );
+        if (!isEmpty && !isBusy && runs === before) for (const { name } of worker.runners) await rates.lift(name);
         const isIdle = isEmpty && runs === before && !isBusy;
         if (isIdle && !(await waitingJobs.wakeNext(this.#app.client, skipped)) && runs === before) return;
         await sleep(10);
@@ -158,6 +161,7 @@ export class TestBroker {
     await worker.stop();
     const error = await worker.stopped;
     if (error !== null) throw error;
+    await rates.restore();
     if (!isInTime)
       throw new TimeoutError(`jobs are left after ${timeoutMs / 1000} s; so far: ${JSON.stringify(drained)}`);
     await running;

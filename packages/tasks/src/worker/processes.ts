@@ -1,6 +1,6 @@
 /** Runs jobs in child processes, which can be killed. A child is started on demand and reused, a job at a time. */
 
-import { type ChildProcess, fork } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { parseJson, stringifyJson } from '@lanemq/protocol';
@@ -71,11 +71,11 @@ export class Child {
   #onExit: (how: string) => void = () => {};
 
   constructor() {
-    const execArgv = inheritedFlags(process.execArgv);
-    const main = programPath('./child.js');
+    const args = [...inheritedFlags(process.execArgv), programPath('./child.js'), String(process.pid)];
     // In its own process group, the child misses a terminal's Ctrl-C, and is killed with the programs that it starts.
     const detached = process.platform !== 'win32';
-    const child = fork(main, [String(process.pid)], { execArgv, detached, stdio: ['ignore', 1, 2, 'ipc', 'pipe'] });
+    // With `fork`, Turbopack would try to bundle the program, and fail the build of any Next.js application with a worker.
+    const child = spawn(process.execPath, args, { detached, stdio: ['ignore', 1, 2, 'ipc', 'pipe'] });
     this.#process = child;
     // A process that could not be started may have no pipes.
     const input = child.stdio?.[outputFd] as Readable | undefined;
