@@ -1,11 +1,13 @@
 /** What commands, lists and metrics tell an operator is true. */
 import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import type { Tools } from '../../packages/broker/src/cli/command.ts';
 import type * as cli from '../../packages/broker/src/cli/run.ts';
+import { BackgroundWork } from '../support/background-work.ts';
 import type { Message } from '../support/broker-client.ts';
 import { brokerModule } from '../support/broker-module.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
@@ -143,4 +145,36 @@ describe('reports', () => {
       'the keys expire',
     );
   });
+});
+
+it('a lane that has failed for long is still reported after a restart from a snapshot', async (t) => {
+  using background = new BackgroundWork();
+  const broker = await BrokerProcess.start({
+    clock,
+    nodeArgs: background.nodeArgs,
+    env: { LANEMQ_SEGMENT_BYTES: '4MiB' },
+  });
+  let client = new LaneClient(broker.url);
+  t.after(() => client.close().then(() => broker.dispose()));
+  const failing = async () => (await client.admin.listConsumerGroups()).find(({ failing }) => failing)?.failing?.lanes;
+  const fail = async () => {
+    const [message] = await client.queue('q').pop();
+    await client.ack(message, 'failed', { delayMs: 2 * minute });
+  };
+  await client.queue('q').push(1);
+  await fail();
+  // The index of a sealed segment is on disk.
+  for (let n = 0; n < 10; n++) await client.queue('filler').push('x'.repeat(1_000_000));
+  await clock.jump(minute + 1000);
+  assert.equal(await failing(), 1);
+  background.triggerSnapshot();
+  const files = () => readdirSync(broker.dataFolder, { recursive: true, encoding: 'utf8' });
+  await clock.advanceUntil(200, async () => files().some((name) => name.endsWith('.snap')), 'a snapshot is taken');
+  await client.close();
+  await broker.restart();
+  client = new LaneClient(broker.url);
+  assert.equal(await failing(), 1);
+  await clock.jump(minute);
+  await fail();
+  assert.equal(await failing(), 1);
 });

@@ -38,7 +38,7 @@ export class ClaimNotes {
     for (let row = cursors.firstOfLease(leaseStamp); row >= 0; ) {
       const claim = cursors.claim[row];
       const isAgain = this.#isAgain(claim);
-      if (!isAgain || !this.#isNoted(row, claim)) this.#begin(row, claim, leaseStamp, isAgain);
+      if (!isAgain || !this.#isNoted(row, claim)) this.#begin(row, claim, (isAgain && this.#nackedLease(row)) || leaseStamp, isAgain);
       this.#workers[claim] = worker;
       row = cursors.nextOfLease[claim];
     }
@@ -48,6 +48,13 @@ export class ClaimNotes {
   #isAgain(claim: number): boolean {
     const { attemptCount, leaseStamp, retryCount } = this.#cursors;
     return attemptCount[claim] > (leaseStamp[claim] === 0 ? 0 : 1) || retryCount[claim] > 0;
+  }
+
+  /** Stamp of the last lease in which the record at the head was nacked; 0 = none. Unlike the notes, it is stored. */
+  #nackedLease(row: number): number {
+    const { memoStamp, memoFrom, memoCount } = this.#cursors;
+    const index = this.#cursors.headOf(row) - memoFrom[row];
+    return index >= 0 && index < memoCount[row] ? memoStamp[row] : 0;
   }
 
   #begin(row: number, claim: number, triedSinceUs: number, isOlder: boolean): void {
@@ -77,7 +84,8 @@ export class ClaimNotes {
 
   /**
    * Stamp of the first delivery of the record at the head. Where that was before the last start, the stamp of the record counts: the
-   * lane has stood still since then at most. 0 = the record was not delivered, or that is not known.
+   * lane has stood still since then at most. If only the disk has that stamp, the last delivery before the start counts.
+   * 0 = the record was not delivered.
    *
    * @param stampOf stamp of the record at an offset; 0 = not known
    */
@@ -86,8 +94,8 @@ export class ClaimNotes {
     const claim = claims[row];
     if (claim < 0 || this.#cursors.isSuspension(claim)) return 0;
     const isNoted = this.#isNoted(row, claim);
-    const knownUs = isNoted ? this.#triedSinceUs[claim] : leaseStamp[claim];
     const isOlder = isNoted ? this.#isOlder[claim] : this.#isAgain(claim);
+    const knownUs = isNoted ? this.#triedSinceUs[claim] : (isOlder && this.#nackedLease(row)) || leaseStamp[claim];
     return isOlder ? stampOf(this.#cursors.headOf(row)) || knownUs : knownUs;
   }
 
