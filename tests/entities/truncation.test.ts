@@ -175,6 +175,36 @@ for (const [kind, options] of Object.entries({ messages: {}, jobs: { forgetAfter
   });
 }
 
+it('stores a late trace only if its message has stayed', async () => {
+  const queue = client.queue(freshName('orders'));
+  await queue.partition('a').pushMany(events(0, 2));
+  await broker.client.pushAll(queue.name, 'a', [{ n: 2 }]);
+  const messages = await popAll(queue);
+  await queue.partition('a').truncate({ before: 1, force: true });
+  const counts = [];
+  for (const { partitionId, transactionId } of messages) {
+    const json = { partitionId, transactionId, data: {} };
+    const { status } = await broker.client.request('POST', '/api/v1/traces', { json });
+    const { bytes } = await broker.client.request('GET', `/api/v1/traces/${partitionId}/${transactionId}`);
+    counts.push(`${status} ${JSON.parse(String(bytes)).total}`);
+  }
+  assert.deepEqual(counts, ['404 0', '201 1', '201 1']);
+});
+
+it('tells whoever waits for a truncated message what a later read says', async () => {
+  const queue = client.queue(freshName('orders'));
+  await queue.partition('a').pushMany(events(0, 2));
+  await queue.batch(1).pop();
+  const route = `/api/v1/resources/queues/${queue.name}/partitions/a/messages/e0/status`;
+  const outcome = async (query) =>
+    JSON.parse(String((await broker.client.request('GET', route + query)).bytes)).outcome;
+  const waiting = outcome('?waitMs=30000');
+  // Two reads give the wait time to begin.
+  for (let read = 0; read < 2; read++) assert.equal(await outcome(''), undefined);
+  await queue.partition('a').truncate({ before: 1, force: true });
+  assert.deepEqual([await waiting, await outcome('')], ['unknown', 'unknown']);
+});
+
 it('refuses bad input, and changes nothing', async () => {
   const a = client.queue(freshName('orders')).partition('a');
   await assert.rejects(a.truncate({ before: 0 }), { code: 'queue_not_found' });

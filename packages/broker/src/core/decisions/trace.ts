@@ -1,7 +1,8 @@
 /** Recording a trace: a note of a consumer about a message. */
 import { traceIdText, weightOf } from '../state/traces.ts';
 import { type DecisionContext, findPartition } from './decision.ts';
-import type { Refusal } from './outcomes.ts';
+import { type Refusal, refusal } from './outcomes.ts';
+import { isErased } from './retention.ts';
 
 export interface TraceCommand {
   /** 0 = the trace names no partition. */
@@ -26,14 +27,20 @@ export interface TraceOutcome {
   readonly id: string;
 }
 
-/** Records a trace. The message need not exist: traces outlive their messages. */
-export function decideTrace(context: DecisionContext, command: TraceCommand): TraceOutcome | Refusal {
+/**
+ * Records a trace. Traces outlive their messages, so the message need not exist, unless a truncation may have erased it.
+ *
+ * @param offset that of the message; 0 = not known
+ */
+export function decideTrace(context: DecisionContext, command: TraceCommand, offset = 0): TraceOutcome | Refusal {
   const { state, journal, tenant, nowUs } = context;
   const { partitionCreatedAtUs, ...facts } = command;
   if (command.pid !== 0) {
     const slot = findPartition(context, command.pid);
     const isOther = partitionCreatedAtUs !== 0 && state.partitions.createdAtUs[slot] !== partitionCreatedAtUs;
     if (slot < 0 || isOther) return { ok: true, stampUs: 0, id: '' };
+    if (isErased(state, command.pid, offset))
+      return refusal('not_found', 'the truncated partition has no such message');
   }
   const record = { stampUs: nowUs, tenant, ...facts };
   const pressure = state.tenants.memory.admit(weightOf(record), 0);

@@ -139,7 +139,7 @@ function slotOf(session: Session, sight: Sight, { queue, partition, group }: Pee
     : sight.state.partitions.find(number, hashOf(session, name).low, name, 0, name.length);
 }
 
-export function addressOf({ state }: Sight, slot: number): Address | null {
+export function addressOf({ state }: Pick<Sight, 'state'>, slot: number): Address | null {
   if (slot < 0) return null;
   const { pid, logStart, nextOffset } = state.partitions;
   return { slot, pid: pid[slot], logStart: logStart[slot], end: nextOffset[slot] };

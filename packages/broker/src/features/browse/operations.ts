@@ -8,7 +8,8 @@ import { groupBy, sum } from '../../routing/merge/combine.ts';
 import { pageOfAll } from '../../routing/merge/sorted-rows.ts';
 import { sightOf } from '../../runtime/reads/sight.ts';
 import { type Operation, once, read } from '../operation.ts';
-import { readMessage, readMessages, readPeek } from './message-reads.ts';
+import { addressOf, findIn, readMessage, readMessages, readPeek } from './message-reads.ts';
+import { readThen } from './stepped-read.ts';
 import { pageOfNames, pageOfTraces } from './trace-views.ts';
 import type {
   MessageDetail,
@@ -76,8 +77,15 @@ const traceStorageFull: Refusal = {
 /** A trace is stored in the shard of its partition. */
 export const recordTrace: Operation<TraceCommand, TraceOutcome> = {
   peer: once('recordTrace'),
-  run: (session, trace, reply) =>
-    session.decide(() => (session.host.isDiskFull() ? traceStorageFull : decideTrace(session.context, trace)), reply),
+  run(session, trace, reply) {
+    const { context, host, state } = session;
+    const decide = (offset: number): void =>
+      session.decide(() => (host.isDiskFull() ? traceStorageFull : decideTrace(context, trace, offset)), reply);
+    const address = state.truncatedBefore.has(trace.pid) && addressOf({ state }, state.slotOf(trace.pid));
+    if (!address) return decide(0);
+    const find = () => findIn(session, address, trace.transactionId);
+    readThen(session, 'a message', reply, find, (record) => decide(record?.offset ?? 0));
+  },
   merge(shards, trace) {
     const shard = shardOf(trace.pid);
     const isKnown = trace.pid > 0 && shards.of(null).includes(shard);

@@ -9,6 +9,7 @@ import {
   type GroupMessage,
   isBeforeStart,
   isCancelled,
+  isErased,
   isGivenUpText,
   isGone,
   isLive,
@@ -271,7 +272,8 @@ export class StatusRead<Output extends object> implements WaitingStatus {
       const isPassed = cursors.committed[row] >= copy.offset;
       if (isPassed && !revisits.holds(message.subscription, copy.pid, copy.offset)) {
         this.#seenOutcome = outcomeOf(context, message);
-      } else if (isRemoved && !isPassed) this.#seenOutcome = 'expired';
+      } else if (isRemoved && !isPassed && !isErased(state, copy.pid, copy.offset, this.#origin))
+        this.#seenOutcome = 'expired';
       return isPassed || isRemoved;
     }
     return isRemoved;
