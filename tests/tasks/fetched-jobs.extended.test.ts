@@ -8,8 +8,8 @@ import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 
-async function setUp(t, handler) {
-  const broker = await BrokerProcess.pooled();
+async function setUp(t, handler, options = {}) {
+  const broker = await BrokerProcess.pooled(options);
   const app = new App({ url: broker.url, logger: null });
   const queue = app.queue('q');
   const task = queue.task({ name: 't' }, handler);
@@ -130,4 +130,35 @@ test('nor does it run while a long seek has reached its lane, but not yet that o
   }
   await ref.result();
   assert.deepEqual([runs.length, new Set(runs).size], [4, 4]);
+});
+
+test('nor in a spread queue, whose shards are rewound at different times', async (t) => {
+  const { url, app, queue, worker } = await setUp(t, () => {}, { args: ['--shards', '3'] });
+  const seek = async (target) => {
+    const request = { method: 'POST', body: JSON.stringify(target) };
+    assert.ok((await fetch(`${url}/consumer-groups/__QUEUE_MODE__/queues/q/seek`, request)).ok);
+  };
+  const accounts = [...'abcdefgh'];
+  const runs: string[] = [];
+  const child = queue.task({ name: 'child' }, (_, job) => void runs.push(job.id));
+  const children = () => accounts.map((account) => child.prepare(undefined, { account, lane: 'first' }));
+  const parent = queue.task({ name: 'parent' }, (_, job) => job.gather('all', children()));
+  const plain = app.client.queue('q');
+  await plain.configure({ spread: 3, accountSeparator: ':' });
+  await app.enqueueMany(children());
+  // The home shard, which has the lowest IDs, is rewound last. It has to wait for this account's shard.
+  const firsts = (await Promise.all(accounts.map((account) => plain.partition(`${account}:first`).pop()))).flat();
+  const [slow] = firsts.sort((a, b) => Number(b.partitionId) - Number(a.partitionId))[0].partition;
+  await plain.pushMany(Array.from({ length: 30_000 }, (_, value) => ({ partition: `${slow}:${value}`, value })));
+  await seek({ toEnd: true });
+  await worker.start();
+  const timestamp = new Date(Date.now() + 1);
+  await sleep(2);
+  // Each shard has parents and children.
+  const refs = await app.enqueueMany(accounts.map((account) => parent.prepare(undefined, { account })));
+  for (let round = 0; round < 2; round++) {
+    if (round > 0) await seek({ timestamp });
+    for (const ref of refs) await ref.result();
+  }
+  assert.deepEqual([runs.length, new Set(runs).size], [128, 128]);
 });

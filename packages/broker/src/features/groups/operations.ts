@@ -6,7 +6,8 @@ import { decideReplaceFilter, findQueue } from '../../core/mod.ts';
 import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import { missingIn, sum } from '../../routing/merge/combine.ts';
 import { type Input, kernelCalls, type Output } from '../../routing/operations.ts';
-import { idempotent, type Operation, once } from '../operation.ts';
+import type { SpreadSeek } from '../../runtime/loop/running-seeks.ts';
+import { idempotent, type Operation, once, read } from '../operation.ts';
 import {
   DeleteGroupOperation,
   decideAdoption,
@@ -32,13 +33,30 @@ export const seek: Operation<SeekRequest, SeekOutcome> = {
       for (const shard of trial !== null && missingIn(trial) === null ? shards.of(queue) : [])
         await shards.ask(shard, introduce, { queue, group });
     }
-    const outcomes = await shards.change(shards.matching(request), seek, request);
+    const moved = shards.matching(request);
+    const told = moved.length > 1 && dryRun !== true ? moved : [];
+    const id = JSON.stringify(request);
+    // A shard that fails here reports that in its part of the seek. A broker of 0.9 lacks the call.
+    const tell = (hasEnded: boolean) =>
+      Promise.allSettled(told.map((shard) => shards.ask(shard, noteSeek, { queue, id, hasEnded })));
+    await tell(false);
+    const outcomes = await shards.change(moved, seek, request).finally(() => tell(true));
     return {
       missing: missingIn(outcomes),
       partitions: sum(outcomes, ({ partitions }) => partitions),
       messages: sum(outcomes, ({ messages }) => messages),
       skipped: sum(outcomes, ({ skipped }) => skipped),
     };
+  },
+};
+
+/** Changes nothing that is stored: see `RunningSeeks`. */
+export const noteSeek: Operation<SpreadSeek, null> = {
+  peer: read('noteSeek'),
+  run({ host, seeks }, spread, reply) {
+    seeks.noteSpread(host.scheduler, reply.caller.tenant, spread);
+    reply.encode(null);
+    reply.send(null);
   },
 };
 
