@@ -205,7 +205,7 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     assert.deepEqual(await json('jobs cancel --account e --yes'), { changed: 1 });
     assert.equal(await phaseOf(own), 'cancelled');
     for (const action of ['pause e', 'erase e --yes']) {
-      assert.match(await lanemq(`customer ${action}`), /in docs, mail\. It skipped todos,/);
+      assert.match(await lanemq(`customer ${action}`), /in docs, mail\. It skipped drained, todos,/);
       assert.match(await lanemq(`customer ${action} --queue todos`, 5), /todos is not a queue of tasks/);
     }
     assert.deepEqual(await stored(), before);

@@ -1,8 +1,10 @@
 /** A queue is a task queue if a producer or a worker has declared it, or the upgrade has found jobs in it. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import { LaneClient } from '@lanemq/client';
 import { App } from 'lanemq/tasks';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
@@ -85,13 +87,35 @@ test('the upgrade marks the queues of the latest release once, and its SDK decla
   await client.ack(await client.queue('consumed').pop());
   const audited = new OldApp({ url: broker.url, logger: null });
   await audited.queue('old-audited').declare({ name: 'work' }).enqueue();
+  await audited.queue('old-account').declare({ name: 'work' }).enqueue(undefined, { account: 'a' });
+  const inLane = { account: 'a', lane: 'x' };
+  await audited
+    .queue('old-keyed')
+    .declare({ name: 'work' })
+    .enqueue(undefined, { ...inLane, key: 'k' });
+  // Nothing tells these two from each other.
+  await audited.queue('unsigned').declare({ name: 'work' }).enqueue(undefined, inLane);
+  await client.queue('lookalike').partition('a:x').push(job, { transactionId: 'x' });
+  await client.ack(await client.queue('lookalike').group('audit').subscriptionMode('all').pop());
+  await client.timers.schedule(client.queue('timed').partition('a:1'), 't', job, { delay: '1h' });
+  await client.queue('timed').configure({});
   await audited.close();
   await client.ack(await client.queue('old-audited').group('audit').subscriptionMode('all').pop());
 
   broker.main = brokerMain;
   await broker.restart();
-  const marked = ['old-audited', 'old-scheduled', 'old-served', 'old-waiting'];
+  const marked = ['old-account', 'old-audited', 'old-keyed', 'old-scheduled', 'old-served', 'old-waiting'];
   assert.deepEqual(await taskQueues(t, broker), marked);
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    brokerMain,
+    'customer',
+    'erase',
+    'a',
+    '--yes',
+    '--url',
+    broker.url,
+  ]);
+  assert.deepEqual(JSON.parse(stdout).skipped, ['consumed', 'lookalike', 'mixed', 'timed', 'todos', 'unsigned']);
   client = clientOf(t, broker);
   await client.queue('empty').partition('a:1').push(job);
   await client.queue('old-waiting').partition('a:1').push({ order: 1 });

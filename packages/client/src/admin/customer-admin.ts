@@ -174,7 +174,7 @@ export class CustomerAdmin extends Diagnosis {
 function skippedText(verb: string, queues: readonly string[]): string {
   return queues.length === 0
     ? ''
-    : ` It ${verb} ${queues.join(', ')}, where the customer has lanes, but no producer or worker has declared tasks.`;
+    : ` It ${verb} ${queues.join(', ')}, where the customer has lanes or timers, but no producer or worker has declared tasks.`;
 }
 
 function failuresText(failed: CustomerChange['failed']): string {

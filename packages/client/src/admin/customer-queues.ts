@@ -6,7 +6,7 @@ import { JobAdmin, mapInTurns, taskQueuesOf } from './job-admin.ts';
 
 export interface CustomerQueues {
   readonly queues: readonly string[];
-  /** The queues that have lanes of the customer, but are not task queues. */
+  /** The queues that have lanes or timers of the customer, but are not task queues. */
   readonly skipped: readonly string[];
   /** The token's grants hide some queues, which may have jobs of the customer too. */
   readonly isPartial?: boolean;
@@ -30,13 +30,13 @@ export async function findCustomerQueues(admin: Admin, customer: string, only?: 
     (await admin.rankLanes(queue, { prefix, limit: 1 })).lanes.length > 0;
   const hasTimers = async (queue: string): Promise<boolean> =>
     (await jobs.timers(queue, { partitionPrefix: prefix, limit: 1 })).rows.length > 0;
+  const isUsedBy = async (queue: string): Promise<boolean> => (await hasLanes(queue)) || (await hasTimers(queue));
   const all = taskQueuesOf(rows);
   const queues = customerQueues(all);
   // An application may also declare tasks of its own in a queue of failure handlers.
-  for (const queue of all)
-    if (!queues.includes(queue) && ((await hasLanes(queue)) || (await hasTimers(queue)))) queues.push(queue);
+  for (const queue of all) if (!queues.includes(queue) && (await isUsedBy(queue))) queues.push(queue);
   const others = rows.map(({ name }) => name).filter((name) => !all.includes(name));
-  const isUsed = await mapInTurns(others, hasLanes);
+  const isUsed = await mapInTurns(others, isUsedBy);
   const { grants = ['read:*'] } = await admin.whoAmI();
   const isPartial = !grants.some((grant) => /^(read|consume|manage):\*$/.test(grant));
   return { queues: queues.sort(), skipped: others.filter((_, at) => isUsed[at]).sort(), isPartial };

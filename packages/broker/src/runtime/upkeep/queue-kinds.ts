@@ -2,14 +2,16 @@
  * Release 0.9 stored only that a worker had served a queue, and earlier ones not even that. So when a shard opens, it looks
  * once at each queue whose kind is not stored, and stores it. Nothing else infers the kind from a queue's contents.
  */
-import { isScheduleTimer, taskOf } from '@lanemq/protocol';
+import { isScheduleTimer, jobIdHeader, taskOf } from '@lanemq/protocol';
 import { declareTaskQueue, defaultGroup, type Queue } from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8Text } from '../loop/text.ts';
-import { viewRecord } from '../reads/record-view.ts';
+import { type RecordView, viewRecord } from '../reads/record-view.ts';
 
 const partitionsReadMax = 10;
 const jobMembers = ['task', 'args', 'js', 'types', 'unset'];
+/** A UUID of version 7 in TypeScript, and twelve random bytes in Python. */
+const generatedKey = /^([\da-f]{8}-[\da-f]{4}-7[\da-f-]{21}|[\da-f]{24})$/;
 
 export class QueueKinds {
   readonly #session: Session;
@@ -65,7 +67,10 @@ export class QueueKinds {
     return isFound;
   }
 
-  /** Erasure and bulk cancellation follow the answer, so any sign of plain messages makes it false. */
+  /**
+   * Erasure and bulk cancellation follow the answer, so it needs a sign of a task SDK, and none of plain messages. An erasure names
+   * the other queues that it skips, and a task queue among them is declared by its next worker or producer.
+   */
   async #holdsJobs(queue: Queue): Promise<boolean> {
     const { state, access, host } = this.#session;
     const { partitions, deadLetters } = state;
@@ -73,7 +78,8 @@ export class QueueKinds {
     // Workers use the default group. Another group may only watch the jobs, so it is no sign either way.
     const isConsumed = queue.groups.some(({ group, isConsumer }) => group === defaultGroup && isConsumer);
     if (queue.route !== null || (isConsumed && !hasWorkerOption)) return false;
-    const newest: { readonly slot: number; readonly pid: number; readonly offset: number }[] = [];
+    const newest: { readonly slot: number; readonly pid: number; readonly offset: number; readonly lane: string }[] =
+      [];
     for (let at = queue.slotCount - 1; at >= 0 && newest.length < partitionsReadMax; at--) {
       const slot = queue.slots[at];
       const pid = partitions.pid[slot];
@@ -82,16 +88,17 @@ export class QueueKinds {
         ? deadLetters.someOfPid(pid, 1).at(0)?.offset
         : partitions.nextOffset[slot] - 1;
       if (offset === undefined) continue;
-      if (!partitions.nameText(slot).includes(':')) return false;
-      newest.push({ slot, pid, offset });
+      const lane = partitions.nameText(slot);
+      if (!lane.includes(':')) return false;
+      newest.push({ slot, pid, offset, lane });
     }
     let hasJob = false;
-    for (const { slot, pid, offset } of newest) {
+    for (const { slot, pid, offset, lane } of newest) {
       const block = state.slotOf(pid) === slot ? await access.readBlockIfKept(state, slot, pid, offset) : null;
-      const payload = block && viewRecord(state.identity, host.cipher, block, offset - block.firstOffset).payload;
-      if (!payload?.length) continue;
-      if (!isJob(JSON.parse(utf8Text(payload)))) return false;
-      hasJob = true;
+      const record = block && viewRecord(state.identity, host.cipher, block, offset - block.firstOffset);
+      if (!record?.payload?.length) continue;
+      if (!isJob(JSON.parse(utf8Text(record.payload)))) return false;
+      hasJob ||= isFromTaskSdk(lane, record);
     }
     return hasJob;
   }
@@ -108,4 +115,10 @@ export class QueueKinds {
 /** A plain message may have a field `task` too, but then it usually has others that no job has. */
 function isJob(payload: unknown): boolean {
   return taskOf(payload) !== null && Object.keys(Object(payload)).every((key) => jobMembers.includes(key));
+}
+
+/** A job without an account has the account `_`. One with a key has a header. One without a key or lane is named after its generated key. */
+function isFromTaskSdk(lane: string, { transactionId, headers }: RecordView): boolean {
+  if (lane.startsWith('_:') || headers?.[jobIdHeader] !== undefined) return true;
+  return generatedKey.test(transactionId) && lane.endsWith(`:${transactionId}`);
 }
