@@ -277,3 +277,24 @@ test('with a concurrency, a batch handler gets each lane in a call of its own', 
     Array.from({ length: 8 }, (_, n) => [n, n + 8]),
   );
 });
+
+test('no message of a dead batch runs again because its nacks exceed a body limit', async (t) => {
+  const small = await BrokerProcess.pooled({ env: { LANEMQ_MAX_BODY_BYTES: '65536' } });
+  const own = new LaneClient({ url: small.url, logger: null });
+  t.after(() => own.close().then(() => small.dispose()));
+  const queue = own.queue('q');
+  await queue.configure({ retryLimit: 0 });
+  await queue.pushMany(Array.from({ length: 600 }, (_, value) => ({ value, partition: `${value % 3}` })));
+  const sizes: number[] = [];
+  await queue
+    .batch(600)
+    .partitions(3)
+    .limit(600)
+    .consume((messages) => {
+      sizes.push(messages.length);
+      throw new Error('hopeless '.repeat(400));
+    });
+  const { total, messages } = await small.client.deadLetters({ queue: 'q' });
+  assert.deepEqual([sizes, total], [[600], 600]);
+  for (const { errorMessage } of messages) assert.match(errorMessage, /hopeless/);
+});

@@ -6,9 +6,9 @@ import threading
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from servers import ROOT, beside, until
+from servers import ROOT, Broker, beside, until
 
-from lanemq import DeadLetter, LaneError, Namespace, Push
+from lanemq import Client, DeadLetter, LaneError, Namespace, Push
 from lanemq._client.leases import Lease
 
 SCENARIOS = json.loads((ROOT / "tests/entities/scenarios.json").read_text())
@@ -159,10 +159,9 @@ def test_a_batch_is_interrupted_only_once_all_its_messages_are_cancelled(lanemq,
     assert interrupted == [len(keys) == 2]
 
 
-@pytest.mark.parametrize(("error", "count"), [(DeadLetter, 2000), (ValueError, 3)])
+@pytest.mark.parametrize(("error", "count"), [(DeadLetter, 1000), (ValueError, 3)])
 def test_a_batch_without_retries_is_dead_lettered_whole_in_one_run(lanemq, caplog, error, count):
     client, sizes = lanemq.client, []
-    # Their acks exceed the usual size of a request.
     keys = [f"{n:0400}" for n in range(count)]
 
     def handle(messages):
@@ -178,6 +177,26 @@ def test_a_batch_without_retries_is_dead_lettered_whole_in_one_run(lanemq, caplo
     assert sizes == [count]
     assert "hopeless" in last().error
     assert sum(record.exc_info is not None for record in caplog.records) == 1
+
+
+@pytest.mark.parametrize(("limit", "sizes"), [("1MiB", [2500]), ("32KiB", range(30, 50, 3)), ("3KiB", [3])])
+def test_no_message_of_a_dead_batch_runs_again_under_a_body_limit(tmp_path, own, limit, sizes):
+    client, runs = Client(own(Broker(tmp_path / "data", "--max-body-bytes", limit)).url), []
+    lanes = [str(size) for size in sizes for _ in range(size)]
+    together = threading.Barrier(len(sizes))
+
+    def handle(messages):
+        runs.extend(each.data for each in messages)
+        if messages[0].offset == 0:
+            together.wait(30)
+        raise DeadLetter("hopeless " * 400)
+
+    def is_dead():
+        return client.request("GET", "/api/v1/dlq?queue=q&limit=1")["total"] == len(lanes)
+
+    client.push_many([Push("q", n, partition=lane, key=f"{n:0400}") for n, lane in enumerate(lanes)])
+    beside([client.consume("q", handle, batch=max(sizes), concurrency=len(sizes))], lambda: until(is_dead))
+    assert sorted(runs) == list(range(len(lanes)))
 
 
 def test_a_failed_batch_returns_one_message_at_a_time(lanemq):

@@ -133,14 +133,16 @@ export class Settler {
     const round = this.#waiting as Round;
     this.#sending = round;
     this.#waiting = null;
-    const batch: Entry[] = [];
-    for (const entries of round.entries.values()) batch.push(...entries);
+    const partitions = [...round.entries.values()];
     try {
-      await sendInParts(batch, (part) => this.#send(part));
+      // A nack ends its partition's lease, so a partition's acks are separated only as a last resort.
+      await sendInParts(partitions, (some) =>
+        some.length > 1 ? this.#send(some.flat()) : sendInParts(some[0], (part) => this.#send(part)),
+      );
     } catch (error) {
       this.#fatal ??= error;
     }
-    for (const { run } of batch) if (run !== undefined) discard(run);
+    for (const entries of partitions) for (const { run } of entries) if (run !== undefined) discard(run);
     this.#sending = null;
   }
 
@@ -153,12 +155,11 @@ export class Settler {
     const entries = [...new Set(sent)];
     for (let isFirst = true; ; isFirst = false) {
       try {
-        const { results } = await sendAcks(
-          this.#context,
-          this.#group,
-          entries.map(({ item }) => item),
-          { callerRepeats: true, queue: this.#queue, messages: entries.map(({ message }) => message) },
-        );
+        const { results } = await sendAcks(this.#context, this.#group, itemsOf(entries), {
+          callerRepeats: true,
+          queue: this.#queue,
+          messages: entries.map(({ message }) => message),
+        });
         const resultOf = new Map(entries.map((entry, index) => [entry, results[index]]));
         this.#answered(
           batch,
@@ -256,4 +257,16 @@ function messagesOf(batch: readonly Entry[]): WireMessage[] {
 
 function partitionsOf(batch: readonly Entry[]): string[] {
   return batch.map(({ message }) => message.partitionId);
+}
+
+/** The broker gives a nack without an error that of the partition's first, so a failed batch sends its error once. */
+function itemsOf(entries: readonly Entry[]): OutgoingAck[] {
+  let first: OutgoingAck | undefined;
+  return entries.map(({ item }) => {
+    if (item.status !== 'failed') return item;
+    if (first?.partitionId !== item.partitionId) first = item;
+    if (item === first || item.error !== first.error) return item;
+    const { error, ...rest } = item;
+    return rest;
+  });
 }

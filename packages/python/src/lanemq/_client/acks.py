@@ -6,6 +6,7 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
+from itertools import accumulate, chain
 from typing import Any, NamedTuple
 
 from .._base.clock import monotonic
@@ -24,6 +25,8 @@ _RETRY_SECONDS = 600
 _BATCH_SMALL = 32
 _LINGER_SECONDS = 0.002
 _SHORT_ERROR_CHARACTERS = 100
+# Of a nack, without its transactionId and error.
+_NACK_BYTES = 170
 
 
 class _Entry(NamedTuple):
@@ -67,6 +70,11 @@ class Acks:
         self._entries.append(_Entry(ack.encode(message), message, ack, on_response, monotonic()))
         if self._sender is None:
             self._sender = runtime().spawn(self._send_all())
+
+    def count_fitting(self, messages: Iterable[Message]) -> int:
+        """How many of the messages one request can nack, at least one. A second request would find the lease ended."""
+        sizes = accumulate(_NACK_BYTES + len(to_json(each._wire["transactionId"])) for each in messages)
+        return max(1, sum(size <= self._request_bytes_max for size in sizes))
 
     async def flush(self) -> None:
         """Waits for the acks that have been added so far."""
@@ -121,17 +129,24 @@ class Acks:
             try:
                 rows.extend(await through_outage(lambda: self._post(part), give_up_if_old))
             except LaneError as error:
-                if is_too_large(error) and len(part) > 1:
+                is_one_run = is_too_large(error) and all(each.ack.is_continuation for each in part[1:])
+                if is_one_run and len((short := _shortened(part[0])).text) < len(part[0].text):
+                    await send([short, *part[1:]])
+                    log.error("the result or error of %s was not stored whole: %s", short.message, error)
+                elif is_too_large(error) and len(part) > 1:
                     # The broker or a proxy has a lower limit than the default.
                     self._request_bytes_max = min(self._request_bytes_max, sum(len(each.text) for each in part) // 2)
                     raise
-                if is_too_large(error) and len((short := _shortened(part[0])).text) < len(part[0].text):
-                    log.error("the result or error of %s was not stored whole: %s", short.message, error)
-                    await send([short])
                 else:
                     rows.extend([{"success": False, "error": str(error)}] * len(part))
 
-        await in_parts(batch, send)
+        # The nacks of one run are separated only as a last resort.
+        runs: list[list[_Entry]] = []
+        for entry in batch:
+            if not (runs and entry.ack.is_continuation):
+                runs.append([])
+            runs[-1].append(entry)
+        await in_parts(runs, lambda part: send([*chain(*part)]) if len(part) > 1 else in_parts(part[0], send))
         return rows
 
     async def _post(self, batch: list[_Entry]) -> list[dict[str, Any]]:

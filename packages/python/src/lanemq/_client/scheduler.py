@@ -11,6 +11,7 @@ import os
 import socket
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Any
 
 from .._base.clock import monotonic
@@ -225,7 +226,8 @@ class Scheduler:
             self._ack_and_end(lane, message, handler)
             return
         if self._batch is not None:
-            batch = [message, *(lane.messages.popleft() for _ in range(min(self._batch - 1, len(lane.messages))))]
+            count = self._acks.count_fitting([message, *islice(lane.messages, self._batch - 1)])
+            batch = [message, *(lane.messages.popleft() for _ in range(count - 1))]
             for each in batch:
                 each._batch = batch
         message._flush_acks, message._on_stop = self._acks.flush_before, self._stop_message
