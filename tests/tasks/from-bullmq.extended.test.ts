@@ -10,6 +10,7 @@ import { Worker } from 'lanemq/tasks/worker';
 import { RedisServer } from '../../benchmarks/support/redis-server.ts';
 import { repositoryRoot } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
+import { freeze } from '../support/freeze.ts';
 import { without } from '../support/programs.ts';
 
 const hourMs = 3_600_000;
@@ -324,7 +325,7 @@ describe('BullMQ and LaneMQ', { skip: without('redis-server') }, () => {
 
     const other = new App({ url: broker.url, bearerToken: broker.token, logger: null });
     const stall = other.queue('stalls', { lease: '1s' }).task({ name: 'stall', retries: 0 }, (_, { attempt }) => {
-      if (attempt === 1) block(1500);
+      if (attempt === 1) freeze(1500);
       return attempt;
     });
     const ours = new Worker(other);

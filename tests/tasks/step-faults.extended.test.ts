@@ -11,6 +11,7 @@ import { Worker } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { eventually } from '../support/clock.ts';
+import { freeze } from '../support/freeze.ts';
 import { isolated, app as isolatedApp, outlasting } from './step-tasks.ts';
 
 let broker: TestBroker;
@@ -359,7 +360,7 @@ test('a worker that was frozen past its lease starts no step', async (t) => {
     if (job.attempt === 1) {
       // Only the first lease is meant to expire.
       await app.client.queue('docs').configure({ leaseTime: 600 });
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+      freeze(1500);
     }
     return job.step('ship', () => attempts.push(job.attempt));
   });

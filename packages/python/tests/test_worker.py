@@ -233,11 +233,10 @@ def test_an_event_loop_that_ends_returns_its_jobs_without_using_a_retry(lanemq, 
     assert job.status().state == "retrying"
 
 
-def test_a_rate_limit_paces_the_jobs(lanemq, app):
+def test_a_rate_limit_paces_the_jobs(app):
     task = app.queue("docs", limits=Limits(per_second=50)).task(name="task")(lambda: time.time())
     jobs = app.enqueue_many(task.prepare() for _ in range(30))
-    assert lanemq.drain(app, concurrency=10).completed == 30
-    times = [job.result() for job in jobs]
+    times = beside([Worker(app)], lambda: [job.result(60) for job in jobs])
     assert max(times) - min(times) > 0.3
 
 
