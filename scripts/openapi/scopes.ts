@@ -26,7 +26,7 @@ export interface DeclaredRoute {
 const selectNothing = `afterwards autoAck autopilot batch commitOnDelivery conflation consumer continues deleteMetadata
   destination each force frames groupBy includePartitions keepStatusCodes kind leaseSeconds logId longs mode onlyPaused overridden partitionsAfter
   partitionsLimit perPartition perSecond progressAfter required retryPolicy sort stats stepSeconds subscriptionFrom
-  subscriptionMode tellLease timeout toAllGroups txn wait waitIfUnknown waitMs anyOf`.split(/\s+/);
+  subscriptionMode tellLease timeout toAllGroups top txn wait waitIfUnknown waitMs anyOf`.split(/\s+/);
 
 /** The command line's word for a partition. */
 const synonyms = ['lane'];

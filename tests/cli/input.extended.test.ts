@@ -244,6 +244,9 @@ describe('command-line input', { skip: isOverTls }, () => {
       'order 17 failed',
       'order 18 failed badly',
       'two\nlines',
+      'timeout',
+      'timeout after charge was made\n    at pay (file:///app/pay.js:7:1)',
+      `${'y'.repeat(119)}😀`,
       `code 5 ${'x'.repeat(200)}`,
     ]) {
       await lanemq('push failing a 1 --text=off');
@@ -251,16 +254,19 @@ describe('command-line input', { skip: isOverTls }, () => {
       assert.equal((await lanemq(['ack', '--status=dlq', '--error', error], out[0])).code, 0);
     }
     const rows = (await lanemq('dead failing --causes=True -o table')).out.slice(2);
-    assert.equal(rows.length, 6);
+    assert.equal(rows.length, 9);
     assert.match(rows.join(), /HTTP 410 for order <n>/);
     for (const row of rows) {
-      const { out } = await lanemq(['dead', 'failing', '--error', row.replace(/^ *1 +/, '')]);
+      const { out } = await lanemq(['dead', 'failing', '--cause', row.replace(/^ *1 +/, '')]);
       assert.deepEqual(
         out.map((line) => JSON.parse(line).data),
         [1],
         row,
       );
     }
+    assert.match((await lanemq('dead failing --causes --limit 8 -o table')).out.join(), /there are more causes/);
+    assert.equal((await lanemq(['dead', 'failing', '--error', 'order <n> failed'])).out.length, 1);
+    assert.deepEqual((await lanemq('purge failing --cause timeout --yes')).out, ['{"deleted":1}']);
   });
 
   it('never prints the password of a URL', async () => {

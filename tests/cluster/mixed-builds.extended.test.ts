@@ -122,6 +122,12 @@ async function appendTooEarly(client: BrokerClient): Promise<void> {
   );
 }
 
+/** The release would ignore the cause, and delete every dead letter of its shards. */
+async function purgeCauseTooEarly(client: BrokerClient): Promise<void> {
+  const { status, body } = await client.request('DELETE', '/api/v1/dlq?queue=histories&cause=timeout');
+  assert.match(`${status} ${body.error}`, /^(503 .*needs every broker|400 .*cause)/);
+}
+
 /** The release could not read the record of a truncation. Where it leads, it does not know the route either. */
 async function truncateTooEarly(client: BrokerClient): Promise<string[]> {
   await client.configure('histories', { spread: true });
@@ -185,6 +191,7 @@ for (const [name, mains, declare] of [
     for (const client of admins) await searchSpreadQueue(client);
     for (const client of admins) await appendTooEarly(client);
     assert.deepEqual(await truncateTooEarly(admins[mains.indexOf(brokerMain)]), ['503 retry']);
+    for (const client of admins) await purgeCauseTooEarly(client);
     const uncalled = Object.values(peerCalls)
       .flat()
       .filter((call) => !isCalled(call));

@@ -2,6 +2,8 @@
 
 export { Admin, type Figures } from './admin/admin.ts';
 /** @internal */
+export { BulkJobs } from './admin/bulk-jobs.ts';
+/** @internal */
 export { CustomerAdmin, type CustomerChange } from './admin/customer-admin.ts';
 export { customerQueues, findCustomerQueues } from './admin/customer-queues.ts';
 /** @internal For the CLI and the dashboard. */
@@ -20,8 +22,10 @@ export {
 /** @internal */
 export { readJobAlerts } from './admin/job-alerts.ts';
 /** @internal */
-export { explainJob, firstLine, isPaused, lacksHandler, pauseText, waitsOf } from './admin/job-reasons.ts';
+export { explainJob, failureText, firstLine, isPaused, lacksHandler, pauseText, waitsOf } from './admin/job-reasons.ts';
 export { OperatorClient } from './admin/operator-client.ts';
+/** @internal */
+export { readScheduleFailures } from './admin/schedule-failures.ts';
 /** @internal */
 export { readSchedules, type ScheduleRow, type ScheduleStart, tasksOf } from './admin/task-lists.ts';
 export type { LaneClientConfig, LaneClientOptions } from './client-options.ts';

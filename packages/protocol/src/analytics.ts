@@ -151,7 +151,7 @@ export interface DeadLetterCauses {
   /** Bytes of a payload, on average; null: not measured. */
   readonly avgBytes: number | null;
   /**
-   * The eight most frequent errors, with IDs, dates and numbers replaced by `<id>`, `<date>` and `<n>`. `example` is
+   * The `top` most frequent errors, with IDs, dates and numbers replaced by `<id>`, `<date>` and `<n>`. `example` is
    * one original error, which can be used as the filter `error`.
    */
   readonly signatures: readonly {

@@ -89,6 +89,8 @@ export interface RedriveBody {
   readonly consumerGroup?: string | null;
   /** A substring of the error. */
   readonly error?: string | null;
+  /** A whole cause, as `analytics/dlq-signatures` lists it with `keepStatusCodes`. */
+  readonly cause?: string | null;
   /** Bounds of the time of failure, inclusive: ISO times. */
   readonly from?: string | null;
   readonly to?: string | null;
@@ -110,6 +112,8 @@ interface RedriveRequest {
   readonly partition?: string | null;
   readonly consumerGroup?: string | null;
   readonly error?: string | null;
+  /** Absent unless it was given. */
+  readonly cause?: string;
   readonly from?: string | null;
   readonly to?: string | null;
   readonly max?: number | null;

@@ -101,6 +101,9 @@ export const limits = {
   deadLetterPageDefault: 100,
   /** Dead letters examined, newest first, when their causes are counted. */
   deadLetterCausesMax: 100_000,
+  /** Causes in one response. */
+  causesPageDefault: 8,
+  causesPageMax: 1000,
   /** A page of dead letters ends after this many payload bytes; the next one starts at offset + rows. */
   deadLetterPageBytes: 8 * 1024 * 1024,
   /** Redrives of dead letters that run at the same time, of one tenant; another is refused with `retry`. */

@@ -4,8 +4,10 @@ import type * as Q from '../parameters.ts';
 interface DeadLetterFilter extends Q.ByPartition, Q.TimeRange {
   /** The group that failed the message. */
   consumerGroup?: string;
-  /** A substring of the error, or a whole cause such as `order <n> failed`. */
+  /** A substring of the error, or a whole cause. */
   error?: string;
+  /** Only a whole cause, such as `order <n> failed`, as it is listed with `keepStatusCodes`. */
+  cause?: string;
 }
 
 interface ReplayScope extends Q.ByPartition {
@@ -30,10 +32,10 @@ export interface DeadLetters {
   };
   /** Deletes a message's dead letters in all groups. */
   deleteDeadLetter: { route: 'DELETE messages/{partitionId}/{transactionId}'; 200: P.DeletedDeadLetters };
-  /** Returns the eight most common errors. It reads the newest 100,000, and masks IDs, dates and numbers. `keepStatusCodes` keeps `HTTP 410` and `status 500` apart. */
+  /** Returns the `top` most common causes, by default eight. It reads the newest 100,000 errors, drops stack traces, and masks IDs, dates and numbers. `keepStatusCodes` keeps `HTTP 410` and `status 500` apart. */
   listDeadLetterCauses: {
     route: 'GET analytics/dlq-signatures';
-    query: Required<Q.ByQueue> & { limit?: number; keepStatusCodes?: boolean };
+    query: Required<Q.ByQueue> & { limit?: number; keepStatusCodes?: boolean; top?: number };
     200: P.DeadLetterCauses;
   };
 }

@@ -16,6 +16,8 @@ const newFeatures = [
   'edge-objects',
   // The record `truncated`, and partitions that start inside a block.
   'truncation',
+  // Selects dead letters by `cause` in calls from other members.
+  'letter-causes',
 ] as const;
 
 /** What this release announces in `NodeFacts`. Names are never reused or removed. */

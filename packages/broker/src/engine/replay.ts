@@ -42,6 +42,8 @@ export interface LetterFilter {
   readonly partition?: string | null;
   /** Part of the error text. */
   readonly error?: string | null;
+  /** The whole error text, folded with its status codes. */
+  readonly cause?: string;
   /** Bounds of the time of failure, inclusive, microseconds. */
   readonly fromUs?: number | null;
   readonly toUs?: number | null;

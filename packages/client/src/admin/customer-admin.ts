@@ -40,7 +40,8 @@ export class CustomerAdmin extends Diagnosis {
   }
 
   /** Also in queues without a job of the customer, since one may come. */
-  pause(terms: PauseTerms): Promise<CustomerChange> {
+  async pause(terms: PauseTerms): Promise<CustomerChange> {
+    await this.#refuseStraySpace();
     return this.#inEachQueue(async (queue) => {
       if (!(await this.#hasAccounts(queue))) await this.#addAccounts(queue);
       await this.send('POST', `${(await this.#find(queue)).path}/pause`, terms);
@@ -126,6 +127,16 @@ export class CustomerAdmin extends Diagnosis {
       failed: results.filter((result) => typeof result === 'object'),
       skipped,
     };
+  }
+
+  /** A name may begin or end with a space, but without a job of that name it was copied with one. */
+  async #refuseStraySpace(): Promise<void> {
+    const account = this.#customer;
+    if (account === account.trim()) return;
+    const counts = await new JobAdmin(this.#admin).counts({ queues: this.#found.queues, account });
+    if (Object.keys(counts).length > 0) return;
+    const message = `nothing was changed: no job has the customer ${JSON.stringify(account)}. Remove the space around the name`;
+    throw new LaneError({ code: 'not_found', status: 404, message });
   }
 
   #read(queue: string): Promise<QueueDetail> {

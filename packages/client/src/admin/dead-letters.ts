@@ -69,13 +69,14 @@ interface PageSettings {
   readonly limit: number | null;
   readonly offset: number;
   readonly error: string | null;
+  readonly cause?: string;
   readonly from: string | null;
   readonly to: string | null;
   /** The setting that got null or undefined. */
   readonly missing?: string | undefined;
 }
 
-type Selection = Pick<PageSettings, 'error' | 'from' | 'to'> & {
+type Selection = Pick<PageSettings, 'error' | 'cause' | 'from' | 'to'> & {
   readonly queue: string;
   readonly consumerGroup: string | null;
   readonly partition: string | null;
@@ -138,6 +139,16 @@ export class DeadLetterQueue<T = unknown> {
    */
   error(text: string): DeadLetterQueue<T> {
     return this.#with({ error: text });
+  }
+
+  /**
+   * Only dead letters with exactly this cause, as `lanemq dead --causes` lists it.
+   *
+   * @example
+   * const { total } = await client.queue('orders').dlq('billing').cause('order <n> failed').get();
+   */
+  cause(text: string): DeadLetterQueue<T> {
+    return this.#with({ cause: text });
   }
 
   /**
@@ -278,7 +289,7 @@ export class DeadLetterQueue<T = unknown> {
   }
 
   async #selection(call: string, isDestructive: boolean): Promise<Selection> {
-    const { error, from, to, missing } = this.#page;
+    const { error, cause, from, to, missing } = this.#page;
     const { group, partition, namespace, task } = this.#settings;
     const queue = this.#queue;
     if (queue === '' && (namespace ?? task) !== null)
@@ -287,7 +298,7 @@ export class DeadLetterQueue<T = unknown> {
     if (isDestructive && group === '') refuseWidening(`${call} got an empty group, which would match all`);
     const effect = 'it applies to dead letters whether they match or not';
     await checkGroupFilter(this.#context, queue, this.#settings, { call, effect, isDestructive });
-    return { queue, consumerGroup: group || null, partition, error, from, to };
+    return { queue, consumerGroup: group || null, partition, error, ...(cause != null && { cause }), from, to };
   }
 
   #with(changes: Partial<PageSettings>): DeadLetterQueue<T> {

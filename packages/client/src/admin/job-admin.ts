@@ -2,12 +2,11 @@
 import {
   type Account,
   type AccountList,
-  counted,
+  type DeadLetter,
   type DeliveryStatus,
   decodeJobId,
   encodeJobId,
   escapeAccount,
-  type JobChange,
   type JobCounts,
   type JobPage,
   type JobPhase,
@@ -19,6 +18,7 @@ import {
   type MessageHeaders,
   messageNameOf,
   type QueueRow,
+  type Redrive,
   type Statuses,
   type StatusesBody,
   type TimerPage,
@@ -73,12 +73,13 @@ const requestsAtOnce = 4;
 
 export const queuePath = (queue: string): string => `/api/v1/resources/queues/${encodeURIComponent(queue)}`;
 
-function jobPath(jobId: string): string {
-  const { queue, partition, id } = messageNameOf(decodeJobId(jobId));
+export function messagePath({ queue, partition, id }: Pick<ListedJob, 'queue' | 'partition' | 'id'>): string {
   return `${queuePath(queue)}/partitions/${encodeURIComponent(partition)}/messages/${encodeURIComponent(id)}`;
 }
 
-function filterOf({ account, task, phase, from, to }: Omit<JobSelection, 'queues'>): ListParameters {
+const jobPath = (jobId: string): string => messagePath(messageNameOf(decodeJobId(jobId)));
+
+export function filterOf({ account, task, phase, from, to }: Omit<JobSelection, 'queues'>): ListParameters {
   return { account: account === undefined ? undefined : escapeAccount(account), task, phase, from, to };
 }
 
@@ -255,8 +256,10 @@ export class JobAdmin extends Diagnosis {
     const isIt = (message: { readonly offset?: number }): boolean => message.offset === offset;
     const records = offset === null ? [] : (await this.peekTexts(queue, partition, { offset, limit: 1 })).records;
     // A failed job outlives the other messages of its lane.
+    const failedAt = status.phase === 'failed' ? status.finishedAt : undefined;
     const message =
-      records.find(isIt) ?? (await this.listDeadLetters({ queue, partition, limit: 1000 })).messages.find(isIt);
+      records.find(isIt) ??
+      (await this.deadLettersAt(offset, { queue, partition, from: failedAt, to: failedAt })).at(0);
     const stored = { id: '', transactionId: '', data: null, ...message };
     const job = shownJob({
       ...status,
@@ -268,42 +271,29 @@ export class JobAdmin extends Diagnosis {
     return { ...job, id };
   }
 
+  /** The dead letters of one message, among those of its lane that `filter` selects. */
+  async deadLettersAt(offset: number | null, filter: ListParameters): Promise<DeadLetter[]> {
+    const found: DeadLetter[] = [];
+    for (let read = 0, isDone = offset === null; !isDone; ) {
+      const { messages, total } = await this.listDeadLetters({ ...filter, offset: read, limit: 1000 });
+      found.push(...messages.filter((letter) => letter.offset === offset));
+      read += messages.length;
+      isDone = messages.length === 0 || read >= total;
+    }
+    return found;
+  }
+
+  /** Newest first. */
+  async redrives(): Promise<readonly Redrive[]> {
+    return (await this.get<{ redrives: Redrive[] }>('/api/v1/dlq/redrive')).redrives;
+  }
+
   /** False if the job is not in a phase that the action changes. */
   async change(action: JobAction, id: string): Promise<boolean> {
     if (action === 'cancel') return (await this.send<JobRetry>('DELETE', jobPath(id))).changed;
     for (const phase of jobActions[action])
       if ((await this.send<JobRetry>('POST', `${jobPath(id)}/retry?phase=${phase}`)).changed) return true;
     return false;
-  }
-
-  /** Yields the number of jobs so far after each request, and adds the queues that it changes to `changed`. */
-  async *changeAll(
-    action: JobAction,
-    selection: JobSelection,
-    dryRun: boolean,
-    changed = new Set<string>(),
-  ): AsyncGenerator<number> {
-    const route = action === 'cancel' ? action : 'retry';
-    const phases = selection.phase === undefined && action === 'run' ? jobActions.run : [selection.phase];
-    let total = 0;
-    for (const queue of selection.queues) {
-      for (const phase of phases) {
-        const body = { ...filterOf({ ...selection, phase }), dryRun };
-        for (let after: string | null | undefined; after !== null; yield total) {
-          const part: JobChange = await this.send<JobChange>('POST', `${queuePath(queue)}/jobs/${route}`, {
-            ...body,
-            after,
-          }).catch((error: Error) => {
-            if (changed.size > 0)
-              error.message = `it stopped in ${queue}, after changing ${counted(total, 'job')} in ${[...changed].join(', ')}: ${error.message}`;
-            throw error;
-          });
-          if (part.changed > 0 && !dryRun) changed.add(queue);
-          total += part.changed;
-          after = part.next;
-        }
-      }
-    }
   }
 
   /** False if the job has an event of this name already. */

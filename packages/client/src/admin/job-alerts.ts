@@ -10,7 +10,7 @@ import {
   type WorkerList,
 } from '@lanemq/protocol';
 import { type JobAdmin, mapInTurns, type ShownJob } from './job-admin.ts';
-import { firstLine, lacksHandler } from './job-reasons.ts';
+import { failureText, lacksHandler } from './job-reasons.ts';
 
 const sampledJobs = 100;
 const statusesMax = 1000;
@@ -107,8 +107,8 @@ async function alertsOf(
   }
   if (group?.failing)
     await add('retrying', 'retrying', ({ attempts, lastError }) =>
-      (attempts ?? 0) > 1 ? `failed repeatedly: ${firstLine(lastError)}` : null,
+      (attempts ?? 0) > 1 ? `failed repeatedly: ${failureText(lastError)}` : null,
     );
-  await add('failed', 'dead', ({ lastError }) => `failed: ${firstLine(lastError)}`);
+  await add('failed', 'dead', ({ lastError }) => `failed: ${failureText(lastError)}`);
   return alerts;
 }

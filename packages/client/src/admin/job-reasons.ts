@@ -15,6 +15,12 @@ export function waitsOf({ phase, waitsFor }: ShownJob): JobWait[] {
 
 export const firstLine = (text: string | null | undefined): string => text?.trim().split('\n', 1)[0] ?? '';
 
+/** Workers of tasks report an error with every failure, so an attempt without one has lost its lease. */
+export const failureText = (error: string | null | undefined): string =>
+  error == null
+    ? 'its lease expired, so its worker may have crashed or frozen'
+    : firstLine(error) || 'no error message';
+
 /** True if workers serve the job's queue, and none of them has its task. */
 export function lacksHandler({ queue, task }: Pick<ShownJob, 'queue' | 'task'>, { workers }: WorkerList): boolean {
   const serving = workers.flatMap(({ queues }) => queues.filter((each) => each.queue === queue));
@@ -43,9 +49,23 @@ export function isPaused({ final, phase, queue, account }: ShownJob, pauses: rea
 }
 
 /** Null for a job that has ended. Without `why`, it has only what the job's status tells. */
-export function explainJob(job: ShownJob, workers: WorkerList, why?: Why): string | null {
+export function explainJob(
+  job: ShownJob,
+  workers: WorkerList,
+  why?: Why,
+  pauses: readonly PausedCustomer[] = [],
+): string | null {
   if (job.final) return null;
   if (job.phase === 'running') return `It runs on ${job.worker ?? 'a worker'}.`;
+  const own = explainWait(job, workers, why) ?? '';
+  // A pause holds the job even after its own wait has ended.
+  const reasons = why?.groups.find(({ group }) => group === defaultGroupName)?.reasons ?? [];
+  const held = new Set(reasons.filter(({ kind }) => kind.endsWith('_paused')).map((each) => reasonText(job, each)));
+  if (isPaused(job, pauses)) held.add(`${customerIs(job.account)} paused.`);
+  return [own, ...[...held].filter((text) => !own.includes(text))].join(' ').trim() || null;
+}
+
+function explainWait(job: ShownJob, workers: WorkerList, why: Why | undefined): string | null {
   if (lacksHandler(job, workers)) return `No worker has the task ${job.task}.`;
   if (job.phase === 'waiting') return `It waits for ${waitsOf(job).map(waitText).join(' and ') || 'an event'}.`;
   if (job.phase === 'delayed') return 'It is delayed.';

@@ -36,7 +36,7 @@ export function tasksOf({ workers, tasks }: WorkerList): TaskRow[] {
   return [...rows.values()].sort((a, b) => (b.averageMs ?? -1) - (a.averageMs ?? -1));
 }
 
-export interface ScheduleRow extends Pick<TimerRow, 'queue' | 'partition' | 'lastError'> {
+export interface ScheduleRow extends Pick<TimerRow, 'queue' | 'partition' | 'timerKey' | 'lastError'> {
   readonly task: string;
   /** Null for a cron job. */
   readonly id: string | null;
@@ -64,7 +64,7 @@ function scheduleOf(timer: TimerRow): ScheduleRow {
   } = timer;
   const { task, id } = parseScheduleKey(timerKey) ?? { task: timerKey, id: null };
   const times = { cron, timeZone, everyMs, lastRunAt, nextRunAt: timer.deliverAt };
-  return { task, id, account: jobAccountOf(partition), queue, partition, ...times, lastError };
+  return { task, id, account: jobAccountOf(partition), queue, partition, timerKey, ...times, lastError };
 }
 
 /** Reads repeating timers until it has at least `wanted`, or has made `requestsMax` requests. */

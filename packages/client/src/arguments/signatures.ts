@@ -2,8 +2,8 @@
 import type { Signatures } from './check-methods.ts';
 import type { Shape } from './read-argument.ts';
 
-const narrowing = ['account', 'action', 'after', 'before', 'consumerGroup', 'database', 'direction', 'dryRun', 'error', 'expect', 'filters', 'from', 'group', 'hostname', 'id', 'index', 'key', 'keyPrefix', 'lane', 'leaseId', 'limit', 'max', 'messageId', 'minLagSeconds', 'name', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitionPrefix', 'partitions', 'phase', 'prefix', 'queue', 'ranges', 'start', 'status', 'subject', 'table', 'task', 'tenant', 'tenantId', 'text', 'timerKey', 'timestamp', 'to', 'toBeginning', 'toEnd', 'transactionId', 'until', 'watermark', 'where', 'workerId'];
-const narrowingOneKey = ['account', 'action', 'after', 'before', 'consumerGroup', 'database', 'direction', 'dryRun', 'expect', 'filters', 'from', 'group', 'hostname', 'keyPrefix', 'lane', 'leaseId', 'limit', 'minLagSeconds', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitionPrefix', 'partitions', 'prefix', 'queue', 'ranges', 'start', 'subject', 'table', 'task', 'tenant', 'tenantId', 'timerKey', 'to', 'toBeginning', 'toEnd', 'transactionId', 'watermark', 'where', 'workerId'];
+const narrowing = ['account', 'action', 'after', 'before', 'cause', 'consumerGroup', 'database', 'direction', 'dryRun', 'error', 'expect', 'filters', 'from', 'group', 'hostname', 'id', 'index', 'key', 'keyPrefix', 'lane', 'leaseId', 'limit', 'max', 'messageId', 'minLagSeconds', 'name', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitionPrefix', 'partitions', 'phase', 'prefix', 'queue', 'ranges', 'start', 'status', 'subject', 'table', 'task', 'tenant', 'tenantId', 'text', 'timerKey', 'timestamp', 'to', 'toBeginning', 'toEnd', 'transactionId', 'until', 'watermark', 'where', 'workerId'];
+const narrowingOneKey = ['account', 'action', 'after', 'before', 'cause', 'consumerGroup', 'database', 'direction', 'dryRun', 'expect', 'filters', 'from', 'group', 'hostname', 'keyPrefix', 'lane', 'leaseId', 'limit', 'minLagSeconds', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitionPrefix', 'partitions', 'prefix', 'queue', 'ranges', 'start', 'subject', 'table', 'task', 'tenant', 'tenantId', 'timerKey', 'to', 'toBeginning', 'toEnd', 'transactionId', 'watermark', 'where', 'workerId'];
 
 export const AccountChangesShape: Shape = { fields: { maxLeasedPartitions: 'number', maxPerSecond: 'number', maxSize: 'number', priority: 'number', weight: 'number' } };
 export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
@@ -179,6 +179,7 @@ export const DeadLetterQueue = {
   limit: [{ count: 'number' }],
   offset: [{ count: 'number' }],
   error: [{ text: 'string' }],
+  cause: [{ text: 'string' }],
   from: [{ time: 'string' }],
   to: [{ time: 'string' }],
   get: [{}, 'Promise'],

@@ -20,14 +20,19 @@ import { UsageError } from '../values.ts';
 /** One filter for listing, replaying and deleting. */
 const filterFlags: readonly FlagFacts[] = [
   { ...groupFlag, meaning: 'Filter by consumer group.' },
-  {
-    flag: '--error',
-    value: 'text',
-    meaning: 'Filter by a substring of the error, or by a cause from `dead --causes`.',
-  },
+  { flag: '--error', value: 'text', meaning: 'Filter by a substring of the error.' },
+  { flag: '--cause', value: 'text', meaning: 'Filter by exactly one cause from `dead --causes`.' },
   { flag: '--from', value: 'time', meaning: 'Failed at this time or later: ISO, or 2h for two hours ago.' },
   { flag: '--to', value: 'time', meaning: 'Failed at this time or earlier.' },
 ];
+
+/** Tables show control characters as escapes. */
+function causeOf(given: Call['given']): string | undefined {
+  return given.text('--cause')?.replace(/\\u([\da-f]{4})/g, (escaped, code: string) => {
+    const character = String.fromCharCode(Number.parseInt(code, 16));
+    return /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/u.test(character) ? character : escaped;
+  });
+}
 
 function selected({ client, given }: Call): DeadLetterQueue {
   const lane = given.text('lane');
@@ -35,19 +40,23 @@ function selected({ client, given }: Call): DeadLetterQueue {
   let letters = (lane === undefined ? queue : queue.partition(lane)).dlq(given.text('--group'));
   const [error, from, to] = [given.text('--error'), given.time('--from', 'ago'), given.time('--to', 'ago')];
   if (error !== undefined) letters = letters.error(error);
+  const cause = causeOf(given);
+  if (cause !== undefined) letters = letters.cause(cause);
   if (from !== undefined) letters = letters.from(from);
   return to === undefined ? letters : letters.to(to);
 }
 
 async function showCauses({ client, given, printer }: Call): Promise<void> {
-  given.refuseBeside('--causes', ['lane', '--limit', '--where', ...filterFlags.map(({ flag }) => flag)]);
+  given.refuseBeside('--causes', ['lane', '--where', ...filterFlags.map(({ flag }) => flag)]);
   const { signatures, rowsNow, sample } = await client.admin.getDeadLetterCauses(given.required('queue'), {
     keepStatusCodes: true,
+    top: given.number('--limit', 1, 1000) ?? 100,
   });
   printer.say(
     rowsNow === 0 ? 'there are no dead letters' : `${count(rowsNow, 'dead letter')}; causes of the newest ${sample}`,
   );
   printer.rows(signatures, { COUNT: ({ n }) => n, CAUSE: ({ text }) => text }, Number.POSITIVE_INFINITY);
+  if (signatures.reduce((sum, { n }) => sum + n, 0) < sample) printer.say('there are more causes: raise --limit');
 }
 
 function search({ client, given }: Call, limit: number): Promise<DeadLetterPage> {
@@ -56,6 +65,7 @@ function search({ client, given }: Call, limit: number): Promise<DeadLetterPage>
     partition: given.text('lane'),
     consumerGroup: given.text('--group'),
     error: given.text('--error'),
+    cause: causeOf(given),
     from: given.time('--from', 'ago'),
     to: given.time('--to', 'ago'),
     where: given.required('--where'),
@@ -142,7 +152,7 @@ async function replayLetter(call: Call): Promise<void> {
   given.refuseBeside('--letter', ['--dry-run']);
   const [letters, id] = [selected(call), given.required('--letter')];
   // The broker checks only the queue, lane and group of a replay.
-  const isFiltered = ['--error', '--from', '--to'].some((flag) => given.has(flag));
+  const isFiltered = ['--error', '--cause', '--from', '--to'].some((flag) => given.has(flag));
   if (isFiltered && !(await includes(letters, id)))
     throw new UsageError(`no dead letter ${id} matches the filter: nothing was changed`);
   const replayed = await letters.replay(id);
@@ -179,11 +189,14 @@ export const purge = callCommand({
   operands: [queueOperand, laneOperand],
   flags: [...filterFlags, ...destroyFlags],
   run: async (call) => {
-    const matched = await selected(call).countPurge();
+    // What fails while the question is open is neither counted nor deleted.
+    const [newest] = (await selected(call).limit(1).get()).messages;
+    const letters = selected(call).to(newest?.failedAt ?? new Date(0).toISOString());
+    const matched = await letters.countPurge();
     const name = call.given.required('queue');
     const sentence = `this deletes ${count(matched, 'dead letter')} of ${name}`;
     if (!(await isWanted(call, { sentence, counts: { dryRun: true, matched }, name, isGrave: false }))) return;
-    const deleted = await selected(call).purge();
+    const deleted = await letters.purge();
     call.printer.result({ deleted }, `${count(deleted, 'dead letter')} deleted`);
   },
 });

@@ -1,6 +1,7 @@
 /** The jobs of tasks: list, show, retry, run and cancel them, and send them events. */
 
 import {
+  BulkJobs,
   explainJob,
   firstLine,
   isCountable,
@@ -147,7 +148,7 @@ async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSel
 
 async function show({ printer }: Call, admin: JobAdmin, job: ShownJob): Promise<undefined> {
   const lane = job.final ? undefined : await admin.why(job.queue, job.partition).catch(ignoreForbidden);
-  const why = job.final ? null : explainJob(job, await admin.workers(), lane);
+  const why = job.final ? null : explainJob(job, await admin.workers(), lane, await admin.pausedCustomers([job.queue]));
   printer.result({ ...job, why }, `${job.task ?? 'a message'} in ${job.queue}: ${job.phase}${why ? `. ${why}` : ''}`);
   const fields = [
     'account',
@@ -215,7 +216,7 @@ async function changeAll(call: Call, admin: JobAdmin, action: JobAction, selecti
   const queues = new Set<string>();
   const run = async (dryRun: boolean): Promise<number> => {
     let changed = 0;
-    for await (const total of admin.changeAll(action, selection, dryRun, queues)) changed = total;
+    for await (const total of new BulkJobs(admin).change(action, selection, dryRun, queues)) changed = total;
     return changed;
   };
   const matches = await run(true);

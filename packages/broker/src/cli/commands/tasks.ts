@@ -1,6 +1,6 @@
 /** Lists the tasks with their durations, and the schedules. */
 
-import { JobAdmin, readSchedules, type ScheduleRow, tasksOf } from '@lanemq/client/operator';
+import { JobAdmin, readScheduleFailures, readSchedules, tasksOf } from '@lanemq/client/operator';
 import { callCommand, limitFlag } from '../call.ts';
 import { age, lengthText, shortName } from '../printer.ts';
 import { customerFlag, queueFlag, queuesOf } from './jobs.ts';
@@ -44,7 +44,11 @@ export const schedules = callCommand({
     const [admin, limit] = [new JobAdmin(client.admin), given.number('--limit', 1, 1_000_000) ?? 100];
     const selection = { queues: await queuesOf(call, admin), account: given.text('--account') };
     const { rows } = await readSchedules(admin, selection, limit + 1);
-    printer.rows(rows.slice(0, limit), {
+    const failures = await readScheduleFailures(admin, rows.slice(0, limit));
+    const shown = failures.map((failure, at) => ({ ...rows[at], failure }));
+    const errorOf = ({ lastError, failure }: (typeof shown)[number]): string | null =>
+      lastError ?? (failure && `${failure.phase}: ${failure.error}`);
+    printer.rows(shown, {
       TASK: ({ task }) => shortName(task),
       ID: ({ id }) => shortName(id),
       ACCOUNT: ({ account }) => shortName(account),
@@ -52,7 +56,7 @@ export const schedules = callCommand({
       RUNS: ({ cron, timeZone, everyMs }) => (everyMs === null ? `${cron} ${timeZone}` : `every ${everyMs / 1000}s`),
       TRIGGERED: ({ lastRunAt }) => lastRunAt && `${age(lastRunAt)} ago`,
       NEXT: ({ nextRunAt }) => `${nextRunAt.slice(0, 19)}Z`,
-      ...(rows.some(({ lastError }) => lastError) && { ERROR: ({ lastError }: ScheduleRow) => lastError }),
+      ...(shown.some(errorOf) && { ERROR: errorOf }),
     });
     if (rows.length === 0) printer.say('no schedule matches');
     if (rows.length > limit) printer.say('there are more: raise --limit');

@@ -4,7 +4,7 @@
  *   POST   /api/v1/dlq/{id}/replay                         replay one
  *   POST   /api/v1/messages/{partitionId}/{transactionId}/retry   replay one, by the message's address
  *   DELETE /api/v1/messages/{partitionId}/{transactionId}  delete all dead letters of an address
- *   DELETE /api/v1/dlq?queue=[&consumerGroup=&partition=&error=&from=&to=]   delete the dead letters that match; `dryRun` counts them
+ *   DELETE /api/v1/dlq?queue=[&consumerGroup=&partition=&error=&cause=&from=&to=]   delete the dead letters that match; `dryRun` counts them
  *   POST   /api/v1/dlq/redrive                             start a redrive, which replays many; `dryRun` only counts them
  *   GET    /api/v1/dlq/redrive, /api/v1/dlq/redrive/{id}   show redrives
  *   DELETE /api/v1/dlq/redrive/{id}                        cancel a redrive
@@ -25,7 +25,7 @@ import { withBody } from '../../http/exchange/json-exchange.ts';
 import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
 import type { Answer } from '../../http/exchange/read-route.ts';
 import { errorAnswer, jsonAnswer, ok, readParameters, replyWith } from '../../http/exchange/read-route.ts';
-import { readLetterFilter } from './http.ts';
+import { causeFilter, readLetterFilter } from './http.ts';
 import { noDeadLetterJson, redriveJson, replayJson, replayRefusalJson } from './http-json.ts';
 import * as operations from './operations.ts';
 import { noRedrive } from './redrive-operations.ts';
@@ -106,9 +106,9 @@ export const deleteAddress = endpoint({
 
 export function purgeDeadLetters(call: Call): void {
   const exchange = exchangeOf(call);
-  const { supervisor, times } = exchange.services;
+  const { supervisor } = exchange.services;
   const read = readParameters(exchange, call.query, (parameters) => ({
-    filter: readLetterFilter(parameters, times),
+    filter: readLetterFilter(parameters, exchange.services),
     dryRun: parameters.flag('dryRun'),
   }));
   if (read === null) return;
@@ -155,6 +155,7 @@ const redriveBody = field.object(
     partition: field.optionalString,
     consumerGroup: field.optionalString,
     error: field.optionalString,
+    cause: field.optionalString,
     from: optionalTime,
     to: optionalTime,
     max: optionalCount,
@@ -169,12 +170,13 @@ const redriveBody = field.object(
 );
 
 export const redrive = withBody(redriveBody, redriveOptions, (exchange, body) => {
-  const { dryRun, destination, toAllGroups, consumerGroup: group, from, to, ...rest } = body;
+  const { dryRun, destination, toAllGroups, consumerGroup: group, cause, from, to, ...rest } = body;
   const { supervisor, times } = exchange.services;
   const [fromUs, toUs] = [from, to].map((us) => (us === null ? null : times.stampFrom(us)));
   // By default all groups of another queue get the messages, but in the same queue only the group that gave them up.
   const isElsewhere = (destination.queue ?? body.queue) !== body.queue;
-  const request = { ...rest, group, fromUs, toUs, target: targetOf(destination, toAllGroups ?? isElsewhere) };
+  const target = targetOf(destination, toAllGroups ?? isElsewhere);
+  const request = { ...rest, ...causeFilter(cause, exchange.services), group, fromUs, toUs, target };
   const reply = replyWith<RedriveView | { matched: number }>(exchange, (outcome) =>
     'matched' in outcome ? countAnswer(outcome.matched) : { ...redriveAnswer(outcome, times), status: 202 },
   );

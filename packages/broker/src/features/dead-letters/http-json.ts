@@ -80,6 +80,7 @@ export function redriveJson(view: RedriveView, times: Times): Json.Redrive {
     partition: request.partition ?? null,
     consumerGroup: request.group,
     error: request.error ?? null,
+    ...(request.cause !== undefined && { cause: request.cause }),
     from: timeOrNull(request.fromUs),
     to: timeOrNull(request.toUs),
     max: request.max,
@@ -113,10 +114,7 @@ export function noDeadLetterJson(address: {
   return { success: false, ...address, ...messageMissing, message };
 }
 
-/** Rows shown of the most frequent causes. */
-const causesShown = 8;
-
-export function causesJson(queue: string, causes: LetterCauses, times: Times): Json.DeadLetterCauses {
+export function causesJson(queue: string, causes: LetterCauses, top: number, times: Times): Json.DeadLetterCauses {
   const { examined } = causes;
   return {
     queue,
@@ -128,7 +126,7 @@ export function causesJson(queue: string, causes: LetterCauses, times: Times): J
     newest: times.textOrNull(causes.newestUs),
     avgBytes: null,
     signatures: causes.causes
-      .slice(0, causesShown)
+      .slice(0, top)
       .map(({ text, count, example }) => ({ text, n: count, share: count / examined, example })),
     byDay: Object.fromEntries(causes.byDay),
   };

@@ -1,30 +1,39 @@
 /** GET /api/v1/dlq, and the causes of dead letters. */
 
 import { limits } from '@lanemq/protocol';
-import { queueMissing, type Times } from '../../answers/mod.ts';
+import { queueMissing } from '../../answers/mod.ts';
 import type { LetterFilter } from '../../engine/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadParameter } from '../../http/exchange/bad-input.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, errorAnswer, ok, readPage, timeOf, writtenAnswer } from '../../http/exchange/read-route.ts';
 import { readWhere } from '../../http/exchange/where-parameter.ts';
+import type { Services } from '../../http/services.ts';
 import { causesJson, writeDeadLetterPage } from './http-json.ts';
 import { letterCauses, listLetters } from './operations.ts';
+
+/** An older member would ignore the cause in a call for its part of a spread queue, and select every dead letter. */
+export function causeFilter(cause: string | null, { peers }: Services): Pick<LetterFilter, 'cause'> {
+  if (cause === null) return {};
+  if (peers?.allHave('letter-causes') !== false) return { cause };
+  throw new BadParameter('a filter by cause needs every broker of the cluster to be upgraded', { code: 'retry' });
+}
 
 /** Reads which dead letters are meant: the same parameters for a list and for a deletion. */
 export function readLetterFilter(
   parameters: QueryParameters,
-  times: Times,
+  services: Services,
 ): LetterFilter & { readonly queue: string | null } {
   const stampOf = (name: string): number | null => {
     const us = timeOf(parameters, name);
-    return us === null ? null : times.stampFrom(us);
+    return us === null ? null : services.times.stampFrom(us);
   };
   return {
     queue: parameters.name('queue'),
     group: parameters.name('consumerGroup'),
     partition: parameters.name('partition'),
     error: parameters.name('error'),
+    ...causeFilter(parameters.name('cause'), services),
     fromUs: stampOf('from'),
     toUs: stampOf('to'),
   };
@@ -34,8 +43,8 @@ export function readLetterFilter(
 export const listDeadLetters = endpoint({
   query: 'warn',
   admission: 'search',
-  input: ({ query, times }) => ({
-    ...readLetterFilter(query, times),
+  input: ({ query, exchange }) => ({
+    ...readLetterFilter(query, exchange.services),
     ...readWhere(query),
     ...readPage(query, limits.deadLetterPageDefault, limits.deadLetterPageMax),
   }),
@@ -51,12 +60,13 @@ export const deadLetterCauses = endpoint({
     const queue = query.name('queue');
     const limit = clamped(query.integer('limit'), limits.deadLetterCausesMax, limits.deadLetterCausesMax);
     const keepStatusCodes = query.flag('keepStatusCodes');
+    const top = clamped(query.integer('top'), limits.causesPageDefault, limits.causesPageMax);
     // The error carries the warnings too: they name a misspelt `queue`.
     exchange.warnings = query.warnings();
     if (queue === null) throw new BadParameter('queue is required');
-    return { queue, limit, keepStatusCodes };
+    return { queue, limit, keepStatusCodes, top };
   },
   operation: letterCauses,
-  respond: (causes, { queue }, { times }) =>
-    causes === null ? errorAnswer(queueMissing) : ok(causesJson(queue, causes, times)),
+  respond: (causes, { queue, top }, { times }) =>
+    causes === null ? errorAnswer(queueMissing) : ok(causesJson(queue, causes, top, times)),
 });

@@ -59,7 +59,7 @@ export const countLetters: Operation<QueueLetterFilter & { readonly max?: number
 
 /** Counts the dead letters of a queue by cause, the newest first, up to `limit`. Null = the queue does not exist. */
 export const letterCauses: Operation<
-  { readonly queue: string; readonly limit: number; readonly keepStatusCodes?: boolean },
+  { readonly queue: string; readonly limit: number; readonly keepStatusCodes?: boolean; readonly top: number },
   LetterCauses | null
 > = {
   peer: read('causes'),

@@ -110,7 +110,7 @@ export function readParameters<Read>(
     return found;
   } catch (error) {
     if (!(error instanceof BadParameter)) throw error;
-    exchange.fail(exchange.errors.invalidCode, error.message);
+    exchange.fail(error.facts.code ?? exchange.errors.invalidCode, error.message);
     return null;
   }
 }

@@ -3,8 +3,8 @@ import type { BrokerState, DeadLetterRecord } from '../../core/mod.ts';
 import type { LetterFilter } from '../../engine/mod.ts';
 
 /** True when the filter looks at more than the group, so that every dead letter must be compared. */
-export function isFiltering({ partition, error, fromUs, toUs }: LetterFilter): boolean {
-  return (partition ?? error ?? fromUs ?? toUs ?? null) !== null;
+export function isFiltering({ partition, error, cause, fromUs, toUs }: LetterFilter): boolean {
+  return (partition ?? error ?? cause ?? fromUs ?? toUs ?? null) !== null;
 }
 
 /** Matches a substring of the error, or a cause as it is listed: with placeholders, and control characters escaped. */
@@ -23,8 +23,11 @@ export function matchesFilter(state: BrokerState, row: DeadLetterRecord, filter:
   if (fromUs !== null && row.stampUs < fromUs) return false;
   if (toUs !== null && row.stampUs > toUs) return false;
   if (error !== null && !matchesError(state.errorTexts.toClear(row.error), error)) return false;
-  if (partition === null) return true;
-  if (row.partition !== undefined) return row.partition === partition;
+  if (partition !== null && partitionOf(state, row) !== partition) return false;
+  return filter.cause === undefined || foldError(state.errorTexts.toClear(row.error), true) === filter.cause;
+}
+
+function partitionOf(state: BrokerState, row: DeadLetterRecord): string | null {
   const slot = state.slotOf(row.pid);
-  return slot >= 0 && state.partitions.nameText(slot) === partition;
+  return row.partition ?? (slot < 0 ? null : state.partitions.nameText(slot));
 }

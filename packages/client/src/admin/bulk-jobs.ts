@@ -1,0 +1,97 @@
+/** Retries, runs or cancels all jobs of a selection, for the CLI and the dashboard. */
+import { counted, type JobChange, type JobPage, type JobRetry } from '@lanemq/protocol';
+import { Diagnosis } from './diagnosis.ts';
+import {
+  filterOf,
+  type JobAction,
+  type JobAdmin,
+  type JobSelection,
+  jobActions,
+  messagePath,
+  queuePath,
+} from './job-admin.ts';
+import { type FailedJob, retryOrder } from './retry-order.ts';
+
+const pageJobs = 1000;
+const retriesAtOnce = 32;
+
+interface Part {
+  readonly queue: string;
+  readonly changed: number;
+  readonly error?: Error;
+}
+
+export class BulkJobs extends Diagnosis {
+  constructor(admin: JobAdmin) {
+    super(Diagnosis.contextOf(admin));
+  }
+
+  /** Yields the number of jobs so far after each request, and adds the queues that it changes to `changed`. */
+  async *change(
+    action: JobAction,
+    selection: JobSelection,
+    dryRun: boolean,
+    changed = new Set<string>(),
+  ): AsyncGenerator<number> {
+    const retriesFailed = action === 'retry' && !dryRun && (selection.phase ?? 'failed') === 'failed';
+    let total = 0;
+    for await (const parts of retriesFailed ? this.#retry(selection) : this.#inQueues(action, selection, dryRun)) {
+      for (const part of parts) {
+        if (part.changed > 0 && !dryRun) changed.add(part.queue);
+        total += part.changed;
+      }
+      const { queue, error } = parts.find((part) => part.error) ?? {};
+      if (error !== undefined) {
+        if (changed.size > 0)
+          error.message = `it stopped in ${queue}, after changing ${counted(total, 'job')} in ${[...changed].join(', ')}: ${error.message}`;
+        throw error;
+      }
+      yield total;
+    }
+  }
+
+  async *#inQueues(action: JobAction, selection: JobSelection, dryRun: boolean): AsyncGenerator<Part[]> {
+    const route = action === 'cancel' ? action : 'retry';
+    const phases = selection.phase === undefined && action === 'run' ? jobActions.run : [selection.phase];
+    for (const queue of selection.queues) {
+      for (const phase of phases) {
+        for (let after: string | null | undefined; after !== null; ) {
+          const body: object = { ...filterOf({ ...selection, phase }), dryRun, after };
+          const { next, ...part } = await this.send<JobChange>('POST', `${queuePath(queue)}/jobs/${route}`, body).catch(
+            (error: Error) => ({ changed: 0, next: null, error }),
+          );
+          yield [{ queue, ...part }];
+          after = next;
+        }
+      }
+    }
+  }
+
+  async *#retry(selection: JobSelection): AsyncGenerator<Part[]> {
+    const jobs: FailedJob[] = [];
+    for (const queue of selection.queues) {
+      for (let after: string | null | undefined; after !== null; yield []) {
+        const query = { ...filterOf(selection), phase: 'failed', after, limit: pageJobs };
+        const page: JobPage = await this.get<JobPage>(`${queuePath(queue)}/jobs`, query);
+        for (const { partition, id, headers } of page.jobs)
+          jobs.push({ queue, partition, id, parent: headers?.['lanemq-parent'] });
+        after = page.next;
+      }
+    }
+    const { first, rounds, last } = retryOrder(selection.queues, jobs);
+    yield* this.#inQueues('retry', { ...selection, queues: first }, false);
+    for (const round of rounds)
+      for (let at = 0; at < round.length; at += retriesAtOnce)
+        yield await Promise.all(round.slice(at, at + retriesAtOnce).map((job) => this.#retryOne(job)));
+    yield* this.#inQueues('retry', { ...selection, queues: last }, false);
+  }
+
+  #retryOne(job: FailedJob): Promise<Part> {
+    const { queue } = job;
+    return this.send<JobRetry>('POST', `${messagePath(job)}/retry?phase=failed`).then(
+      ({ changed }) => ({ queue, changed: Number(changed) }),
+      // It may have been deleted since it was listed.
+      (error: Error & { status?: number }) => ({ queue, changed: 0, ...(error.status !== 404 && { error }) }),
+    );
+  }
+}
