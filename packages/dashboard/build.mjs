@@ -113,15 +113,19 @@ const withoutUnused = {
   },
 };
 
-/** The first view loads every module that `operator.js` exports, so only the customer's view gets the customer's modules. */
-const customerLater = {
-  name: 'customer-later',
+/** The first view loads every module that `operator.js` exports, so only the views that need these modules get them. */
+const jobModulesLater = {
+  name: 'job-modules-later',
   setup(builder) {
     builder.onResolve({ filter: /^@lanemq\/client\/operator$/ }, ({ importer }) =>
-      basename(importer) === 'customer.tsx' ? { path: join(here, '../client/dist/operator.js'), suffix: '?all' } : null,
+      /^(customer|bulk-actions|schedules)\.tsx$/.test(basename(importer))
+        ? { path: join(here, '../client/dist/operator.js'), suffix: '?all' }
+        : null,
     );
     builder.onLoad({ filter: /client[\\/]dist[\\/]operator\.js$/ }, ({ path, suffix }) =>
-      suffix ? null : { contents: readFileSync(path, 'utf8').replace(/^export .*\/customer-.*$/gm, '') },
+      suffix
+        ? null
+        : { contents: readFileSync(path, 'utf8').replace(/^export .*\/(customer|bulk|schedule)-.*$/gm, '') },
     );
   },
 };
@@ -151,7 +155,7 @@ const options = {
   metafile: true,
   write: false,
   logLevel: 'warning',
-  plugins: [withoutUnused, customerLater, writeFiles],
+  plugins: [withoutUnused, jobModulesLater, writeFiles],
 };
 
 if (process.argv.includes('--watch')) await (await context(options)).watch();

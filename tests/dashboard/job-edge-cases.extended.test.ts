@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
-import { JobAdmin } from '@lanemq/client/operator';
+import { BulkJobs, JobAdmin } from '@lanemq/client/operator';
 import { decodeJobId, defaultGroupName } from '@lanemq/protocol';
 import { App, DeadLetter } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
@@ -291,7 +291,7 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
   it('says what a bulk action has changed before it fails', async () => {
     await app.queue('source').declare({ name: 'work' }).enqueue({});
     await stage.client.queue('copies').configure({ from: 'source' });
-    const steps = admin.changeAll('cancel', { queues: ['source', 'copies'] }, false);
+    const steps = new BulkJobs(admin).change('cancel', { queues: ['source', 'copies'] }, false);
     await steps.next();
     await assert.rejects(steps.next(), /it stopped in copies, after changing 1 job in source: /);
   });

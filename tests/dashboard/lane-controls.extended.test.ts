@@ -70,7 +70,6 @@ describe('lane controls in the dashboard', { skip: withoutBrowser }, () => {
     stage.show('#/queues/hooks', async (page) => {
       await page.getByRole('button', { name: 'Edit …' }).click();
       await page.getByLabel('retrySchedule').fill('1m, soon');
-      await page.getByRole('button', { name: 'Save' }).click();
       await page.getByText('retrySchedule must be a list of durations').waitFor();
       await page.getByLabel('retrySchedule').fill('500, 1m,1h');
       await page.getByLabel('maxPerSecondPerPartition').fill('2.5');

@@ -37,11 +37,12 @@ export class Stage {
     this.client = new LaneClient({ url: broker.url, headers: operatorHeaders, logger: null });
   }
 
-  /** Shows a view, such as `#/queues`, to `use`, in a browser profile of its own. */
+  /** Shows a view, such as `#/queues`, to `use`, in a browser profile of its own. `origin` may be that of another broker. */
   async show<Result>(
     link: string,
     use: (page: Page) => Promise<Result>,
     options: BrowserContextOptions = {},
+    origin = this.broker.url,
   ): Promise<Result> {
     const context = await this.#browser.newContext({ viewport: { width: 1440, height: 900 }, ...options });
     const page = await context.newPage();
@@ -52,14 +53,14 @@ export class Stage {
     page.on('pageerror', (error) => this.#complaints.push(`${link}: ${error.stack}`));
     page.on('request', (request) => {
       const url = request.url();
-      if (!url.startsWith(this.broker.url) && !url.startsWith('data:')) this.#complaints.push(`${link} asked ${url}`);
+      if (!url.startsWith(origin) && !url.startsWith('data:')) this.#complaints.push(`${link} asked ${url}`);
     });
     page.on('response', (response) => {
       const warning = response.headers()['lanemq-warning'];
       if (warning !== undefined) this.#complaints.push(`${link}: ${response.url()}: ${warning}`);
     });
     try {
-      await page.goto(`${this.broker.url}/${link}`);
+      await page.goto(`${origin}/${link}`);
       return await use(page);
     } finally {
       await context.close();

@@ -3,7 +3,7 @@ import { useComputed } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { useApplication } from '../jobs/questions.ts';
 import { tokenWanted } from '../live/broker.ts';
-import { answeredAt, isReached } from '../live/poller.ts';
+import { answeredAt, isReached, outage } from '../live/poller.ts';
 import { escapeControls } from '../parts/control-characters.ts';
 import { exactTime } from '../parts/time.tsx';
 import { viewOf } from '../views/table-of-views.tsx';
@@ -85,14 +85,15 @@ function Rail() {
   );
 }
 
-/** Says how old everything is while the broker does not answer. */
+/** Says how old everything is while the broker does not answer, or that a part could not be read. */
 function Age() {
-  if (isReached.value) return null;
+  if (isReached.value && outage.value === null) return null;
   const at = answeredAt.value;
   return (
     <p class="age" role="alert">
-      The broker is not responding.
-      {at !== null && ` Showing data from ${exactTime(new Date(at).toISOString())}.`}
+      {isReached.value
+        ? `A part of this page is missing or outdated: ${outage.value}`
+        : `The broker is not responding.${at === null ? '' : ` Showing data from ${exactTime(new Date(at).toISOString())}.`}`}
     </p>
   );
 }

@@ -48,9 +48,9 @@ function KeyList() {
 }
 
 function isTyping(target: EventTarget | null): boolean {
-  if (!(target instanceof HTMLElement)) return false;
-  // A dialog that has just closed can keep the focus until the next frame.
-  return target.closest('dialog')?.open ?? target.closest('input, textarea, select') !== null;
+  // The focus may be outside an open dialog, whose button was disabled, or still in one that has just closed.
+  if (document.querySelector('dialog[open]') !== null) return true;
+  return target instanceof HTMLElement && target.matches(':is(input, textarea, select):not(dialog *)');
 }
 
 /** Moves the focus to the next or previous row of the view. */
@@ -62,7 +62,13 @@ function walk(step: 1 | -1): void {
 }
 
 function goUp(): void {
-  const { path } = place.value;
+  const { path, parameters } = place.value;
+  const close = document.querySelector<HTMLElement>('.drawer .close');
+  // Losing a list's filters would widen its next bulk action.
+  if (close !== null || (path.length === 1 && parameters.length > 0)) {
+    close?.click();
+    return;
+  }
   // Lanes are below their queue; groups, and queues of queue/v1, below the list of all.
   const isBelowList = path[0] === 'groups' || (path[0] === 'v1' && path.length === 3);
   const up = isBelowList ? 1 : path[0] === 'queues' && path.length === 4 ? 2 : path.length - 1;

@@ -2,6 +2,7 @@
  * What came of a change, with a way back. The element is the page's one polite live region, so that a screen reader says it
  * when it has finished what it is saying.
  */
+import type { LaneError } from '@lanemq/client/operator';
 import { signal } from '@preact/signals';
 import { refresh } from '../live/poller.ts';
 import { go } from './place.ts';
@@ -45,8 +46,9 @@ export async function act<Answer>(
     refusal.value = null;
     say(typeof done === 'string' ? done : done(answer), undo === null ? null : () => undo(answer));
   } catch (error) {
-    refusal.value = (error as Error).message;
-    say(`Failed: ${refusal.value}`);
+    const { message, outcomeUnknown } = error as LaneError;
+    refusal.value = outcomeUnknown ? `It may or may not have taken effect: ${message}` : message;
+    say(outcomeUnknown ? refusal.value : `Failed: ${message}`);
   }
   // A view reads what it shows when it appears.
   if (isDone && next !== null) go(next);

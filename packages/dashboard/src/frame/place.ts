@@ -69,4 +69,9 @@ export const laneLink = (queue: string, lane: string, group?: string): string =>
 /** With a filtered group, `offset` is one of its own. */
 export const messageLink = (queue: string, lane: string, offset: number, group?: string): string =>
   linkTo(['queues', queue, 'lanes', lane, String(offset)], { group });
+/** Opens a message of the lane that is shown, or with null closes it. The group and the page stay. */
+export function linkInLane(offset: number | null, changes: Place['query'] = {}): string {
+  const { path, query } = place.value;
+  return linkTo([...path.slice(0, 4), ...(offset === null ? [] : [String(offset)])], { ...query, ...changes });
+}
 export const groupLink = (group: string, queue: string): string => linkTo(['groups', group, queue]);

@@ -5,6 +5,7 @@ import { useRef } from 'preact/hooks';
 import { findJobs } from '../jobs/job-search.ts';
 import { type Application, useApplication } from '../jobs/questions.ts';
 import { broker } from '../live/broker.ts';
+import { say } from './notices.tsx';
 import { go, groupLink, laneLink, linkTo, messageLink, queueLink } from './place.ts';
 
 const typingMillis = 150;
@@ -53,7 +54,10 @@ export function Search() {
     found.value = null;
   };
   const look = async (text: string): Promise<void> => {
-    const answer = await search(application.value, text).catch(() => null);
+    const answer = await search(application.value, text).catch((error: Error) => {
+      say(`The search failed: ${error.message}`);
+      return null;
+    });
     // An older answer may come after a newer one.
     if (field.current?.value.trim() === text) found.value = answer;
   };

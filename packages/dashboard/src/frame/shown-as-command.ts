@@ -44,9 +44,9 @@ function commandOf({ path: [view, first, second, lane, offset], query }: Place):
       if (first === undefined || second === undefined) return { words: ['groups'] };
       return { words: ['workers', second], flags: { group: first } };
     case 'dead': {
-      const { queue, partition, error, where, consumerGroup: group } = query;
+      const { queue, partition, error, cause, where, consumerGroup: group } = query;
       return queue
-        ? { words: ['dead', queue, ...(partition ? [partition] : [])], flags: { error, group, where } }
+        ? { words: ['dead', queue, ...(partition ? [partition] : [])], flags: { error, cause, group, where } }
         : null;
     }
     case 'due':

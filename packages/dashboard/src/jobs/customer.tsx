@@ -1,4 +1,5 @@
 /** A customer's pauses, and the actions that apply to it in all queues of tasks. */
+
 import {
   CustomerAdmin,
   type CustomerChange,
@@ -6,20 +7,20 @@ import {
   findCustomerQueues,
   pauseText,
 } from '@lanemq/client/operator';
-import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
-import { act, say } from '../frame/notices.tsx';
+import { act } from '../frame/notices.tsx';
 import { broker } from '../live/broker.ts';
 import { isAllowed, useWhoAmI } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Mark } from '../parts/mark.tsx';
 import { PauseFields, pauseTermsOf } from '../parts/pause-fields.tsx';
 import { Sentence } from '../parts/time.tsx';
-import { type Application, usePauses } from './questions.ts';
+import { type Application, jobAdmin, usePauses } from './questions.ts';
 
-interface Target {
-  readonly name: string;
-  readonly queues: readonly string[];
-  readonly admin: CustomerAdmin;
+/** The page's list of queues may be incomplete. */
+async function targetOf(name: string): Promise<{ readonly queues: readonly string[]; readonly admin: CustomerAdmin }> {
+  const found = await findCustomerQueues(broker.value.admin, name);
+  return { queues: found.queues, admin: new CustomerAdmin(broker.value.admin, name, found) };
 }
 
 function report(
@@ -35,12 +36,17 @@ function report(
   return act(describe, (text) => text);
 }
 
-function askToPause({ name, queues, admin }: Target): void {
+async function askToPause(name: string): Promise<void> {
+  const { queues, admin } = await targetOf(name);
+  const counts = await jobAdmin.value.counts({ queues, account: name });
   ask({
     title: `Pause ${name}`,
     button: 'Pause',
     body: (
       <>
+        {Object.keys(counts).length === 0 && (
+          <p class="refusal">No job has the customer “{name}”. Check the spelling: the name must match exactly.</p>
+        )}
         <p>
           No job of this customer starts in <strong>{queues.join(', ')}</strong>. Running jobs finish, and new ones are
           still accepted.
@@ -52,24 +58,29 @@ function askToPause({ name, queues, admin }: Target): void {
   });
 }
 
-const resume = ({ admin }: Target): Promise<boolean> => report(admin, 'resumed', admin.resume());
+async function resume(name: string): Promise<void> {
+  const { admin } = await targetOf(name);
+  await report(admin, 'resumed', admin.resume());
+}
 
-async function askToErase({ name, admin }: Target): Promise<void> {
-  const plan = await admin.planErasure();
-  if (plan.changed.length === 0) return say(admin.describePlan(plan));
+function askToErase(name: string): void {
   ask({
     title: 'Erase a customer',
     button: 'Erase the customer',
-    typed: signal(name),
-    body: (
-      <>
-        <p>
-          <strong>{admin.describePlan(plan)}</strong>
-        </p>
-        <p>Stop enqueuing for this customer first, because new jobs are still accepted.</p>
-      </>
-    ),
-    run: () => report(admin, 'erased', admin.erase()),
+    preview: async () => {
+      const { admin } = await targetOf(name);
+      const plan = await admin.planErasure();
+      if (plan.changed.length === 0 && plan.failed.length > 0) throw new Error(admin.describePlan(plan));
+      if (plan.changed.length === 0) return { lines: [admin.describePlan(plan)] };
+      return {
+        lines: [
+          admin.describePlan(plan),
+          'Stop enqueuing for this customer first, because new jobs are still accepted.',
+        ],
+        typed: name,
+        run: () => report(admin, 'erased', admin.erase()),
+      };
+    },
   });
 }
 
@@ -78,16 +89,9 @@ export function Customer({ name, application }: { readonly name: string; readonl
   const pauses = usePauses(application).value.value?.filter(({ customer }) => customer === name) ?? [];
   const known = customerQueues(application.queues);
   const isAllPaused = known.every((queue) => pauses.some(({ queues }) => queues.includes(queue)));
-  const start = async (action: (target: Target) => unknown): Promise<void> => {
-    // The page's list of queues may be incomplete.
-    const found = await findCustomerQueues(broker.value.admin, name);
-    await action({ name, queues: found.queues, admin: new CustomerAdmin(broker.value.admin, name, found) });
-  };
-  const button = (text: string, right: 'read-write' | 'admin', action: (target: Target) => unknown) =>
+  const button = (text: string, right: 'read-write' | 'admin', action: (name: string) => unknown) =>
     known.some((on) => isAllowed(caller, { right, on })) && (
-      <button type="button" onClick={() => void start(action).catch((error: Error) => say(`Failed: ${error.message}`))}>
-        {text}
-      </button>
+      <ActionButton run={() => action(name)}>{text}</ActionButton>
     );
   return (
     <section class="customer" aria-label="Customer in all queues">

@@ -16,7 +16,7 @@ import { count } from '../parts/words.ts';
 import { LogRow, Output, ParentLink, rowsMax, useJobLog } from '../views/job.tsx';
 import { EventButtons, JobButtons } from './actions.tsx';
 import { Duration, Phase, stateOf, Wait } from './phase.tsx';
-import { type Application, jobAdmin, jobsLink } from './questions.ts';
+import { type Application, jobAdmin, jobsLink, usePauses } from './questions.ts';
 
 const headlineLengthMax = 300;
 
@@ -26,6 +26,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
     return { job, why: job.final ? undefined : await jobAdmin.value.why(job.queue, job.partition) };
   });
   const { job, why } = live.value.value ?? {};
+  const pauses = usePauses(application).value.value;
   if (job === undefined) {
     return (
       <>
@@ -36,7 +37,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
   }
   const { queue, partition, task, account, headers } = job;
   const error = firstLine(job.lastError).slice(0, headlineLengthMax) || 'without an error message';
-  const reason = job.phase === 'failed' ? `It failed: ${error}` : explainJob(job, application, why);
+  const reason = job.phase === 'failed' ? `It failed: ${error}` : explainJob(job, application, why, pauses);
   const copyId = (): Promise<void> =>
     copyText(id).then(
       () => say('Job ID copied.'),
@@ -91,7 +92,11 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
         </dl>
         <Timeline job={job} />
         <div>
-          <Value title="Arguments" text={stringifyJson(job.args) ?? ''} />
+          {task === null && job.args === null ? (
+            <p class="quiet">The arguments are no longer stored.</p>
+          ) : (
+            <Value title="Arguments" text={stringifyJson(job.args) ?? ''} />
+          )}
           {job.progress !== undefined && <Value title="Progress" text={stringifyJson(job.progress) ?? ''} />}
           {job.result !== undefined && <Value title="Result" text={stringifyJson(job.result) ?? ''} />}
           {job.resultError && <ErrorText text={job.resultError}>No result</ErrorText>}

@@ -2,6 +2,7 @@
 
 import {
   explainJob,
+  failureText,
   firstLine,
   isPaused,
   type JobPages,
@@ -85,6 +86,7 @@ export function JobTable({ application, selection, filter, title = 'Newest first
   const noteOf = (job: ShownJob): string | null =>
     (isPaused(job, pauses) && job.phase !== 'waiting' ? 'The customer is paused.' : null) ??
     (job.phase === 'queued' || job.phase === 'waiting' ? explainJob(job, application) : null) ??
+    (job.phase === 'retrying' ? failureText(job.lastError).slice(0, glimpseLength) : null) ??
     (job.phase === 'succeeded' ? null : firstLine(job.lastError).slice(0, glimpseLength));
   return (
     <>

@@ -1,7 +1,7 @@
 /** The jobs of all task queues: filters, counts by phase, and the list. */
-import { isCountable, tasksOf } from '@lanemq/client/operator';
+import { isCountable } from '@lanemq/client/operator';
 import { jobPhases } from '@lanemq/protocol';
-import { useLayoutEffect } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { changeQuery, linkTo, place, redirect } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
 import { Filter } from '../parts/filter.tsx';
@@ -9,12 +9,13 @@ import { Heading } from '../parts/heading.tsx';
 import { filtersOf, IgnoredFilters, ignoredFilters } from '../parts/ignored-filters.tsx';
 import { count } from '../parts/words.ts';
 import { Alerts } from '../views/alerts.tsx';
-import { BulkButtons } from './actions.tsx';
+import { BulkButtons } from './bulk-actions.tsx';
 import { Customer } from './customer.tsx';
 import { JobTable } from './job-table.tsx';
 import { PeriodFilter } from './period.tsx';
 import { mainPhases, Phase } from './phase.tsx';
 import { type Application, type JobFilter, jobAdmin, jobsLink } from './questions.ts';
+import { useTaskNames } from './task-names.ts';
 
 const alertsShown = 3;
 
@@ -33,12 +34,12 @@ export function JobsView({ application }: { readonly application: Application })
   const tabs = [...new Set([...mainPhases, ...jobPhases.filter((each) => counts[each] || each === phase)])];
   const total = jobPhases.reduce((sum, each) => sum + (counts[each] ?? 0), 0);
   const hasCounts = live.value.value !== undefined && isCountable(selection);
-  const tasks = tasksOf(application).filter((each) => queue === undefined || each.queue === queue);
+  const tasks = useTaskNames(application, selection.queues);
   return (
     <>
       <Heading title="Jobs">
         <Choice name="queue" all="All queues" choices={application.queues} />
-        <Choice name="task" all="All tasks" choices={tasks.map((each) => each.task)} />
+        <Choice name="task" all="All tasks" choices={tasks} />
         <PeriodFilter from={from} to={to} />
         <CustomerFilter />
       </Heading>
@@ -86,12 +87,13 @@ export function Choice({ name, all, choices }: ChoiceFacts) {
   );
 }
 
+/** A pasted name often ends with a space. Only links lead to a customer whose name really does. */
 export function CustomerFilter() {
-  return (
-    <Filter
-      label="Customer"
-      value={place.value.query['account'] ?? ''}
-      change={(account) => changeQuery({ account })}
-    />
-  );
+  const account = place.value.query['account'] ?? '';
+  const [typed, setTyped] = useState('');
+  const change = (text: string): void => {
+    setTyped(text);
+    changeQuery({ account: text.trim() });
+  };
+  return <Filter label="Customer" value={typed.trim() === account ? typed : account} change={change} />;
 }

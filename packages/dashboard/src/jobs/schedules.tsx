@@ -1,5 +1,5 @@
 /** Schedules and cron jobs: the repeating timers of task queues. */
-import { readSchedules, type ScheduleRow, type ScheduleStart } from '@lanemq/client/operator';
+import { readScheduleFailures, readSchedules, type ScheduleRow, type ScheduleStart } from '@lanemq/client/operator';
 import { useState } from 'preact/hooks';
 import { place } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
@@ -11,10 +11,14 @@ import { Table } from '../parts/table.tsx';
 import { Ago, Time } from '../parts/time.tsx';
 import { exactDuration } from '../parts/words.ts';
 import { Choice, CustomerFilter } from './jobs.tsx';
+import { Phase } from './phase.tsx';
 import { type Application, jobAdmin, jobsLink } from './questions.ts';
 
 const pageRows = 100;
 const requestsMax = 100;
+const failuresMillis = 10_000;
+
+const keyOf = ({ queue, timerKey, partition }: ScheduleRow): string => JSON.stringify([queue, timerKey, partition]);
 
 function TaskLink({ row: { queue, task, account } }: { readonly row: ScheduleRow }) {
   return <RowLink to={jobsLink({ queue, task, account: account ?? undefined })}>{task}</RowLink>;
@@ -47,6 +51,26 @@ function ScheduleTable({
     readSchedules(jobAdmin.value, { queues, account }, pageRows, start, requestsMax),
   );
   const { rows, next } = live.value.value ?? {};
+  const failures = useLive(
+    JSON.stringify(['schedule failures', rows?.map((row) => row.lastRunAt && keyOf(row))]),
+    async () => {
+      const found = await readScheduleFailures(jobAdmin.value, rows ?? []);
+      return new Map(rows?.map((row, at) => [keyOf(row), found[at]]));
+    },
+    failuresMillis,
+  ).value.value;
+  const failureOf = (row: ScheduleRow) => {
+    const failure = failures?.get(keyOf(row));
+    if (!failure) return row.lastError ?? (failures && '–');
+    return (
+      <>
+        <Phase phase={failure.phase} /> {failure.at && <Ago at={failure.at} />}
+        <span class="glimpse note" title={failure.error}>
+          {failure.error}
+        </span>
+      </>
+    );
+  };
   return (
     <>
       <Failure of={live} />
@@ -54,7 +78,7 @@ function ScheduleTable({
         key={starts.length}
         title="Schedules and cron jobs"
         rows={rows}
-        keyOf={({ queue, task, id, partition }) => JSON.stringify([queue, task, id, partition])}
+        keyOf={keyOf}
         columns={[
           { name: 'Task', cell: (row) => <TaskLink row={row} /> },
           { name: 'ID', cell: ({ id }) => <Name text={id} /> },
@@ -73,8 +97,9 @@ function ScheduleTable({
           },
           {
             name: 'Last triggered',
-            cell: ({ lastRunAt, lastError }) => (lastRunAt ? <Ago at={lastRunAt} /> : <Name text={lastError ?? '–'} />),
+            cell: ({ lastRunAt }) => (lastRunAt ? <Ago at={lastRunAt} /> : '–'),
           },
+          { name: 'Latest failure', kind: 'text', cell: failureOf },
           { name: 'Next run', cell: ({ nextRunAt }) => <Time at={nextRunAt} /> },
         ]}
         empty={next ? 'No match so far.' : 'No schedules match.'}

@@ -26,7 +26,10 @@ interface Source {
   readonly failure: Signal<string | null>;
   viewers: number;
   dueAt: number;
-  isReading: boolean;
+  /** The latest read, while it is under way. */
+  reading: Promise<void> | null;
+  /** The last read failed for a reason that is not in the request. */
+  isUnavailable: boolean;
 }
 
 const sources = new Map<string, Source>();
@@ -35,16 +38,33 @@ const sources = new Map<string, Source>();
 export const answeredAt = signal<number | null>(null);
 /** False while the broker does not answer at all. */
 export const isReached = signal(true);
+/** Why something that is shown could not be read; null: everything could. */
+export const outage = signal<string | null>(null);
+/** Counts the times that the page has been read again after a change by its user. */
+export const refreshes = signal(0);
 
-async function readSource(source: Source): Promise<void> {
-  if (source.isReading) return;
-  source.isReading = true;
+function findOutage(): void {
+  const failed = [...sources.values()].find(({ viewers, isUnavailable }) => viewers > 0 && isUnavailable);
+  outage.value = failed?.failure.peek() ?? null;
+}
+
+/** Reads after the read that is under way, whose answer may be older than a change. */
+function readSource(source: Source): Promise<void> {
+  const reading: Promise<void> = (source.reading?.then(() => readNow(source)) ?? readNow(source)).then(() => {
+    if (source.reading === reading) source.reading = null;
+  });
+  source.reading = reading;
+  return reading;
+}
+
+async function readNow(source: Source): Promise<void> {
   const client = broker.value;
   try {
     const value = await source.read(client);
     if (client !== broker.value) return;
     source.value.value = value;
     source.failure.value = null;
+    source.isUnavailable = false;
     answeredAt.value = Date.now();
     isReached.value = true;
   } catch (error) {
@@ -55,16 +75,18 @@ async function readSource(source: Source): Promise<void> {
     if (status !== null && (status === 0 || status >= 502)) isReached.value = false;
     if (status === 404) source.value.value = undefined;
     source.failure.value = message;
+    source.isUnavailable = status !== null && (status === 0 || status === 429 || status >= 500);
   } finally {
-    source.isReading = false;
-    source.dueAt = performance.now() + source.everyMillis - tickMillis / 2;
+    source.dueAt = performance.now() + (source.isUnavailable ? tickMillis : source.everyMillis) - tickMillis / 2;
+    findOutage();
   }
 }
 
 function tick(): void {
   if (document.hidden || tokenWanted.value !== null) return;
   const now = performance.now();
-  for (const source of sources.values()) if (source.viewers > 0 && source.dueAt <= now) void readSource(source);
+  for (const source of sources.values())
+    if (source.viewers > 0 && source.reading === null && source.dueAt <= now) void readSource(source);
 }
 
 setInterval(tick, tickMillis);
@@ -73,6 +95,7 @@ document.addEventListener('visibilitychange', tick);
 /** Reads everything that is shown again at once. Called after each change that somebody made. */
 export async function refresh(): Promise<void> {
   await Promise.all([...sources.values()].filter(({ viewers }) => viewers > 0).map(readSource));
+  refreshes.value = refreshes.peek() + 1;
 }
 
 /**
@@ -86,7 +109,16 @@ export function useLive<Value>(
 ): Live<Value> {
   let source = sources.get(key);
   if (source === undefined) {
-    source = { read, everyMillis, value: signal(), failure: signal(null), viewers: 0, dueAt: 0, isReading: false };
+    source = {
+      read,
+      everyMillis,
+      value: signal(),
+      failure: signal(null),
+      viewers: 0,
+      dueAt: 0,
+      reading: null,
+      isUnavailable: false,
+    };
     sources.set(key, source);
   }
   source.read = read;
@@ -99,6 +131,7 @@ export function useLive<Value>(
     return () => {
       shown.viewers -= 1;
       forgetOld();
+      findOutage();
     };
   }, [shown]);
   return shown as Live<unknown> as Live<Value>;

@@ -28,7 +28,7 @@ export function Drawer({ label, row, title, close, beside, children }: Facts) {
       <header>
         <h2>{title}</h2>
         {beside}
-        <a class="button" href={close}>
+        <a class="button close" href={close}>
           Close
         </a>
       </header>

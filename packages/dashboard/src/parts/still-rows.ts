@@ -1,9 +1,12 @@
 /**
  * Keeps the rows of a table in place while somebody reads it: while the pointer, the focus or a selection is in it, or the
  * page is scrolled into it. Figures change where they are; rows that came, went or moved are counted, and shown on demand.
+ * The result of the reader's own paging, filtering or change is shown at once.
  */
 import type { RefObject } from 'preact';
 import { useRef, useState } from 'preact/hooks';
+import { place } from '../frame/place.ts';
+import { refreshes } from '../live/poller.ts';
 
 export interface StillRow<Row> {
   readonly key: string;
@@ -40,12 +43,17 @@ export function useStillRows<Row>(
   current: readonly Row[],
   keyOf: (row: Row) => string,
   box: RefObject<HTMLElement | null>,
+  limit: number | undefined,
 ): StillRows<Row> {
   const order = useRef<readonly string[]>([]);
   const known = useRef<ReadonlyMap<string, Row>>(new Map());
   const [, redraw] = useState(0);
   const byKey = new Map(current.map((row) => [keyOf(row), row]));
   const keys = [...byKey.keys()];
+  const asked = JSON.stringify([place.value, refreshes.value, limit]);
+  const before = useRef(asked);
+  if (asked !== before.current) order.current = [];
+  before.current = asked;
   if (order.current.length === 0 || !isRead(box.current)) {
     order.current = keys;
     known.current = byKey;

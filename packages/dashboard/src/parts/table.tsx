@@ -1,8 +1,9 @@
 /** The table of all views. On a phone each row is a card, with the names of the columns in it. */
 import type { ComponentChildren } from 'preact';
 import { useId, useRef } from 'preact/hooks';
+import type { RowLimit } from './row-limit.ts';
 import { useStillRows } from './still-rows.ts';
-import { counted } from './words.ts';
+import { count, counted } from './words.ts';
 
 export interface Column<Row> {
   /** Heading of the column. */
@@ -25,6 +26,10 @@ interface Facts<Row> {
   readonly beside?: ComponentChildren;
   /** Brings each shown row up to date. While somebody reads the table, those include rows that have left `rows`. */
   readonly update?: (row: Row) => Row;
+  /** With which the rows were read. */
+  readonly limit?: RowLimit;
+  /** Default: the rows have reached the limit. */
+  readonly hasMore?: boolean;
 }
 
 // As cards, tables lose their roles, so each element names its own.
@@ -37,10 +42,14 @@ const roles = {
   cell: { role: 'cell' },
 } as const;
 
-export function Table<Row>({ title, rows, keyOf, columns, empty, beside, update = (row) => row }: Facts<Row>) {
+export function Table<Row>(facts: Facts<Row>) {
+  const { title, rows, keyOf, columns, empty, beside, update = (row) => row, limit } = facts;
   const id = useId();
   const box = useRef<HTMLElement>(null);
-  const still = useStillRows(rows ?? [], keyOf, box);
+  // While more rows are read, the former ones keep the page from scrolling.
+  const loaded = useRef({ rows, limit: limit?.rows });
+  if (rows !== undefined || loaded.current.limit === limit?.rows) loaded.current = { rows, limit: limit?.rows };
+  const still = useStillRows(loaded.current.rows ?? [], keyOf, box, loaded.current.limit);
   const shown = still.rows.map((each) => ({ ...each, row: update(each.row) }));
   const show = (): void => {
     still.show();
@@ -87,6 +96,16 @@ export function Table<Row>({ title, rows, keyOf, columns, empty, beside, update 
             ))}
           </tbody>
         </table>
+      )}
+      {limit && rows && (facts.hasMore ?? rows.length >= limit.rows) && (
+        <p class="cut-off">
+          Only the first {count(rows.length)} are shown.{' '}
+          {limit.raise && (
+            <button type="button" onClick={limit.raise}>
+              Show more
+            </button>
+          )}
+        </p>
       )}
     </section>
   );

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { copyText } from '../frame/command.tsx';
 import { say } from '../frame/notices.tsx';
+import { ActionButton } from './action-button.tsx';
 import { indented } from './json-text.ts';
 
 interface Facts {
@@ -21,9 +22,7 @@ export function Value({ title, text, children }: Facts) {
     <section>
       <header>
         <h3>{title}</h3>
-        <button type="button" onClick={() => void copy()}>
-          Copy
-        </button>
+        <ActionButton run={copy}>Copy</ActionButton>
         {children}
       </header>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a text that is wider than its box is scrolled by keys */}

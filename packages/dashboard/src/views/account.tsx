@@ -1,12 +1,13 @@
 /** One account: what holds it back in each group, its settings, and its actions. */
+
 import { type Account, type AccountGroup, type AccountSettingName, accountSettingTable } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
-import { act, say } from '../frame/notices.tsx';
+import { act } from '../frame/notices.tsx';
 import { groupLink, linkTo, queueLink } from '../frame/place.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { Allowed } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark } from '../parts/mark.tsx';
@@ -16,6 +17,7 @@ import { Time } from '../parts/time.tsx';
 import { counted, groupName } from '../parts/words.ts';
 import { backlogColumns } from './accounts.tsx';
 import { askToPause, resume } from './pausing.tsx';
+import { readersText } from './queue-route.tsx';
 
 type Name = Pick<Account, 'queue' | 'account' | 'enqueuedAs'>;
 
@@ -74,36 +76,31 @@ function edit(shown: Account): void {
   });
 }
 
-async function askToDelete(name: Name): Promise<void> {
-  const { partitions, messages, deadLetters, timers, keys, readers } = await callsOf(name).delete({ dryRun: true });
+function askToDelete(name: Name): void {
   const { enqueuedAs = name.account } = name;
   ask({
     title: `Delete ${enqueuedAs}`,
     button: 'Delete the account',
-    typed: signal(enqueuedAs),
-    body: (
-      <>
-        <p>
-          <strong>
-            {counted(messages, 'message')} in {counted(partitions, 'lane')}
-          </strong>
-          , {counted(deadLetters, 'dead letter')}, {counted(timers, 'timer')}, {counted(keys, 'key')} and the account's
-          settings are permanently deleted.
-        </p>
-        {readers.length > 0 && (
-          <p>
-            Its messages also disappear from <strong>{readers.map((reader) => reader.queue).join(', ')}</strong>.
-          </p>
-        )}
-      </>
-    ),
-    run: () =>
-      act(
-        () => callsOf(name).delete({ force: readers.length > 0 }),
-        `The account ${enqueuedAs} is deleted.`,
-        null,
-        queueLink(name.queue),
-      ),
+    preview: async () => {
+      const { existed, partitions, messages, deadLetters, timers, keys, readers } = await callsOf(name).delete({
+        dryRun: true,
+      });
+      if (!existed) return { lines: [`The queue ${name.queue} has nothing of this account.`] };
+      return {
+        lines: [
+          `${counted(messages, 'message')} in ${counted(partitions, 'lane')}, ${counted(deadLetters, 'dead letter')}, ${counted(timers, 'timer')}, ${counted(keys, 'key')} and the account's settings are permanently deleted.`,
+          readersText(readers),
+        ],
+        typed: enqueuedAs,
+        run: () =>
+          act(
+            () => callsOf(name).delete({ force: readers.length > 0 }),
+            `The account ${enqueuedAs} is deleted.`,
+            null,
+            queueLink(name.queue),
+          ),
+      };
+    },
   });
 }
 
@@ -125,9 +122,9 @@ export function AccountView({ queue, account }: Name) {
           <>
             <Allowed right="read-write" on={queue}>
               {shown.paused ? (
-                <button type="button" class="main" onClick={() => void resume(name)}>
+                <ActionButton class="main" run={() => resume(name)}>
                   Resume
-                </button>
+                </ActionButton>
               ) : (
                 <button type="button" onClick={() => askToPause(name)}>
                   Pause …
@@ -135,10 +132,7 @@ export function AccountView({ queue, account }: Name) {
               )}
             </Allowed>
             <Allowed right="admin" on={queue}>
-              <button
-                type="button"
-                onClick={() => void askToDelete(name).catch((error: Error) => say(`Failed: ${error.message}`))}
-              >
+              <button type="button" onClick={() => askToDelete(name)}>
                 Delete …
               </button>
             </Allowed>

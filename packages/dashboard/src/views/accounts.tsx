@@ -1,10 +1,12 @@
 /** The accounts of a queue: who has the workers, and who waits. There may be millions, so never all. */
-import type { Account, AccountGroup, Block } from '@lanemq/protocol';
+
+import { type Account, type AccountGroup, type Block, limits } from '@lanemq/protocol';
 import { accountLink, changeQuery, go, place } from '../frame/place.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Mark, type State } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { type Column, Table } from '../parts/table.tsx';
 import { count, duration } from '../parts/words.ts';
@@ -69,13 +71,14 @@ export function backlogColumns<Row>(of: (row: Row) => Pick<Account, 'groups' | '
 export function AccountTable({ queue }: { readonly queue: string }) {
   const sort = sorts.find(([name]) => name === place.value.query['accounts'])?.[0] ?? 'lag';
   const selection = sort === 'overridden' ? { overridden: true } : { sort };
-  const list = useLive(JSON.stringify(['accounts', queue, sort]), () =>
-    client.value.queue(queue).accounts({ ...selection, limit: accountsShown }),
+  const limit = useRowLimit(accountsShown, limits.accountsPageMax);
+  const list = useLive(JSON.stringify(['accounts', queue, sort, limit.rows]), () =>
+    client.value.queue(queue).accounts({ ...selection, limit: limit.rows }),
   );
   const { accounts, total = 0 } = list.value.value ?? {};
   const open = (event: SubmitEvent): void => {
     event.preventDefault();
-    go(accountLink(queue, String(new FormData(event.target as HTMLFormElement).get('account'))));
+    go(accountLink(queue, String(new FormData(event.target as HTMLFormElement).get('account')).trim()));
   };
   return (
     <>
@@ -84,6 +87,7 @@ export function AccountTable({ queue }: { readonly queue: string }) {
         key={sort}
         title={accounts === undefined ? 'Accounts' : `Accounts: ${count(total)}`}
         rows={accounts}
+        limit={limit}
         keyOf={({ account }) => account}
         beside={
           <form class="filters" onSubmit={open}>

@@ -1,4 +1,5 @@
 /** The broker itself: whether disk and memory last, what it refused, and a report for an issue. */
+
 import { copyText } from '../frame/command.tsx';
 import { say } from '../frame/notices.tsx';
 import { linkTo } from '../frame/place.ts';
@@ -6,6 +7,7 @@ import { signIn } from '../live/broker.ts';
 import { useLive } from '../live/poller.ts';
 import { useMetrics, useTier } from '../live/questions.ts';
 import { Allowed, useWhoAmI } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Figure } from '../parts/figure.tsx';
 import { Heading } from '../parts/heading.tsx';
@@ -68,9 +70,7 @@ export function BrokerView() {
             Audit log
           </a>
         </Allowed>
-        <button type="button" onClick={() => void report()}>
-          Copy a report
-        </button>
+        <ActionButton run={report}>Copy a report</ActionButton>
         {caller?.authentication === true && (
           <button type="button" onClick={() => signIn(null)}>
             Sign out

@@ -1,9 +1,11 @@
 /** Who changed or destroyed what: the audit log of the broker. */
+
 import type { AuditEntry } from '@lanemq/protocol';
 import { changeQuery, place } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { Table } from '../parts/table.tsx';
 import { Time } from '../parts/time.tsx';
 import { count } from '../parts/words.ts';
@@ -24,7 +26,10 @@ function outcomeText({ outcome, path, request, effects }: AuditEntry): string {
 
 export function ChangesView() {
   const { action } = place.value.query;
-  const log = useLive(JSON.stringify(['audit', action]), ({ admin }) => admin.getAuditLog({ action, limit: pageSize }));
+  const limit = useRowLimit(pageSize);
+  const log = useLive(JSON.stringify(['audit', action, limit.rows]), ({ admin }) =>
+    admin.getAuditLog({ action, limit: limit.rows }),
+  );
   const actions = ['queue', 'group', 'partition', 'lane', 'deadLetter', 'tenant', 'broker', 'token', 'access'];
   return (
     <>
@@ -33,6 +38,7 @@ export function ChangesView() {
       <Table
         title="Audit log"
         rows={log.value.value?.entries}
+        limit={limit}
         keyOf={({ id }) => id}
         beside={
           <label class="filter">

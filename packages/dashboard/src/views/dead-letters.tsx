@@ -1,49 +1,62 @@
 /** Messages that groups gave up: why, how many, and sending them back to the groups, one or all. */
 
 import { firstLine } from '@lanemq/client/operator';
-import type { DeadLetter, DeadLetterCauses, Redrive } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
-import { ask } from '../frame/dialog.tsx';
+import { type DeadLetter, limits } from '@lanemq/protocol';
+import { useLayoutEffect } from 'preact/hooks';
+import { ask, type Preview } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
-import { changeQuery, linkTo, messageLink } from '../frame/place.ts';
+import { changeQuery, linkTo, messageLink, place, redirect } from '../frame/place.ts';
 import { useRetryWord } from '../jobs/questions.ts';
-import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { useQueues } from '../live/questions.ts';
 import { Allowed } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { filtersOf, IgnoredFilters, ignoredFilters } from '../parts/ignored-filters.tsx';
 import { Mark } from '../parts/mark.tsx';
 import { taskColumns, WhereField } from '../parts/message-search.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { Time } from '../parts/time.tsx';
 import { count, counted, groupName } from '../parts/words.ts';
+import { Redrives } from './redrives.tsx';
 
 const pageSize = 50;
+const causesShown = 8;
 const causesMillis = 10_000;
 /** Messages a second that most services take besides their usual work. */
 const gentlePace = 50;
-
-/** Redrives that were begun in this tab. */
-const begun = signal<readonly string[]>([]);
 
 interface Filter {
   readonly queue: string;
   readonly consumerGroup: string | undefined;
   readonly partition: string | undefined;
+  /** A part of the error. */
   readonly error: string | undefined;
+  readonly cause: string | undefined;
 }
 
 export function DeadLettersView() {
-  const [queue, consumerGroup, partition, error] = filtersOf('queue', 'consumerGroup', 'partition', 'error');
+  const [queue, consumerGroup, partition, error, cause] = filtersOf(
+    'queue',
+    'consumerGroup',
+    'partition',
+    'error',
+    'cause',
+  );
   const queues = useQueues();
   const withDead = queues.value.value
-    ?.filter(({ messages }) => messages.deadLetter > 0)
+    ?.filter(({ name, messages }) => messages.deadLetter > 0 || name === queue)
     .toSorted((a, b) => b.messages.deadLetter - a.messages.deadLetter);
-  const chosen = queue ?? withDead?.[0]?.name;
+  // The queue goes into the URL, or the filters would move on to whichever has the most dead letters.
+  useLayoutEffect(() => {
+    if (queue !== undefined || !withDead?.length) return;
+    const given = place.value.parameters.map(([name, value]) => [name, value]);
+    redirect(`#/dead?${new URLSearchParams([...given, ['queue', withDead[0].name]])}`);
+  });
   return (
     <>
       <Heading title="Dead letters" />
@@ -52,46 +65,47 @@ export function DeadLettersView() {
       {withDead !== undefined && withDead.length > 0 && (
         <nav class="tabs" aria-label="Queues with dead letters">
           {withDead.map(({ name, messages }) => (
-            <a key={name} href={linkTo(['dead'], { queue: name })} aria-current={name === chosen ? 'true' : undefined}>
+            <a key={name} href={linkTo(['dead'], { queue: name })} aria-current={name === queue ? 'true' : undefined}>
               {name} <span class="quiet">{count(messages.deadLetter)}</span>
             </a>
           ))}
         </nav>
       )}
-      {chosen !== undefined && <OfQueue queue={chosen} {...{ consumerGroup, partition, error }} />}
+      {queue !== undefined && <OfQueue key={queue} {...{ queue, consumerGroup, partition, error, cause }} />}
     </>
   );
 }
 
-function OfQueue(filter: Filter) {
-  const { queue, consumerGroup, partition, error } = filter;
-  const [where] = filtersOf('where');
-  const verb = useRetryWord(queue);
-  const applied = { ...filter, where };
-  const key = JSON.stringify([queue, consumerGroup, partition, error, where]);
-  const causes = useLive(
-    `causes ${queue}`,
-    ({ admin }) => admin.getDeadLetterCauses(queue, { keepStatusCodes: true }),
-    causesMillis,
-  );
-  const letters = useLive(
-    `letters ${key}`,
-    ({ admin }) => admin.listDeadLetters({ queue, consumerGroup, partition, error, where, limit: pageSize }),
-    where === undefined ? undefined : Number.POSITIVE_INFINITY,
-  );
-  const isExact = letters.value.value?.totalIsExact !== false;
-  const total = letters.value.value?.total;
-  const narrowed = [
+function narrowingOf({ consumerGroup, partition, error, cause }: Filter): string[] {
+  return [
     consumerGroup !== undefined && `of ${groupName(consumerGroup)}`,
     partition !== undefined && `in the lane ${partition}`,
-    error !== undefined && `with “${error}”`,
-    where !== undefined && `where ${where}`,
+    error !== undefined && `whose error contains “${error}”`,
+    cause !== undefined && `with the cause “${cause}”`,
   ].filter((part) => part !== false);
+}
+
+function OfQueue(filter: Filter) {
+  const { queue } = filter;
+  const [where, skipped] = filtersOf('where', 'offset');
+  const offset = /^\d+$/.test(skipped ?? '') ? Number(skipped) : 0;
+  const verb = useRetryWord(queue);
+  const applied = { ...filter, where, offset: String(offset) };
+  const letters = useLive(
+    JSON.stringify(['letters', applied]),
+    ({ admin }) => admin.listDeadLetters({ ...applied, limit: pageSize }),
+    where === undefined ? undefined : Number.POSITIVE_INFINITY,
+  );
+  const { messages = [], total, totalIsExact: isExact = true } = letters.value.value ?? {};
+  const end = offset + messages.length;
+  const hasOlder = end < (total ?? 0);
+  const narrowed = [...narrowingOf(filter), ...(where === undefined ? [] : [`where ${where}`])];
+  const turnTo = (first: number): void => changeQuery({ offset: first > 0 ? String(first) : undefined });
   return (
     <>
       <IgnoredFilters applied={applied} />
-      <Redrives />
-      <Causes causes={causes.value.value} />
+      <Redrives queue={queue} />
+      <Causes queue={queue} />
       {narrowed.length > 0 && (
         <p class="narrowed">
           Only those {narrowed.join(', ')}. <a href={linkTo(['dead'], { queue })}>Show all</a>
@@ -104,17 +118,17 @@ function OfQueue(filter: Filter) {
         keyOf={({ id }) => id}
         beside={
           <span class="buttons">
-            <WhereField where={where} search={(text) => changeQuery({ queue, where: text })} />
+            <WhereField where={where} search={(text) => changeQuery({ where: text, offset: undefined })} />
             {/* Neither a redrive nor a deletion takes `where`. */}
             {Boolean(total) && where === undefined && ignoredFilters(applied).length === 0 && (
               <>
                 <Allowed right="read-write" on={queue}>
-                  <button type="button" class="main" onClick={() => void askToRedrive(filter, verb)}>
+                  <button type="button" class="main" onClick={() => askToRedrive(filter, verb)}>
                     {verb} all …
                   </button>
                 </Allowed>
                 <Allowed right="admin" on={queue}>
-                  <button type="button" onClick={() => void askToDelete(filter)}>
+                  <button type="button" onClick={() => askToDelete(filter)}>
                     Delete all …
                   </button>
                 </Allowed>
@@ -140,40 +154,54 @@ function OfQueue(filter: Filter) {
             name: verb,
             cell: (letter) => (
               <Allowed right="read-write" on={queue}>
-                <button type="button" onClick={() => void replay(letter)}>
-                  {verb}
-                </button>
+                <ActionButton run={() => replayLetter(letter)}>{verb}</ActionButton>
               </Allowed>
             ),
           },
         ]}
-        empty={isExact ? 'None match.' : 'No match in the newest 10,000 dead letters.'}
+        empty={offset > 0 ? 'No older ones.' : isExact ? 'None match.' : 'No match in the newest 10,000 dead letters.'}
       />
+      {(offset > 0 || hasOlder) && (
+        <div class="pages">
+          <button
+            type="button"
+            disabled={offset === 0}
+            onClick={() => turnTo(Math.min(offset, total ?? offset) - pageSize)}
+          >
+            Newer
+          </button>
+          <button type="button" disabled={!hasOlder} onClick={() => turnTo(end)}>
+            Older
+          </button>
+          {messages.length > 0 && <span>{`Messages ${count(offset + 1)} to ${count(end)}`}</span>}
+        </div>
+      )}
     </>
   );
 }
 
-/** Joins the causes that differ only in their stack traces, from JavaScript or Python. */
-function withoutStacks(signatures: DeadLetterCauses['signatures']): DeadLetterCauses['signatures'] {
-  const byText = new Map<string, (typeof signatures)[number]>();
-  for (const signature of signatures) {
-    const [text] = signature.text.split(/\n +at |\n\nTraceback/);
-    const { n = 0, share = 0 } = byText.get(text) ?? {};
-    byText.set(text, { ...signature, text, n: n + signature.n, share: share + signature.share });
-  }
-  return [...byText.values()].sort((a, b) => b.n - a.n);
-}
-
-function Causes({ causes }: { readonly causes: DeadLetterCauses | undefined }) {
+function Causes({ queue }: Pick<Filter, 'queue'>) {
+  const limit = useRowLimit(causesShown);
+  const causes = useLive(
+    `causes ${queue}`,
+    ({ admin }) => admin.getDeadLetterCauses(queue, { keepStatusCodes: true, top: limits.causesPageMax }),
+    causesMillis,
+  ).value.value;
   if (causes === undefined || causes.signatures.length === 0) return null;
-  const isWhole = causes.sample >= causes.rowsNow;
+  const rows = causes.signatures.slice(0, limit.rows);
   return (
     <Table
-      title={isWhole ? 'Causes' : `Causes of the newest ${count(causes.sample)}`}
-      rows={withoutStacks(causes.signatures)}
+      title={
+        causes.sample >= causes.rowsNow
+          ? `Causes in ${queue}`
+          : `Causes of the newest ${count(causes.sample)} in ${queue}`
+      }
+      rows={rows}
+      limit={limit}
+      hasMore={rows.reduce((sum, { n }) => sum + n, 0) < causes.sample}
       keyOf={({ text }) => text}
       columns={[
-        { name: 'Error', kind: 'text', cell: ({ text }) => text || 'no error message' },
+        { name: 'Error', kind: 'text', cell: ({ text }) => text },
         { name: 'Messages', kind: 'figure', cell: ({ n }) => count(n) },
         {
           name: 'Share',
@@ -181,12 +209,8 @@ function Causes({ causes }: { readonly causes: DeadLetterCauses | undefined }) {
         },
         {
           name: 'Show',
-          cell: ({ example, text }) => (
-            <button
-              type="button"
-              disabled={example === ''}
-              onClick={() => changeQuery({ error: commonPart(text, example) })}
-            >
+          cell: ({ text }) => (
+            <button type="button" onClick={() => changeQuery({ cause: text, error: undefined, offset: undefined })}>
               Only these
             </button>
           ),
@@ -197,132 +221,74 @@ function Causes({ causes }: { readonly causes: DeadLetterCauses | undefined }) {
   );
 }
 
-/** The longest part of an error text that all texts of its cause share: what stands between the places for ids and numbers. */
-export function commonPart(text: string, example: string): string {
-  const parts = text.split(/<(?:id|date|n)>/).filter((part) => example.includes(part));
-  return parts.reduce((longest, part) => (part.length > longest.length ? part : longest), '').trim() || example;
-}
-
-function replay({ id, queue, consumerGroup, partition, offset }: DeadLetter): Promise<boolean> {
+export function replayLetter({ id, queue, consumerGroup, partition, offset }: DeadLetter): Promise<boolean> {
   return act(
     () => client.value.queue(queue).dlq(consumerGroup).replay(id),
     `${groupName(consumerGroup)} gets message ${offset} of ${partition} again.`,
   );
 }
 
-function wordsOf({ queue, consumerGroup, partition, error }: Filter): string {
-  const parts = [
-    consumerGroup === undefined ? '' : ` of ${groupName(consumerGroup)}`,
-    partition === undefined ? '' : ` in the lane ${partition}`,
-    error === undefined ? '' : ` with “${error}”`,
-  ];
-  return `${queue}${parts.join('')}`;
-}
-
-function lettersOf({ queue, consumerGroup, partition, error }: Filter) {
+/** The dead letters that match now, without those that fail later. Null if there are none. */
+async function selectNow({ queue, consumerGroup, partition, error, cause }: Filter) {
   const calls = client.value.queue(queue);
-  const letters = (partition === undefined ? calls : calls.partition(partition)).dlq(consumerGroup);
-  return error === undefined ? letters : letters.error(error);
+  let letters = (partition === undefined ? calls : calls.partition(partition)).dlq(consumerGroup);
+  if (error !== undefined) letters = letters.error(error);
+  if (cause !== undefined) letters = letters.cause(cause);
+  const { messages, total } = await letters.limit(1).get();
+  return messages.length === 0 ? null : { letters: letters.to(messages[0].failedAt), total };
 }
 
-async function askToRedrive(filter: Filter, verb: string): Promise<void> {
-  const matched = await lettersOf(filter).countRedrive();
+const noMatch: Preview = { lines: ['No dead letter matches.'] };
+const wordsOf = (filter: Filter): string => `those in ${[filter.queue, ...narrowingOf(filter)].join(', ')}`;
+
+function askToRedrive(filter: Filter, verb: string): void {
   ask({
     title: `${verb} dead letters`,
-    button: `${verb} ${count(matched)}`,
+    button: verb,
     body: (
-      <>
-        <p>
-          <strong>{counted(matched, 'message')}</strong> {matched === 1 ? 'goes' : 'go'} back to the consumer groups
-          that failed, oldest first: {wordsOf(filter)}.
-        </p>
-        <label>
-          Messages per second (empty for no limit)
-          <input type="number" name="pace" min={1} value={gentlePace} />
-        </label>
-      </>
+      <label>
+        Messages per second (empty for no limit)
+        <input type="number" name="pace" min={1} value={gentlePace} />
+      </label>
     ),
-    run: (fields) => {
-      const pace = Number(fields.get('pace'));
-      return act(
-        async () => {
-          const { id } = await lettersOf(filter).redrive(pace > 0 ? { perSecond: pace } : {});
-          begun.value = [id, ...begun.value];
-        },
-        `The ${verb.toLowerCase()} of ${counted(matched, 'message')} has started.`,
-      );
+    preview: async (fields) => {
+      const selected = await selectNow(filter);
+      if (selected === null) return noMatch;
+      const { letters, total } = selected;
+      const perSecond = Number(fields.get('pace'));
+      return {
+        lines: [
+          `${counted(total, 'message goes', 'messages go')} back to the consumer groups that failed, oldest first: ${wordsOf(filter)}.`,
+        ],
+        button: `${verb} ${count(total)}`,
+        run: () =>
+          act(
+            () => letters.redrive(perSecond > 0 ? { perSecond } : {}),
+            `The ${verb.toLowerCase()} of ${counted(total, 'message')} has started.`,
+          ),
+      };
     },
   });
 }
 
-async function askToDelete(filter: Filter): Promise<void> {
-  const matched = await lettersOf(filter).countPurge();
+function askToDelete(filter: Filter): void {
   ask({
     title: 'Delete dead letters',
-    button: `Delete ${count(matched)}`,
-    typed: signal(filter.queue),
-    body: (
-      <p>
-        <strong>{counted(matched, 'message')}</strong> that {matched === 1 ? 'was' : 'were'} never handled{' '}
-        {matched === 1 ? 'is' : 'are'} permanently deleted: {wordsOf(filter)}.
-      </p>
-    ),
-    run: () =>
-      act(
-        () => lettersOf(filter).purge(),
-        (deleted) => `${counted(deleted, 'dead letter')} deleted.`,
-      ),
+    button: 'Delete',
+    preview: async () => {
+      const selected = await selectNow(filter);
+      if (selected === null) return noMatch;
+      const { letters, total } = selected;
+      return {
+        lines: [`${counted(total, 'dead letter is', 'dead letters are')} permanently deleted: ${wordsOf(filter)}.`],
+        button: `Delete ${count(total)}`,
+        typed: filter.queue,
+        run: () =>
+          act(
+            () => letters.purge(),
+            (deleted) => `${counted(deleted, 'dead letter')} deleted.`,
+          ),
+      };
+    },
   });
-}
-
-function Redrives() {
-  if (begun.value.length === 0) return null;
-  return (
-    <ul class="redrives" aria-label="Replays">
-      {begun.value.map((id) => (
-        <Progress key={id} id={id} />
-      ))}
-    </ul>
-  );
-}
-
-const stateWords: Readonly<Record<Redrive['state'], string>> = {
-  running: 'running',
-  done: 'done',
-  cancelled: 'cancelled',
-  failed: 'ended early',
-};
-
-function Progress({ id }: { readonly id: string }) {
-  const redrive = useLive(`redrive ${id}`, ({ admin }) => admin.getRedrive(id)).value.value;
-  const verb = useRetryWord(redrive?.queue ?? '');
-  if (redrive === undefined) return null;
-  const { queue, state, moved, failed, lastError } = redrive;
-  return (
-    <li>
-      <span>
-        {verb} of {queue}: {stateWords[state]}, {counted(moved, 'message')} moved
-        {failed > 0 && `, ${count(failed)} failed: ${lastError}`}.
-      </span>
-      {state === 'running' ? (
-        <button
-          type="button"
-          onClick={() =>
-            void act(() => broker.value.admin.cancelRedrive(id), 'Cancelled. Messages already moved are not affected.')
-          }
-        >
-          Cancel
-        </button>
-      ) : (
-        <button
-          type="button"
-          onClick={() => {
-            begun.value = begun.value.filter((each) => each !== id);
-          }}
-        >
-          Dismiss
-        </button>
-      )}
-    </li>
-  );
 }

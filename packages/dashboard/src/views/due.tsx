@@ -1,4 +1,5 @@
 /** Messages that wait for their time: what comes next, giving one another time, and cancelling one. */
+
 import type { DueMessage, TimerRow } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
@@ -9,6 +10,7 @@ import { Allowed } from '../live/rights.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { fieldTime, Time, typedTime } from '../parts/time.tsx';
@@ -46,27 +48,30 @@ function cancel({ queue, id, partition, offset }: DueMessage): void {
   });
 }
 
-function cancelTimer({ queue, partition, timerKey }: TimerRow): void {
+function cancelTimer({ queue, partition, timerKey, cron, everyMs }: TimerRow): void {
   ask({
     title: `Cancel the timer ${timerKey}`,
     button: 'Cancel the timer',
-    body: <p>Its message is never pushed. This cannot be undone.</p>,
+    body: <p>{cron || everyMs ? 'It never fires again.' : 'Its message is never pushed.'} This cannot be undone.</p>,
     run: () =>
       act(
         () => client.value.timers.cancel(client.value.queue(queue).partition(partition), timerKey),
-        'The timer is cancelled.',
+        ({ cancelled }) =>
+          cancelled ? 'The timer is cancelled.' : 'Nothing changed: the timer has fired or was cancelled.',
       ),
   });
 }
 
 function Timers() {
-  const timers = useLive('timers', () => client.value.timers.upcoming({ limit: pageSize }));
+  const limit = useRowLimit(pageSize);
+  const timers = useLive(`timers ${limit.rows}`, () => client.value.timers.upcoming({ limit: limit.rows }));
   const rows = timers.value.value?.rows;
-  if (rows === undefined || rows.length === 0) return null;
+  if (limit.rows === pageSize && !rows?.length) return null;
   return (
     <Table
       title="Timers"
       rows={rows}
+      limit={limit}
       keyOf={({ queue, partition, timerKey }) => JSON.stringify([queue, partition, timerKey])}
       columns={[
         {
@@ -107,7 +112,10 @@ function Timers() {
 
 export function DueView() {
   const { queue } = place.value.query;
-  const due = useLive(JSON.stringify(['due', queue]), ({ admin }) => admin.listDue({ queue, limit: pageSize }));
+  const limit = useRowLimit(pageSize);
+  const due = useLive(JSON.stringify(['due', queue, limit.rows]), ({ admin }) =>
+    admin.listDue({ queue, limit: limit.rows }),
+  );
   const { messages, waiting = 0 } = due.value.value ?? {};
   return (
     <>
@@ -116,6 +124,7 @@ export function DueView() {
       <Table
         title={messages === undefined ? 'Messages' : `${counted(waiting, 'message')} in all queues`}
         rows={messages}
+        limit={limit}
         keyOf={({ id }) => id}
         columns={[
           {

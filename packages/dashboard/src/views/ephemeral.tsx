@@ -16,16 +16,21 @@ function dropped({ drops }: EphemeralQueueRow): number {
   return drops.bounds + drops.ttl + drops.retry;
 }
 
-function askToEmpty({ queue, depth }: EphemeralQueueRow): void {
+function askToEmpty({ queue }: EphemeralQueueRow): void {
   ask({
     title: `Purge ${queue}`,
     button: 'Drop its messages',
-    body: <p>{counted(depth, 'message')} will be deleted for all groups. The queue keeps its options.</p>,
-    run: () =>
-      act(
-        () => client.value.ephemeral.reset(queue),
-        (outcome) => `${counted(outcome.dropped, 'message')} of ${queue} dropped.`,
-      ),
+    preview: async () => {
+      const { depth = 0 } = (await client.value.ephemeral.queues()).queues.find((row) => row.queue === queue) ?? {};
+      return {
+        lines: [`${counted(depth, 'message')} will be deleted for all groups.`, 'The queue keeps its options.'],
+        run: () =>
+          act(
+            () => client.value.ephemeral.reset(queue),
+            (outcome) => `${counted(outcome.dropped, 'message')} of ${queue} dropped.`,
+          ),
+      };
+    },
   });
 }
 

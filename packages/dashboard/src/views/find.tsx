@@ -1,4 +1,5 @@
 /** Everything that a text names. Lanes come with their answer, so that looking for a customer says why he gets nothing. */
+
 import { linkTo, messageLink } from '../frame/place.ts';
 import { type Hit, search } from '../frame/search.tsx';
 import { useApplication } from '../jobs/questions.ts';
@@ -6,6 +7,7 @@ import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark, stateOfStanding } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { Sentence, Time } from '../parts/time.tsx';
@@ -44,15 +46,17 @@ export function FindView({ text }: { readonly text: string }) {
 
 /** Messages whose transactionId is the text, among the newest of all queues. Looking for them is much work: it is done once. */
 function Transactions({ text }: { readonly text: string }) {
+  const limit = useRowLimit(transactionsMax);
   const found = useLive(
-    JSON.stringify(['transactions', text]),
-    ({ admin }) => admin.listMessages({ transactionId: text, from: '1970-01-01T00:00:00Z', limit: transactionsMax }),
+    JSON.stringify(['transactions', text, limit.rows]),
+    ({ admin }) => admin.listMessages({ transactionId: text, from: '1970-01-01T00:00:00Z', limit: limit.rows }),
     Number.POSITIVE_INFINITY,
   );
   return (
     <Table
       title="Messages with this transactionId"
       rows={found.value.value?.messages}
+      limit={limit}
       keyOf={({ id }) => id}
       columns={[
         {

@@ -1,6 +1,6 @@
 /** One group on one queue: how far behind it is, who works for it, and moving, pausing or deleting it. */
+
 import type { ConsumerRow } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { laneLink, linkTo, queueLink } from '../frame/place.ts';
@@ -9,10 +9,12 @@ import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { useGroups } from '../live/questions.ts';
 import { Allowed } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Figure } from '../parts/figure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { Sentence, Time } from '../parts/time.tsx';
@@ -22,30 +24,34 @@ import { LaneTable } from './lane-table.tsx';
 import { askToPause, resume } from './pausing.tsx';
 import { askToSeek } from './seeking.tsx';
 
+const workersShown = 100;
+
 interface Facts {
   readonly group: string;
   readonly queue: string;
 }
 
-async function askToDelete({ group, queue }: Facts, isFiltered: boolean): Promise<void> {
-  const { partitions, unread } = await broker.value.admin.countGroupDeletion(group, queue);
+function askToDelete({ group, queue }: Facts, isFiltered: boolean): void {
   ask({
     title: `Delete ${groupName(group)} from ${queue}`,
     button: 'Delete the group',
-    typed: signal(unread > 0 ? groupName(group) : null),
-    body: (
-      <p>
-        The group loses its position in {counted(partitions, 'lane')}. It has not read {counted(unread, 'message')}. The
-        messages stay, and so do the other groups.{isFiltered && ' Its filter and dead letters are deleted.'}
-      </p>
-    ),
-    run: () =>
-      act(
-        () => broker.value.admin.deleteConsumerGroupForQueue(group, queue),
-        `${groupName(group)} is deleted from ${queue}.`,
-        null,
-        queueLink(queue),
-      ),
+    preview: async () => {
+      const { partitions, unread } = await broker.value.admin.countGroupDeletion(group, queue);
+      return {
+        lines: [
+          `The group loses its position in ${counted(partitions, 'lane')}. It has not read ${counted(unread, 'message')}.`,
+          `The messages stay, and so do the other groups.${isFiltered ? ' Its filter and dead letters are deleted.' : ''}`,
+        ],
+        typed: unread > 0 ? groupName(group) : undefined,
+        run: () =>
+          act(
+            () => broker.value.admin.deleteConsumerGroupForQueue(group, queue),
+            `${groupName(group)} is deleted from ${queue}.`,
+            null,
+            queueLink(queue),
+          ),
+      };
+    },
   });
 }
 
@@ -77,8 +83,9 @@ async function tryAllNow({ group, queue }: Facts): Promise<void> {
 export function GroupView({ group, queue }: Facts) {
   const groups = useGroups();
   const row = groups.value.value?.find((each) => each.name === group && each.queueName === queue);
-  const consumers = useLive(JSON.stringify(['consumers', queue, group]), ({ admin }) =>
-    admin.listConsumers({ queue, group }),
+  const limit = useRowLimit(workersShown);
+  const consumers = useLive(JSON.stringify(['consumers', queue, group, limit.rows]), ({ admin }) =>
+    admin.listConsumers({ queue, group, limit: limit.rows }),
   );
   return (
     <>
@@ -92,18 +99,16 @@ export function GroupView({ group, queue }: Facts) {
       >
         <Allowed right="read-write" on={queue}>
           {row?.paused === true ? (
-            <button type="button" class="main" onClick={() => void resume({ queue, group })}>
+            <ActionButton class="main" run={() => resume({ queue, group })}>
               Resume
-            </button>
+            </ActionButton>
           ) : (
             <button type="button" onClick={() => askToPause({ queue, group })}>
               Pause …
             </button>
           )}
           {row !== undefined && row.failing !== null && (
-            <button type="button" onClick={() => void tryAllNow({ group, queue })}>
-              Retry all now
-            </button>
+            <ActionButton run={() => tryAllNow({ group, queue })}>Retry all now</ActionButton>
           )}
           <button type="button" onClick={() => askToSeek({ group, queue, lane: null })}>
             Seek …
@@ -115,9 +120,11 @@ export function GroupView({ group, queue }: Facts) {
           )}
         </Allowed>
         <Allowed right="admin" on={queue}>
-          <button type="button" onClick={() => void askToDelete({ group, queue }, row?.filtered === true)}>
-            Delete …
-          </button>
+          {row && (
+            <button type="button" onClick={() => askToDelete({ group, queue }, row.filtered === true)}>
+              Delete …
+            </button>
+          )}
         </Allowed>
       </Heading>
       <Failure of={groups} />
@@ -169,6 +176,7 @@ export function GroupView({ group, queue }: Facts) {
           },
         ]}
         empty="No active workers."
+        limit={limit}
       />
       <LaneTable queue={queue} group={group} />
     </>

@@ -130,7 +130,7 @@ function KeyDrawer({ namespace, name, query }: DrawerFacts) {
       close={close}
     >
       <Failure of={found} />
-      {page !== undefined && row === undefined && <p class="empty">The key does not exist any more.</p>}
+      {page !== undefined && row === undefined && <p class="empty">The key does not exist.</p>}
       {page !== undefined && row !== undefined && (
         <>
           <dl class="details">

@@ -1,12 +1,12 @@
 /** Changes to a lane for all groups: its rate limit, its deletion, and the cancellation of a message. */
 import type { MessageCancellation, PeekRecord, Why } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
-import { act, say } from '../frame/notices.tsx';
+import { act } from '../frame/notices.tsx';
 import { accountLink, queueLink } from '../frame/place.ts';
 import { client } from '../live/client.ts';
 import { Allowed } from '../live/rights.tsx';
 import { counted, groupName } from '../parts/words.ts';
+import { readersText } from './queue-route.tsx';
 
 function laneCalls(queue: string, lane: string) {
   return client.value.queue(queue).partition(lane);
@@ -36,32 +36,27 @@ function askForRate({ queue, partition: lane, rate }: Why): void {
   });
 }
 
-async function askToDelete({ queue, partition: lane }: Why): Promise<void> {
-  const { messages, deadLetters, timers, keys, readers } = await laneCalls(queue, lane).delete({ dryRun: true });
+function askToDelete({ queue, partition: lane }: Why): void {
   ask({
     title: `Delete ${lane}`,
     button: 'Delete the lane',
-    typed: signal(lane),
-    body: (
-      <>
-        <p>
-          <strong>{counted(messages, 'message')}</strong>, {counted(deadLetters, 'dead letter')},{' '}
-          {counted(timers, 'timer')} and {counted(keys, 'key')} are permanently deleted.
-        </p>
-        {readers.length > 0 && (
-          <p>
-            Its messages also disappear from <strong>{readers.map((reader) => reader.queue).join(', ')}</strong>.
-          </p>
-        )}
-      </>
-    ),
-    run: () =>
-      act(
-        () => laneCalls(queue, lane).delete({ force: readers.length > 0 }),
-        `The lane ${lane} is deleted.`,
-        null,
-        queueLink(queue),
-      ),
+    preview: async () => {
+      const { messages, deadLetters, timers, keys, readers } = await laneCalls(queue, lane).delete({ dryRun: true });
+      return {
+        lines: [
+          `${counted(messages, 'message')}, ${counted(deadLetters, 'dead letter')}, ${counted(timers, 'timer')} and ${counted(keys, 'key')} are permanently deleted.`,
+          readersText(readers),
+        ],
+        typed: lane,
+        run: () =>
+          act(
+            () => laneCalls(queue, lane).delete({ force: readers.length > 0 }),
+            `The lane ${lane} is deleted.`,
+            null,
+            queueLink(queue),
+          ),
+      };
+    },
   });
 }
 
@@ -102,10 +97,7 @@ export function LaneControls({ why }: { readonly why: Why }) {
         </button>
       </Allowed>
       <Allowed right="admin" on={why.queue}>
-        <button
-          type="button"
-          onClick={() => void askToDelete(why).catch((error: Error) => say(`Failed: ${error.message}`))}
-        >
+        <button type="button" onClick={() => askToDelete(why)}>
           Delete …
         </button>
       </Allowed>

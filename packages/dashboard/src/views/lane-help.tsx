@@ -1,14 +1,17 @@
 /** The buttons that help a group that does not get on in a lane. */
+
 import type { DamagedReason, LaneStanding } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { linkTo } from '../frame/place.ts';
+import { jobAdmin } from '../jobs/questions.ts';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
 import { Allowed } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { count, counted, groupName } from '../parts/words.ts';
 import { askToPause, resume } from './pausing.tsx';
-import { askToSeek } from './seeking.tsx';
+import { askToSeek, previewSeek } from './seeking.tsx';
 
 interface Facts {
   readonly queue: string;
@@ -17,15 +20,17 @@ interface Facts {
 }
 
 /** Ends the wait for a retry at once; for a lease it asks first, because a worker may be at the message. */
-function tryNow({ queue, lane, standing: { group, reasons } }: Facts): void {
+async function tryNow({ queue, lane, standing: { group } }: Facts): Promise<void> {
+  // A worker may have taken the message since the page was drawn.
+  const { groups } = await broker.value.admin.why(queue, lane, group);
   const run = (): Promise<boolean> =>
     act(
       () => broker.value.admin.tryNow(group, queue, lane),
       `The next worker of ${groupName(group)} that polls gets the message.`,
     );
-  const lease = reasons.find((reason) => reason.kind === 'leased');
+  const lease = groups[0]?.reasons.find((reason) => reason.kind === 'leased');
   if (lease === undefined) {
-    void run();
+    await run();
     return;
   }
   const holder = lease.consumer ?? lease.address ?? 'An unknown worker';
@@ -44,26 +49,25 @@ function tryNow({ queue, lane, standing: { group, reasons } }: Facts): void {
 
 /** The way past a message that loses nothing: it is kept as a dead letter, and comes back from there. */
 async function giveUp({ queue, lane, standing: { group } }: Facts, head: number): Promise<void> {
-  const { admin } = broker.value;
   await act(
-    async () => {
-      const { records, partitionId } = await admin.peek(queue, lane, { offset: head, limit: 1, group });
-      await admin.giveUp(group, queue, lane, { offset: head });
-      return { partitionId, transactionId: records[0]?.transactionId ?? '' };
-    },
+    () => broker.value.admin.giveUp(group, queue, lane, { offset: head }),
     `Message ${head} is dead-lettered for ${groupName(group)}.`,
-    ({ partitionId, transactionId }) => admin.retryMessage(partitionId, transactionId),
+    async () => {
+      // Other groups may have dead letters of the same message.
+      const [letter] = await jobAdmin.value.deadLettersAt(head, { queue, partition: lane, consumerGroup: group });
+      if (letter === undefined) throw new Error('the message is no longer a dead letter');
+      await client.value.queue(queue).dlq(group).replay(letter.id);
+    },
   );
 }
 
-/** The way past messages that cannot be read. Nothing of them is kept, and moving the group back brings the same state again. */
-async function skipDamaged({ queue, lane, standing: { group } }: Facts, { from, to }: DamagedReason): Promise<void> {
-  const calls = client.value.queue(queue).group(group).partition(lane);
-  await act(
-    () => calls.seek({ offset: to + 1 }),
-    `${groupName(group)} continues with message ${count(to + 1)}.`,
-    () => calls.seek({ offset: from }),
-  );
+/** The way past messages that cannot be read. Nothing of them is kept. */
+function skipDamaged({ queue, lane, standing: { group } }: Facts, { to }: DamagedReason): void {
+  ask({
+    title: `Continue with message ${count(to + 1)}`,
+    button: 'Skip',
+    preview: () => previewSeek({ group, queue, lane }, { offset: to + 1 }),
+  });
 }
 
 export function LaneHelp(facts: Facts) {
@@ -87,34 +91,32 @@ function Buttons(facts: Facts) {
   return (
     <div class="buttons">
       {first === 'queue_paused' && (
-        <button type="button" class="main" onClick={() => void resume({ queue })}>
+        <ActionButton class="main" run={() => resume({ queue })}>
           Resume the queue
-        </button>
+        </ActionButton>
       )}
       {first === 'group_paused' && (
-        <button type="button" class="main" onClick={() => void resume({ queue, group })}>
+        <ActionButton class="main" run={() => resume({ queue, group })}>
           Resume {groupName(group)}
-        </button>
+        </ActionButton>
       )}
       {isPaused && (
-        <button type="button" class="main" onClick={() => void resume({ queue, lane })}>
+        <ActionButton class="main" run={() => resume({ queue, lane })}>
           Resume the lane
-        </button>
+        </ActionButton>
       )}
       {isHeld && (
-        <button type="button" class="main" onClick={() => tryNow(facts)}>
+        <ActionButton class="main" run={() => tryNow(facts)}>
           Retry now
-        </button>
+        </ActionButton>
       )}
       {damaged && (
-        <button type="button" class="main" onClick={() => void skipDamaged(facts, damaged)}>
-          Skip {counted(damaged.to - damaged.from + 1, 'damaged message')}
+        <button type="button" class="main" onClick={() => skipDamaged(facts, damaged)}>
+          Skip {counted(damaged.to - damaged.from + 1, 'damaged message')} …
         </button>
       )}
       {head !== null && !isDue && !damaged && !isUnread && (
-        <button type="button" onClick={() => void giveUp(facts, head)}>
-          Dead-letter message {count(head)}
-        </button>
+        <ActionButton run={() => giveUp(facts, head)}>Dead-letter message {count(head)}</ActionButton>
       )}
       <button type="button" onClick={() => askToSeek({ group, queue, lane })}>
         Seek …

@@ -1,16 +1,17 @@
 /** Lanes of a queue: those that need somebody, or those whose name begins with a text. There may be millions, so never all. */
-import type { RankedLane } from '@lanemq/protocol';
+
+import { limits, type RankedLane } from '@lanemq/protocol';
 import { changeQuery, laneLink, place } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
 import { Filter } from '../parts/filter.tsx';
 import { Mark, stateOfStanding } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { Sentence } from '../parts/time.tsx';
 import { count, groupName } from '../parts/words.ts';
 
 const lanesShown = 10;
-const lanesFound = 50;
 const sorts = [
   ['stuck', 'Stuck'],
   ['leased', 'Leased'],
@@ -27,7 +28,8 @@ export function LaneTable({ queue, group }: Facts) {
   const { query } = place.value;
   const prefix = query['lane'] ?? '';
   const sort = sorts.find(([name]) => name === query['sort'])?.[0] ?? 'stuck';
-  const selection = prefix === '' ? { sort, limit: lanesShown } : { prefix, limit: lanesFound };
+  const limit = useRowLimit(lanesShown, limits.lanesPageMax);
+  const selection = { ...(prefix === '' ? { sort } : { prefix }), limit: limit.rows };
   const ranking = useLive(JSON.stringify(['lanes', queue, group, selection]), ({ admin }) =>
     admin.rankLanes(queue, { ...selection, ...(group === undefined ? {} : { group }) }),
   );
@@ -36,6 +38,8 @@ export function LaneTable({ queue, group }: Facts) {
     <Table
       title={lanes === undefined ? 'Lanes' : `Lanes: ${totalIsExact ? '' : 'at least '}${count(total)}`}
       rows={lanes}
+      limit={limit}
+      hasMore={lanes?.length === limit.rows && (total > limit.rows || !totalIsExact)}
       keyOf={({ partition }) => partition}
       beside={
         <span class="filters">

@@ -2,8 +2,9 @@
 
 import type { OperatorClient } from '@lanemq/client/operator';
 import type { LaneStanding, Peek, PeekRecord, Why } from '@lanemq/protocol';
+import { useLayoutEffect } from 'preact/hooks';
 import { say } from '../frame/notices.tsx';
-import { changeQuery, go, groupLink, laneLink, linkTo, messageLink, queueLink } from '../frame/place.ts';
+import { changeQuery, go, groupLink, laneLink, linkInLane, linkTo, queueLink, redirect } from '../frame/place.ts';
 import { broker } from '../live/broker.ts';
 import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
@@ -15,7 +16,9 @@ import { RowLink } from '../parts/row-link.tsx';
 import { type Column, Table } from '../parts/table.tsx';
 import { Sentence, Time } from '../parts/time.tsx';
 import { count, counted, groupName } from '../parts/words.ts';
-import { Later } from './later.tsx';
+import { LaneControls } from './lane-controls.tsx';
+import { LaneHelp } from './lane-help.tsx';
+import { MessageDrawer } from './message.tsx';
 
 const pageSize = 24;
 /** Characters of a payload in the table. */
@@ -55,6 +58,13 @@ export function LaneView({ queue, lane, group, from, open }: Facts) {
   const why = useLive(JSON.stringify(['why', queue, lane, group]), ({ admin }) => loadLane(admin, queue, lane, group));
   const answer = why.value.value;
   const start = from ?? (answer === undefined ? null : firstShown(answer.listed));
+  const { logStart = 0, nextOffset = 0 } = answer?.listed ?? {};
+  const isStored = open !== null && open >= logStart && open < nextOffset;
+  // An open message stands among its neighbours.
+  useLayoutEffect(() => {
+    if (isStored && start !== null && (open < start || open >= start + pageSize))
+      changeQuery({ from: String(Math.max(logStart, open - settledShown)) });
+  });
   return (
     <>
       <Heading
@@ -65,7 +75,7 @@ export function LaneView({ queue, lane, group, from, open }: Facts) {
         title={lane}
         isName
       >
-        {answer !== undefined && <Later show={({ LaneControls }) => <LaneControls why={answer.why} />} />}
+        {answer !== undefined && <LaneControls why={answer.why} />}
       </Heading>
       <Failure of={why} />
       {answer?.why.rate && (
@@ -79,12 +89,8 @@ export function LaneView({ queue, lane, group, from, open }: Facts) {
       {answer !== undefined && start !== null && (
         <Messages queue={queue} lane={lane} start={start} why={answer.listed} group={answer.filteredBy} open={open} />
       )}
-      {open !== null && (group === undefined || answer !== undefined) && (
-        <Later
-          show={({ MessageDrawer }) => (
-            <MessageDrawer queue={queue} lane={lane} offset={open} group={answer?.filteredBy} />
-          )}
-        />
+      {open !== null && answer !== undefined && (
+        <MessageDrawer queue={queue} lane={lane} offset={open} group={answer.filteredBy} why={answer.why} />
       )}
     </>
   );
@@ -130,7 +136,7 @@ function Answers({ queue, lane, group, why }: Pick<Facts, 'queue' | 'lane' | 'gr
           </span>
         </p>
         <Details queue={queue} lane={lane} standing={first} />
-        <Later show={({ LaneHelp }) => <LaneHelp queue={queue} lane={lane} standing={first} />} />
+        <LaneHelp queue={queue} lane={lane} standing={first} />
       </section>
       {others.length > 0 && (
         <ul class="others" aria-label="Other groups">
@@ -195,12 +201,13 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
     admin.peekTexts(queue, lane, { offset: start, limit: pageSize, group }),
   );
   const page = peek.value.value;
+  const turnTo = (offset: number): void => redirect(linkInLane(null, { from: String(offset) }));
   const groups = why.groups.slice(0, groupsShown);
   const texts = new Map(page?.records.map(({ id }, index) => [id, page.texts[index].slice(0, glimpseLength)]));
   const columns: Column<PeekRecord>[] = [
     {
       name: 'Message',
-      cell: ({ offset = 0 }) => <RowLink to={messageLink(queue, lane, offset, group)}>{count(offset)}</RowLink>,
+      cell: ({ offset = 0 }) => <RowLink to={linkInLane(offset)}>{count(offset)}</RowLink>,
     },
     ...taskColumns(page?.records),
     { name: 'Pushed', cell: ({ createdAt }) => <Time at={createdAt} /> },
@@ -225,9 +232,7 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
         rows={page?.records}
         keyOf={({ id }) => id}
         columns={columns}
-        empty={
-          why.nextOffset === why.logStart ? 'Retention has removed all messages of this lane.' : 'No more messages.'
-        }
+        empty={why.nextOffset === why.logStart ? 'The lane has no stored messages.' : 'No more messages.'}
         beside={
           <span class="pages">
             {group !== undefined && (
@@ -235,19 +240,15 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
                 All messages
               </a>
             )}
-            <FindMessage group={group} queue={queue} lane={lane} partitionId={why.partitionId} />
+            <FindMessage partitionId={why.partitionId} />
             <button
               type="button"
               disabled={start <= why.logStart}
-              onClick={() => changeQuery({ from: String(Math.max(why.logStart, start - pageSize)) })}
+              onClick={() => turnTo(Math.max(why.logStart, start - pageSize))}
             >
               Earlier
             </button>
-            <button
-              type="button"
-              disabled={page?.next == null}
-              onClick={() => changeQuery({ from: String(page?.next ?? start) })}
-            >
+            <button type="button" disabled={page?.next == null} onClick={() => turnTo(page?.next ?? start)}>
               Later
             </button>
           </span>
@@ -258,19 +259,14 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
 }
 
 /** Finds a message of the lane by its transactionId, whatever its age. */
-function FindMessage({
-  queue,
-  lane,
-  group,
-  partitionId,
-}: Pick<Facts, 'queue' | 'lane' | 'group'> & Pick<Why, 'partitionId'>) {
+function FindMessage({ partitionId }: Pick<Why, 'partitionId'>) {
   const find = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
     const text = String(new FormData(event.target as HTMLFormElement).get('id')).trim();
     if (text === '') return;
     const message = await broker.value.admin.getMessage(partitionId, text).catch((error: Error) => error);
     if (message instanceof Error) say(`${text}: ${message.message}`);
-    else go(messageLink(queue, lane, message.offset ?? 0, group));
+    else go(linkInLane(message.offset ?? 0));
   };
   return (
     <form class="filter" onSubmit={(event) => void find(event)}>

@@ -1,4 +1,5 @@
 /** Who holds which lock, and taking one away from its holder. */
+
 import type { LockList } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
@@ -9,6 +10,7 @@ import { Allowed } from '../live/rights.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Filter } from '../parts/filter.tsx';
 import { Mark } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { Table } from '../parts/table.tsx';
 import { Lasting, Time } from '../parts/time.tsx';
 
@@ -53,7 +55,10 @@ function askToRelease(held: HeldSlot, name: string): void {
 
 export function Locks() {
   const prefix = place.value.query['lock'] ?? '';
-  const list = useLive(JSON.stringify(['locks', prefix]), ({ admin }) => admin.listLocks({ prefix, limit: pageSize }));
+  const limit = useRowLimit(pageSize);
+  const list = useLive(JSON.stringify(['locks', prefix, limit.rows]), ({ admin }) =>
+    admin.listLocks({ prefix, limit: limit.rows }),
+  );
   const page = list.value.value;
   const isSemaphore = ({ name }: HeldSlot): boolean =>
     page?.locks.some((other) => other.name === name && other.slot > 0) === true;
@@ -61,7 +66,9 @@ export function Locks() {
     <>
       <Failure of={list} />
       <Table
-        title={page?.nextAfter == null ? 'Locks' : `Locks: the first ${pageSize}`}
+        title="Locks"
+        limit={limit}
+        hasMore={page?.nextAfter != null}
         rows={page?.locks}
         keyOf={({ name, slot }) => `${name}#${slot}`}
         beside={<Filter label="Lock prefix" value={prefix} change={(text) => changeQuery({ lock: text })} />}

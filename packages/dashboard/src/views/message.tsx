@@ -1,30 +1,38 @@
 /** One message in a drawer: its payload as it was pushed, its state for each group, its traces, and its neighbours. */
 
-import type { OperatorClient } from '@lanemq/client/operator';
-import { type DeadLetter, type Peek, type PeekRecord, stringifyJson, taskOf } from '@lanemq/protocol';
+import {
+  type DeadLetter,
+  jobHeaders,
+  type MessageHeaders,
+  type Peek,
+  type PeekRecord,
+  stringifyJson,
+  taskOf,
+  type Why,
+} from '@lanemq/protocol';
 import { act } from '../frame/notices.tsx';
-import { go, laneLink, messageLink } from '../frame/place.ts';
-import { useRetryWord } from '../jobs/questions.ts';
-import { broker } from '../live/broker.ts';
+import { go, linkInLane, place } from '../frame/place.ts';
+import { jobAdmin, useRetryWord } from '../jobs/questions.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { Allowed, useWhoAmI } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Drawer } from '../parts/drawer.tsx';
 import { ErrorText } from '../parts/error-text.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Mark } from '../parts/mark.tsx';
 import { messageState } from '../parts/message-state.ts';
+import { Name } from '../parts/name.tsx';
 import { Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
 import { groupName } from '../parts/words.ts';
+import { replayLetter } from './dead-letters.tsx';
 import { ParentLink } from './job.tsx';
 import { askToCancel } from './lane-controls.tsx';
 import { Results } from './results.tsx';
 
-/** What was removed does not change any more. */
-const removedMillis = 60_000;
-/** Dead letters of a lane among which a removed message is looked for. */
-const lettersMax = 1000;
+/** Finding the dead letters of a message reads all those of its lane. */
+const lettersMillis = 60_000;
 /** Each group costs a request in every poll. */
 const resultGroupsMax = 10;
 
@@ -34,62 +42,58 @@ interface Facts {
   readonly offset: number;
   /** The filtered group whose offset this is. */
   readonly group: string | undefined;
+  readonly why: Why;
 }
 
-export function MessageDrawer({ queue, lane, offset, group }: Facts) {
+export function MessageDrawer(facts: Facts) {
+  const { queue, lane, offset, group } = facts;
   const peek = useLive(JSON.stringify(['message', queue, lane, offset, group]), ({ admin }) =>
     admin.peekTexts(queue, lane, { offset, limit: 1, group }),
   );
-  const verb = useRetryWord(queue);
   const page = peek.value.value;
   const record = page?.records.find((each) => each.offset === offset);
   const text = record === undefined ? undefined : page?.texts[0];
   return (
     <Drawer
       label={`Message ${offset}`}
-      row={messageLink(queue, lane, offset, group)}
+      row={linkInLane(offset)}
       title={
         <>
           Message <code>{offset}</code>
         </>
       }
-      close={laneLink(queue, lane, group)}
+      close={linkInLane(null)}
       beside={
         <>
           <button
             type="button"
             disabled={page === undefined || offset <= page.logStart}
-            onClick={() => go(messageLink(queue, lane, offset - 1, group))}
+            onClick={() => go(linkInLane(offset - 1))}
           >
             Earlier
           </button>
-          <button
-            type="button"
-            disabled={page?.next == null}
-            onClick={() => go(messageLink(queue, lane, offset + 1, group))}
-          >
+          <button type="button" disabled={page?.next == null} onClick={() => go(linkInLane(offset + 1))}>
             Later
           </button>
         </>
       }
     >
       <Failure of={peek} />
-      {page !== undefined && record === undefined && <Removed {...{ queue, lane, offset, group }} />}
+      {page !== undefined &&
+        record === undefined &&
+        (offset >= page.nextOffset ? (
+          <p class="empty">The lane has never had a message {offset}.</p>
+        ) : (
+          <Removed {...facts} />
+        ))}
       {record !== undefined && page !== undefined && <Record record={record} groups={page.groups} />}
-      {record?.deadLetter === true && <Reasons {...{ queue, lane, offset, group }} />}
-      {record !== undefined && page !== undefined && (
+      {record?.deadLetter === true && <Reasons {...facts} record={record} />}
+      {record !== undefined && !record.states.some(({ state }) => state === 'cancelled') && (
         <Allowed right="read-write" on={queue}>
           <div class="buttons">
-            {record.deadLetter === true && (
-              <button type="button" onClick={() => void replay(page.partitionId, record)}>
-                {verb}
-              </button>
-            )}
-            {!record.states.some(({ state }) => state === 'cancelled') && (
-              <button type="button" onClick={() => askToCancel(queue, lane, record)}>
-                Cancel message …
-              </button>
-            )}
+            <button type="button" onClick={() => askToCancel(queue, lane, record)}>
+              Cancel message …
+            </button>
           </div>
         </Allowed>
       )}
@@ -100,7 +104,9 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
         <Results key={group} id={record.id} {...{ queue, lane, group }} />
       ))}
       {record?.payloadAvailable === false && <p>The payload is gone, or encrypted with a missing key.</p>}
-      {text !== undefined && record?.payloadAvailable !== false && <Payload {...{ queue, lane, text }} />}
+      {text !== undefined && record?.payloadAvailable !== false && (
+        <Payload {...{ queue, lane, text }} headers={record?.headers} />
+      )}
     </Drawer>
   );
 }
@@ -109,36 +115,51 @@ interface PayloadFacts {
   readonly queue: string;
   readonly lane: string;
   readonly text: string;
+  readonly headers: MessageHeaders | undefined;
 }
 
-function Payload({ queue, lane, text }: PayloadFacts) {
+function Payload(facts: PayloadFacts) {
   return (
-    <Value title="Payload" text={text}>
-      <Allowed right="write-only" on={queue} action="push">
-        <button type="button" onClick={() => void pushCopy(queue, lane, text)}>
-          Push a copy
-        </button>
+    <Value title="Payload" text={facts.text}>
+      <Allowed right="write-only" on={facts.queue} action="push">
+        <ActionButton run={() => pushCopy(facts)}>Push a copy</ActionButton>
       </Allowed>
     </Value>
   );
 }
 
 /** The dead letters of a message, one for each group that failed it. */
-async function lettersOf(admin: OperatorClient['admin'], { queue, lane, offset, group }: Facts): Promise<DeadLetter[]> {
-  const { messages } = await admin.listDeadLetters({ queue, partition: lane, consumerGroup: group, limit: lettersMax });
-  return messages.filter((each) => each.offset === offset);
+async function lettersOf({ queue, lane, offset, group, why }: Facts): Promise<DeadLetter[]> {
+  const letters = await jobAdmin.value.deadLettersAt(offset, { queue, partition: lane, consumerGroup: group });
+  // A filtered group has another message at this offset.
+  const others = why.groups.filter((each) => each.filtered && each.group !== group).map((each) => each.group);
+  return letters.filter(({ consumerGroup }) => !others.includes(consumerGroup));
 }
 
+/** With a group in the URL, only that group's dead letter can be replayed. */
 function Reason({ letter }: { readonly letter: DeadLetter }) {
+  const { queue, consumerGroup, errorMessage, failedAt } = letter;
+  const verb = useRetryWord(queue);
   return (
-    <ErrorText text={letter.errorMessage}>
-      {groupName(letter.consumerGroup)} dead-lettered it <Time at={letter.failedAt} />
-    </ErrorText>
+    <section class="letter">
+      <ErrorText text={errorMessage}>
+        {groupName(consumerGroup)} dead-lettered it <Time at={failedAt} />
+      </ErrorText>
+      {(place.value.query['group'] || consumerGroup) === consumerGroup && (
+        <Allowed right="read-write" on={queue}>
+          <ActionButton run={() => replayLetter(letter)}>
+            {verb} for <Name text={groupName(consumerGroup)} />
+          </ActionButton>
+        </Allowed>
+      )}
+    </section>
   );
 }
 
-function Reasons(facts: Facts) {
-  const letters = useLive(JSON.stringify(['dead letters', facts]), ({ admin }) => lettersOf(admin, facts)).value.value;
+function Reasons({ record, ...facts }: Facts & { readonly record: PeekRecord }) {
+  const dead = record.states.filter(({ state }) => state === 'dead').map(({ group }) => group);
+  const key = JSON.stringify(['dead letters', facts.queue, facts.lane, facts.offset, facts.group, dead]);
+  const letters = useLive(key, () => lettersOf(facts), lettersMillis).value.value;
   return (
     <>
       {letters?.map((letter) => (
@@ -148,24 +169,31 @@ function Reasons(facts: Facts) {
   );
 }
 
-/** A message that retention has removed may still be there as a dead letter. */
-function Removed({ queue, lane, offset, group }: Facts) {
-  const letter = useLive(
+/** A message that is no longer in its lane may still be there as a dead letter. */
+function Removed(facts: Facts) {
+  const { queue, lane, offset, group } = facts;
+  const found = useLive(
     JSON.stringify(['dead letter', queue, lane, offset, group]),
     async ({ admin }) => {
-      const [found] = await lettersOf(admin, { queue, lane, offset, group });
-      return found === undefined ? null : { ...found, text: await admin.getDeadLetterText(found) };
+      const letters = await lettersOf(facts);
+      return { letters, text: letters.length === 0 ? null : await admin.getDeadLetterText(letters[0]) };
     },
-    removedMillis,
+    lettersMillis,
   ).value.value;
-  if (letter === undefined) return null;
-  if (letter === null) return <p class="empty">Retention has removed this message.</p>;
+  if (found === undefined) return null;
+  const { letters, text } = found;
   return (
     <>
-      <p>Retention has removed this message from its lane.</p>
-      <Reason letter={letter} />
-      <Results id={letter.messageId} group={letter.consumerGroup} {...{ queue, lane }} />
-      <Payload queue={queue} lane={lane} text={letter.text} />
+      <p>This message is no longer stored in its lane.</p>
+      {letters.map((letter) => (
+        <Reason key={letter.id} letter={letter} />
+      ))}
+      {text !== null && (
+        <>
+          <Results id={letters[0].messageId} group={letters[0].consumerGroup} {...{ queue, lane }} />
+          <Payload {...{ queue, lane, text }} headers={letters[0].headers} />
+        </>
+      )}
     </>
   );
 }
@@ -277,21 +305,15 @@ function Traces({ partitionId, transactionId }: { readonly partitionId: string; 
   );
 }
 
-function replay(partitionId: string, { transactionId, offset }: PeekRecord): Promise<boolean> {
-  return act(
-    () => broker.value.admin.retryMessage(partitionId, transactionId),
-    ({ consumerGroup }) => `${groupName(consumerGroup)} gets message ${offset} again.`,
-  );
-}
+/** As in a replay, a copy keeps its priority, but must neither expire at once nor replace a newer job of its key. */
+const uncopiedHeaders: readonly string[] = Object.values(jobHeaders).filter((name) => name !== jobHeaders.priority);
 
-/** Pushes the payload again as a new message, byte for byte. */
-async function pushCopy(queue: string, lane: string, text: string): Promise<void> {
+/** Pushes the payload again as a new message, byte for byte, with its headers. */
+async function pushCopy({ queue, lane, text, headers = {} }: PayloadFacts): Promise<void> {
+  const copied = Object.entries(headers).filter(([name]) => !uncopiedHeaders.includes(name));
+  const entry = { value: text, ...(copied.length > 0 && { headers: Object.fromEntries(copied) }) };
   await act(
-    () =>
-      client.value
-        .queue(queue)
-        .partition(lane)
-        .pushTexts([{ value: text }]),
+    () => client.value.queue(queue).partition(lane).pushTexts([entry]),
     ([{ offset }]) => `A copy is at the end of the lane, as message ${offset}.`,
   );
 }

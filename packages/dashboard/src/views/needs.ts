@@ -49,6 +49,8 @@ interface Facts {
   readonly concerns: NonNullable<Health['concerns']>;
 }
 
+const noErrorText = ' No error was reported, as when a worker crashes and its lease expires.';
+
 /** A group that fails on many lanes is one thing to look at. */
 function failures(groups: readonly GroupRow[]): Need[] {
   return groups.flatMap(({ name, queueName, failing, paused, queuePaused }) =>
@@ -59,7 +61,7 @@ function failures(groups: readonly GroupRow[]): Need[] {
             link: groupLink(name, queueName),
             state: 'retrying',
             name: groupName(name),
-            text: failing.text,
+            text: failing.text + (failing.lastError === null ? noErrorText : ''),
             since: failing.since,
           },
         ],
@@ -82,11 +84,12 @@ function stuckLanes({ rankings, groups, taskQueues }: Facts): Need[] {
         standing.reasons.some(({ kind }) => kind === 'deferred' || kind === 'no_worker')
       )
         continue;
+      const lacksError = standing.reasons.some((reason) => reason.kind === 'retrying' && reason.lastError === null);
       needs.push({
         link: laneLink(queue, partition, standing.group),
         state: stateOfStanding(standing),
         name: partition,
-        text: `In ${queue}: ${standing.text}`,
+        text: `In ${queue}: ${standing.text}${lacksError ? noErrorText : ''}`,
         since: standing.reasons[0]?.since ?? standing.oldestAt,
       });
     }

@@ -97,8 +97,8 @@ function useRates(latest: Metrics | undefined): { readonly pushed: number; reado
   if (latest !== undefined && latest.at !== before?.at) {
     const { figures, at } = latest;
     const now: Totals = { pushed: Number(figures['pushedRecords']), settled: Number(figures['ackedItems']), at };
-    // After a restart of the broker it counts anew.
-    if (before !== undefined && now.pushed < before.pushed) totals.length = 0;
+    // It counts anew after a restart of the broker, and after a time in which the view was not shown.
+    if (before !== undefined && (now.pushed < before.pushed || at - before.at > 2 * averagedMillis)) totals.length = 0;
     totals.push(now);
     while (totals.length > 2 && at - totals[1].at >= averagedMillis) totals.shift();
   }

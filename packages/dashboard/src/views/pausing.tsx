@@ -1,4 +1,4 @@
-/** Pausing a queue, an account, a lane, or a group on a queue: done at once, and undone by resuming. */
+/** Pausing a queue, an account, a lane, or a group on a queue, and resuming it. */
 import type { PauseTerms } from '@lanemq/client';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
@@ -21,8 +21,8 @@ function nameOf({ queue, account, enqueuedAs, lane, group }: PauseTarget): strin
 }
 
 interface PauseCalls {
-  pause(terms?: PauseTerms): Promise<unknown>;
-  resume(): Promise<unknown>;
+  pause(terms?: PauseTerms): Promise<{ readonly paused: boolean; readonly changed?: boolean }>;
+  resume(): Promise<{ readonly paused: boolean; readonly changed?: boolean }>;
 }
 
 function callsOf({ queue, account, lane, group }: PauseTarget): PauseCalls {
@@ -32,11 +32,11 @@ function callsOf({ queue, account, lane, group }: PauseTarget): PauseCalls {
   return group === undefined ? calls : calls.group(group);
 }
 
+/** It has no Undo, because deliveries begin at once. */
 export function resume(target: PauseTarget): Promise<boolean> {
   return act(
     () => callsOf(target).resume(),
-    `${nameOf(target)} is resumed.`,
-    () => callsOf(target).pause(),
+    ({ changed }) => `${nameOf(target)} ${changed === false ? 'was not paused' : 'is resumed'}.`,
   );
 }
 
@@ -54,8 +54,11 @@ export function askToPause(target: PauseTarget): void {
       const terms = pauseTermsOf(fields);
       return act(
         () => callsOf(target).pause(terms),
-        `${nameOf(target)} is paused.`,
-        () => callsOf(target).resume(),
+        ({ changed }) => `${nameOf(target)} ${changed === false ? 'was paused already' : 'is paused'}.`,
+        async ({ changed }) => {
+          if (changed === false) throw new Error('the pause is not yours, so it stays');
+          await callsOf(target).resume();
+        },
       );
     },
   });

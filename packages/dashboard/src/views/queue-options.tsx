@@ -14,6 +14,7 @@ import { act } from '../frame/notices.tsx';
 import { client } from '../live/client.ts';
 import { Allowed } from '../live/rights.tsx';
 import { Table } from '../parts/table.tsx';
+import { lossesOf, type OptionChanges } from './option-losses.ts';
 
 const names = Object.keys(queueOptionTable) as QueueOptionName[];
 
@@ -51,13 +52,13 @@ function fieldValue(fields: FormData, name: QueueOptionName): QueueOptionValue |
   return text === '' ? null : Number(text);
 }
 
-function changesIn(fields: FormData, detail: QueueDetail): QueueOptionChanges {
-  const changes: Record<string, QueueOptionValue | null> = {};
+function changesIn(fields: FormData, detail: QueueDetail): OptionChanges {
+  const changes: OptionChanges = {};
   for (const name of names) {
     const value = fieldValue(fields, name);
     if (String(value) !== String(shownValueOf(detail, name))) changes[name] = value;
   }
-  return changes as QueueOptionChanges;
+  return changes;
 }
 
 function edit(detail: QueueDetail): void {
@@ -109,17 +110,23 @@ function edit(detail: QueueDetail): void {
         })}
       </div>
     ),
-    run: async (fields) => {
+    preview: async (fields) => {
       const changes = changesIn(fields, detail);
-      const before = Object.fromEntries(
-        Object.keys(changes).map((name) => [name, setValueOf(detail, name as QueueOptionName)]),
-      );
-      if (Object.keys(changes).length === 0) return true;
-      return act(
-        () => client.value.queue(queue).configure(changes),
-        ({ warnings = [] }) => ['Options saved.', ...warnings].join(' '),
-        () => client.value.queue(queue).configure(before as QueueOptionChanges),
-      );
+      const changed = Object.keys(changes) as QueueOptionName[];
+      if (changed.length === 0) return { lines: [], run: async () => true };
+      const { lines, losesUnread } = await lossesOf(queue, changes);
+      const before = Object.fromEntries(changed.map((name) => [name, setValueOf(detail, name)]));
+      const save = (values: OptionChanges) => () => client.value.queue(queue).configure(values as QueueOptionChanges);
+      return {
+        lines,
+        typed: losesUnread ? queue : undefined,
+        run: () =>
+          act(
+            save(changes),
+            ({ warnings = [] }) => ['Options saved.', ...warnings].join(' '),
+            lines.length > 0 ? null : save(before),
+          ),
+      };
     },
   });
 }

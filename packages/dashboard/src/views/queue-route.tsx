@@ -13,6 +13,12 @@ export function dependentsOf({ readers, holders }: QueueRoute): RouteReader[] {
   return [...new Map([...readers, ...holders].map((each) => [keyOf(each), each])).values()];
 }
 
+/** A line of the preview of a deletion; false without readers. */
+export function readersText(readers: readonly { readonly queue: string }[]): string | false {
+  const names = [...new Set(readers.map(({ queue }) => queue))];
+  return names.length > 0 && `Its messages also disappear from ${names.join(', ')}.`;
+}
+
 export function RouteTables({ route }: { readonly route: QueueRoute }) {
   const { from, partitionBy, catchUp, readers } = route;
   const dependents = dependentsOf(route);

@@ -1,13 +1,14 @@
 /** One queue of queue/v1: its partitions, and the messages of one of them. */
+
 import type { PartitionDepthV1 } from '@lanemq/client';
 import type { MessageV1, QueueV1Row } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { linkTo, place } from '../frame/place.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { Allowed } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Drawer } from '../parts/drawer.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Figure } from '../parts/figure.tsx';
@@ -81,36 +82,35 @@ export function QueueV1View({ namespace, queue, partition, open }: Facts) {
   );
 }
 
-function Buttons({ row: { namespace, queue, active, depth } }: { readonly row: QueueV1Row }) {
+function Buttons({ row: { namespace, queue, active } }: { readonly row: QueueV1Row }) {
   const calls = () => client.value.v1(namespace).queue(queue);
+  const messagesText = async (): Promise<string> => {
+    const { queues } = await client.value.admin.listQueuesV1(namespace);
+    return counted(queues.find((each) => each.queue === queue)?.depth ?? 0, 'uncommitted message');
+  };
   const purge = (): void =>
     ask({
       title: `Purge ${queue}`,
       button: 'Delete the messages',
-      typed: signal(queue),
-      body: (
-        <p>
-          <strong>{counted(depth, 'message')}</strong> not yet committed {depth === 1 ? 'is' : 'are'} permanently
-          deleted.
-        </p>
-      ),
-      run: () =>
-        act(
-          () => calls().purge(),
-          (purged) => `${counted(purged, 'message')} deleted.`,
-        ),
+      preview: async () => ({
+        lines: [`This permanently deletes ${await messagesText()}.`],
+        typed: queue,
+        run: () =>
+          act(
+            () => calls().purge(),
+            (purged) => `${counted(purged, 'message')} deleted.`,
+          ),
+      }),
     });
   const remove = (): void =>
     ask({
       title: `Delete ${queue}`,
       button: 'Delete the queue',
-      typed: signal(queue),
-      body: (
-        <p>
-          The queue and its <strong>{counted(depth, 'message')}</strong> are permanently deleted.
-        </p>
-      ),
-      run: () => act(() => calls().delete(), `The queue ${queue} is deleted.`, null, linkTo(['v1'])),
+      preview: async () => ({
+        lines: [`This permanently deletes the queue and its ${await messagesText()}.`],
+        typed: queue,
+        run: () => act(() => calls().delete(), `The queue ${queue} is deleted.`, null, linkTo(['v1'])),
+      }),
     });
   const enable = () => calls().enable();
   const disable = () => calls().disable();
@@ -118,17 +118,11 @@ function Buttons({ row: { namespace, queue, active, depth } }: { readonly row: Q
     <>
       <Allowed right="read-write" on={queue}>
         {active ? (
-          <button type="button" onClick={() => void act(disable, `The queue ${queue} is disabled.`, enable)}>
-            Disable
-          </button>
+          <ActionButton run={() => act(disable, `The queue ${queue} is disabled.`, enable)}>Disable</ActionButton>
         ) : (
-          <button
-            type="button"
-            class="main"
-            onClick={() => void act(enable, `The queue ${queue} is enabled.`, disable)}
-          >
+          <ActionButton class="main" run={() => act(enable, `The queue ${queue} is enabled.`, disable)}>
             Enable
-          </button>
+          </ActionButton>
         )}
       </Allowed>
       <Allowed right="admin" on={queue}>
@@ -163,6 +157,11 @@ function Messages({ namespace, queue, partition, open }: MessagesFacts) {
         keyOf={({ id }) => id}
         beside={
           <span class="pages">
+            {offset !== undefined && (
+              <a class="button" href={linkTo(['v1', namespace, queue, String(partition)])}>
+                First
+              </a>
+            )}
             {page?.hasNext === true && (
               <a
                 class="button"
@@ -199,7 +198,7 @@ function Messages({ namespace, queue, partition, open }: MessagesFacts) {
           close={linkTo(['v1', namespace, queue, String(partition)], { offset })}
         >
           {opened === undefined ? (
-            <p class="empty">The message was committed, and is gone.</p>
+            <p class="empty">This page has no such message. It may have been committed.</p>
           ) : (
             <Value title="Value" text={texts.get(opened.id) ?? 'null'} />
           )}

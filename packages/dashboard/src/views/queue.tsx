@@ -1,6 +1,6 @@
 /** One queue: what came and went, its groups, its worst lanes, and its options. */
+
 import type { GroupRow, QueueDetail, SeriesPoint } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { linkTo, place } from '../frame/place.ts';
@@ -12,6 +12,7 @@ import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { useGroups, useQueue } from '../live/questions.ts';
 import { Allowed } from '../live/rights.tsx';
+import { ActionButton } from '../parts/action-button.tsx';
 import { Chart, type Line } from '../parts/chart.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Figure } from '../parts/figure.tsx';
@@ -24,7 +25,7 @@ import { GroupTable } from './group-table.tsx';
 import { LaneTable } from './lane-table.tsx';
 import { askToPause, resume } from './pausing.tsx';
 import { QueueOptions } from './queue-options.tsx';
-import { dependentsOf, RouteTables } from './queue-route.tsx';
+import { dependentsOf, RouteTables, readersText } from './queue-route.tsx';
 
 const seriesMillis = 20_000;
 const pointsShown = 60;
@@ -83,47 +84,30 @@ function History({ queue }: { readonly queue: string }) {
   );
 }
 
-async function askToDelete(queue: string): Promise<void> {
-  const { messages, partitions, deadLetters, groups } = await broker.value.admin.countQueueDeletion(queue);
-  const unread = groups.filter((group) => group.unread > 0);
-  const { route } = await broker.value.admin.getQueue(queue, { partitionsLimit: 1 });
-  const others = new Set(route && dependentsOf(route).map((each) => each.queue));
-  others.delete(queue);
+function askToDelete(queue: string): void {
   ask({
     title: `Delete ${queue}`,
     button: 'Delete the queue',
-    typed: signal(queue),
-    body: (
-      <>
-        <p>
-          <strong>
-            {counted(messages, 'message')} in {counted(partitions, 'lane')}
-          </strong>{' '}
-          and {counted(deadLetters, 'dead letter')} are permanently deleted, with any repeating timers.
-        </p>
-        {others.size > 0 && (
-          <p>
-            Its messages also disappear from <strong>{[...others].join(', ')}</strong>.
-          </p>
-        )}
-        {unread.length > 0 && (
-          <ul>
-            {unread.map((group) => (
-              <li key={group.group}>
-                {groupName(group.group)} has not read {count(group.unread)}.
-              </li>
-            ))}
-          </ul>
-        )}
-      </>
-    ),
-    run: () =>
-      act(
-        () => client.value.queue(queue).delete({ force: others.size > 0 }),
-        `The queue ${queue} is deleted.`,
-        null,
-        linkTo(['queues']),
-      ),
+    preview: async () => {
+      const { messages, partitions, deadLetters, groups } = await broker.value.admin.countQueueDeletion(queue);
+      const { route } = await broker.value.admin.getQueue(queue, { partitionsLimit: 1 });
+      const others = (route ? dependentsOf(route) : []).filter((each) => each.queue !== queue);
+      return {
+        lines: [
+          `${counted(messages, 'message')} in ${counted(partitions, 'lane')} and ${counted(deadLetters, 'dead letter')} are permanently deleted, with any repeating timers.`,
+          readersText(others),
+          ...groups.map(({ group, unread }) => unread > 0 && `${groupName(group)} has not read ${count(unread)}.`),
+        ],
+        typed: queue,
+        run: () =>
+          act(
+            () => client.value.queue(queue).delete({ force: others.length > 0 }),
+            `The queue ${queue} is deleted.`,
+            null,
+            linkTo(['queues']),
+          ),
+      };
+    },
   });
 }
 
@@ -154,9 +138,9 @@ export function QueueView({ queue }: { readonly queue: string }) {
         </a>
         <Allowed right="read-write" on={queue}>
           {shown?.paused === true ? (
-            <button type="button" class="main" onClick={() => void resume({ queue })}>
+            <ActionButton class="main" run={() => resume({ queue })}>
               Resume
-            </button>
+            </ActionButton>
           ) : (
             <button type="button" onClick={() => askToPause({ queue })}>
               Pause …
@@ -164,7 +148,7 @@ export function QueueView({ queue }: { readonly queue: string }) {
           )}
         </Allowed>
         <Allowed right="admin" on={queue}>
-          <button type="button" onClick={() => void askToDelete(queue)}>
+          <button type="button" onClick={() => askToDelete(queue)}>
             Delete …
           </button>
         </Allowed>

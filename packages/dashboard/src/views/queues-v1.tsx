@@ -1,4 +1,6 @@
 /** Queues of the API queue/v1: numbered partitions, from which messages are read and committed. */
+
+import { mapInTurns } from '@lanemq/client/operator';
 import type { QueueV1Row } from '@lanemq/protocol';
 import { changeQuery, linkTo, place } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
@@ -6,6 +8,7 @@ import { Failure } from '../parts/failure.tsx';
 import { Filter } from '../parts/filter.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { count, duration } from '../parts/words.ts';
@@ -17,11 +20,10 @@ const namespacesMax = 20;
 
 export function QueuesV1View() {
   const text = place.value.query['name'] ?? '';
-  const found = useLive('queues of queue/v1', async ({ admin }) => {
+  const namespaces = useRowLimit(namespacesMax);
+  const found = useLive(`queues of queue/v1 ${namespaces.rows}`, async ({ admin }) => {
     const databases = await admin.listDatabasesV1();
-    const lists = await Promise.all(
-      databases.slice(0, namespacesMax).map(({ database }) => admin.listQueuesV1(database)),
-    );
+    const lists = await mapInTurns(databases.slice(0, namespaces.rows), ({ database }) => admin.listQueuesV1(database));
     return { queues: lists.flatMap(({ queues }) => queues), missing: databases.length - lists.length };
   });
   const { queues, missing = 0 } = found.value.value ?? {};
@@ -33,7 +35,9 @@ export function QueuesV1View() {
       <Heading title="Queues of queue/v1" />
       <Failure of={found} />
       <Table
-        title={missing === 0 ? 'Queues, the longest wait first' : `Queues of the first ${namespacesMax} namespaces`}
+        title={missing === 0 ? 'Queues, the longest wait first' : `Queues of the first ${namespaces.rows} namespaces`}
+        limit={namespaces}
+        hasMore={missing > 0}
         rows={rows}
         keyOf={({ namespace, queue }) => `${namespace}/${queue}`}
         beside={<Filter label="Filter by name" value={text} change={(name) => changeQuery({ name })} />}

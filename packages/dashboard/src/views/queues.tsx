@@ -1,5 +1,7 @@
 /** All queues, those in trouble first. */
-import type { GroupRow, QueueOperationsRow, QueueRow } from '@lanemq/protocol';
+
+import type { LaneError } from '@lanemq/client/operator';
+import type { GroupRow, QueueOperations, QueueRow } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { changeQuery, place, queueLink } from '../frame/place.ts';
@@ -11,12 +13,16 @@ import { Failure } from '../parts/failure.tsx';
 import { Filter } from '../parts/filter.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark } from '../parts/mark.tsx';
+import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { count, duration, rate } from '../parts/words.ts';
 
 const ratesMillis = 10_000;
-const rowsMax = 200;
+const rowsShown = 200;
+const minuteMillis = 60_000;
+/** The broker records a minute shortly after its end. */
+const recordingMillis = 5000;
 
 interface Row {
   readonly queue: QueueRow;
@@ -30,11 +36,14 @@ interface Row {
 function rowsOf(
   queues: readonly QueueRow[],
   groups: readonly GroupRow[],
-  operations: readonly QueueOperationsRow[],
+  operations: QueueOperations | undefined,
 ): Row[] {
-  const newest = new Map(
-    operations.toSorted((a, b) => a.bucket.localeCompare(b.bucket)).map((row) => [row.queueName, row]),
+  // A minute in which a queue was idle has no row.
+  const minuteOf = (at: string, millis = 0): number => Math.floor((Date.parse(at) - millis) / minuteMillis);
+  const recent = operations?.series.filter(
+    ({ bucket }) => minuteOf(bucket) >= minuteOf(operations.timeRange.to, recordingMillis) - 1,
   );
+  const newest = new Map(recent?.map((row) => [row.queueName, row]));
   return queues
     .map((queue) => {
       const readers = groups.filter(({ queueName }) => queueName === queue.name);
@@ -42,7 +51,7 @@ function rowsOf(
         queue,
         waitSeconds: Math.max(0, ...readers.map(({ maxTimeLag }) => maxTimeLag)),
         behind: readers.length === 0 ? null : Math.max(...readers.map(({ totalLag }) => totalLag)),
-        pushedPerSecond: newest.get(queue.name)?.pushPerSecond ?? null,
+        pushedPerSecond: newest.get(queue.name)?.pushPerSecond ?? (recent ? 0 : null),
       };
     })
     .sort(
@@ -64,8 +73,12 @@ function create(): void {
         </label>
       </>
     ),
-    run: (fields) => {
-      const name = String(fields.get('name'));
+    run: async (fields) => {
+      const name = String(fields.get('name')).trim();
+      const existing = await client.value.admin
+        .getQueue(name, { partitionsLimit: 1 })
+        .catch((error: LaneError) => (error.status === 404 ? null : Promise.reject(error)));
+      if (existing !== null) throw new Error(`The queue ${name} exists already.`);
       return act(() => client.value.queue(name).create(), `The queue ${name} was created.`, null, queueLink(name));
     },
   });
@@ -76,10 +89,9 @@ export function QueuesView() {
   const groups = useGroups();
   const operations = useLive('operations', ({ admin }) => admin.getQueueOperations(), ratesMillis);
   const text = place.value.query['name'] ?? '';
+  const limit = useRowLimit(rowsShown);
   const isKnown = queues.value.value !== undefined && groups.value.value !== undefined;
-  const all = isKnown
-    ? rowsOf(queues.value.value ?? [], groups.value.value ?? [], operations.value.value?.series ?? [])
-    : undefined;
+  const all = isKnown ? rowsOf(queues.value.value ?? [], groups.value.value ?? [], operations.value.value) : undefined;
   const rows = all?.filter(({ queue }) => queue.name.includes(text));
   return (
     <>
@@ -93,7 +105,8 @@ export function QueuesView() {
       <Failure of={queues} />
       <Table
         title={rows === undefined ? 'Queues' : `${count(rows.length)} of ${count(all?.length ?? 0)}`}
-        rows={rows?.slice(0, rowsMax)}
+        rows={rows?.slice(0, limit.rows)}
+        limit={limit}
         keyOf={({ queue }) => queue.id}
         beside={<Filter label="Filter by name" value={text} change={(text) => changeQuery({ name: text })} />}
         columns={[
@@ -110,7 +123,7 @@ export function QueuesView() {
           },
           { name: 'Lanes', kind: 'figure', cell: ({ queue }) => count(queue.partitions) },
           {
-            name: 'Pushed per second',
+            name: 'Pushed per second, last minute',
             kind: 'figure',
             cell: ({ pushedPerSecond }) => (pushedPerSecond === null ? '–' : rate(pushedPerSecond)),
           },

@@ -2,8 +2,7 @@
 
 import type { SeekTarget } from '@lanemq/client';
 import type { SeekCount } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
-import { ask } from '../frame/dialog.tsx';
+import { ask, type Preview } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
@@ -24,6 +23,7 @@ function targetOf(fields: FormData): SeekTarget {
     case 'beginning':
       return { toBeginning: true };
     case 'offset':
+      if (fields.get('offset') === '') throw new Error('Enter an offset.');
       return { offset: Number(fields.get('offset')) };
     case 'time':
       return { timestamp: typedTime(fields.get('time')) };
@@ -43,37 +43,42 @@ function textOf({ repeated, skipped, partitions }: SeekCount): string {
   return `${parts.join(', and ')}, in ${counted(partitions, 'lane')}.`;
 }
 
+export async function previewSeek({ group, queue, lane }: Place, target: SeekTarget): Promise<Preview> {
+  const counts = await broker.value.admin.countSeek(group, queue, target, lane);
+  const calls = client.value.queue(queue).group(group);
+  return {
+    lines: [textOf(counts)],
+    typed: counts.skipped > 0 ? groupName(group) : undefined,
+    run: () =>
+      act(
+        () => (lane === null ? calls : calls.partition(lane)).seek(target),
+        ({ partitionsUpdated }) => `${groupName(group)} was moved in ${counted(partitionsUpdated, 'lane')}.`,
+      ),
+  };
+}
+
+/** Typing a time or an offset chooses it. */
+function choose({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void {
+  (currentTarget.previousElementSibling as HTMLInputElement).checked = true;
+}
+
 export function askToSeek(place: Place): void {
   const { group, queue, lane } = place;
-  const shown = signal('');
-  const typed = signal<string | null>(null);
-  let asked = 0;
-  const recount = async (form: HTMLFormElement | null): Promise<void> => {
-    if (form === null) return;
-    const number = ++asked;
-    const isCurrent = (): boolean => number === asked;
-    try {
-      const counts = await broker.value.admin.countSeek(group, queue, targetOf(new FormData(form)), lane);
-      if (!isCurrent()) return;
-      shown.value = textOf(counts);
-      typed.value = counts.skipped > 0 ? groupName(group) : null;
-    } catch (error) {
-      if (isCurrent()) shown.value = (error as Error).message;
-    }
-  };
   ask({
     title: `Seek ${groupName(group)} in ${lane ?? `all lanes of ${queue}`}`,
     button: 'Seek',
-    typed,
     body: (
-      <fieldset
-        ref={(element) => void (shown.peek() === '' && recount(element?.form ?? null))}
-        onChange={(event) => void recount(event.currentTarget.form)}
-      >
+      <fieldset>
         <legend>Its next message is</legend>
         <label class="choice">
           <input type="radio" name="to" value="time" checked /> the first one pushed since{' '}
-          <input type="datetime-local" name="time" aria-label="Time" value={fieldTime(Date.now() - hour)} />
+          <input
+            type="datetime-local"
+            name="time"
+            aria-label="Time"
+            value={fieldTime(Date.now() - hour)}
+            onInput={choose}
+          />
         </label>
         <label class="choice">
           <input type="radio" name="to" value="beginning" /> the oldest retained
@@ -84,19 +89,11 @@ export function askToSeek(place: Place): void {
         {lane !== null && (
           <label class="choice">
             <input type="radio" name="to" value="offset" /> at offset{' '}
-            <input type="number" name="offset" aria-label="Offset" min={0} value={0} />
+            <input type="number" name="offset" aria-label="Offset" min={0} onInput={choose} />
           </label>
         )}
-        <p aria-live="polite">{shown}</p>
       </fieldset>
     ),
-    run: async (fields) => {
-      const calls = client.value.queue(queue).group(group);
-      const target = targetOf(fields);
-      return act(
-        () => (lane === null ? calls : calls.partition(lane)).seek(target),
-        ({ partitionsUpdated }) => `${groupName(group)} was moved in ${counted(partitionsUpdated, 'lane')}.`,
-      );
-    },
+    preview: async (fields) => previewSeek(place, targetOf(fields)),
   });
 }

@@ -4,7 +4,6 @@ import type { Place } from '../frame/place.ts';
 import { useApplication } from '../jobs/questions.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
-import { LaneView } from './lane.tsx';
 import { Later, LaterJobs, LaterKeys, LaterQueuesV1, LaterTenants } from './later.tsx';
 import { NowView } from './now.tsx';
 
@@ -44,7 +43,11 @@ function ofQueue([, queue, part, lane, offset]: readonly string[], query: Place[
     content: id ? (
       <Later show={({ MessageById }) => <MessageById {...{ queue, lane, id }} />} />
     ) : (
-      <LaneView key={key} {...{ queue, lane, group: query['group'], from, open: wholeNumber(offset) }} />
+      <Later
+        show={({ LaneView }) => (
+          <LaneView key={key} {...{ queue, lane, group: query['group'], from, open: wholeNumber(offset) }} />
+        )}
+      />
     ),
   };
 }

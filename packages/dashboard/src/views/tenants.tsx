@@ -1,6 +1,5 @@
 /** Tenants with what they use of their quotas. Operators see all of them; others see their own. */
 import type { QuotaName, TenantRow, TenantUse } from '@lanemq/protocol';
-import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { linkTo, place } from '../frame/place.ts';
@@ -81,7 +80,7 @@ export function TenantsView({ open }: { readonly open: string | undefined }) {
       <Heading title={isOperator ? 'Tenants' : 'Your tenant'} />
       <Failure of={list} />
       <Table
-        title={isOperator ? 'Usage' : 'Usage'}
+        title="Usage"
         rows={page?.tenants}
         keyOf={({ tenant }) => tenant}
         beside={
@@ -200,33 +199,30 @@ function askForQuotas({ tenant, quota, exceptions }: TenantRow): void {
       </>
     ),
     run: (fields) => {
-      const typed = quotas.map((name) => {
-        const text = String(fields.get(name) ?? '');
-        return [name, text === '' ? null : Number(text)];
-      });
-      const before = quotas.map((name) => [name, exceptions.includes(name) ? quota[name] : null]);
-      return act(
-        () => broker.value.admin.setQuota({ tenant, ...Object.fromEntries(typed) }),
-        'Quotas saved.',
-        () => broker.value.admin.setQuota({ tenant, ...Object.fromEntries(before) }),
-      );
+      const own = (name: QuotaName): number | null => (exceptions.includes(name) ? quota[name] : null);
+      const typed = (name: QuotaName): number | null => (fields.get(name) === '' ? null : Number(fields.get(name)));
+      const changed = quotas.filter((name) => typed(name) !== own(name));
+      const save = (value: typeof own) => () =>
+        broker.value.admin.setQuota({ tenant, ...Object.fromEntries(changed.map((name) => [name, value(name)])) });
+      return act(save(typed), 'Quotas saved.', save(own));
     },
   });
 }
 
-function askToDelete({ tenant, use }: TenantRow, next: string): void {
+function askToDelete({ tenant }: TenantRow, next: string): void {
   ask({
     title: `Delete the tenant ${tenant}`,
     button: 'Delete the tenant',
-    typed: signal(tenant),
-    body: (
-      <p>
-        <strong>
-          {counted(use.messages, 'message')} in {counted(use.queues, 'queue')}
-        </strong>{' '}
-        and all its keys are permanently deleted. Its clients lose access immediately.
-      </p>
-    ),
-    run: () => act(() => broker.value.admin.deleteTenant(tenant), `The tenant ${tenant} is deleted.`, null, next),
+    preview: async () => {
+      const { use } = await broker.value.admin.getTenant(tenant);
+      return {
+        lines: [
+          `${counted(use.messages, 'message')} in ${counted(use.queues, 'queue')} and all its keys are permanently deleted.`,
+          'Its clients lose access immediately.',
+        ],
+        typed: tenant,
+        run: () => act(() => broker.value.admin.deleteTenant(tenant), `The tenant ${tenant} is deleted.`, null, next),
+      };
+    },
   });
 }

@@ -1,0 +1,273 @@
+/** An action stays within its preview when the data, the fields or the page change, and a page says only what is so. */
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { BulkJobs, JobAdmin } from '@lanemq/client/operator';
+import { App, DeadLetter } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
+import type { Page } from 'playwright-core';
+import { withoutBrowser } from '../support/chromium.ts';
+import { until } from '../support/clock.ts';
+import { phone, Stage } from '../support/dashboard-stage.ts';
+import { deadLetters } from './action-table.ts';
+
+const unavailable = { status: 503, json: { error: 'out of order', code: 'memory_pressure' } };
+const button = (page: Page, name: string) => page.getByRole('button', { name }).first();
+const confirm = (page: Page) => page.locator('dialog [type=submit]');
+
+describe('previews and pages', { skip: withoutBrowser }, () => {
+  let stage: Stage;
+  let app: App;
+  let admin: JobAdmin;
+  before(async () => {
+    stage = await Stage.start();
+    app = new App({ url: stage.broker.url, logger: null });
+    admin = new JobAdmin(stage.client.admin);
+  });
+  after(async () => {
+    await app?.close();
+    await stage?.close(/status of (404|503)/);
+  });
+
+  const fail = (name: string, errors: Record<string, number>) =>
+    deadLetters({ client: stage.client, app, name }, errors);
+  const errorsOf = async (queue: string) =>
+    (await stage.client.queue(queue).dlq().get()).messages.map(({ errorMessage }) => errorMessage);
+  const push = (queue: string, length: number) =>
+    stage.client.queue(queue).pushMany(Array.from({ length }, (_, n) => ({ partition: 'a', value: { n } })));
+
+  it('keeps its queue after a replay, and deletes only the cause and the dead letters that it has shown', async () => {
+    await fail('other', { timeout: 12 });
+    await fail('charges', { timeout: 5, 'timeout after charge was made': 9 });
+    await stage.show('#/dead', async (page) => {
+      await page
+        .getByRole('row', { name: /^timeout 5/ })
+        .getByRole('button')
+        .click();
+      for (const left of [4, 3, 2]) {
+        await page.getByRole('heading', { name: `${left + 1} messages` }).waitFor();
+        await page.getByRole('button', { name: 'Replay', exact: true }).first().click();
+        await page
+          .getByRole('table', { name: `${left} messages` })
+          .locator('tbody tr')
+          .nth(left)
+          .waitFor({ state: 'detached' });
+      }
+      await page.getByRole('link', { name: 'charges 11' }).and(page.locator('[aria-current]')).waitFor();
+      await button(page, 'Delete all').click();
+      await page.getByLabel('to confirm').fill('charges');
+      const redelivered = () => stage.client.queue('charges').group('g').batch(1).pop();
+      await stage.client.ack(await redelivered(), 'dlq', { error: 'timeout' });
+      await button(page, 'Delete 2').click();
+      await page.getByText('the preview has changed').waitFor();
+      await page.route('**/dlq?*', async (route) => {
+        if (route.request().method() === 'DELETE')
+          await stage.client.ack(await redelivered(), 'dlq', { error: 'timeout' });
+        await route.continue();
+      });
+      await button(page, 'Delete 3').click();
+      await page.getByText('3 dead letters deleted.').waitFor();
+    });
+    assert.deepEqual(await errorsOf('charges'), ['timeout', ...Array(9).fill('timeout after charge was made')]);
+    assert.equal((await errorsOf('other')).length, 12);
+  });
+
+  it('reaches every dead letter and every cause', async () => {
+    const link = await fail('many', Object.fromEntries([...'abcdefghij'].map((letter) => [`no ${letter}`, 6])));
+    await stage.show(link, async (page) => {
+      await button(page, 'Show more').click();
+      await page.getByRole('table', { name: 'Causes' }).locator('tbody tr').nth(9).waitFor();
+      await button(page, 'Older').click();
+      await page.getByText('Messages 51 to 60').waitFor();
+      await page.getByRole('link', { name: 'a 0', exact: true }).waitFor();
+    });
+  });
+
+  it('does not seek while the preview is that of another offset', async () => {
+    await push('slow', 5);
+    await stage.client.queue('slow').group('g').seek({ toBeginning: true });
+    await stage.show('#/queues/slow/lanes/a', async (page) => {
+      await button(page, 'Seek').click();
+      await page.getByText('The group is there already.').waitFor();
+      let release: (value?: unknown) => void;
+      const released = new Promise((resolve) => {
+        release = resolve;
+      });
+      await page.route('**/seek', (route) => released.then(() => route.continue()));
+      await page.getByLabel('Offset', { exact: true }).fill('4');
+      await page.keyboard.press('Enter');
+      release();
+      await page.getByText('4 that the group has not read').waitFor();
+      await page.keyboard.press('Enter');
+      assert.ok(await confirm(page).isDisabled());
+    });
+    assert.equal((await stage.client.admin.getQueueDepth('slow', 'g')).pending, 5);
+  });
+
+  it('shows the next page and a filter at once, and a found message among its neighbours', async () => {
+    await push('long', 100);
+    await stage.client.queue('long').partition('a').push({ n: 'wanted' }, { transactionId: 'order-7' });
+    await push('long', 100);
+    for (const key of ['eur', 'usd']) await stage.client.kv.put('rates', key, 1, { ttl: '1h' });
+    await stage.show('#/queues/long/lanes/a', async (page) => {
+      const row = (offset: string) => page.getByRole('link', { name: offset, exact: true });
+      await row('200').waitFor();
+      await button(page, 'Earlier').click();
+      await row('170').waitFor();
+      await page.getByLabel('transactionId').fill('order-7');
+      await page.keyboard.press('Enter');
+      await page.getByLabel('Message 100').getByText('wanted').waitFor();
+      await row('99').waitFor();
+      await page.keyboard.press('Escape');
+      await page.goto(`${stage.broker.url}/#/queues/long/lanes/a/999`);
+      await page.getByText('The lane has never had a message 999.').waitFor();
+      await page.goto(`${stage.broker.url}/#/keys/rates`);
+      await page.getByRole('link', { name: 'eur' }).waitFor();
+      await page.getByLabel('Key prefix').fill('u');
+      await page.getByRole('link', { name: 'eur' }).waitFor({ state: 'detached' });
+      await page.getByRole('link', { name: 'usd' }).waitFor();
+    });
+  });
+
+  it("keeps a drawer's buttons on the screen, whatever its content", async () => {
+    const long = 'x'.repeat(3000);
+    const name = 'n'.repeat(120);
+    const lane = stage.client.queue('wide').partition('a');
+    await lane.push({ long }, { transactionId: name, headers: { [name.slice(60)]: name } });
+    await stage.client.ack(await lane.group(name).subscriptionMode('all').pop(), 'dlq', { error: `${name}\n${name}` });
+    await stage.client.kv.put('wide', name, long, { ttl: '1h' });
+    for (const options of [phone, {}]) {
+      const check = async (page: Page): Promise<void> => {
+        for (const [link, last] of [
+          ['queues/wide/lanes/a/0', 'Replay'],
+          [`keys/wide/${name}`, 'Delete'],
+        ]) {
+          await page.goto(`${stage.broker.url}/#/${link}`);
+          await page.locator('.drawer').getByRole('button', { name: last }).waitFor();
+          assert.equal(await page.locator('.drawer').evaluate((box) => box.scrollWidth - box.clientWidth), 0, link);
+        }
+      };
+      await stage.show('', check, options);
+    }
+  });
+
+  it('does not claim a rate of an idle queue, or to have created one that exists', async () => {
+    await push('idle', 1);
+    await stage.show('#/more', async (page) => {
+      const ago = (minutes: number): string => new Date(Date.now() - minutes * 60_000).toISOString();
+      const series = [{ queueName: 'idle', bucket: ago(15), pushPerSecond: 110 }];
+      await page.route('**/queue-ops', (route) => route.fulfill({ json: { timeRange: { to: ago(0) }, series } }));
+      await page.goto(`${stage.broker.url}/#/queues?name=idle`);
+      await page.locator('td[data-name^=Pushed]').getByText(/^0$/).waitFor();
+      await button(page, 'Create').click();
+      await page.getByLabel('Name', { exact: true }).fill('idle');
+      await confirm(page).click();
+      await page.getByText('The queue idle exists already.').waitFor();
+    });
+  });
+
+  it('says when a part of the page cannot be read', () =>
+    stage.show('#/more', async (page) => {
+      await page.route('**/lanes?*', (route) => route.fulfill({ ...unavailable, status: 503 }));
+      await page.goto(`${stage.broker.url}/#/queues/idle`);
+      await page.getByText('A part of this page is missing or outdated: out of order').waitFor();
+    }));
+
+  it('keeps the filters after a failed action, and a customer without the space around its name', async () => {
+    const task = app.queue('mail').declare({ name: 'send' });
+    for (const account of ['acme', 'globex']) await task.enqueue({}, { account, delay: '1h' });
+    await stage.show('#/jobs?queue=mail', async (page) => {
+      // No worker has ever had the task.
+      await page.getByLabel('Filter by task').getByText('send').waitFor({ state: 'attached' });
+      await page.getByPlaceholder('Customer', { exact: true }).fill('acme ');
+      await button(page, 'Cancel all').click();
+      await page.getByText('1 job will be cancelled').waitFor();
+      await page.route('**/jobs/cancel', (route) => route.fulfill(unavailable), { times: 1 });
+      await confirm(page).click();
+      await page.getByRole('dialog').getByText('out of order').waitFor();
+      for (let presses = 0; presses < 2; presses++) await page.keyboard.press('Escape');
+      await page.getByRole('dialog').waitFor({ state: 'detached' });
+      assert.match(page.url(), /account=acme$/);
+      await button(page, 'Pause customer').click();
+      await confirm(page).click();
+      await page.getByRole('link', { name: 'send' }).click();
+      await page.getByText('It is delayed. The customer acme is paused.').waitFor();
+      await page.goto(`${stage.broker.url}/#/jobs?account=globex+`);
+      await button(page, 'Pause customer').click();
+      await confirm(page).click();
+      await page.getByRole('dialog').getByText('Remove the space').waitFor();
+    });
+  });
+
+  it('cancels the jobs that it has counted, and none that were enqueued since', async () => {
+    const task = app.queue('bulk').declare({ name: 'index' });
+    await task.enqueue({});
+    for (const n of [1, 2]) await task.enqueue({ n }, { debounce: { key: 'a', period: '1h' } });
+    await stage.show('#/jobs?queue=bulk', async (page) => {
+      await button(page, 'Cancel all').click();
+      await page.getByText('2 jobs will be cancelled').waitFor();
+      await task.enqueue({});
+      await confirm(page).click();
+      await page.getByText('2 jobs cancelled in bulk.').waitFor();
+    });
+    assert.equal((await admin.counts({ queues: ['bulk'] })).queued, 1);
+  });
+
+  it('retries children before their parents, in any queue', async () => {
+    let isBroken = true;
+    const work = (): void => {
+      if (isBroken) throw new DeadLetter('broken');
+    };
+    const [first, second, third] = ['a-books', 'b-chapters', 'c-pages'].map((name) => app.queue(name));
+    const leaf = third.task({ name: 'page' }, work);
+    const note = second.task({ name: 'note' }, work);
+    const chapter = second.task({ name: 'chapter' }, (_, job) =>
+      job.gather('parts', [leaf.prepare({}), note.prepare({})]),
+    );
+    const book = first.task({ name: 'book' }, (_, job) => job.gather('chapters', [chapter.prepare({})]));
+    const queues = [first.name, second.name, third.name];
+    const worker = new Worker(app, { queues });
+    await worker.start();
+    await book.enqueue({});
+    await until(async () => (await admin.counts({ queues })).failed === 4, 'all have failed');
+    await worker.stop();
+    isBroken = false;
+    const order: string[] = [];
+    for await (const _ of new BulkJobs(admin).change('retry', { queues }, false)) {
+      const retried = await admin.list({ queues, phase: 'queued' }).next(4);
+      order.push(retried.flatMap(({ task }) => (order.includes(task) ? [] : task)).join(' and '));
+    }
+    assert.deepEqual(order.filter(Boolean), ['page', 'note', 'chapter', 'book']);
+  });
+
+  it('shows the arguments of the oldest of 1,100 failed jobs in a lane', async () => {
+    const task = app.queue('rows').declare({ name: 'import' });
+    const [{ id }] = await Promise.all(Array.from({ length: 1100 }, (_, row) => task.enqueue({ row }, { lane: 'a' })));
+    const rows = stage.client.queue('rows');
+    await stage.client.ack(await rows.batch(1100).pop(), 'dlq', { error: 'no' });
+    await rows.configure({ retentionEnabled: true, retentionSeconds: 1 });
+    await until(
+      async () => (await stage.client.admin.getQueue('rows')).totals.total === 0,
+      'only dead letters are left',
+    );
+    await stage.show(`#/jobs/${id}`, (page) => page.getByText('"row": 0').waitFor());
+  });
+
+  it('names the failure of a schedule, and a lost lease as the reason of an alert', async () => {
+    const queue = app.queue('reports');
+    const task = queue.task({ name: 'report' }, () => Promise.reject(new DeadLetter('no printer')));
+    const worker = new Worker(app, { queues: ['reports'] });
+    await worker.start();
+    await task.schedule('often', {}, { every: '1s' });
+    await until(async () => (await admin.counts({ queues: ['reports'] })).failed > 0, 'a run has failed');
+    await worker.stop();
+    await app.queue('crashes').declare({ name: 'crash' }).enqueue({});
+    const crashes = stage.client.queue('crashes');
+    await crashes.configure({ retryDelay: 0 });
+    for (let pops = 0; pops < 4; ) pops += (await crashes.leaseSeconds(1).pop()).length;
+    await stage.show('#/schedules', async (page) => {
+      await page.getByRole('row', { name: /report.*failed.*no printer/ }).waitFor();
+      await page.goto(`${stage.broker.url}/#/overview`);
+      await page.getByText('1 job failed repeatedly: its lease expired').waitFor();
+    });
+  });
+});
