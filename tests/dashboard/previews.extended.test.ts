@@ -1,10 +1,13 @@
 /** An action stays within its preview when the data, the fields or the page change, and a page says only what is so. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
+import { promisify } from 'node:util';
 import { BulkJobs, JobAdmin } from '@lanemq/client/operator';
 import { App, DeadLetter } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import type { Page } from 'playwright-core';
+import { brokerMain } from '../support/broker-process.ts';
 import { withoutBrowser } from '../support/chromium.ts';
 import { until } from '../support/clock.ts';
 import { phone, Stage } from '../support/dashboard-stage.ts';
@@ -12,6 +15,7 @@ import { deadLetters } from './action-table.ts';
 
 const unavailable = { status: 503, json: { error: 'out of order', code: 'memory_pressure' } };
 const button = (page: Page, name: string) => page.getByRole('button', { name }).first();
+const lanemq = (words: string[]) => promisify(execFile)(process.execPath, [brokerMain, ...words]);
 const confirm = (page: Page) => page.locator('dialog [type=submit]');
 
 describe('previews and pages', { skip: withoutBrowser }, () => {
@@ -101,6 +105,24 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
       assert.ok(await confirm(page).isDisabled());
     });
     assert.equal((await stage.client.admin.getQueueDepth('slow', 'g')).pending, 5);
+  });
+
+  it('skips damaged messages only after a preview', async () => {
+    await push('damaged', 5);
+    await stage.client.queue('damaged').group('g').seek({ toBeginning: true });
+    const why = await stage.client.admin.why('damaged', 'a');
+    const groups = [{ ...why.groups[0], reasons: [{ kind: 'damaged', from: 0, to: 1, text: 'Damaged.' }] }];
+    await stage.show('#/more', async (page) => {
+      // The tests of durability damage real files. Here only the diagnosis says so.
+      await page.route('**/why?*', (route) => route.fulfill({ json: { ...why, groups } }));
+      await page.goto(`${stage.broker.url}/#/queues/damaged/lanes/a`);
+      await button(page, 'Skip 2 damaged messages').click();
+      await page.getByText('2 that the group has not read').waitFor();
+      await page.getByLabel('to confirm').fill('g');
+      await confirm(page).click();
+      await page.getByText('g was moved in 1 lane.').waitFor();
+    });
+    assert.equal((await stage.client.admin.getQueueDepth('damaged', 'g')).pending, 3);
   });
 
   it('shows the next page and a filter at once, and a found message among its neighbours', async () => {
@@ -264,6 +286,10 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     const crashes = stage.client.queue('crashes');
     await crashes.configure({ retryDelay: 0 });
     for (let pops = 0; pops < 4; ) pops += (await crashes.leaseSeconds(1).pop()).length;
+    assert.match(
+      (await lanemq(['schedules', '-o', 'table', '--url', stage.broker.url])).stdout,
+      /failed: .*no printer/,
+    );
     await stage.show('#/schedules', async (page) => {
       await page.getByRole('row', { name: /report.*failed.*no printer/ }).waitFor();
       await page.goto(`${stage.broker.url}/#/overview`);
