@@ -24,10 +24,10 @@ import { endSuspect } from './suspects.ts';
 
 /** Renews leases from another thread while this one is blocked. */
 export interface LeaseKeeper {
-  add(leaseId: string, lengthMillis: number, transport: Pick<Transport, 'routes'>): void;
-  remove(leaseId: string): void;
   /** Until when it has renewed the lease, by `performance.now()`. */
   endOf(leaseId: string): number;
+  add(leaseId: string, lengthMillis: number, transport: Pick<Transport, 'routes'>): void;
+  remove(leaseId: string): void;
 }
 
 /** Facts of a lease when its messages arrive. */
