@@ -169,9 +169,11 @@ export class AccountLine {
     this.release(account, nowUs);
   }
 
-  delivered(account: number, count: number, isCommitted: boolean, nowUs: number): void {
+  /** `hasAwaitedRate`: the pop had to wait for the rate of the group. */
+  delivered(account: number, count: number, isCommitted: boolean, hasAwaitedRate: boolean, nowUs: number): void {
     const { maxPerSecond } = this.table.rulesOf(account);
-    if (maxPerSecond === 0 && !isCommitted) return;
+    this.shares.started(account, count, hasAwaitedRate, nowUs);
+    if (maxPerSecond === 0 && !isCommitted && !hasAwaitedRate) return;
     if (isCommitted) {
       this.shares.adjust(account, count * committedUs, nowUs);
       this.sweep.leaseEnded(account, 0);

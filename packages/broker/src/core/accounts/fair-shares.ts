@@ -12,6 +12,9 @@
  * the heap starts no lower than the clock, so idle time earns no credit. A stream of new accounts would stop the clock
  * and starve the rest, so it also advances by itself, at half the rate at which the active accounts gain `used`.
  *
+ * While workers wait for the queue's rate, their time is plentiful and starts are scarce. Lease time is then free, and
+ * each start adds `startUs` / weight to `used` instead.
+ *
  * The accounts that a job's priority passes over earn no credit. An account that is alone with a positive job priority
  * does not raise the clock, so it pays those turns back later.
  *
@@ -26,6 +29,8 @@ import type { AccountRules } from './account-settings.ts';
 
 const jobPriorities = 2 * jobPriorityMax + 1;
 const leaseGuessUs = 1_000_000;
+/** Far above `leaseGuessUs`, so that running jobs hardly delay their account's next start. */
+const startUs = 10_000_000;
 const memoryUs = 60_000_000;
 const sweepLeadUs = 30_000_000;
 /** Age from which the `used` of an account with leases is updated before it is served. */
@@ -63,6 +68,8 @@ export class FairShares {
   #isSwept = new Int32Array(0);
   #sweptCount = 0;
   #turns = 0;
+  /** As of the latest delivery. */
+  #areStartsScarce = false;
   readonly #levels = new Map<number, Level>();
 
   grow(capacity: number): void {
@@ -165,6 +172,12 @@ export class FairShares {
     return this.servable.subarray(0, 5).some((other) => other !== first && this.rankOf(other) === this.rankOf(first));
   }
 
+  /** Notes a delivery. Takes effect with the next `update`. */
+  started(account: number, count: number, hasAwaitedRate: boolean, nowUs: number): void {
+    this.#areStartsScarce = hasAwaitedRate;
+    if (hasAwaitedRate) this.adjust(account, count * startUs, nowUs);
+  }
+
   /** Adds lease time, or refunds it down to the clock. Takes effect with the next `update`. */
   adjust(account: number, timeUs: number, nowUs: number): void {
     const level = this.#level(this.#priority[account], nowUs);
@@ -211,7 +224,8 @@ export class FairShares {
       this.#levels.set(priority, level);
     }
     if (nowUs > level.updatedUs) {
-      if (level.leases > 0) level.clockUs += (level.leases * (nowUs - level.updatedUs)) / level.weight / 2;
+      if (level.leases > 0 && !this.#areStartsScarce)
+        level.clockUs += (level.leases * (nowUs - level.updatedUs)) / level.weight / 2;
       level.updatedUs = nowUs;
     }
     return level;
@@ -228,7 +242,8 @@ export class FairShares {
   #charge(account: number, level: Level, nowUs: number): void {
     const timeUs = this.leases[account] * Math.max(0, nowUs - this.#updatedUs[account]);
     this.#workedUs[account] += timeUs;
-    this.#usedUs[account] = Math.min(level.clockUs + memoryUs, this.#usedUs[account] + timeUs / this.#weight[account]);
+    const chargedUs = this.#areStartsScarce ? 0 : timeUs / this.#weight[account];
+    this.#usedUs[account] = Math.min(level.clockUs + memoryUs, this.#usedUs[account] + chargedUs);
     this.#updatedUs[account] = Math.max(nowUs, this.#updatedUs[account]);
   }
 

@@ -334,7 +334,7 @@ export class Claimer {
     if (this.#command.confirms && this.#cursor.backoff && deadlinesUs?.has(this.#cursor.attemptOffset))
       this.#cursor.heldUntilUs = unconfirmedLease;
     this.#write();
-    spendRates(this.#context, this.#subscription, this.#slot, count, this.#command.commitOnDelivery);
+    spendRates(this.#context, this.#subscription, this.#slot, count, this.#command);
     queue.counters.delivered += count;
     if (attempt === 1 && kind === 'new') queue.counters.lagUsMax = Math.max(queue.counters.lagUsMax, nowUs - stampUs);
     // A batch may have cancelled messages in its middle.

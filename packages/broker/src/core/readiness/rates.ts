@@ -4,10 +4,11 @@
  * cursor, so it takes no memory and survives a restart.
  */
 import type { DecisionContext } from '../decisions/decision.ts';
+import type { PopCommand } from '../decisions/pop-command.ts';
 import type { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
-import { allowance, burstOf, refillUs, refund, spend } from './rate-limiter.ts';
+import { allowance, allowedFromUs, burstOf, refillUs, refund, spend } from './rate-limiter.ts';
 
 /** The limit that was set for this partition alone. */
 export function ownRate({ partitions }: BrokerState, { base }: Queue, slot: number): number | undefined {
@@ -61,17 +62,19 @@ export function allowedByRates(context: DecisionContext, subscription: Subscript
   return Math.min(rateAllowance(subscription, nowUs), ofAccount, ofPartition);
 }
 
-/** Counts a delivery. `isCommitted`: it has no lease. */
+/** Counts a delivery to a pop. */
 export function spendRates(
   { state, schedule, nowUs }: DecisionContext,
   subscription: Subscription,
   slot: number,
   count: number,
-  isCommitted: boolean,
+  { commitOnDelivery, arrivedUs }: Pick<PopCommand, 'commitOnDelivery' | 'arrivedUs'>,
 ): void {
-  subscription.rateFreeAtUs = spend(subscription.queue.perSecondMax, subscription.rateFreeAtUs, count, nowUs);
+  const { perSecondMax } = subscription.queue;
+  const hasAwaitedRate = perSecondMax > 0 && arrivedUs < allowedFromUs(perSecondMax, subscription.rateFreeAtUs);
+  subscription.rateFreeAtUs = spend(perSecondMax, subscription.rateFreeAtUs, count, nowUs);
   const line = schedule.accounts.lineOf(subscription);
-  line?.delivered(schedule.accounts.accountIn(line, slot), count, isCommitted, nowUs);
+  line?.delivered(schedule.accounts.accountIn(line, slot), count, commitOnDelivery, hasAwaitedRate, nowUs);
   subscription.unbegun?.delete(state.partitions.pid[slot]);
 }
 
