@@ -14,7 +14,12 @@ import { sharedBoundFault } from './shared-bounds.ts';
 /** The terms of the new pause; null = the pause ends. */
 export type PauseChange = PauseTerms | null;
 
-/** The fields of a record that change a pause, or null when the change has no effect. A pause keeps its begin. */
+const endOf = (terms: PauseTerms | null): number => terms?.untilTimeUs || Number.POSITIVE_INFINITY;
+
+/**
+ * The fields of a record that change a pause, or null when the change has no effect. Operators and workers pause
+ * without knowing of each other, so of two pauses the one that ends later stays, with the begin of the first.
+ */
 function changed(
   context: DecisionContext,
   pausedAtUs: number,
@@ -24,7 +29,8 @@ function changed(
   if (change === null) return pausedAtUs === 0 ? null : { pausedAtUs: 0 };
   const isTold = change.untilTimeUs > 0 || change.by !== '' || change.reason !== '';
   const isSame = terms?.untilTimeUs === change.untilTimeUs && terms.by === change.by && terms.reason === change.reason;
-  if (pausedAtUs !== 0 && (isSame || !isTold)) return null;
+  const isNews = endOf(change) === endOf(terms) ? isTold && !isSame : endOf(change) > endOf(terms);
+  if (pausedAtUs !== 0 && !isNews) return null;
   return { pausedAtUs: pausedAtUs || context.nowUs, ...(isTold ? { pauseTerms: change } : {}) };
 }
 
