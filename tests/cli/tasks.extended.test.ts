@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { after, before, describe, it } from 'node:test';
-import { App, DeadLetter, type JobRef } from 'lanemq/tasks';
+import { App, DeadLetter, type JobRef, RetryLater } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import type { Tools } from '../../packages/broker/src/cli/command.ts';
 import type * as cli from '../../packages/broker/src/cli/run.ts';
@@ -90,7 +90,7 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
         `The customer ${name} is paused in docs, mail.`,
       );
       const held = await tasks.send.enqueue(undefined, { account: name });
-      assert.equal((await json(`jobs show ${held.id}`)).why, `The customer ${name} is paused.`);
+      assert.equal((await json(`jobs show ${held.id}`)).why, `The customer ${name} is paused: unpaid.`);
       assert.ok((await lanemq(`jobs --account ${name}`)).includes(`${name} is paused in docs, mail: unpaid.`));
       assert.deepEqual((await lanemq('status')).match(/is paused in .*: unpaid/g), ['is paused in docs, mail: unpaid']);
       assert.deepEqual(await json(`customer resume ${name}`), {
@@ -318,6 +318,57 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     await tasks.reindex.enqueue();
     assert.match(await lanemq(`jobs --task ${longName}`), /^library\.\S*…\S*\.reindex /m);
     await until(async () => (await lanemq('tasks')).includes(longName), 'the whole name is listed');
+  });
+
+  it('finds a failed job by an argument, and runs it again with corrected ones', async (t) => {
+    const own = new App({ url: broker.url, bearerToken: adminToken, logger: null });
+    const input = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } } as const;
+    const invite = own
+      .queue('invites', { options: { spread: 3 } })
+      .task({ name: 'invite', input }, ({ to, id }, job) => {
+        if (!to.includes('@')) throw new DeadLetter('no address');
+        return [to, String(id), job.account, job.retriesLeft, job.headers['request']];
+      });
+    const second = new Worker(own, { grace: 0 });
+    t.after(() => second.stop().then(() => own.close()));
+    await second.start();
+    const options = { account: '50%', lane: 'x', retries: 7, expires: '1h', headers: { request: 'r1' } };
+    const refs = await Promise.all(['kim', 'lee'].map((to) => invite.enqueue({ to, id: 1 }, { ...options, key: to })));
+    await until(async () => (await phaseOf(refs[1])) === 'failed', 'both have failed');
+    const where = "--queue invites --where data.args.to='kim'";
+    const [found, ...others] = await json(`jobs ${where}`);
+    assert.deepEqual([found.id, found.lane, others], [refs[0].id, 'x', []]);
+    assert.match(await lanemq(`jobs retry ${found.id} --args [1] --yes`, 2), /must be a JSON object/);
+    const { id } = await json(`jobs retry ${found.id} --args {"to":"kim@example.com","id":9007199254740993} --yes`);
+    assert.deepEqual(await own.job(id).result(), ['kim@example.com', '9007199254740993', '50%', 7, 'r1']);
+    assert.equal((await own.job(id).status()).lane, 'x');
+    assert.match(await lanemq(`jobs retry ${id} --args {} --yes`, 1), /its phase is succeeded/);
+    assert.equal((await json(`jobs cancel --phase failed ${where} --yes`)).changed, 1);
+    assert.deepEqual(await Promise.all(refs.map(phaseOf)), ['cancelled', 'failed']);
+  });
+
+  it("lets a worker with only the consume grant pause a queue, and hides the reason from a customer's token", async (t) => {
+    const connect = async (bearerToken: string): Promise<App> => {
+      const each = new App({ url: broker.url, bearerToken, logger: null });
+      t.after(() => each.close());
+      return each;
+    };
+    const [consumer, customer] = [
+      await connect(await tokenFor('--grant consume:calls')),
+      await connect((await app.client.issueToken({ grants: ['read:calls'], partition: 'b:*' })).token),
+    ];
+    const call = app.queue('calls').declare({ name: 'call' });
+    const refs = [await call.enqueue({}, { account: 'a' }), await call.enqueue({}, { account: 'b', delay: '1h' })];
+    consumer
+      .queue('calls')
+      .task({ name: 'call' }, () => Promise.reject(new RetryLater('2h', 'a is blocked', { pause: 'queue' })));
+    const second = new Worker(consumer, { grace: 0 });
+    await second.start();
+    await until(async () => (await refs[1].status()).pause !== null, 'the queue is paused');
+    await second.stop();
+    assert.equal((await refs[1].status()).pause?.reason, 'a is blocked');
+    const { pause } = await customer.job(refs[1].id).status();
+    assert.deepEqual([pause?.scope, pause?.by, pause?.reason], ['queue', null, null]);
   });
 
   it('keeps the last run of a schedule that is declared again, also over a restart', async () => {

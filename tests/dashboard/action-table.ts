@@ -537,6 +537,17 @@ export const actions: Readonly<Record<string, Action>> = {
     before: { queued: 3 },
     after: { queued: 1, cancelled: 2 },
   },
+  'correct the arguments of a job': {
+    async arrange(scene) {
+      await jobs('failed')(scene);
+      return `#/jobs/${(await scene.app.queue(scene.name).jobs().page()).jobs[0].id}`;
+    },
+    button: 'Correct the arguments',
+    dialog: { fill: (dialog) => dialog.getByLabel('Arguments').fill('{"to": 8}'), says: 'This one stays failed' },
+    state: async ({ app, name }) => (await app.queue(name).jobs().page()).jobs.map(({ phase, args }) => [phase, args]),
+    before: Array(3).fill(['failed', {}]),
+    after: [['queued', { to: 8 }], ...Array(3).fill(['failed', {}])],
+  },
   'send an event': {
     arrange: waitingJob,
     button: 'Send approval',

@@ -266,6 +266,10 @@ const changes: Readonly<Record<string, readonly Request[]>> = {
     '/api/v1/consumer-groups/none/queues/orders/pause',
   ],
   'POST /api/v1/consumer-groups/*/queues/*/resume': [`${group}/resume`, `${group}/resume`],
+  'POST /api/v1/resources/queues/*/consumers/pause': [{ partition: 'lane-1' }, {}].map((json) => () => ({
+    path: `${queue}/consumers/pause`,
+    json: { delayMs: hours, ...json },
+  })),
   'POST /api/v1/resources/queues/*/pause': [() => ({ path: `${queue}/pause`, json: { reason: 'night' } })],
   'POST /api/v1/resources/queues/*/resume': [`${queue}/resume`],
   'POST /api/v1/resources/queues/*/partitions/*/pause': [`${queue}/partitions/lane-1/pause`],
@@ -289,6 +293,9 @@ const changes: Readonly<Record<string, readonly Request[]>> = {
   ],
   'POST /api/v1/resources/queues/*/partitions/*/messages/*/retry': [
     `${queue}/partitions/lane-2/messages/lane-2-a/retry`,
+  ],
+  'POST /api/v1/resources/queues/*/partitions/*/messages/*/reschedule': [
+    () => ({ path: `${queue}/partitions/lane-7/messages/lane-7-later/reschedule`, json: { delayMs: 2 * hours } }),
   ],
   'DELETE /api/v1/messages/*/*': [({ pids }) => ({ path: `/api/v1/messages/${pids['lane-2']}/lane-2-a` })],
   'POST /api/v1/due/*/*': [

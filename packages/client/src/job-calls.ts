@@ -14,6 +14,7 @@ import {
 } from '@lanemq/protocol';
 import { checkMethods } from './arguments/check-methods.ts';
 import * as signatures from './arguments/signatures.ts';
+import { beginDelay, type Delay, type Delayed } from './consumer/retry-later.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { LargePushes } from './producer/large-pushes.ts';
@@ -170,6 +171,11 @@ export class JobCalls {
   pushAll(queue: string, entries: readonly Entry[], stored: (PushResult | undefined)[]): Promise<void> {
     const items = entries.map((entry) => itemOf(queue, entry));
     return this.#largePushes.send(queue, items, stored);
+  }
+
+  /** @internal For a `RetryLater`: begins its pause, and resolves with the delay for the nack. */
+  beginDelay(message: Delayed, delay: Delay): Promise<number> {
+    return beginDelay(this.#context, message, delay);
   }
 
   /** @internal Makes the client's `close` wait for `work`, and ends as that does. */

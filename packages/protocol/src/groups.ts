@@ -285,11 +285,21 @@ export interface GroupStart {
 
 /** The body of a pause; it may be left out. */
 export interface PauseBody {
-  /** ISO time at which the pause ends by itself. Default: never. */
+  /** ISO time at which the pause ends by itself. Default: never. An existing pause that ends later stays as it is. */
   readonly until?: string | null;
   /** The operator's name, at most 128 bytes. */
   readonly by?: string | null;
   /** Why, at most 200 bytes. */
+  readonly reason?: string | null;
+}
+
+/** The pause that a handler asks for. */
+export interface ConsumerPauseBody {
+  /** How long it lasts. */
+  readonly delayMs: number;
+  /** Pauses the account of this partition. Without it, the whole queue is paused. */
+  readonly partition?: string;
+  /** Its first line is kept, up to 200 bytes, unless the queue is encrypted. */
   readonly reason?: string | null;
 }
 

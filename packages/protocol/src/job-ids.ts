@@ -34,6 +34,8 @@ export function jobAccountOf(partition: string): string | null {
   return account === noAccount ? null : account.replace(/%(25|3A|5F)/gi, decodeURIComponent);
 }
 
+export const jobLaneOf = (partition: string): string => partition.slice(partition.indexOf(separator) + 1);
+
 export function jobAddressOf(message: {
   readonly queue: string;
   readonly partition: string;

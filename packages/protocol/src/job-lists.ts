@@ -8,7 +8,7 @@ export interface JobCounts {
 }
 
 /** A job with its status, but without its result. */
-export interface ListedJob extends Omit<DeliveryStatus, 'result'> {
+export interface ListedJob extends Omit<DeliveryStatus, 'result' | 'headers'> {
   /** The message ID. */
   readonly id: string;
   readonly transactionId: string;
@@ -33,6 +33,8 @@ export interface JobChangeBody {
   readonly account?: string;
   /** Only the jobs whose payload has this `task`. */
   readonly task?: string;
+  /** Only the jobs that match this filter, such as `data.args.doc = 7`. */
+  readonly where?: string;
   /** Only the jobs in this phase. Default: `failed` for a retry, and every unfinished phase for a cancellation. */
   readonly phase?: JobPhase;
   /** Counts the jobs without changing them. */
@@ -53,7 +55,7 @@ export interface JobChange {
   readonly next: string | null;
 }
 
-/** The retry of one job. */
+/** The retry or the rescheduling of one job. */
 export interface JobRetry {
   /** False if it was in another phase. */
   readonly changed: boolean;

@@ -26,3 +26,15 @@ export function preparedMsOf(headers: Readonly<Record<string, string>> | null | 
   const value = headers?.[jobIdHeader] ?? '';
   return /^\d{1,15}$/.test(value) ? Number(value) : undefined;
 }
+
+const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
+
+/** What the path of a hint leads to. Null stands for every index or key. Any producer can write a path, so it follows only own properties. */
+export const partsAt = (root: unknown, path: readonly (string | number | null)[]): unknown[] =>
+  path.reduce(
+    (found: unknown[], key) =>
+      found
+        .filter(isObject)
+        .flatMap((each) => (key === null ? Object.values(each) : Object.hasOwn(each, key) ? [each[key]] : [])),
+    [root],
+  );

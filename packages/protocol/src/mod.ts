@@ -123,6 +123,7 @@ export {
   type TokenBody,
 } from './grants.ts';
 export type {
+  ConsumerPauseBody,
   FailingLanes,
   GroupDeletion,
   GroupDeletionCount,
@@ -161,6 +162,7 @@ export {
   type JobAddress,
   jobAccountOf,
   jobAddressOf,
+  jobLaneOf,
   messageNameOf,
   outboxHeader,
   parseScheduleKey,
@@ -172,6 +174,7 @@ export {
   followsHeader,
   jobIdHeader,
   parseDatedKey,
+  partsAt,
   preparedMsOf,
   taskOf,
   taskQueueHeader,
@@ -276,6 +279,7 @@ export {
   type PartitionTruncationBody,
   type Statuses,
   type StatusesBody,
+  type StatusPause,
   unfinishedPhases,
 } from './partitions.ts';
 export type { Delivery, WireMessage } from './pop.ts';

@@ -202,6 +202,23 @@ export interface DeliveryStatus {
   readonly progressVersion?: number;
   /** With `completed`: the result of the ack; absent if it had none, or that has expired. */
   readonly result?: unknown;
+  /** Of the pauses that keep it from being delivered, the one that ends last. */
+  readonly pause?: StatusPause;
+  /** The payload, if the queue is a task queue, and the request is for this message alone and has no `waitMs`. */
+  readonly data?: unknown;
+  /** With `data`. */
+  readonly headers?: Readonly<Record<string, string>> | null;
+}
+
+/** A pause that holds a message. */
+export interface StatusPause {
+  /** What is paused. */
+  readonly scope: 'queue' | 'group' | 'account' | 'partition';
+  /** ISO time at which it ends by itself, or null. */
+  readonly until: string | null;
+  /** The operator's name or `RetryLater`. Like `reason`, it is null for a token that is short-lived or limited to some partitions. */
+  readonly by: string | null;
+  readonly reason: string | null;
 }
 
 /** Asks for the statuses of many messages. */

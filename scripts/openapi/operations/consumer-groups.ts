@@ -65,6 +65,12 @@ export interface Seek {
 export interface Pause {
   /** Pauses a queue. */
   pauseQueue: { route: 'POST resources/queues/{queue}/pause'; body?: P.PauseBody; 200: P.PauseResult };
+  /** Pauses a queue or an account for a time, as `RetryLater` with `pause` does. */
+  pauseForConsumer: {
+    route: 'POST resources/queues/{queue}/consumers/pause';
+    body: P.ConsumerPauseBody;
+    200: { success: boolean };
+  };
   /** Pauses a partition. */
   pausePartition: {
     route: 'POST resources/queues/{queue}/partitions/{partition}/pause';

@@ -18,6 +18,8 @@ export interface Jobs {
     query: OfAccount & {
       /** Only the jobs whose payload has this `task`. One request searches up to 5,000 jobs in each shard. */
       task?: string;
+      /** Only the jobs that match this filter, such as `data.args.doc = 7`. It searches like `task`. */
+      where?: string;
       /** Only the jobs in this phase. */
       phase?: P.JobPhase;
       /** The most jobs of a page: 100 by default, and at most 1,000. */
@@ -47,6 +49,12 @@ export interface Jobs {
   retryJob: {
     route: 'POST resources/queues/{queue}/partitions/{partition}/messages/{id}/retry';
     query: { phase?: 'failed' | 'delayed' | 'retrying' };
+    200: P.JobRetry;
+  };
+  /** Gives a job another due time, unless a worker has fetched it or it has ended. */
+  rescheduleJob: {
+    route: 'POST resources/queues/{queue}/partitions/{partition}/messages/{id}/reschedule';
+    body: P.DueBody;
     200: P.JobRetry;
   };
 }

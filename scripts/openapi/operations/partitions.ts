@@ -44,6 +44,10 @@ export interface Partitions {
   /** Cancels a message for all groups. `id` is its `transactionId` or message ID. */
   cancelMessage: {
     route: 'DELETE resources/queues/{queue}/partitions/{partition}/messages/{id}';
+    query: {
+      /** Changes nothing if a worker has fetched the message, or it has ended. */
+      unlessStarted?: boolean;
+    };
     200: P.MessageCancellation;
   };
   /** Returns the state of a message in one group. It is `unknown` if the queue, partition or message is missing. */

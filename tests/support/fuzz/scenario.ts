@@ -512,6 +512,12 @@ const accounts = [
   step('GET resources/queues/$queue-accounts/jobs'),
   step('POST push', { items: [{ ...message, queue: '$queue-accounts', partition: 'acme:1', transactionId: 'job' }] }),
   step('POST resources/queues/$queue-accounts/partitions/acme:1/messages/job/retry'),
+  ...[{ delayMs: 0 }, { dueAt: 0 }].map((body) =>
+    step('POST resources/queues/$queue-accounts/partitions/acme:1/messages/job/reschedule', body, {
+      label: Object.keys(body)[0],
+    }),
+  ),
+  step('POST resources/queues/$queue-accounts/consumers/pause', { delayMs: 1, partition: 'acme:1', reason: '429' }),
   ...['retry', 'cancel'].map((action) =>
     step(`POST resources/queues/$queue-accounts/jobs/${action}`, {
       account: 'acme',

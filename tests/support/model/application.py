@@ -87,6 +87,8 @@ async def behave(job: Job, label: str, does: str) -> None:
             raise RuntimeError("a confidential error")
         case "retryLater" if job.attempt == 1:
             raise RetryLater(30)
+        case "pauseAccount" if job.attempt == 1:
+            raise RetryLater(30, "429", pause="account")
         case "sleep":
             await job.step("write", job.write, label)
             await job.sleep("nap", "1m")
@@ -162,7 +164,9 @@ def using(task: str, options: dict[str, Any]) -> Any:
 
 
 def described(job: Any, *fields: str) -> dict[str, Any]:
-    return {"waitsFor": job.waits_for, **{field: getattr(job, field) for field in ("phase", "error", *fields)}}
+    pause = job.pause and {"until": job.pause.until and job.pause.until.isoformat(), "by": job.pause.by}
+    named = {field: getattr(job, field) for field in ("phase", "error", *fields)}
+    return {"waitsFor": job.waits_for, "pause": pause, **named}
 
 
 async def call(request: list[Any], running: contextlib.AsyncExitStack) -> object:
@@ -184,6 +188,10 @@ async def call(request: list[Any], running: contextlib.AsyncExitStack) -> object
             return ref and ref.id
         case ["cancel", job_id]:
             return await app.job(job_id).acancel()
+        case ["withdraw", job_id]:
+            return await app.job(job_id).acancel(unless_started=True)
+        case ["reschedule", job_id]:
+            return await app.job(job_id).areschedule("1m")
         case ["retry", job_id]:
             return await app.job(job_id).aretry()
         case ["runNow", job_id]:

@@ -49,6 +49,7 @@ const behaviours: Record<Behaviour, (job: Job, label: string) => unknown> = {
   fail: () => Promise.reject(new Error('a confidential error')),
   failOnce: (job, label) => job.failures === 0 && behaviours.fail(job, label),
   retryLater: (job) => job.attempt === 1 && Promise.reject(new RetryLater(30_000)),
+  pauseAccount: (job) => job.attempt === 1 && Promise.reject(new RetryLater(30_000, '429', { pause: 'account' })),
   async sleep(job, label) {
     await job.step('write', () => job.write(label));
     await job.sleep('nap', '1m');
@@ -129,6 +130,8 @@ const calls: Record<string, (...args: never[]) => Promise<unknown>> = {
   },
   find: async (task: TaskName, key: string, place: JobOptions) => (await tasks[task].find(key, place))?.id,
   cancel: (id: string) => app.job(id).cancel(),
+  withdraw: (id: string) => app.job(id).cancel({ unlessStarted: true }),
+  reschedule: (id: string) => app.job(id).reschedule('1m'),
   retry: (id: string) => app.job(id).retry(),
   runNow: (id: string) => app.job(id).runNow(),
   send: (id: string) => app.job(id).send('go', 1),
@@ -141,12 +144,13 @@ const calls: Record<string, (...args: never[]) => Promise<unknown>> = {
   output: async (id: string) => (await all(app.job(id).output())).flatMap(({ chunks }) => chunks),
   queue: (name: string, ...filter: Filter[]) => Reflect.get(jobs, name).apply(jobs, filter),
   jobs: async (filter: Pick<Filter, 'account'>) =>
-    (await all(jobs.jobs(filter))).map(({ id, phase, account, error, waitsFor }) => ({
+    (await all(jobs.jobs(filter))).map(({ id, phase, account, error, waitsFor, pause }) => ({
       id,
       phase,
       account,
       error,
       waitsFor,
+      pause,
     })),
   configureAccount: (account: string, weight: number) => jobs.configureAccount(account, { weight }),
   schedule: async (id: string, args: Args, options: ScheduleOptions) =>

@@ -8,6 +8,7 @@ export type Behaviour =
   | 'fail'
   | 'failOnce'
   | 'retryLater'
+  | 'pauseAccount'
   | 'sleep'
   | 'wait'
   | 'gather'
@@ -72,6 +73,7 @@ export interface Status {
   readonly phase: string;
   readonly error?: string | null;
   readonly waitsFor?: readonly unknown[] | null;
+  readonly pause?: { readonly until: string | null; readonly by: string | null } | null;
 }
 
 export interface Row extends Status {
@@ -110,6 +112,10 @@ export interface Calls {
     readonly endMs: number;
   };
   cancel: OnJob<boolean>;
+  /** A cancellation with `unlessStarted`. */
+  withdraw: OnJob<boolean>;
+  /** To a minute from now. */
+  reschedule: OnJob<boolean>;
   retry: OnJob<boolean>;
   runNow: OnJob<boolean>;
   send: OnJob<boolean>;

@@ -47,6 +47,7 @@ export function generate(seed: number): History {
   const control = (label = recent()): Step =>
     pick(
       ['cancel', label],
+      [pick('withdraw', 'reschedule'), label],
       ['cancelAll', { ...filter(), ...maybe({ dryRun: true }, 6) }],
       ['cancelAll', { phase: 'queued' }],
       ['pause'],
@@ -135,6 +136,15 @@ export function generate(seed: number): History {
       ...[0, 1, 2].map(() => enqueue(place(), { does: pick(...branching) })),
       ...some(start(), ['rest'], ['send', recent()], fault(), start(), skip(), ['release'], ['rest']),
       ...some(['send', recent()], pick(fault(), ['retryAll', filter()]), skip()),
+    ],
+    moves: (move = (): Step => [pick('withdraw', 'reschedule', 'reschedule'), recent()]) => [
+      anyJob(),
+      anyJob(),
+      ...some(move(), start(), move(), pick(fault(), skip(), ['audit']), move()),
+    ],
+    block: (options = { account: account() }) => [
+      enqueue(options, { does: 'pauseAccount' }),
+      ...some(start(), ['rest'], ['audit'], enqueue(options), control(), ['skip', 5], ['rest'], ['audit']),
     ],
     controls: () => some(control(), ['weigh', account(), 3], anyJob(), ['audit'], ['resume']),
     faults: () => [fault(), ...some(skip(), start())],

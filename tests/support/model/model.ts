@@ -45,6 +45,8 @@ export interface Job extends Cancellable, Args {
   /** The job that had its key before, until the call has returned. */
   holder: Job | undefined;
   dueMs: number;
+  /** The due time that applies once `reschedule` has returned. */
+  movedMs?: number;
   /** It expires between these two times. */
   expiresFromMs: number;
   expiresMs: number;
@@ -119,6 +121,8 @@ export class Model {
   /** When a run with each label last started. */
   readonly #startedMs = new Map<string, number>();
   readonly #startedIds = new Set<string>();
+  /** By account: the pause of a `RetryLater`, from a moment after a status has shown it. */
+  readonly #blocks = new Map<string | null, { readonly fromMs: number; readonly untilMs: number }>();
   #runs: Run[] = [];
   /** A fault or a jump of the time may have taken a job from its worker. */
   #hasDisruption = false;
@@ -147,6 +151,7 @@ export class Model {
     },
     resume: () => {
       this.isPaused = false;
+      for (const account of this.pausedAccounts) this.#blocks.delete(account);
       this.pausedAccounts.clear();
     },
     retry: ({ id, result }) => {
@@ -167,6 +172,13 @@ export class Model {
         if ((job.seen ?? 'failed') === 'failed') Object.assign(job, { seen: null });
     },
     cancel: ({ id }) => this.#mayCancel([this.job(id)]),
+    withdraw: ({ id, result }) => result && this.#mayCancel([this.job(id)]),
+    reschedule: ({ id, result }) => {
+      const job = this.job(id);
+      // A later call may bring a debounced job forward.
+      if (result)
+        Object.assign(job, { dueMs: 0, isDelayed: true, movedMs: job.options.debounce ? 0 : this.nowMs + 60_000 });
+    },
     cancelAll: ({ filter }) => filter.dryRun || this.#mayCancel([...this.#where(filter), ...this.#versions.values()]),
     erase: ({ account }) => this.#mayCancel([...this.#where({ account }), ...this.#versions.values()]),
     send: ({ id }) => Object.assign(this.job(id), { hasEvent: true }),
@@ -208,6 +220,13 @@ export class Model {
         );
       Object.assign(job, { mustNotStart: true, ...(result && { isCancelled: true, seen: null }) });
     },
+    withdraw: (call) => {
+      if (this.#checkUnstarted(call)) Object.assign(this.job(call.id), { mustNotStart: true, isCancelled: true });
+    },
+    reschedule: (call) => {
+      const job = this.job(call.id);
+      if (this.#checkUnstarted(call)) job.dueMs = job.movedMs ?? 0;
+    },
     cancelAll: ({ filter, listed }) => {
       if (filter.dryRun) return;
       for (const job of this.#where(filter)) {
@@ -221,6 +240,7 @@ export class Model {
       for (const [id, schedule] of this.schedules) if (schedule.account === account) this.schedules.delete(id);
       for (const run of this.#runs) run.mayOverlap = true;
       this.pausedAccounts.delete(account);
+      this.#blocks.delete(account);
     },
     find: ({ id, result }) => {
       const holders = [...this.jobs.values()].filter(({ key }) => key === this.job(id).key);
@@ -297,6 +317,16 @@ export class Model {
     return isAhead && job.runs === 0 && !job.isDelayed;
   }
 
+  /** For a call that changes only a job that has not started. Returns whether it has. */
+  #checkUnstarted({ id, result }: Calls['withdraw']): boolean {
+    const job = this.job(id);
+    const mayBeFetched = this.workers.size > 0 || this.#hasDisruption;
+    if (result) assert.ok(job.runs === 0 && !job.isCancelled, `a job is changed after its start: ${job.label}`);
+    if (result === false)
+      assert.ok(mayBeFetched || this.#mayHaveEnded(job), `an unstarted job is refused: ${job.label}`);
+    return result;
+  }
+
   #checkRefusal({ error = '', list, counts }: Calls['enqueue']): void {
     const { backlog, crons = [] } = this.#history;
     assert.ok(backlog && /full/.test(error), error);
@@ -359,6 +389,8 @@ export class Model {
     const worker = this.workers.get(pid) ?? assert.fail(`a worker starts a job after its exit: ${label}`);
     if (worker.racingStarts-- <= 0) {
       refuse(this.isPaused || this.pausedAccounts.has(account), 'a job starts during a pause');
+      const { fromMs, untilMs } = this.#blocks.get(account) ?? { fromMs: never, untilMs: 0 };
+      refuse(this.nowMs > fromMs && this.latestMs + slackMs < untilMs, 'a job starts during the pause of a RetryLater');
       refuse(job?.mustNotStart, 'a job starts after its cancellation');
       refuse(
         this.#runs.some((run) => run.lane === lane && !run.mayOverlap),
@@ -457,6 +489,8 @@ export class Model {
       if (other !== status.phase) return `a status and the list disagree: ${job.label}, ${other}, ${status.phase}`;
       const objection = this.#objection(job, status);
       if (objection) return `${objection}: ${job.label} ${JSON.stringify(status)}`;
+      if (status.pause?.by === 'RetryLater')
+        this.#blocks.set(job.account, { fromMs: this.nowMs + 1000, untilMs: Date.parse(`${status.pause.until}`) });
       if (shown.has(job.id) && unfinished.includes(status.phase))
         lanes.set(job.lane, [...(lanes.get(job.lane) ?? []), { ...job, ...status }]);
     }
@@ -464,7 +498,8 @@ export class Model {
     const mayStart = slots > this.#runs.length && !this.isPaused && !this.#hasFault;
     for (const [lane, jobs] of lanes) {
       if (jobs.filter(({ phase }) => phase === 'running').length > 1) return `two jobs of a lane are running: ${lane}`;
-      const isReady = jobs.every(({ phase }) => phase === 'queued') && !this.pausedAccounts.has(jobs[0].account);
+      const isPaused = this.pausedAccounts.has(jobs[0].account) || statusOf(jobs[0]).pause?.by === 'RetryLater';
+      const isReady = jobs.every(({ phase }) => phase === 'queued') && !isPaused;
       if (mayStart && isReady && !this.#runs.some((run) => run.lane === lane))
         return `a free slot does not find a ready job: ${jobs[0].label}`;
     }

@@ -137,6 +137,8 @@ class World {
         null,
       ),
     cancel: (label: string) => this.#onJob('cancel', this.#ids.get(label)),
+    withdraw: (label: string) => this.#onJob('withdraw', this.#ids.get(label)),
+    reschedule: (label: string) => this.#onJob('reschedule', this.#ids.get(label)),
     retry: (label: string) => this.#onJob('retry', this.#ids.get(label)),
     runNow: (label: string) => this.#onJob('runNow', this.#ids.get(label)),
     send: (label: string) => this.#onJob('send', this.#ids.get(label)),

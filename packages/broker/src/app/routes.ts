@@ -91,8 +91,8 @@ import {
   showProgress,
   startGroupFrom,
 } from '../features/groups/http.ts';
-import { pause, resume } from '../features/groups/http-pause.ts';
-import { cancelJobs, countJobs, listJobs, retryJob, retryJobs } from '../features/jobs/http.ts';
+import { pause, pauseForConsumer, resume } from '../features/groups/http-pause.ts';
+import { cancelJobs, countJobs, listJobs, rescheduleJob, retryJob, retryJobs } from '../features/jobs/http.ts';
 import {
   keyOperation,
   listKeyNamespaces,
@@ -220,6 +220,7 @@ export const routes: readonly Route[] = [
   inPath('read', route('GET', `${queues}/*/depth`, 'read-only', 'all', queueDepth)),
   inPath('read', route('GET', `${queues}/*/sizes`, 'read-only', 'all', queueSizes)),
   inPath('manage', noted('queue.pause', bodyRoute('POST', `${queues}/*/pause`, 'read-write', 'all', pause('queue')))),
+  inPath('consume', traffic(bodyRoute('POST', `${queues}/*/consumers/pause`, 'read-write', 'all', pauseForConsumer))),
   inPath('manage', noted('queue.resume', route('POST', `${queues}/*/resume`, 'read-write', 'all', resume('queue')))),
   inPath(
     'manage',
@@ -274,6 +275,10 @@ export const routes: readonly Route[] = [
   inPath('manage', noted('jobs.retry', bodyRoute('POST', `${queues}/*/jobs/retry`, 'read-write', 'all', retryJobs))),
   inPath('manage', noted('jobs.cancel', bodyRoute('POST', `${queues}/*/jobs/cancel`, 'read-write', 'all', cancelJobs))),
   inPath('manage', noted('job.retry', single(route('POST', `${message}/retry`, 'read-write', 'partition', retryJob)))),
+  inPath(
+    'manage',
+    traffic(single(bodyRoute('POST', `${message}/reschedule`, 'read-write', 'partition', rescheduleJob))),
+  ),
 
   inPath('read', route('GET', `${queues}/*/accounts`, 'read-only', 'all', listAccounts)),
   inPath('read', route('GET', account, 'read-only', accountShard, showAccount)),

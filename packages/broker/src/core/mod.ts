@@ -40,6 +40,7 @@ export {
   changeDue,
   type DueChange,
   decideDueChange,
+  decideReschedule,
   type RecordName,
   tooDistantRefusal,
   tooManyCancelledRefusal,
@@ -389,6 +390,7 @@ export {
   phaseRules,
   type TimedPhase,
 } from './jobs/phases.ts';
+export { mayHaveStarted } from './jobs/started.ts';
 export { resumeIfReady, suspensionOf, untilTimeOnly } from './jobs/suspension.ts';
 export { declareTaskQueue } from './jobs/task-queues.ts';
 export type { JsonKind } from './json-kinds.ts';

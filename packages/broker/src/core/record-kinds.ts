@@ -211,6 +211,8 @@ export interface DueChangedRecord {
   readonly dueUs: number;
   /** True: `dueUs` stands for a date and moves when the clock is corrected. False: it ends a length of time. */
   readonly isDate: boolean;
+  /** The message's own stamp, if it was not waiting before. */
+  readonly stampUs?: number;
 }
 
 /** Files a message as a dead letter of a group. */

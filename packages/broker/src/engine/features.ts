@@ -18,6 +18,8 @@ const newFeatures = [
   'truncation',
   // Selects dead letters by `cause` in calls from other members.
   'letter-causes',
+  // The record `dueChanged` for a message that does not wait, and `where` in lists and changes of jobs.
+  'job-moves',
 ] as const;
 
 /** What this release announces in `NodeFacts`. Names are never reused or removed. */

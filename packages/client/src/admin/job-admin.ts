@@ -13,10 +13,12 @@ import {
   type JobRetry,
   jobAccountOf,
   jobAddressOf,
+  jobLaneOf,
   type ListedJob,
   limits,
   type MessageHeaders,
   messageNameOf,
+  type PushResult,
   type QueueRow,
   type Redrive,
   type Statuses,
@@ -29,23 +31,27 @@ import { LaneError } from '../errors.ts';
 import { objectIn } from '../transport/answers.ts';
 import { jsonOf } from '../transport/snapshot.ts';
 import type { Admin } from './admin.ts';
+import { correctedJob } from './corrected-job.ts';
 import { Diagnosis, type ListParameters } from './diagnosis.ts';
 
 export interface JobSelection {
   readonly queues: readonly string[];
   readonly account?: string | undefined;
   readonly task?: string | undefined;
+  /** A filter, such as `data.args.doc = 7`. */
+  readonly where?: string | undefined;
   readonly phase?: string | undefined;
   /** ISO times between which the jobs were enqueued. */
   readonly from?: string | undefined;
   readonly to?: string | undefined;
 }
 
-export interface ShownJob extends DeliveryStatus {
+export interface ShownJob extends Omit<DeliveryStatus, 'data' | 'headers'> {
   /** The same as in the SDKs. */
   readonly id: string;
   readonly task: string | null;
   readonly account: string | null;
+  readonly lane: string;
   readonly args: unknown;
   readonly headers: MessageHeaders;
 }
@@ -57,7 +63,8 @@ export interface PausedCustomer extends Pick<Account, 'pausedAt' | 'until' | 'by
 }
 
 /** The broker counts jobs only by queue, customer and phase. */
-export const isCountable = ({ task, from, to }: JobSelection): boolean => (task ?? from ?? to) === undefined;
+export const isCountable = ({ task, where, from, to }: JobSelection): boolean =>
+  (task ?? where ?? from ?? to) === undefined;
 
 /** The phases of the jobs that each action changes. */
 export const jobActions = {
@@ -79,8 +86,8 @@ export function messagePath({ queue, partition, id }: Pick<ListedJob, 'queue' | 
 
 const jobPath = (jobId: string): string => messagePath(messageNameOf(decodeJobId(jobId)));
 
-export function filterOf({ account, task, phase, from, to }: Omit<JobSelection, 'queues'>): ListParameters {
-  return { account: account === undefined ? undefined : escapeAccount(account), task, phase, from, to };
+export function filterOf({ account, task, where, phase, from, to }: Omit<JobSelection, 'queues'>): ListParameters {
+  return { account: account === undefined ? undefined : escapeAccount(account), task, where, phase, from, to };
 }
 
 /** A suspension resets the count, but the job has run. */
@@ -92,6 +99,7 @@ function shownJob(row: ListedJob): ShownJob {
   const names = { id: encodeJobId(jobAddressOf(row)), task: taskOf(data), account: jobAccountOf(row.partition) };
   return {
     ...names,
+    lane: jobLaneOf(row.partition),
     args: names.task === null ? data : (Object(data).args ?? {}),
     ...status,
     attempts: attemptsOf(status),
@@ -240,9 +248,11 @@ export class JobAdmin extends Diagnosis {
     const open = jobs.filter(({ final, phase }) => !final || phase === 'failed');
     const statuses = await this.statuses(open.map(({ id }) => messageNameOf(decodeJobId(id))));
     return jobs.map((job) => {
-      const { id, task, account, args, headers } = job;
+      const { id, task, account, lane, args, headers } = job;
       const status = statuses[open.indexOf(job)];
-      return status === undefined ? job : { id, task, account, args, headers, ...status, attempts: attemptsOf(status) };
+      return status === undefined
+        ? job
+        : { id, task, account, lane, args, ...status, headers, attempts: attemptsOf(status) };
     });
   }
 
@@ -294,6 +304,29 @@ export class JobAdmin extends Diagnosis {
     for (const phase of jobActions[action])
       if ((await this.send<JobRetry>('POST', `${jobPath(id)}/retry?phase=${phase}`)).changed) return true;
     return false;
+  }
+
+  /** Enqueues a failed job anew with other arguments, in the same lane. Resolves with the ID of the new job. */
+  async rerun(id: string, argsText: string): Promise<string> {
+    const { queue, partition, phase, data, headers } = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
+    const task = taskOf(data);
+    if (phase !== 'failed' || task === null) {
+      const reason = phase === 'failed' ? 'its message names no task' : `its phase is ${phase}`;
+      throw new LaneError({ code: 'conflict', status: 409, message: `the job cannot be run again: ${reason}` });
+    }
+    const job = correctedJob({ ...Object(data), task }, headers ?? {}, argsText);
+    const item = JSON.stringify({ queue, partition, headers: job.headers }).slice(0, -1);
+    const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;
+    const { body } = await this.context.transport.send({
+      method: 'POST',
+      path: '/api/v1/push',
+      bodyText,
+      repeatable: false,
+    });
+    const [pushed] = body as PushResult[];
+    if (pushed.status === 'error')
+      throw new LaneError({ code: 'items_refused', status: 201, message: 'the new job is too large to be stored' });
+    return encodeJobId(jobAddressOf({ queue, partition, transactionId: pushed.transaction_id }));
   }
 
   /** False if the job has an event of this name already. */

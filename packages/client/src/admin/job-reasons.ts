@@ -31,12 +31,13 @@ const customerIs = (name: string | null): string =>
   name === null ? 'The jobs without a customer are' : `The customer ${name} is`;
 
 /** @param subject replaces the customer's name */
-export function pauseText(
-  { customer, queues, until, by, reason }: PausedCustomer,
-  subject = customerIs(customer),
-): string {
+export function pauseText(pause: PausedCustomer, subject = customerIs(pause.customer)): string {
+  return `${subject} paused in ${pause.queues.join(', ')}${termsText(pause)}.`;
+}
+
+function termsText({ until, by, reason }: Pick<PausedCustomer, 'until' | 'by' | 'reason'>): string {
   const end = until === null ? '' : ` until ${until.slice(0, 19).replace('T', ' ')} UTC`;
-  return `${subject} paused in ${queues.join(', ')}${end}${by ? ` by ${by}` : ''}${reason ? `: ${reason}` : ''}.`;
+  return `${end}${by ? ` by ${by}` : ''}${reason ? `: ${reason}` : ''}`;
 }
 
 /** True if a pause of its customer will keep the job from starting. */
@@ -49,20 +50,15 @@ export function isPaused({ final, phase, queue, account }: ShownJob, pauses: rea
 }
 
 /** Null for a job that has ended. Without `why`, it has only what the job's status tells. */
-export function explainJob(
-  job: ShownJob,
-  workers: WorkerList,
-  why?: Why,
-  pauses: readonly PausedCustomer[] = [],
-): string | null {
+export function explainJob(job: ShownJob, workers: WorkerList, why?: Why): string | null {
   if (job.final) return null;
   if (job.phase === 'running') return `It runs on ${job.worker ?? 'a worker'}.`;
-  const own = explainWait(job, workers, why) ?? '';
+  const own = explainWait(job, workers, why)?.trim();
+  if (job.pause === undefined) return own || null;
   // A pause holds the job even after its own wait has ended.
-  const reasons = why?.groups.find(({ group }) => group === defaultGroupName)?.reasons ?? [];
-  const held = new Set(reasons.filter(({ kind }) => kind.endsWith('_paused')).map((each) => reasonText(job, each)));
-  if (isPaused(job, pauses)) held.add(`${customerIs(job.account)} paused.`);
-  return [own, ...[...held].filter((text) => !own.includes(text))].join(' ').trim() || null;
+  const queue = `The queue ${job.queue} is`;
+  const subject = { queue, group: queue, account: customerIs(job.account), partition: 'Its lane is' }[job.pause.scope];
+  return `${own ?? ''} ${subject} paused${termsText(job.pause)}.`.trim();
 }
 
 function explainWait(job: ShownJob, workers: WorkerList, why: Why | undefined): string | null {
@@ -94,9 +90,10 @@ function reasonText({ queue, account }: ShownJob, reason: WaitReason): string {
       return `No worker serves the queue ${queue}.`;
     case 'queue_paused':
     case 'group_paused':
-      return `The queue ${queue} is paused.`;
     case 'account_paused':
-      return `${customer} paused.`;
+    case 'partition_paused':
+      // The job's status names these.
+      return '';
     case 'leased_partitions':
       return `The queue ${queue} is at its limit of ${counted(reason.limit, 'running job')}.`;
     case 'rate':

@@ -15,7 +15,7 @@ import { Lease } from './lease.ts';
 import { Message } from './message.ts';
 import { readMessage, readValid } from './pop.ts';
 import { type OutgoingAck, withResult } from './results.ts';
-import { isRetryLater } from './retry-later.ts';
+import { beginDelay, isRetryLater } from './retry-later.ts';
 import { Settler } from './settler.ts';
 
 /**
@@ -249,8 +249,14 @@ export class Delivery<T> {
   async #failed(error: unknown, wire: readonly WireMessage[], messages: readonly Message<T>[]): Promise<void> {
     const { lease, settler } = this;
     if (isRetryLater(error)) {
+      const { context, target } = this.#job;
+      const delays = new Map<string, Promise<number>>();
+      for (const each of wire)
+        if (!delays.has(each.partitionId))
+          delays.set(each.partitionId, beginDelay(context, { queue: target.queue as string, ...each }, error));
+      const delayMs = Math.max(...(await Promise.all(delays.values())));
       const held = wire.filter(({ partitionId }) => !lease.isLost(partitionId));
-      this.#settle(await leftToConsumer(held, lease), (message) => settler.defer(message, error));
+      this.#settle(await leftToConsumer(held, lease), (message) => settler.defer(message, delayMs, error.message));
       return;
     }
     const isClosing = this.#state.isHurried || (this.#state.isStopped && isLaneError(error, 'closed'));

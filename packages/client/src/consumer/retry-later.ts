@@ -1,6 +1,9 @@
 /** How a handler asks for a delay. */
-import { limits, parseDuration } from '@lanemq/protocol';
-import { badArgument, shown } from '../transport/answers.ts';
+import { limits, parseDuration, type WireMessage } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { errorText } from '../log.ts';
+import { badArgument, pathSegment, shown } from '../transport/answers.ts';
+import { cutError } from './ack-errors.ts';
 
 /** Unlike `instanceof`, this also recognises the class of another copy of the SDK. */
 const brand = Symbol.for('lanemq.RetryLater');
@@ -23,18 +26,20 @@ export class RetryLater extends Error {
   override readonly name = 'RetryLater';
   /** Whole milliseconds, from 0 to 366 days. */
   readonly delayMs: number;
+  /** What else waits for that long, on every worker. */
+  readonly pause: 'account' | 'queue' | undefined;
 
   /**
    * @param delayMs milliseconds, or a duration such as `30s`. It is rounded up, and clamped to its range, since it often
-   * comes from another service
+   * comes from another service. Below 100 ms, it grows with each further delivery of the message, up to a minute
    * @param reason shown as the last error by `status()` and `why`
-   * @param options in a task, the caught error of a step as `cause` makes the next run repeat that step
+   * @param options `pause` also pauses the message's account or queue, for all groups. In a task, the caught error of a step as `cause` makes the next run repeat that step
    * @throws LaneError `bad_argument` when `delayMs` is neither, or is a timestamp.
    */
   constructor(
     delayMs: number | string,
     reason = 'the handler asked for a delay',
-    options?: { readonly cause?: unknown },
+    options?: { readonly cause?: unknown; readonly pause?: 'account' | 'queue' | undefined },
   ) {
     super(reason, options);
     const ms = typeof delayMs === 'string' ? parseDuration(delayMs) : delayMs;
@@ -43,6 +48,12 @@ export class RetryLater extends Error {
     }
     if (Math.abs(ms - Date.now()) < limits.dueDelayMsMax && ms > limits.dueDelayMsMax)
       throw badArgument(`the delay ${ms} is a timestamp: subtract Date.now()`);
+    const { cause: _, pause, ...others } = options ?? {};
+    if (![undefined, 'account', 'queue'].includes(pause) || Object.keys(others).length > 0)
+      throw badArgument("the only options of RetryLater are cause, and pause with 'account' or 'queue'");
+    if (typeof reason === 'object' && reason !== null && 'pause' in reason)
+      throw badArgument('the options of RetryLater come third: new RetryLater(delay, reason, { pause })');
+    this.pause = pause;
     this.delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(ms)));
     Object.defineProperty(this, brand, { value: true });
   }
@@ -50,6 +61,35 @@ export class RetryLater extends Error {
 
 export function isRetryLater(error: unknown): error is RetryLater {
   return typeof error === 'object' && error !== null && brand in error;
+}
+
+/** What a `RetryLater` asks for, also as JSON from a child process. */
+export type Delay = Pick<RetryLater, 'delayMs' | 'message'> & Partial<Pick<RetryLater, 'pause'>>;
+
+export type Delayed = Pick<WireMessage, 'partition' | 'deliveryAttempt'> & { readonly queue: string };
+
+const shortDelayMs = 100;
+const firstBackoffMs = 10;
+
+/**
+ * Begins the pause that a handler has asked for, if any, and resolves with the delay for its message. Call it before
+ * the nack, or the free slot would start the next message. A short delay is usually a missing header, so its repeats
+ * back off. Never rejects.
+ */
+export async function beginDelay(
+  { transport, log }: ClientContext,
+  { queue, partition, deliveryAttempt }: Delayed,
+  { delayMs: askedMs, message: reason, pause }: Delay,
+): Promise<number> {
+  const backoffMs = Math.min(limits.backoffWaitMsMax, firstBackoffMs * 2 ** (deliveryAttempt - 1));
+  const delayMs = askedMs < shortDelayMs ? Math.max(askedMs, Math.ceil(backoffMs * (1 - Math.random() / 4))) : askedMs;
+  if (pause === undefined) return delayMs;
+  const body = { delayMs, reason: cutError(reason), ...(pause === 'account' && { partition }) };
+  const path = `/api/v1/resources/queues/${pathSegment(queue)}/consumers/pause`;
+  await transport.send({ method: 'POST', path, body, hasKey: false }).catch((error: unknown) => {
+    log.error('pause.failed', `RetryLater could not pause the ${pause}: ${errorText(error)}`, { queue, partition });
+  });
+  return delayMs;
 }
 
 /** The `delayMs` of an ack. Rounds up, to at least 0. @throws LaneError `bad_argument` */

@@ -14,7 +14,6 @@ import { cutError } from './ack-errors.ts';
 import type { Lease } from './lease.ts';
 import type { PopTarget } from './pop.ts';
 import { logDropped, type OutgoingAck } from './results.ts';
-import type { RetryLater } from './retry-later.ts';
 
 export interface SettlerEvents {
   /** Called with messages that failed, and the broker's answers. */
@@ -100,7 +99,7 @@ export class Settler {
     this.#add(message, ackItem(message, 'failed', cutError(error)));
   }
 
-  defer(message: WireMessage, { delayMs, message: reason }: RetryLater): void {
+  defer(message: WireMessage, delayMs: number, reason: string): void {
     this.#add(message, { ...ackItem(message, 'retry', cutError(reason)), delayMs });
   }
 

@@ -173,7 +173,7 @@ class ConsumerV1<T> {
         handled = message;
       } catch (error) {
         if (!isRetryLater(error)) this.#trouble(error, message);
-        pauseMillis = isRetryLater(error) ? error.delayMs : this.#options.retryDelayMillis;
+        pauseMillis = (isRetryLater(error) && error.delayMs) || this.#options.retryDelayMillis;
         break;
       } finally {
         this.#open.delete(message);

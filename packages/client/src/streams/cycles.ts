@@ -14,7 +14,7 @@ import { refuseMistake } from '../arguments/mistakes.ts';
 import { withFittingErrors } from '../consumer/ack-errors.ts';
 import { Message } from '../consumer/message.ts';
 import { readMessage } from '../consumer/pop.ts';
-import { isRetryLater } from '../consumer/retry-later.ts';
+import { isRetryLater, type RetryLater } from '../consumer/retry-later.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
 import { isAccountFull } from '../producer/full-accounts.ts';
@@ -94,6 +94,8 @@ export interface CycleHost {
   readonly signal: AbortSignal;
   readonly locks: KeyLocks;
   report(error: unknown, phase: StreamErrorContext['phase'], partition?: string): void;
+  /** For a `RetryLater`: begins its pause, and resolves with the delay of its message. */
+  beginDelay(lane: Lane, message: WireMessage, error: RetryLater): Promise<number>;
   /** Returns messages to the broker. */
   giveBack(lanes: readonly Lane[]): Promise<void>;
 }
@@ -165,7 +167,7 @@ export class Cycles {
       const outputs = new Outputs(this.#plan);
       const cycle = await this.#apply(work, names, standings, outputs);
       if (cycle === null) continue;
-      const acks = withFittingErrors(acksOf(standings));
+      const acks = withFittingErrors(await acksOf(standings, this.#host));
       const { pushed } = outputs;
       if (acks.length === 0) return 'done';
       const outcome = await this.#commit(cycle, pushed, acks);
@@ -415,7 +417,7 @@ function settled(standings: ReadonlyMap<Lane, Standing>): readonly Held[] {
 }
 
 /** The acks of a cycle: the last message that is done in each partition, or all if some are late, and the one that failed. */
-function acksOf(standings: ReadonlyMap<Lane, Standing>): AckItem[] {
+async function acksOf(standings: ReadonlyMap<Lane, Standing>, host: CycleHost): Promise<AckItem[]> {
   const items: AckItem[] = [];
   const ack = ({ transactionId, partitionId, leaseId, offset }: WireMessage) => ({
     transactionId,
@@ -423,7 +425,8 @@ function acksOf(standings: ReadonlyMap<Lane, Standing>): AckItem[] {
     leaseId,
     offset,
   });
-  for (const [{ messages }, { done, failure, late }] of standings) {
+  for (const [lane, { done, failure, late }] of standings) {
+    const { messages } = lane;
     for (let index = late.size > 0 ? 0 : Math.max(0, done - 1); index < done; index++) {
       if (late.has(index)) items.push({ ...ack(messages[index]), status: 'dlq', error: lateText });
       else items.push({ ...ack(messages[index]), status: 'completed' });
@@ -431,7 +434,10 @@ function acksOf(standings: ReadonlyMap<Lane, Standing>): AckItem[] {
     if (failure === null) continue;
     const { error } = failure;
     if (!isRetryLater(error)) items.push({ ...ack(messages[done]), status: 'failed', error: errorText(error) });
-    else items.push({ ...ack(messages[done]), status: 'retry', error: error.message, delayMs: error.delayMs });
+    else {
+      const delayMs = await host.beginDelay(lane, messages[done], error);
+      items.push({ ...ack(messages[done]), status: 'retry', error: error.message, delayMs });
+    }
   }
   return items;
 }

@@ -3,6 +3,7 @@
  * (closer.ts). Only one of them changes a key at a time (concurrency.ts). The next messages are fetched meanwhile.
  */
 import type { GroupProgress, StreamBody, StreamRegistration } from '@lanemq/protocol';
+import { beginDelay } from '../consumer/retry-later.ts';
 import { checkStart } from '../consumer/start-check.ts';
 import { suspectPause } from '../consumer/suspects.ts';
 import type { ClientContext } from '../context.ts';
@@ -123,6 +124,8 @@ class Runner {
       signal,
       locks: new KeyLocks(),
       report,
+      beginDelay: ({ side }, message, error) =>
+        beginDelay(this.#context, { queue: branches[side].source.target.queue as string, ...message }, error),
       giveBack: (lanes) => this.#giveBack(lanes),
     };
     this.#states = new ShardStates(plan, query.config_hash, registered.shards ?? 0, this.#host);

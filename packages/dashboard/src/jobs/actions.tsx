@@ -4,9 +4,10 @@ import { type JobAction, jobActions, type ShownJob, waitsOf } from '@lanemq/clie
 import { parseJson, stringifyJson } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
+import { go } from '../frame/place.ts';
 import { Allowed } from '../live/rights.tsx';
 import { ActionButton } from '../parts/action-button.tsx';
-import { jobAdmin } from './questions.ts';
+import { jobAdmin, jobLink } from './questions.ts';
 
 const argsLengthMax = 200;
 
@@ -66,6 +67,39 @@ export function JobButtons({ job, isInList = false }: { readonly job: ShownJob; 
           {texts[action].one}
         </ActionButton>
       ))}
+    </Allowed>
+  );
+}
+
+export function CorrectButton({ job }: { readonly job: ShownJob }) {
+  if (job.phase !== 'failed' || job.task === null) return null;
+  const correct = (): void =>
+    ask({
+      title: `Run ${job.task} with other arguments`,
+      button: 'Enqueue a new job',
+      body: (
+        <>
+          <p>
+            A new job{job.account !== null && ` of ${job.account}`} starts from the beginning, in the same lane. This
+            one stays failed.
+          </p>
+          <label>
+            Arguments, as JSON
+            <textarea name="args" rows={8} spellcheck={false} required defaultValue={stringifyJson(job.args) ?? ''} />
+          </label>
+        </>
+      ),
+      run: (fields) =>
+        act(
+          async () => go(jobLink(await jobAdmin.value.rerun(job.id, String(fields.get('args'))))),
+          () => 'The new job was enqueued.',
+        ),
+    });
+  return (
+    <Allowed right="write-only" on={job.queue} action="push">
+      <button type="button" onClick={correct}>
+        Correct the arguments
+      </button>
     </Allowed>
   );
 }

@@ -14,9 +14,9 @@ import { Sentence, Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
 import { count } from '../parts/words.ts';
 import { LogRow, Output, ParentLink, rowsMax, useJobLog } from '../views/job.tsx';
-import { EventButtons, JobButtons } from './actions.tsx';
+import { CorrectButton, EventButtons, JobButtons } from './actions.tsx';
 import { Duration, Phase, stateOf, Wait } from './phase.tsx';
-import { type Application, jobAdmin, jobsLink, usePauses } from './questions.ts';
+import { type Application, jobAdmin, jobsLink } from './questions.ts';
 
 const headlineLengthMax = 300;
 
@@ -26,7 +26,6 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
     return { job, why: job.final ? undefined : await jobAdmin.value.why(job.queue, job.partition) };
   });
   const { job, why } = live.value.value ?? {};
-  const pauses = usePauses(application).value.value;
   if (job === undefined) {
     return (
       <>
@@ -37,7 +36,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
   }
   const { queue, partition, task, account, headers } = job;
   const error = firstLine(job.lastError).slice(0, headlineLengthMax) || 'without an error message';
-  const reason = job.phase === 'failed' ? `It failed: ${error}` : explainJob(job, application, why, pauses);
+  const reason = job.phase === 'failed' ? `It failed: ${error}` : explainJob(job, application, why);
   const copyId = (): Promise<void> =>
     copyText(id).then(
       () => say('Job ID copied.'),
@@ -69,6 +68,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
       >
         <EventButtons job={job} />
         <JobButtons job={job} />
+        <CorrectButton job={job} />
         <button type="button" onClick={() => void copyId()}>
           Copy ID
         </button>

@@ -7,7 +7,7 @@ from ._client.consumer import Consumer
 from ._client.message import Message
 from ._client.push import Push
 from ._client.reads import Changes, FetchedPartition, Record
-from ._client.status import FailedAttempt, Phase, Status
+from ._client.status import FailedAttempt, Pause, Phase, Status
 from ._client.transaction import Namespace, Transaction
 from ._steps.gather import ChildOutcome, ChildrenFailed
 from ._steps.step_calls import SyncSteps
@@ -59,6 +59,7 @@ __all__ = [
     "NewJob",
     "Output",
     "OutputUpdate",
+    "Pause",
     "Phase",
     "PreparedJob",
     "Push",

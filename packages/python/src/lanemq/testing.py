@@ -173,6 +173,7 @@ class _DrainingWorker(Worker):
         for pool in self._pools:
             pool.fetcher.long_poll_seconds = 0.02
         self._suspensions = suspensions
+        self._applies_pauses = False
         self._runs = 0
         self.counts: Counter[str] = Counter()
         self.errors: list[str] = []

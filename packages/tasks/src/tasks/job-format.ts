@@ -10,6 +10,7 @@ export {
   type JobAddress,
   jobAccountOf as accountOf,
   jobAddressOf as addressOf,
+  jobLaneOf as laneOf,
   messageNameOf,
   outboxHeader,
 } from '@lanemq/protocol';
@@ -37,7 +38,22 @@ export interface FailedAttempt {
   readonly at: Date;
 }
 
+export interface JobPause {
+  readonly scope: NonNullable<DeliveryStatus['pause']>['scope'];
+  /** Null if it lasts until it is resumed. */
+  readonly until: Date | null;
+  /** An operator's name, or `RetryLater`. */
+  readonly by: string | null;
+  readonly reason: string | null;
+}
+
 export interface JobStatus {
+  /** As JSON, without the task's `input` schema. Null if the broker does not have the job. */
+  readonly args: unknown;
+  /** A job without a lane has one of its own, with a generated name. */
+  readonly lane: string;
+  /** The pause that keeps it from starting. */
+  readonly pause: JobPause | null;
   /** Where the job is, and after its end the `outcome`. */
   readonly phase: JobPhase;
   /** What a `waiting` job waits for; otherwise null. */

@@ -24,8 +24,6 @@ export interface ListedJob extends Omit<JobStatus, 'result' | 'resultError'> {
   /** Null if the message is not a job. */
   readonly task: string | null;
   readonly account: string | null;
-  /** As JSON, without the task's `input` schema. */
-  readonly args: unknown;
   readonly headers: MessageHeaders;
 }
 
@@ -70,10 +68,10 @@ const isPlain = (value: object): boolean => Object.getPrototypeOf(Object.getProt
 /** Calls a route below the queue's own. @internal */
 export function askQueue<Result>(
   { app, name }: Source,
-  method: 'GET' | 'POST',
+  method: 'GET' | 'POST' | 'DELETE',
   route: readonly string[],
   fields: Fields,
-  body?: Fields,
+  body?: object,
 ): Promise<Result> {
   const path = `/api/v1/resources/queues/${[name, ...route].map(encodeURIComponent).join('/')}`;
   const query = Object.entries(fields).map(([field, value]) => `${field}=${encodeURIComponent(value)}`);
@@ -102,7 +100,6 @@ function listedJob(row: Row): ListedJob {
     id: encodeId(addressOf(row)),
     task: taskOf(row.data),
     account: accountOf(row.partition),
-    args: Object(row.data).args ?? {},
     headers: row.headers ?? {},
     ...status,
   };

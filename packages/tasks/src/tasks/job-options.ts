@@ -61,7 +61,7 @@ const retriesHeader = 'lanemq-retries';
 const backoffHeader = 'lanemq-backoff';
 const timeoutHeader = 'lanemq-timeout';
 
-function timingOf(name: string, time: Duration | Date | undefined): Timing {
+export function timingOf(name: string, time: Duration | Date | undefined): Timing {
   if (time === undefined) return {};
   if (typeof time !== 'object') return { delayMs: Math.ceil(millisLeft(name, time)) };
   return { dueAt: timeOfDate(name, time) };

@@ -13,12 +13,13 @@ import { isLaneError, shareClass } from '../values/classes.ts';
 import { encodeMarked } from '../values/encoder.ts';
 import { unmarked } from '../values/hints.ts';
 import { read } from '../values/json.ts';
-import { checkOptions } from '../values/options.ts';
+import { checkBooleans, checkOptions } from '../values/options.ts';
 import { type Duration, millisLeft, sleep, startTimer } from '../values/time.ts';
 import { holdsLane, ownLaneError } from './current-job.ts';
 import { JobFailed, TimeoutError } from './errors.ts';
 import { accountOf, checkName, encodeId, type JobAddress, type JobStatus, messageNameOf } from './job-format.ts';
 import { askQueue } from './job-lists.ts';
+import { timingOf } from './job-options.ts';
 import { statusOf } from './job-status.ts';
 import type { MissingWorkers } from './missing-workers.ts';
 import type { OpenCalls } from './open-calls.ts';
@@ -167,13 +168,16 @@ export class JobRef<Result = unknown> {
       }
     });
     const failure = failureOf(status);
-    if (failure !== null) throw new JobFailed(`the job ${failure}`, status, { id: this.id });
-    return await this.decode(markedResults.get(status)).catch((cause: Error) => {
-      throw new JobFailed(status.result === null ? cause.message.split(':')[0] : cause.message, status, {
-        cause,
-        id: this.id,
-      });
+    if (failure !== null) throw new JobFailed(`the job ${failure}`, await this.#withArgs(status), { id: this.id });
+    return await this.decode(markedResults.get(status)).catch(async (cause: Error) => {
+      const message = status.result === null ? cause.message.split(':')[0] : cause.message;
+      throw new JobFailed(message, await this.#withArgs(status), { cause, id: this.id });
     });
+  }
+
+  /** The response to a wait has no arguments. */
+  async #withArgs(status: JobStatus): Promise<JobStatus> {
+    return { ...status, args: (await this.status().catch(() => status)).args };
   }
 
   /**
@@ -252,7 +256,7 @@ export class JobRef<Result = unknown> {
     let last = await withController(signal, (controller) => this.#poll({ signal: controller.signal }));
     yield last;
     while (!last.final) {
-      const status = await this.#nextStatus(last, signal);
+      const status = { ...(await this.#nextStatus(last, signal)), args: last.args };
       if (stringifyJson(status) !== stringifyJson(last)) yield status;
       last = status;
     }
@@ -261,14 +265,27 @@ export class JobRef<Result = unknown> {
   /**
    * Cancels the job, and aborts its `signal` if it is running. False if it was already completed or cancelled.
    *
+   * With `unlessStarted`, it is also false once a worker has fetched the job, and then changes nothing.
+   *
    * @throws LaneError `not_found` while the job is still in the outbox.
    */
-  async cancel(): Promise<boolean> {
-    try {
-      return (await this.#app.calls.track(() => this.#lane().cancel(this.#name.id))).changed;
-    } catch (cause) {
-      throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
-    }
+  async cancel(options: { readonly unlessStarted?: boolean } = {}): Promise<boolean> {
+    checkOptions('cancel()', options, ['unlessStarted']);
+    checkBooleans(options);
+    return await this.#app.calls.track(() =>
+      this.#change('DELETE', [], options.unlessStarted ? { unlessStarted: true } : {}),
+    );
+  }
+
+  /**
+   * Makes the job due after a duration from now, or at a date. False once a worker has fetched it, or it has ended.
+   *
+   * @throws LaneError `not_found` if the job is unknown, or `bad_request` if it would expire first.
+   */
+  async reschedule(time: Duration | Date): Promise<boolean> {
+    if (time === undefined) throw new TypeError('reschedule() needs a duration or a Date');
+    const timing = timingOf('the time of reschedule()', time);
+    return await this.#app.calls.track(() => this.#change('POST', ['reschedule'], {}, timing));
   }
 
   /**
@@ -289,11 +306,20 @@ export class JobRef<Result = unknown> {
     return this.#app.calls.track(async () => (await this.#retry('delayed')) || this.#retry('retrying'));
   }
 
-  async #retry(phase: string): Promise<boolean> {
+  #retry(phase: string): Promise<boolean> {
+    return this.#change('POST', ['retry'], { phase });
+  }
+
+  async #change(
+    method: 'POST' | 'DELETE',
+    action: readonly string[],
+    query: Record<string, string | boolean>,
+    body?: object,
+  ): Promise<boolean> {
     const { queue: name, partition, id } = this.#name;
-    const route = ['partitions', partition, 'messages', id, 'retry'];
+    const route = ['partitions', partition, 'messages', id, ...action];
     try {
-      return (await askQueue<{ changed: boolean }>({ app: this.#app, name }, 'POST', route, { phase })).changed;
+      return (await askQueue<{ changed: boolean }>({ app: this.#app, name }, method, route, query, body)).changed;
     } catch (cause) {
       throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
     }

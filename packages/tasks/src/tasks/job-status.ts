@@ -1,7 +1,7 @@
 /** A message's status as that of a job. */
 import type { DeliveryStatus } from '@lanemq/client';
 import { unmarked } from '../values/hints.ts';
-import { type JobStatus, resultErrorKey } from './job-format.ts';
+import { type JobStatus, laneOf, resultErrorKey } from './job-format.ts';
 
 const dateOf = (time: string | null | undefined): Date | null => (time ? new Date(time) : null);
 
@@ -9,6 +9,9 @@ export function statusOf(row: DeliveryStatus): JobStatus {
   const { state, final, outcome = null } = row;
   const resultError = Object(row.result)[resultErrorKey] ?? row.resultError ?? null;
   return {
+    args: row.data === undefined ? null : (Object(row.data).args ?? {}),
+    lane: laneOf(row.partition),
+    pause: row.pause ? { ...row.pause, until: dateOf(row.pause.until) } : null,
     phase: row.phase ?? 'unknown',
     waitsFor: Array.isArray(row.waitsFor) ? row.waitsFor : null,
     state,

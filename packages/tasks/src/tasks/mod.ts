@@ -13,7 +13,7 @@ export {
   Suspended,
   TimeoutError,
 } from './errors.ts';
-export type { FailedAttempt, JobPhase, JobStatus, JobWait } from './job-format.ts';
+export type { FailedAttempt, JobPause, JobPhase, JobStatus, JobWait } from './job-format.ts';
 export type { BulkOptions, JobFilter, JobList, JobPage, ListedJob } from './job-lists.ts';
 export type { Debounce, Unique } from './job-options.ts';
 export { JobRef } from './job-ref.ts';

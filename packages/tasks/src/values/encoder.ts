@@ -1,17 +1,7 @@
 /** Converts a value to JSON and its hints. */
 import { LaneError, type StandardSchema } from '@lanemq/client';
-import { stringifyJson } from '@lanemq/protocol';
-import {
-  define,
-  escapedKey,
-  firstObject,
-  type Hint,
-  isObject,
-  markKey,
-  type Path,
-  partsAt,
-  type Stored,
-} from './hints.ts';
+import { partsAt, stringifyJson } from '@lanemq/protocol';
+import { define, escapedKey, firstObject, type Hint, isObject, markKey, type Path, type Stored } from './hints.ts';
 import { isValidator } from './json.ts';
 
 /**

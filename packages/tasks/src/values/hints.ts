@@ -1,5 +1,5 @@
 /** Hints travel beside a value's JSON, and restore what JSON lacks: getters, and values such as a `bigint` or a `Map`. */
-import { parseJson, stringifyJson } from '@lanemq/protocol';
+import { parseJson, partsAt, stringifyJson } from '@lanemq/protocol';
 import { relationGetter, throwMissing } from './missing-getter.ts';
 
 /** Null stands for every index or key. */
@@ -63,16 +63,6 @@ const revivers = new Map<string, (data: never) => unknown>([
   ['Float32Array', (items: number[]) => new Float32Array([...items])],
   ['Float64Array', (items: number[]) => new Float64Array([...items])],
 ]);
-
-/** Any producer can write a path, so it follows only own properties. */
-export const partsAt = (root: unknown, path: Path): unknown[] =>
-  path.reduce(
-    (found: unknown[], key) =>
-      found
-        .filter(isObject)
-        .flatMap((each) => (key === null ? Object.values(each) : Object.hasOwn(each, key) ? [each[key]] : [])),
-    [root],
-  );
 
 /** `await`, `JSON.stringify` and string conversion read these, although the program does not. */
 const isImplicit = (key: string | number): boolean => key === 'then' || key === 'toJSON' || key in Object.prototype;

@@ -24,6 +24,7 @@ interface Context extends Pick<RunnerContext, 'control' | 'log' | 'stopping'> {
   whenAvailable<T>(request: () => Promise<T>): Promise<T>;
 }
 
+const isLimit = (option: string): boolean => option.startsWith('max');
 const isRefusal = (error: unknown): error is LaneError => isLaneError(error) && [403, 409].includes(error.status);
 
 export class Declarations {
@@ -35,14 +36,21 @@ export class Declarations {
 
   /** Applies the declared options, and defaults where the broker has none. Resolves with all options of the queue. */
   async applyOptions(name: string, declared: QueueOptionChanges): Promise<Options> {
+    const { control, log, whenAvailable } = this.#context;
+    const before = Object.keys(declared).some(isLimit) ? await whenAvailable(() => readOptions(control, name)) : null;
     let { options, setOptions = [] } = await this.#require(name, declared);
+    for (const limit of (before?.setOptions ?? []).filter(isLimit) as QueueOptionName[]) {
+      const [old, current] = [before?.options[limit] ?? 0, options[limit] ?? 0];
+      if (limit in declared && old !== current)
+        log('warn', `queue ${name} had ${limit}=${old}, and this worker has set its declared ${limit}=${current}`);
+    }
     const isSet = (option: string): boolean => setOptions.includes(option) || option in declared;
     // Keys have a window of their own, which `forgetAfterSeconds` only shortens.
     const [forget, window] = [Number(declared.forgetAfterSeconds), options.dedupWindowSeconds];
     if (forget > window && window >= dedupSecondsDefault && !('dedupWindowSeconds' in declared))
       ({ options } = await this.#require(name, { dedupWindowSeconds: forget }));
     if (!retentionOptions.some(isSet)) {
-      const apply = () => this.#context.control.queue(name).configure({ forgetAfterSeconds: forgetSecondsDefault });
+      const apply = () => control.queue(name).configure({ forgetAfterSeconds: forgetSecondsDefault });
       options = (await this.#attempt(`the defaults of queue ${name}`, apply))?.options ?? options;
     }
     const retryLimit = isSet('retryLimit')

@@ -326,7 +326,17 @@ export class QueueRunner {
     if (job.interruption !== null && !(job.interruption.reason instanceof TimeoutError)) {
       return ['interrupted', { status: 'retry', error: 'interrupted: shutdown', unhandled }];
     }
-    if (outcome.type === 'retry_later') return ['retry_later', { status: 'retry', error, delayMs: outcome.delayMs }];
+    if (outcome.type === 'retry_later') {
+      const delay = {
+        delayMs: outcome.delayMs,
+        message: error,
+        pause: this.#context.skipsDelays ? undefined : outcome.pause,
+      };
+      return [
+        'retry_later',
+        { status: 'retry', error, delayMs: await this.#client.jobs.beginDelay(job.message, delay) },
+      ];
+    }
     if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
     // The stop may be the cause, as when it has closed a connection pool.
     if (this.#context.stopping.aborted) return ['interrupted', { status: 'retry', error, delayMs: 1000, unhandled }];

@@ -22,7 +22,13 @@ export type Outcome =
       readonly resultError?: string;
     }
   | ({ readonly type: 'suspended' } & Suspension)
-  | { readonly type: 'retry_later'; readonly error: string; readonly delayMs: number; readonly cause?: unknown }
+  | {
+      readonly type: 'retry_later';
+      readonly error: string;
+      readonly delayMs: number;
+      readonly pause: RetryLater['pause'];
+      readonly cause?: unknown;
+    }
   | {
       readonly type: 'failed';
       readonly error: string;
@@ -86,8 +92,8 @@ function outcomeOfError(task: Runnable, cause: unknown, note: string | undefined
   const noted = (text: string): string =>
     note ? text.replace(/$/m, () => `\n${note}`).slice(0, limits.errorTextBytesMax) : text;
   if (retryLaterBrand in Object(cause)) {
-    const { message, delayMs } = cause as RetryLater;
-    return { type: 'retry_later', error: noted(message), delayMs, cause };
+    const { message, delayMs, pause } = cause as RetryLater;
+    return { type: 'retry_later', error: noted(message), delayMs, pause, cause };
   }
   const error = noted(describe(cause));
   if (cause instanceof DeadLetter) return { type: 'dead', error, errorType: errorTypeOf(cause), cause };

@@ -45,6 +45,7 @@ const filterFlags: readonly FlagFacts[] = [
   customerFlag,
   { flag: '--task', value: 'name', meaning: 'Only this task.' },
   { flag: '--phase', value: 'name', meaning: 'Only this phase, such as queued, running, waiting or failed.' },
+  { flag: '--where', value: 'filter', meaning: 'Only jobs with certain arguments, such as "data.args.doc = 7".' },
   { flag: '--from', value: 'time', meaning: 'Enqueued at this time or later: ISO, or 2h for two hours ago.' },
   { flag: '--to', value: 'time', meaning: 'Enqueued at this time or earlier.' },
 ];
@@ -67,6 +68,7 @@ export const jobs = callCommand({
   ],
   flags: [
     ...filterFlags.map((facts) => ({ ...facts, isSingle: true })),
+    { flag: '--args', value: 'json', meaning: 'For retry with a job ID: enqueue a new job with these arguments.' },
     { flag: '--all', meaning: 'Allow --yes without a job ID or a filter.' },
     { flag: '--limit', value: 'count', meaning: 'Maximum number of jobs in a list. Default 20.' },
     ...destroyFlags,
@@ -78,6 +80,8 @@ export const jobs = callCommand({
     if (!actions.includes(action)) throw new UsageError(`the action must be one of ${actions.join(', ')}`);
     if (action !== 'list' && given.has('--limit')) throw new UsageError('--limit applies only to a list');
     if (action !== 'send' && given.has('event')) throw new UsageError(`unexpected argument ${given.text('event')}`);
+    if (given.has('--args') && (action !== 'retry' || id === undefined))
+      throw new UsageError('--args applies only to the retry of one job');
     const isSelection = ['--all', ...filters].some((flag) => given.has(flag));
     if (id === undefined) {
       if (action === 'show' || action === 'send') throw new UsageError(`${action} needs a job ID`);
@@ -89,6 +93,7 @@ export const jobs = callCommand({
     }
     if (action === 'list' || isSelection) throw new UsageError('a job ID cannot go with a list, a filter or --all');
     const job = await findJob(admin, id);
+    if (given.has('--args')) return rerun(call, admin, job);
     if (action === 'send') return send(call, admin, job);
     return action === 'show' ? show(call, admin, job) : change(call, admin, action as JobAction, job);
   },
@@ -111,12 +116,12 @@ async function selectionOf(call: Call, admin: JobAdmin): Promise<JobSelection> {
   const { given } = call;
   const empty = filters.find((flag) => given.text(flag) === '');
   if (empty !== undefined) throw new UsageError(`${empty} is empty: give it a value, or omit it`);
-  const [, account, task, phase] = filters.map((flag) => given.text(flag));
+  const [, account, task, phase, where] = filters.map((flag) => given.text(flag));
   if (phase !== undefined && !jobPhases.some((each) => each === phase))
     throw new UsageError(`--phase must be one of ${jobPhases.join(', ')}`);
   const [from, to] = [given.time('--from', 'ago'), given.time('--to', 'ago')];
   if (from !== undefined && to !== undefined && from > to) throw new UsageError('--from is later than --to');
-  return { queues: await queuesOf(call, admin), account, task, phase, from, to };
+  return { queues: await queuesOf(call, admin), account, task, phase, where, from, to };
 }
 
 async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSelection): Promise<undefined> {
@@ -148,10 +153,11 @@ async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSel
 
 async function show({ printer }: Call, admin: JobAdmin, job: ShownJob): Promise<undefined> {
   const lane = job.final ? undefined : await admin.why(job.queue, job.partition).catch(ignoreForbidden);
-  const why = job.final ? null : explainJob(job, await admin.workers(), lane, await admin.pausedCustomers([job.queue]));
+  const why = job.final ? null : explainJob(job, await admin.workers(), lane);
   printer.result({ ...job, why }, `${job.task ?? 'a message'} in ${job.queue}: ${job.phase}${why ? `. ${why}` : ''}`);
   const fields = [
     'account',
+    'lane',
     'args',
     'attempts',
     'priority',
@@ -186,6 +192,14 @@ async function send({ given, printer }: Call, admin: JobAdmin, job: ShownJob): P
     isSent ? `the event ${name} is sent${hint}` : `nothing was changed: ${obstacle}`,
   );
   return isSent ? exitCode.done : exitCode.nothing;
+}
+
+async function rerun(call: Call, admin: JobAdmin, job: ShownJob): Promise<undefined> {
+  const args = stringifyExactly(parseJson(call.given.text('--args') ?? '', undefined, undefined, 'write an object'));
+  const sentence = `a new job of ${job.task} would get ${args} in place of ${stringifyExactly(job.args)}`;
+  if (!(await isWanted(call, { sentence, counts: { changed: 1 }, name: job.queue, isGrave: false }))) return;
+  const id = await admin.rerun(job.id, args);
+  call.printer.result({ changed: 1, id }, `the new job is ${id}; the old one stays failed`);
 }
 
 function appliesTo(action: JobAction, phase: string | undefined): boolean {

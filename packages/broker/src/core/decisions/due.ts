@@ -8,13 +8,15 @@
 
 import { limits } from '@lanemq/protocol';
 import { type IdParts, parseId } from '../ids.ts';
+import { deadlinesWithin } from '../job-options/job-progress.ts';
 import { offsetOfJob } from '../job-options/unique-jobs.ts';
 import { recordCancellation } from '../jobs/attempts.ts';
+import type { JobPlace } from '../jobs/phases.ts';
 import type { DueChangedRecord } from '../record-kinds.ts';
 import { type Queue, usPerMs, usPerSecond } from '../state/queue.ts';
 import type { PushItems } from './commands.ts';
 import { type DecisionContext, findPartition, idLookup, type NeedsLoad, needsLoad } from './decision.ts';
-import type { Refusal } from './outcomes.ts';
+import { type Refusal, refusal } from './outcomes.ts';
 import { offsetOfId, offsetOfMessageId, offsetOfStoredId } from './record-lookup.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
 
@@ -133,13 +135,7 @@ export function decideDueChange(
   }
   if (change === null) return cancel(context, pid, offset);
   const askedUs = stampOfDue(context, change);
-  if (askedUs - nowUs > delayUsMax) {
-    return {
-      ok: false,
-      code: 'bad_request',
-      message: `${change < 0 ? 'delayMs' : 'dueAt'} has a value ${tooDistantText}`,
-    };
-  }
+  if (askedUs - nowUs > delayUsMax) return tooDistant(change);
   const queue = state.queueOfSlot(slot);
   if (queue.lifetimeUs > 0 && askedUs > nowUs) {
     const record = context.ids.record(slot, pid, offset);
@@ -152,6 +148,30 @@ export function decideDueChange(
   if (dueUs === due.dueUsOf(row) && isDate === due.isDate(row)) return { offset, dueUs, changed: false };
   changeDue(context, { pid, offset, dueUs, isDate });
   return { offset, dueUs, changed: true };
+}
+
+function tooDistant(change: number): Refusal {
+  return refusal('bad_request', `${change < 0 ? 'delayMs' : 'dueAt'} has a value ${tooDistantText}`);
+}
+
+/** Gives a job that has not started another due time, whether or not it waits. `change`: as in PushItems. */
+export function decideReschedule(context: DecisionContext, job: JobPlace, change: number): Refusal | null {
+  const { state, journal, nowUs } = context;
+  const { pid, offset, stampUs } = job;
+  const moved = { pid, offset, dueUs: Math.max(stampOfDue(context, change), nowUs), isDate: change >= 0 };
+  if (moved.dueUs - nowUs > delayUsMax) return tooDistant(change);
+  const [expiresUs = 0] = deadlinesWithin(context, pid, offset, offset + 1)?.values() ?? [];
+  if (expiresUs > 0 && expiresUs <= moved.dueUs) return refusal('bad_request', 'the job expires before that time');
+  const outlived = outlivedRefusal(state.queueOfSlot(state.slotOf(pid)), moved.dueUs - stampUs);
+  if (outlived !== null) return outlived;
+  const row = state.due.find(pid, offset);
+  if (row >= 0 && state.due.isWaiting(row, nowUs)) changeDue(context, moved);
+  else if (moved.dueUs > nowUs) {
+    const tooMany = tooManyDueRefusal(context, 1);
+    if (tooMany !== null) return tooMany;
+    journal.dueChanged({ ...moved, stampUs });
+  }
+  return null;
 }
 
 /** Refuses `more` cancelled records when they would exceed the limit. */
@@ -171,9 +191,9 @@ export function tooManyCancelledRefusal(context: DecisionContext, more: number):
 }
 
 function cancel(context: DecisionContext, pid: number, offset: number): DueChange | Refusal {
-  const refusal = tooManyCancelledRefusal(context, 1);
-  if (refusal !== null) {
-    return { ...refusal, message: `${refusal.message}; the message is still delayed and can be rescheduled` };
+  const tooMany = tooManyCancelledRefusal(context, 1);
+  if (tooMany !== null) {
+    return { ...tooMany, message: `${tooMany.message}; the message is still delayed and can be rescheduled` };
   }
   recordCancellation(context, context.state.slotOf(pid), offset);
   changeDue(context, { pid, offset, dueUs: 0, isDate: false });

@@ -37,7 +37,7 @@ export function progressOf(context: Pick<DecisionContext, 'state' | 'nowUs'>, ro
   return stages[stage];
 }
 
-function progressIn(
+export function progressIn(
   { state, nowUs }: Pick<DecisionContext, 'state' | 'nowUs'>,
   group: Subscription,
   slot: number,

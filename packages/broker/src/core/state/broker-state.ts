@@ -1050,8 +1050,11 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     this.mix(dueUs);
   }
 
-  dueChanged({ pid, offset, dueUs, isDate }: DueChangedRecord): void {
+  dueChanged({ pid, offset, dueUs, isDate, stampUs }: DueChangedRecord): void {
     const slot = this.slotOf(pid);
+    // A row whose time has passed may or may not have been given back.
+    if (stampUs !== undefined && this.due.find(pid, offset) < 0)
+      this.due.add(pid, offset, dueUs, stampUs, isDate, this.lastStampUs, this.queueOfSlot(slot).tenant);
     const row = this.due.find(pid, offset);
     assert(slot >= 0 && row >= 0 && !this.due.isCancelled(row), 'only a record that waits gets another time');
     if (dueUs > 0) this.due.move(row, dueUs, isDate);

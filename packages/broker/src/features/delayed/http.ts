@@ -61,7 +61,7 @@ const toDueUs = field.convert(
   (at: number | string) => (typeof at === 'number' ? at * usPerMs : parseIsoTime(at)),
   badDueAt,
 );
-const dueBody = field.object(
+export const dueBody = field.object(
   {
     dueAt: v.optional(v.pipe(v.union([milliseconds(badDueAt), v.string()], badDueAt), toDueUs)),
     delayMs: v.optional(milliseconds('delayMs must be a non-negative whole number of milliseconds')),
@@ -81,7 +81,7 @@ function named({ exchange, names, query }: EndpointRequest<unknown>): Omit<DueCh
   return { partition, name };
 }
 
-function dueOf({ dueAt, delayMs }: v.InferOutput<typeof dueBody>): number {
+export function dueOf({ dueAt, delayMs }: v.InferOutput<typeof dueBody>): number {
   if (dueAt !== undefined && delayMs !== undefined)
     throw new BadBody('the body has both dueAt and delayMs: send one of them');
   if (delayMs !== undefined) return -1 - delayMs * usPerMs;

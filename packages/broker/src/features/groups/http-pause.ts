@@ -1,6 +1,6 @@
 /** POST …/pause and …/resume of a queue, a partition of it, or a group on it. */
 
-import { limits, type PauseBody } from '@lanemq/protocol';
+import { type ConsumerPauseBody, limits, type PauseBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Times } from '../../answers/mod.ts';
 import type { PauseTerms } from '../../core/mod.ts';
@@ -10,6 +10,7 @@ import * as field from '../../http/exchange/body-schema.ts';
 import { resultErrors } from '../../http/exchange/error-format.ts';
 import type { Answer } from '../../http/exchange/read-route.ts';
 import { missingAnswer, ok } from '../../http/exchange/read-route.ts';
+import { consumerPause } from './consumer-pause.ts';
 import { pauseJson } from './http-json.ts';
 import * as operations from './operations.ts';
 import type { PauseOutcome, PauseRequest } from './views.ts';
@@ -62,3 +63,30 @@ function targetOf(what: What, [first, second = '']: readonly string[]): Pick<Pau
 function respond(outcome: PauseOutcome, request: PauseRequest, { times }: { readonly times: Times }): Answer {
   return missingAnswer(outcome) ?? ok(pauseJson(request, outcome, times));
 }
+
+const consumerPauseBody = field.object(
+  {
+    delayMs: field.range(`{name} must be a whole number from 1 to ${limits.dueDelayMsMax}`, 1, limits.dueDelayMsMax),
+    partition: v.optional(field.nonEmpty('{name} must be a string that is not empty, or be omitted')),
+    reason: v.nullish(field.string, ''),
+  } satisfies field.Entries<ConsumerPauseBody>,
+  { message: 'the body must be a JSON object with delayMs', unknown: (name) => `a pause has no field ${name}` },
+);
+
+function shortened(reason: string): string {
+  const [line] = reason.split('\n', 1);
+  return line.slice(0, new TextEncoder().encodeInto(line, new Uint8Array(limits.pauseReasonBytesMax)).read);
+}
+
+/** POST …/consumers/pause */
+export const pauseForConsumer = endpoint({
+  query: 'reject',
+  body: { name: 'bad pause body', schema: consumerPauseBody },
+  input: ({ names: [queue], body: { delayMs, partition = null, reason }, times }) => ({
+    queue,
+    partition,
+    terms: { untilTimeUs: times.now() + delayMs * 1000, by: 'RetryLater', reason: shortened(reason) },
+  }),
+  operation: consumerPause,
+  respond: () => ok({ success: true }),
+});

@@ -128,3 +128,5 @@ export const adopt: Operation<Input<'adopt'>, object> = {
   run: (session, { queue, records, deletedFilters = [] }, reply) =>
     session.decide(() => decideAdoption(session, queue, records, deletedFilters), reply),
 };
+
+export { consumerPause } from './consumer-pause.ts';

@@ -15,10 +15,12 @@ import { BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { type QueryParameters, shown } from '../../http/exchange/query-parameters.ts';
 import { ok } from '../../http/exchange/read-route.ts';
+import { parseWhere } from '../../http/exchange/where-parameter.ts';
 import { accountEndpoint } from '../accounts/http-names.ts';
+import { dueBody, dueOf } from '../delayed/http.ts';
 import { messageName, statusJson } from '../partitions/http.ts';
 import * as operations from './operations.ts';
-import type { ChangeRequest, Cursor, JobView, Period } from './views.ts';
+import type { ChangeRequest, Cursor, JobView, PageRequest, Period } from './views.ts';
 
 const pageJobs = { default: 100, max: 1000 } as const;
 
@@ -65,6 +67,13 @@ function periodOf({ services }: Call, from: string | null = null, to: string | n
   };
 }
 
+/** An older member would ignore the filter, and change every job. */
+function whereOf({ services }: Call, text: string | null): Pick<PageRequest, 'where'> {
+  if (text !== null && services.peers?.allHave('job-moves') === false)
+    throw new BadParameter('where needs every broker of the cluster to be upgraded');
+  return parseWhere(text);
+}
+
 /** GET …/jobs/counts */
 export const countJobs = accountEndpoint({
   query: 'reject',
@@ -82,6 +91,7 @@ export const listJobs = accountEndpoint({
     queue,
     account: filterOf(query, 'account'),
     task: filterOf(query, 'task'),
+    ...whereOf(exchange.call, filterOf(query, 'where')),
     phases: phasesOf(filterOf(query, 'phase'), jobPhases),
     ...periodOf(exchange.call, filterOf(query, 'from'), filterOf(query, 'to')),
     after: cursorOf(filterOf(query, 'after')),
@@ -108,6 +118,7 @@ const changeBody = field.object(
   {
     account: filter,
     task: filter,
+    where: filter,
     phase: filter,
     from: filter,
     to: filter,
@@ -130,6 +141,7 @@ function changeJobs(
       queue,
       account: body.account ?? null,
       task: body.task ?? null,
+      ...whereOf(exchange.call, body.where ?? null),
       phases: phasesOf(body.phase ?? null, allowed, byDefault),
       ...periodOf(exchange.call, body.from, body.to),
       dryRun: body.dryRun,
@@ -149,6 +161,15 @@ export const retryJobs = changeJobs('retry', ['failed'], retriedPhases);
 
 /** POST …/jobs/cancel */
 export const cancelJobs = changeJobs('cancel', unfinishedPhases, [...unfinishedPhases, 'failed']);
+
+/** POST …/messages/{id}/reschedule */
+export const rescheduleJob = endpoint({
+  query: 'reject',
+  body: { name: 'bad due body', schema: dueBody },
+  input: ({ names, body }) => ({ due: dueOf(body), ...messageName(names) }),
+  operation: operations.reschedule,
+  respond: (change) => ok(change),
+});
 
 /** POST …/messages/{id}/retry */
 export const retryJob = endpoint({

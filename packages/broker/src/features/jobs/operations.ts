@@ -1,9 +1,19 @@
 /** Operations on the jobs of a queue. */
 import { type JobRetry, jobPhases } from '@lanemq/protocol';
+import {
+  decideReschedule,
+  type JobPlace,
+  mayHaveStarted,
+  type NeedsLoad,
+  type Refusal,
+  refusal,
+} from '../../core/mod.ts';
 import { sum } from '../../routing/merge/combine.ts';
+import { requireFeature } from '../../runtime/loop/feature-gate.ts';
+import type { Session } from '../../runtime/loop/session.ts';
 import { readInSteps, readThen } from '../browse/stepped-read.ts';
 import { type Operation, once, read } from '../operation.ts';
-import { withMessage } from '../partitions/located-message.ts';
+import { currentPlace, withMessage } from '../partitions/located-message.ts';
 import type { MessageName } from '../partitions/views.ts';
 import { changeJobs, decideRetry } from './changes.ts';
 import { joinCursors, listJobs, mergePages } from './list.ts';
@@ -51,14 +61,34 @@ export const change: Operation<ChangeRequest, ChangeView> = {
   },
 };
 
-export const retry: Operation<MessageName & Pick<ChangeRequest, 'phases'>, JobRetry> = {
-  run(session, name, reply) {
-    const message = `partition ${name.partition} of queue ${name.queue} has no message ${name.id}`;
-    withMessage(session, name, reply, (job) =>
-      session.decide(
-        () => (job ? decideRetry(session, job, name.phases) : { ok: false, code: 'not_found', message }),
-        reply,
+function changeOne<Request extends MessageName>(
+  decide: (session: Session, job: JobPlace, request: Request) => JobRetry | Refusal | NeedsLoad,
+): Operation<Request, JobRetry> {
+  return {
+    run: (session, request, reply) =>
+      withMessage(session, request, reply, (found) =>
+        session.decide(() => {
+          const { queue, partition, id } = request;
+          const job = currentPlace(session.state, found);
+          if (job === null)
+            return refusal('not_found', `partition ${partition} of queue ${queue} has no message ${id}`);
+          return decide(session, job, request);
+        }, reply),
       ),
-    );
-  },
-};
+  };
+}
+
+export const retry = changeOne<MessageName & Pick<ChangeRequest, 'phases'>>((session, job, { phases }) =>
+  decideRetry(session, job, phases),
+);
+
+/** `due` is a date or delay as in PushItems. */
+export const reschedule = changeOne<MessageName & { readonly due: number }>((session, job, { due }) => {
+  const { context, state } = session;
+  if (mayHaveStarted(context, job)) return { changed: false };
+  if (state.queueOfSlot(state.slotOf(job.pid)).route !== null)
+    return refusal('reading_queue', 'reschedule the message in the queue it was pushed to');
+  if (!requireFeature(session, 'job-moves'))
+    return refusal('retry', 'rescheduling needs every broker of the cluster to be upgraded');
+  return decideReschedule(context, job, due) ?? { changed: true };
+});

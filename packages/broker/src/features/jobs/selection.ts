@@ -1,6 +1,6 @@
 /** Finds the jobs that a request means, one bounded page at a time. Call these within `readInSteps`. */
 
-import { accountOf, jobPhases, limits, matchesPattern } from '@lanemq/protocol';
+import { accountOf, type FilterCondition, jobPhases, limits, matchesPattern } from '@lanemq/protocol';
 import type { BlockReader } from '../../codec/mod.ts';
 import { defaultGroup, findQueue, type Queue, type Refusal } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
@@ -14,7 +14,7 @@ import { useOf } from '../accounts/names.ts';
 import { asked, Refused } from '../browse/stepped-read.ts';
 import type { CountRequest, Cursor, PageRequest, Position } from './views.ts';
 
-/** A filter by task reads at most this many jobs for one page. */
+/** A filter on payloads reads at most this many jobs for one page. */
 const scannedJobsMax = 5000;
 
 interface Opened {
@@ -39,7 +39,7 @@ export const positionOf = ({ position: { stampUs, pid, offset } }: OrderedJob): 
 const keyMissing: Refusal = {
   ok: false,
   code: 'encryption_key_missing',
-  message: 'a filter by task needs the key of these jobs: start the broker with LANEMQ_ENCRYPTION_KEY',
+  message: 'a filter needs the key of these jobs: start the broker with LANEMQ_ENCRYPTION_KEY',
 };
 
 /** The account that the caller means and may see. A token for the partitions of one account need not name it. */
@@ -95,7 +95,8 @@ export async function selectJobs(
   const position = request.after[shard];
   const opened = position === null ? null : await currentIndex(session, caller, request);
   if (opened === null) return { jobs: [], next: null, reachedUs: 0 };
-  const wanted = request.task === null ? request.limit : scannedJobsMax;
+  const isFiltered = conditionsOf(request).length > 0;
+  const wanted = isFiltered ? scannedJobsMax : request.limit;
   const candidates = await opened.index.select({
     account: opened.account,
     phases: request.phases.reduce((bits, phase) => bits | (1 << jobPhases.indexOf(phase)), 0),
@@ -108,20 +109,26 @@ export async function selectJobs(
   });
   const page = candidates.slice(0, wanted);
   const { jobs, seen } =
-    withRecords || request.task !== null
+    withRecords || isFiltered
       ? await readMatching(session, request, page)
       : { jobs: page.map((job) => ({ record: null, ...job })), seen: page.length };
   if (seen === candidates.length) return { jobs, next: null, reachedUs: 0 };
   return { jobs, next: { [shard]: positionOf(page[seen - 1]) }, reachedUs: page[seen - 1].position.stampUs };
 }
 
+function conditionsOf({ task, where = [] }: PageRequest): readonly FilterCondition[] {
+  return task === null ? where : [{ field: 'data.task', op: '=', value: task }, ...where];
+}
+
 /** Reads candidates until the page is full, or enough bytes are read. `seen`: how many it has looked at. */
 async function readMatching(
   { state, access, host }: Session,
-  { queue, task, limit }: PageRequest,
+  request: PageRequest,
   candidates: readonly OrderedJob[],
 ): Promise<{ jobs: SelectedJob[]; seen: number }> {
-  const matches = recordFilter(task === null ? [] : [{ field: 'data.task', op: '=', value: task }]);
+  const { queue, limit } = request;
+  const conditions = conditionsOf(request);
+  const matches = recordFilter(conditions);
   const pace = new ReadPace(host.scheduler);
   const jobs: SelectedJob[] = [];
   let block = null as BlockReader | null;
@@ -138,8 +145,10 @@ async function readMatching(
     seen++;
     if (block === null) continue;
     const record = viewRecord(state.identity, host.cipher, block, offset - block.firstOffset);
-    if (task !== null && record.payload === null) throw new Refused(keyMissing);
-    if (matches({ queue, partition: '', ...record })) jobs.push({ record, ...job });
+    if (conditions.length > 0 && record.payload === null) throw new Refused(keyMissing);
+    const slot = state.slotOf(pid);
+    if (slot >= 0 && matches({ queue, partition: state.partitions.nameText(slot), ...record }))
+      jobs.push({ record, ...job });
     await pace.read(record.payload?.length ?? 0);
   }
   return { jobs, seen };

@@ -1,5 +1,5 @@
 /** Inputs and outputs of the operations on a queue's jobs. */
-import type { JobPhase, ListedJob } from '@lanemq/protocol';
+import type { FilterCondition, JobPhase, ListedJob } from '@lanemq/protocol';
 import type { StatusView } from '../partitions/views.ts';
 
 /** A job's place in the order of its shard. A tuple, so that its stamp is not converted between shards. */
@@ -21,6 +21,7 @@ export interface Period {
 
 export interface PageRequest extends CountRequest, Period {
   readonly task: string | null;
+  readonly where?: readonly FilterCondition[];
   readonly phases: readonly JobPhase[];
   readonly after: Cursor;
   readonly limit: number;

@@ -10,6 +10,7 @@ import {
   isBeforeStart,
   isLive,
   linksInProgress,
+  mayHaveStarted,
   type NeedsLoad,
   needsLoad,
   type OriginPlace,
@@ -24,13 +25,13 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { standingOf } from '../../runtime/reads/group-standing.ts';
 import { isSameOrigin, type Located, linkIn, originOf } from './located-message.ts';
 import { loadedAttempt } from './stored-attempt.ts';
-import type { MessageName } from './views.ts';
+import type { CancelRequest } from './views.ts';
 
 type Group = CancelledGroup | { readonly subscription: number; readonly state: 'pending' };
 
 export function decideCancel(
   session: Session,
-  { queue: name, partition, id }: MessageName,
+  { queue: name, partition, id, unlessStarted }: CancelRequest,
   message: Located | null,
 ): MessageCancellation | Refusal | NeedsLoad {
   const { context, state } = session;
@@ -49,6 +50,10 @@ export function decideCancel(
   const outcome = { queue: name, partition, offset: message.offset };
   if (state.due.isCancelledAt(message.pid, message.offset)) {
     return { ...outcome, changed: false, ...byQueue(context, queues, state.due.groupsAt(message.pid, message.offset)) };
+  }
+  if (unlessStarted && mayHaveStarted(context, message)) {
+    const reached = groupsAt(context, message).filter((group) => group.state !== 'pending');
+    return { ...outcome, changed: false, ...byQueue(context, queues, reached) };
   }
   const ownPlace = { originPid: message.pid, originOffset: message.offset };
   const inProgress = linksInProgress(context, queues[0], queues, (each) => isSameOrigin(each, ownPlace));

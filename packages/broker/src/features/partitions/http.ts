@@ -90,7 +90,7 @@ export const setPartitionRate = endpoint({
 /** DELETE …/messages/{id} */
 export const cancelMessage = endpoint({
   query: 'reject',
-  input: ({ names }) => messageName(names),
+  input: ({ names, query }) => ({ unlessStarted: query.flag('unlessStarted'), ...messageName(names) }),
   operation: operations.cancelMessage,
   respond: (cancellation) => ok(cancellation),
 });
@@ -110,11 +110,26 @@ export const messageStatus = endpoint({
 });
 
 export function statusJson(
-  { nextDeliveryUs, enqueuedUs, startedUs, finishedUs, errors, progress, result, waitsFor, ...view }: StatusView,
+  {
+    nextDeliveryUs,
+    enqueuedUs,
+    startedUs,
+    finishedUs,
+    errors,
+    progress,
+    result,
+    waitsFor,
+    data,
+    pause,
+    ...view
+  }: StatusView,
   { queue, partition, group }: GroupMessageName,
   { times, exchange }: EndpointRequest<unknown>,
 ): string {
-  const hidesErrors = exchange.call.identity.grants?.plain.hidesErrors === true;
+  const { grants } = exchange.call.identity;
+  const hidesErrors = grants?.plain.hidesErrors === true;
+  // The reason of a pause may be the error of another account's job.
+  const hidesTerms = hidesErrors || Boolean(grants?.partitions);
   const known = JSON.stringify({
     queue,
     partition,
@@ -122,13 +137,21 @@ export function statusJson(
     ...view,
     ...(hidesErrors && { lastError: null }),
     nextDeliveryAt: times.textOrNull(nextDeliveryUs),
+    ...(pause && {
+      pause: {
+        scope: pause.scope,
+        until: times.textOrNull(pause.untilUs),
+        by: hidesTerms ? null : pause.by,
+        reason: hidesTerms ? null : pause.reason,
+      },
+    }),
     ...(enqueuedUs && { enqueuedAt: times.text(enqueuedUs) }),
     ...(startedUs && { startedAt: times.text(startedUs) }),
     ...(finishedUs && { finishedAt: times.text(finishedUs) }),
     ...(errors &&
       !hidesErrors && { errors: errors.map(({ attempt, error, atUs }) => ({ attempt, error, at: times.text(atUs) })) }),
   } satisfies DeliveryStatus);
-  const texts = Object.entries({ progress, result, waitsFor })
+  const texts = Object.entries({ progress, result, waitsFor, data })
     .map(([name, text]) => (text ? `,"${name}":${text}` : ''))
     .join('');
   return `${known.slice(0, -1)}${texts}}`;

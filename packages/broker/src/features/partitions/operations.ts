@@ -18,9 +18,9 @@ import { decideRate } from './rate.ts';
 import { readStatus, readStatuses, withinBytes } from './statuses.ts';
 import { Truncation } from './truncation.ts';
 import type {
+  CancelRequest,
   DeletionRequest,
   GroupMessageName,
-  MessageName,
   ProgressRequest,
   RateRequest,
   StatusRequest,
@@ -44,14 +44,17 @@ export const setRate: Operation<RateRequest, PartitionRate> = {
   run: (session, request, reply) => session.decide(() => decideRate(session, request), reply),
 };
 
-export const cancelMessage: Operation<MessageName, MessageCancellation> = {
+export const cancelMessage: Operation<CancelRequest, MessageCancellation> = {
   run: (session, name, reply) =>
     withMessage(session, name, reply, (message) =>
       session.decide(() => decideCancel(session, name, currentPlace(session.state, message)), reply),
     ),
 };
 
-export const messageStatus: Operation<StatusRequest, StatusView> = { run: readStatus };
+export const messageStatus: Operation<StatusRequest, StatusView> = {
+  // A wait is for the result, and would carry the arguments with each poll.
+  run: (session, request, reply) => readStatus(session, request, reply, { withJob: request.waitMs === 0 }),
+};
 
 /** The list may end early. */
 export const messageStatuses: Operation<readonly GroupMessageName[], readonly StatusView[]> = {

@@ -1,4 +1,4 @@
-/** The parts of a status that are on disk: the job's latest attempt with its result, and the errors of earlier ones. */
+/** The parts of a status that are on disk: the job's latest attempt with its result, the errors of earlier ones, and its payload. */
 
 import { type JobPhase, limits } from '@lanemq/protocol';
 import {
@@ -6,6 +6,7 @@ import {
   defaultGroup,
   type GroupMessage,
   type LogRun,
+  type Place,
   parseFailure,
   type Refusal,
   type StoredAttempt,
@@ -14,6 +15,7 @@ import { decrypted } from '../../runtime/changes/result-keys.ts';
 import { readRuns } from '../../runtime/logs/read-runs.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8Text } from '../../runtime/loop/text.ts';
+import { viewRecord } from '../../runtime/reads/record-view.ts';
 import { type Standing, undecryptable } from './status.ts';
 import { readAttempt } from './stored-attempt.ts';
 import type { StatusView } from './views.ts';
@@ -36,12 +38,17 @@ export interface History {
   readonly status: StatusView;
   readonly attempt: StoredAttempt | null;
   readonly runs: readonly LogRun[];
+  /** The message, if its payload is to be read. */
+  readonly job: Place | null;
 }
 
 /** Runs in the decision. */
-export function planHistory(session: Session, { status, logged }: Standing): History {
-  const { jobs } = session.state;
-  if (logged === null || !jobs.isKept(logged)) return { status, attempt: null, runs: [] };
+export function planHistory(session: Session, { status, logged, found }: Standing, withJob: boolean): History {
+  const { state } = session;
+  const { jobs } = state;
+  const slot = withJob && found !== null && status.offset !== null ? state.slotOf(found.pid) : -1;
+  const job = slot >= 0 && state.queueOfSlot(slot).isTaskQueue ? found : null;
+  if (logged === null || !jobs.isKept(logged)) return { status, attempt: null, runs: [], job };
   const { attempts, logs } = jobs;
   const row = status.state === 'leased' ? -1 : attempts.find(logged);
   const log = jobs.logOf(logged);
@@ -59,6 +66,7 @@ export function planHistory(session: Session, { status, logged }: Standing): His
     status: isUnknown ? { ...status, resultError: 'if there was one, it has expired' } : status,
     attempt: row < 0 ? null : attempts.recordOf(row),
     runs: runs.reverse(),
+    job,
   };
 }
 
@@ -76,15 +84,26 @@ function mayHaveExpiredResult({ state, context, schedule }: Session, status: Sta
 /** Rejects with StoreDamage. */
 export async function readHistory(
   session: Session,
-  { status, attempt, runs }: History,
+  { status, attempt, runs, job }: History,
   withResult: boolean,
 ): Promise<StatusView | Refusal> {
   const failures = (await readRuns(session, runs)).flat().filter(({ kind }) => kind === 'failure');
   const errors = failures
     .slice(-errorsMax)
     .map(({ value, stampUs }) => ({ atUs: stampUs, ...parseFailure(session.state, utf8Text(value)) }));
-  const view = errors.length === 0 ? status : { ...status, errors };
+  const view = { ...status, ...(errors.length > 0 && { errors }), ...(job && (await readJob(session, job))) };
   return attempt === null ? view : withAttempt(session, view, attempt, withResult);
+}
+
+/** Null if the message is gone, or cannot be decrypted. */
+async function readJob(
+  { state, access, host }: Session,
+  { pid, offset }: Place,
+): Promise<Pick<StatusView, 'data' | 'headers'> | null> {
+  const slot = state.slotOf(pid);
+  const block = slot < 0 ? null : await access.readBlockIfKept(state, slot, pid, offset);
+  const record = block && viewRecord(state.identity, host.cipher, block, offset - block.firstOffset);
+  return record?.payload ? { data: utf8Text(record.payload), headers: record.headers } : null;
 }
 
 async function withAttempt(

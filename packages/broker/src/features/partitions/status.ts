@@ -37,6 +37,7 @@ import { stampsOf } from '../../runtime/reads/sight.ts';
 import type { WaitingStatus } from '../../runtime/reads/status-waiters.ts';
 import { FetchedFacts } from '../../runtime/store/store-access.ts';
 import { currentPlace, type Found, type Located, linkIn, originOf, withMessage } from './located-message.ts';
+import { pauseOf } from './status-pause.ts';
 import type { GroupMessageName, StatusRequest, StatusView } from './views.ts';
 
 /** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
@@ -361,8 +362,10 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const isHead = row >= 0 && subscription !== undefined && currentRecord(state, subscription, row, nowUs) === offset;
     const lastError = isHead ? schedule.notes.errorOf(row) : null;
     if (lease !== null && offset >= lease.from && offset <= lease.end) {
-      if (this.#request.group === defaultGroup && phaseOf(context, message, nowUs)?.[0] === 'queued')
-        return { ...unknown, state: 'leased', phase: 'queued', attempts: 0 };
+      if (this.#request.group === defaultGroup && phaseOf(context, message, nowUs)?.[0] === 'queued') {
+        const pause = pauseOf(state, queue, subscription, slot);
+        return { ...unknown, state: 'leased', phase: 'queued', attempts: 0, ...(pause && { pause }) };
+      }
       const worker = schedule.notes.workerOf(row)?.consumer;
       const attempt = {
         attempts: Math.max(1, standing.attemptCount),
@@ -390,6 +393,7 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const atUs = Math.max(ownUs, blockerUs, standing.heldUntilUs, standing.delayedUntilUs, standing.throttledUntilUs);
     const attempts = isHead ? standing.attemptCount : 0;
     const isSuspended = isHead && standing.heldUntilUs > 0 && cursors.isSuspension(cursors.claim[row]);
+    const pause = pauseOf(state, queue, subscription, slot);
     const isDelayed = isSuspended || ownUs > nowUs || standing.delayedUntilUs > nowUs;
     const waiting = attempts > 0 ? 'retrying' : isDelayed ? 'delayed' : 'pending';
     return {
@@ -398,7 +402,8 @@ export class StatusRead<Output extends object> implements WaitingStatus {
       offset,
       attempts,
       lastError,
-      nextDeliveryUs: atUs > nowUs ? atUs : 0,
+      nextDeliveryUs: Math.max(atUs > nowUs ? atUs : 0, pause?.untilUs ?? 0),
+      ...(pause && { pause }),
       ...(isSuspended && { suspension: { untilEvents: suspensionOf(state, row).untilEvents } }),
     };
   }

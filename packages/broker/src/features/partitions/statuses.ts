@@ -18,6 +18,8 @@ interface ReadOptions {
   /** The message, if the caller has found it. */
   readonly message?: Found;
   readonly withResult?: boolean;
+  /** Adds the payload and headers of a task's job. */
+  readonly withJob?: boolean;
   readonly isRepeat?: boolean;
 }
 
@@ -46,7 +48,7 @@ export function readStatus(
     },
     send(failure) {
       if (failure !== null) reply.send(failure);
-      else if (history.attempt === null && history.runs.length === 0) respond(history.status);
+      else if (history.attempt === null && history.runs.length === 0 && !history.job) respond(history.status);
       else readHistory(session, history, options.withResult ?? true).then(respond, failed);
     },
   };
@@ -54,7 +56,7 @@ export function readStatus(
     ...(progressAfter !== null && {
       hasNews: ({ status }) => status === undefined || (status.progressVersion ?? 0) > progressAfter,
     }),
-    output: (standing) => planHistory(session, standing),
+    output: (standing) => planHistory(session, standing, options.withJob ?? false),
   });
   read.start(options.message);
   return () => read.cancel();

@@ -1,5 +1,5 @@
 /** Inputs and outputs of the operations on one partition. */
-import type { AttemptError, DeliveryStatus } from '@lanemq/protocol';
+import type { AttemptError, DeliveryStatus, StatusPause } from '@lanemq/protocol';
 
 export interface PartitionName {
   readonly queue: string;
@@ -25,6 +25,10 @@ export interface MessageName extends PartitionName {
   readonly id: string;
 }
 
+export interface CancelRequest extends MessageName {
+  readonly unlessStarted?: boolean;
+}
+
 export interface GroupMessageName extends MessageName {
   readonly group: string;
 }
@@ -46,7 +50,7 @@ export interface ProgressRequest {
   readonly ttlSeconds: number;
 }
 
-/** `nextDeliveryUs`: a stamp; 0 = not known. `progress`, `result` and `waitsFor` are JSON texts. */
+/** `nextDeliveryUs`: a stamp; 0 = not known. `progress`, `result`, `waitsFor` and `data` are JSON texts. */
 export type StatusView = Pick<
   DeliveryStatus,
   | 'state'
@@ -63,10 +67,13 @@ export type StatusView = Pick<
   | 'priority'
   | 'messageId'
   | 'resultError'
+  | 'headers'
 > & {
   readonly progress?: string;
   readonly result?: string;
   readonly waitsFor?: string;
+  readonly data?: string;
+  readonly pause?: Omit<StatusPause, 'until'> & { readonly untilUs: number };
   readonly nextDeliveryUs: number;
   readonly enqueuedUs?: number;
   readonly startedUs?: number;

@@ -4,7 +4,10 @@ import type { QueryParameters } from './query-parameters.ts';
 
 /** The `where` of a search, to be spread into its filter. */
 export function readWhere(parameters: QueryParameters): { readonly where?: readonly FilterCondition[] } {
-  const text = parameters.text('where');
+  return parseWhere(parameters.text('where'));
+}
+
+export function parseWhere(text: string | null): { readonly where?: readonly FilterCondition[] } {
   try {
     return text === null ? {} : { where: parseFilter(text) };
   } catch (error) {

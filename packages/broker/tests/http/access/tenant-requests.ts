@@ -70,6 +70,8 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
   'POST /api/v1/resources/queues/*/partitions/*/truncate': () => ({ before: 1, force: true }),
   'POST /api/v1/resources/queues/*/accounts/*/configure': () => ({ weight: 2 }),
   'POST /api/v1/resources/queues/*/accounts/*/pause': () => ({}),
+  'POST /api/v1/resources/queues/*/consumers/pause': () => ({ delayMs: 60_000 }),
+  'POST /api/v1/resources/queues/*/partitions/*/messages/*/reschedule': () => ({ delayMs: 60_000 }),
   'POST /api/v1/resources/queues/*/jobs/retry': () => ({}),
   'POST /api/v1/resources/queues/*/jobs/cancel': () => ({}),
   'POST /api/v1/consumer-groups/*/queues/*/pause': () => ({}),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from .durations import Duration, seconds
 
@@ -51,11 +51,26 @@ def _restore(kind: type[Exception], args: tuple[Any, ...]) -> Exception:
 
 
 class RetryLater(PicklableError):
-    """Raise it to run the job again after `delay`. The job keeps its place in its lane, and uses no retry."""
+    """Raise it to run the job again after `delay`. The job keeps its place in its lane, and uses no retry.
 
-    def __init__(self, delay: Duration, reason: str = "the task asked for a delay") -> None:
+    With `pause`, no other job of its account or queue starts until then either, on any worker.
+    A delay below 0.1 seconds grows with each further run of the job, up to a minute.
+    """
+
+    pause: Literal["account", "queue"] | None = None
+
+    def __init__(
+        self,
+        delay: Duration,
+        reason: str = "the task asked for a delay",
+        *,
+        pause: Literal["account", "queue"] | None = None,
+    ) -> None:
+        if pause not in (None, "account", "queue"):
+            raise ValueError(f"pause must be 'account' or 'queue', got {pause!r}")
         super().__init__(reason)
         self.delay = seconds(delay, clamp=True)
+        self.pause = pause
 
 
 class Retry(PicklableError):

@@ -39,7 +39,7 @@ _CONFIRMATIONS_MAX = 3
 _LISTED_WAITS_MAX = 10
 _WAITS_BYTES_MAX = 4000
 _ERROR_BYTES_MAX = 4096
-_DELAY_SECONDS_MAX = 366 * 86_400
+DELAY_SECONDS_MAX = 366 * 86_400
 
 
 class StartCheck(Protocol):
@@ -212,6 +212,8 @@ class Ack:
     error: str | None = None
     delay: float | None = None
     result: bytes | None = None
+    pause: str | None = None
+    """What `RetryLater` also pauses."""
     is_unhandled: bool = False
     """No handler has seen the message, so the delivery does not count."""
     exception: BaseException | None = None
@@ -243,9 +245,11 @@ class Ack:
                 delay = min(wait.wake_at for wait in error._waits) - monotonic()
                 return Ack("retry", delay=max(0, delay), waits=error._waits)
             causes = leaves(error)
-            delays = [each.delay for each in causes if isinstance(each, RetryLater)]
+            delays = [each for each in causes if isinstance(each, RetryLater)]
             if len(delays) == len(causes):
-                return Ack("retry", "\n".join([str(causes[0]), *getattr(error, "__notes__", ())]), max(delays))
+                reason = "\n".join([str(causes[0]), *getattr(error, "__notes__", ())])
+                pause = next((scope for scope in ("queue", "account") for each in delays if each.pause == scope), None)
+                return Ack("retry", reason, max(each.delay for each in delays), pause=pause)
             is_hopeless = any(isinstance(each, DeadLetter) for each in causes)
             if is_hopeless:
                 return Ack("dlq", _describe(error), exception=error)
@@ -268,7 +272,7 @@ class Ack:
         if self.error is not None:
             item["error"] = _utf8(self.error)[:_ERROR_BYTES_MAX].decode(errors="ignore")
         if self.delay is not None:
-            item["delayMs"] = round(min(self.delay, _DELAY_SECONDS_MAX) * 1000)
+            item["delayMs"] = round(min(self.delay, DELAY_SECONDS_MAX) * 1000)
         if self.retry_limit is not None:
             item["retryLimit"] = self.retry_limit
         if self.is_unhandled:

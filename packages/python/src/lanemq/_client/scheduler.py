@@ -23,6 +23,7 @@ from .fetcher import Fetcher
 from .leases import Lane, Lease, ProgressReporter
 from .message import Ack, Handler, Message, RunIn, StopReason
 from .pools import Pool, Slots, StrictPool
+from .retry_later import begin_pause, with_backoff
 from .start_window import CONFIRM_HEADERS, StartWindow
 
 _TICK_SECONDS = 0.1
@@ -39,6 +40,7 @@ _suspect: Lease | None = None
 class Scheduler:
     _message_type: type[Message] = Message
     _confirms_starts = False
+    _applies_pauses = True
     _io: Runtime
     _loop_executor: LoopExecutor
     _executors: dict[RunIn, Executor]
@@ -292,7 +294,9 @@ class Scheduler:
         if reason not in (None, "timeout") and not is_done:
             is_unhandled = ack.is_unhandled or self._is_uncounted(message)
             ack = Ack("retry", f"interrupted: {reason}", is_unhandled=is_unhandled, is_interrupted=True)
-        if lane.reporter is None and ack.status != "failed":
+        elif ack.status == "retry" and ack.delay is not None and not (ack.waits or ack.is_unhandled):
+            ack = replace(ack, delay=with_backoff(ack.delay, message.attempt))
+        if lane.reporter is None and ack.status != "failed" and ack.pause is None:
             self._finish(lane, message, ack)
         else:
             self._io.spawn(self._finish_later(lane, message, ack))
@@ -301,6 +305,8 @@ class Scheduler:
         try:
             if lane.reporter is not None:
                 await lane.reporter.close()
+            if ack.pause is not None and self._applies_pauses:
+                await begin_pause(self._transport, message, ack)
             if ack.status == "failed":
                 decided = ack if self._is_stopping else await lane.handler.on_failure(message, ack)
                 ack = self._without_retry(message, ack) if self._is_stopping else decided

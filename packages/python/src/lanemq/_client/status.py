@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
+from .._values.job_format import SEPARATOR
 from .._values.unset import without_result_keys
 from .message import RESULT_ERROR
 
@@ -20,6 +21,16 @@ class FailedAttempt:
     attempt: int
     error: str
     at: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class Pause:
+    scope: Literal["queue", "group", "account", "partition"]
+    until: datetime | None
+    """None if it lasts until it is resumed."""
+    by: str | None
+    """An operator's name, or `RetryLater`."""
+    reason: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +63,12 @@ class Status:
     """If it has a log: its `length`, and its number of `events` from outside."""
     priority: int | None = field(default=None, compare=False)
     """A unique job has the highest of its calls. None if the broker does not have the job."""
+    args: Any = field(default=None, compare=False, repr=False)
+    """A job's arguments, as plain JSON. None if the broker does not have the job."""
+    lane: str = field(default="", compare=False)
+    """A job without a lane has one of its own, with a generated name."""
+    pause: Pause | None = field(default=None, compare=False)
+    """The pause that keeps it from starting."""
 
     @property
     def succeeded(self) -> bool:
@@ -60,7 +77,7 @@ class Status:
 
 
 def status_of(row: dict[str, Any]) -> Status:
-    result = row.get("result")
+    result, pause = row.get("result"), row.get("pause")
     result_error = result.get(RESULT_ERROR) if isinstance(result, dict) and len(result) == 1 else None
     return Status(
         state=row["state"],
@@ -81,6 +98,9 @@ def status_of(row: dict[str, Any]) -> Status:
         worker=row.get("worker"),
         log=row.get("log"),
         priority=row.get("priority"),
+        args=None if "data" not in row else row["data"].get("args", {}) if isinstance(row["data"], dict) else {},
+        lane=row["partition"].split(SEPARATOR, 1)[-1],
+        pause=pause and Pause(pause["scope"], _time(pause["until"]), pause["by"], pause["reason"]),
         errors=tuple(
             FailedAttempt(each["attempt"], each["error"] or "", datetime.fromisoformat(each["at"]))
             for each in row.get("errors", ())

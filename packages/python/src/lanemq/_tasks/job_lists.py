@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from .._base.drivers import blocking, run_blocking
 from .._client.client import Client
-from .._client.status import FailedAttempt, Outcome, Phase, status_of
+from .._client.status import FailedAttempt, Outcome, Pause, Phase, status_of
 from .._values.encoding import check_options, path
 from .._values.job_format import JobAddress, escape_account
 from .._values.job_options import Key, account_text
@@ -59,6 +59,8 @@ class ListedJob:
     errors: tuple[FailedAttempt, ...]
     progress: Any
     priority: int | None = None
+    lane: str = ""
+    pause: Pause | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +112,6 @@ def _listed(row: dict[str, Any]) -> ListedJob:
         else job.id,
         task=job.task,
         account=job.account,
-        args=job.data.get("args", {}) if isinstance(job.data, dict) else {},
         headers=job.headers,
         **{each.name: getattr(status, each.name) for each in fields(ListedJob) if hasattr(status, each.name)},
     )

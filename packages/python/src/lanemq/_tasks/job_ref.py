@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
+from datetime import datetime
 from typing import Any, Generic, TypeVar, cast
 
 from .._base.clock import monotonic
 from .._base.drivers import blocking, driver, run_blocking
-from .._base.durations import Duration, seconds
+from .._base.durations import Duration, seconds, timing
 from .._base.errors import DeadLetter, LaneError
 from .._base.runtime import log
 from .._client.client import Client
@@ -124,6 +126,10 @@ class JobRef(Generic[R_co]):
                     text = f"the job is still {status.state} after {limit:g} s (job {self.id})"
                     raise TimeoutError(f"{text}, and {remedy}" if remedy else text)
                 poll = _RESULT_POLL_SECONDS
+        if not status.succeeded or status.result_error:
+            # The response to a wait has no arguments.
+            with contextlib.suppress(LaneError):
+                status = replace(status, args=(await self.astatus()).args)
         self._check_success(status)
         if status.result_error:
             raise self._failure(f"the job completed, but its result was not stored: {status.result_error}", status)
@@ -193,13 +199,21 @@ class JobRef(Generic[R_co]):
         """The current status, and then each change up to the final one. Use it with `for` or `async for`."""
         return Updates(self)
 
-    async def acancel(self) -> bool:
-        """False if the job was already completed or cancelled. Raises LaneError while it is still in the outbox."""
-        try:
-            return await self._client.acancel(*self._address[:3])
-        except LaneError as error:
-            self._note_outbox(error)
-            raise
+    async def acancel(self, *, unless_started: bool = False) -> bool:
+        """False if the job was already completed or cancelled. Raises LaneError while it is still in the outbox.
+
+        With `unless_started`, it is also False once a worker has fetched the job, and then changes nothing.
+        """
+        return await self._change("DELETE", "?unlessStarted=true" if unless_started else "")
+
+    async def areschedule(self, when: Duration | datetime) -> bool:
+        """Makes the job due after a duration from now, or at a datetime.
+
+        False once a worker has fetched it, or it has ended. Raises LaneError if it would expire first.
+        """
+        if when is None:
+            raise TypeError("reschedule() needs a duration or a datetime")
+        return await self._change("POST", "/reschedule", timing(when))
 
     async def aretry(self) -> bool:
         """Runs a failed job again, with its ID and its stored steps. False if it has not failed."""
@@ -210,9 +224,12 @@ class JobRef(Generic[R_co]):
         return await self._retry("delayed") or await self._retry("retrying")
 
     async def _retry(self, phase: str) -> bool:
-        route = path("resources/queues/{}/partitions/{}/messages/{}/retry", *self._address[:3])
+        return await self._change("POST", f"/retry?phase={phase}")
+
+    async def _change(self, method: str, suffix: str, body: dict[str, int] | None = None) -> bool:
+        route = path("resources/queues/{}/partitions/{}/messages/{}", *self._address[:3])
         try:
-            return bool((await self._client.arequest("POST", f"{route}?phase={phase}"))["changed"])
+            return bool((await self._client.arequest(method, route + suffix, body))["changed"])
         except LaneError as error:
             self._note_outbox(error)
             raise
@@ -223,6 +240,7 @@ class JobRef(Generic[R_co]):
 
     status = blocking(astatus)
     cancel = blocking(acancel)
+    reschedule = blocking(areschedule)
     retry = blocking(aretry)
     run_now = blocking(arun_now)
     send = blocking(asend)
@@ -237,10 +255,10 @@ class Updates:
             return await self._job.astatus()
         version = last.progress_version
         while (status := await self._job._poll_through_outage(_UPDATE_POLL_SECONDS, version)) == last:
-            if (status.phase, status.waits_for) != (last.phase, last.waits_for):
+            if (status.phase, status.waits_for, status.pause) != (last.phase, last.waits_for, last.pause):
                 break
             version = status.progress_version
-        return status
+        return replace(status, args=last.args)
 
     async def __aiter__(self) -> AsyncIterator[Status]:
         status = None

@@ -37,7 +37,14 @@ async def declare_options(queue: Queue) -> dict[str, Any]:
     # These options need the separator in the same request.
     if queue._has_account_tasks and any(name == "spread" or name.endswith("PerAccount") for name in declared):
         declared["accountSeparator"] = SEPARATOR
+    limits, before = [name for name in declared if name.startswith("max")], None
+    with _unless_refused():
+        before = await _when_available(lambda: read_queue(queue.app.client._transport, queue.name)) if limits else None
     stored = await _when_available(lambda: _require(queue, declared))
+    for name in limits:
+        if before and name in before["setOptions"] and not _is_stored(name, declared[name], before):
+            text = "queue %r had %s=%s, and this worker has set its declared %s=%s"
+            log.warning(text, queue.name, name, before["options"].get(name, 0), name, declared[name])
     # Keys have a window of their own, which `forgetAfterSeconds` only shortens.
     forget, window = declared.get("forgetAfterSeconds") or 0, stored["options"].get("dedupWindowSeconds", 0)
     if forget > window >= _DEDUP_SECONDS_DEFAULT and "dedupWindowSeconds" not in declared:

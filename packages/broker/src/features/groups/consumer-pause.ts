@@ -1,0 +1,43 @@
+/** The pause that a handler asks for with `RetryLater`. It always ends by itself. */
+import { accountOf } from '@lanemq/protocol';
+import {
+  accountRefusal,
+  decidePauseAccount,
+  decidePauseQueue,
+  findQueue,
+  type PauseTerms,
+  type Refusal,
+  refusal,
+} from '../../core/mod.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { idempotent, type Operation } from '../operation.ts';
+
+interface Request {
+  readonly queue: string;
+  /** One of the account's partitions; null pauses the queue. */
+  readonly partition: string | null;
+  readonly terms: PauseTerms;
+}
+
+/**
+ * Unlike an operator's pause, it does not wait for the start window. Nobody acts on the response, and the worker's slot
+ * is needed for the other accounts.
+ */
+function decide({ context }: Session, { queue: name, partition, terms: given }: Request): Refusal | null {
+  const queue = findQueue(context, name);
+  if (queue === undefined) return refusal('not_found', `there is no queue ${name}`);
+  // A pause is stored in clear text, and its reason is an error of the handler.
+  const terms = queue.options.encryptionEnabled ? { ...given, reason: '' } : given;
+  if (partition === null) {
+    decidePauseQueue(context, queue, terms);
+    return null;
+  }
+  const account = queue.accountSeparator && accountOf(partition, queue.accountSeparator);
+  return accountRefusal(queue, account) ?? decidePauseAccount(context, queue, account, terms);
+}
+
+export const consumerPause: Operation<Request, object> = {
+  peer: idempotent('pauseForConsumer'),
+  run: (session, request, reply) => session.decide(() => decide(session, request) ?? {}, reply),
+  merge: async (shards, request) => await shards.change(shards.matching(request), consumerPause, request),
+};

@@ -1,0 +1,37 @@
+"""What a consumer does for `RetryLater`, beside the nack."""
+
+from __future__ import annotations
+
+import json
+import math
+import random
+
+from .._base.errors import LaneError
+from .._base.runtime import log
+from .._transport.transport import Request, Transport
+from .._values.encoding import path
+from .message import DELAY_SECONDS_MAX, Ack, Message
+
+_SHORT_SECONDS = 0.1
+_FIRST_BACKOFF_SECONDS = 0.01
+_BACKOFF_SECONDS_MAX = 60.0
+_REASON_LENGTH_MAX = 200
+
+
+def with_backoff(delay: float, attempt: int) -> float:
+    """A short delay is usually a missing header, so its repeats back off."""
+    backoff = min(_BACKOFF_SECONDS_MAX, _FIRST_BACKOFF_SECONDS * 2.0 ** min(attempt - 1, 64))
+    return max(delay, backoff * random.uniform(0.75, 1)) if delay < _SHORT_SECONDS else delay
+
+
+async def begin_pause(transport: Transport, message: Message, ack: Ack) -> None:
+    """Precedes the nack, or the free slot would start the next message."""
+    reason = (ack.error or "")[:_REASON_LENGTH_MAX].encode(errors="backslashreplace").decode()
+    body = {"delayMs": math.ceil(min(ack.delay or 0, DELAY_SECONDS_MAX) * 1000), "reason": reason}
+    if ack.pause == "account":
+        body["partition"] = message.partition
+    route = path("resources/queues/{}/consumers/pause", message.queue)
+    try:
+        await transport.send(Request("POST", route, json.dumps(body).encode()))
+    except LaneError as error:
+        log.error("RetryLater could not pause the %s of %s: %s", ack.pause, message, error)

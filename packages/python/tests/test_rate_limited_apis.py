@@ -1,0 +1,73 @@
+"""A remote service that refuses calls, as in `rate-limited-apis.extended.test.ts`."""
+
+import time
+
+import pytest
+from servers import beside, until
+
+from lanemq import App, Job, Limits, Pause, RetryLater, Worker
+
+
+@pytest.mark.parametrize("scope", ["account", "queue"])
+def test_a_block_costs_few_refused_calls(app, scope):
+    refused = []
+
+    @app.queue("mail").task
+    def send(job: Job) -> None:
+        time.sleep(0.005)
+        if job.account == "50%":
+            refused.append(job.id)
+            raise RetryLater("1h", "the API has answered 429", pause=scope)
+
+    blocked = app.enqueue_many(send.using(account="50%").prepare() for _ in range(600))
+
+    def watch():
+        until(lambda: refused and blocked[-1].status().pause)
+        other = send.using(account="globex").enqueue()
+        if scope == "account":
+            other.result(60)
+        time.sleep(0.5)
+        return other.status().phase, blocked[-1].status().pause
+
+    phase, pause = beside([Worker(app, concurrency=10), Worker(app, concurrency=10)], watch)
+    assert len(refused) <= 40
+    assert phase == ("succeeded" if scope == "account" else "queued")
+    assert pause == Pause(scope, pause.until, "RetryLater", "the API has answered 429")
+    assert round((pause.until.timestamp() - time.time()) / 3600) == 1
+
+
+def test_repeats_of_a_short_delay_back_off(app):
+    times = []
+
+    @app.queue("mail").task
+    def send() -> None:
+        times.append(time.monotonic())
+        if len(times) < 8:
+            raise RetryLater(0)
+
+    ref = send.enqueue()
+    beside([Worker(app)], lambda: ref.result(60))
+    assert times[7] - times[6] >= 0.479
+
+
+def test_a_mistaken_scope_is_refused_and_drain_skips_a_pause(lanemq, app):
+    with pytest.raises(ValueError, match="'account' or 'queue'"):
+        RetryLater(1, pause=True)
+
+    @app.queue("mail").task
+    def send(job: Job) -> None:
+        if job.attempt == 1:
+            raise RetryLater("1h", pause="queue")
+
+    send.enqueue()
+    assert lanemq.drain(app).completed == 1
+
+
+def test_a_worker_that_overwrites_a_limit_logs_both_values(lanemq, caplog):
+    app = App()
+    app.queue("mail", limits=Limits(per_second=20, concurrency=3)).task(name="send")(lambda: None)
+    lanemq.drain(app)
+    app.client.configure("mail", maxPerSecond=5)
+    lanemq.drain(app)
+    lanemq.drain(app)
+    assert caplog.messages == ["queue 'mail' had maxPerSecond=5, and this worker has set its declared maxPerSecond=20"]
