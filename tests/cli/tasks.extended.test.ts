@@ -367,7 +367,7 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     await until(async () => (await refs[1].status()).pause !== null, 'the queue is paused');
     await second.stop();
     assert.equal((await refs[1].status()).pause?.reason, 'a is blocked');
-    const { pause } = await customer.job(refs[1].id).status();
+    const { pause } = await customer.queue('calls').declare({ name: 'call' }).job(refs[1].id).status();
     assert.deepEqual([pause?.scope, pause?.by, pause?.reason], ['queue', null, null]);
   });
 

@@ -51,7 +51,7 @@ export interface Jobs {
     query: { phase?: 'failed' | 'delayed' | 'retrying' };
     200: P.JobRetry;
   };
-  /** Gives a job another due time, unless a worker has fetched it or it has ended. */
+  /** Delays a job, or changes its delay, unless a worker has fetched it or it has ended. */
   rescheduleJob: {
     route: 'POST resources/queues/{queue}/partitions/{partition}/messages/{id}/reschedule';
     body: P.DueBody;

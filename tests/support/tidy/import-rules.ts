@@ -171,7 +171,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
   diagnostics: ['browse', 'groups'],
   fetch: [],
   groups: [],
-  jobs: ['accounts', 'browse', 'partitions'],
+  jobs: ['accounts', 'browse', 'delayed', 'partitions'],
   kv: [],
   locks: [],
   logs: ['browse', 'partitions'],

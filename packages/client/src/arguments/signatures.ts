@@ -45,7 +45,7 @@ export const PushManyOptionsShape: Shape = { fields: { expectedOffset: 'number',
 export const ReadFromOptionsShape: Shape = { fields: { partitionBy: 'string', start: { or: 'string', words: ['all', 'now'] } } };
 export const ResultOptionsShape: Shape = { fields: { ttl: 'string', asText: 'boolean' } };
 export const ConfigureSettingsShape: Shape = { fields: { mode: { or: 'string', words: ['merge', 'replace'] } } };
-export const ConsumeOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function', pool: PoolOptionsShape, confirmsStarts: 'boolean', keeper: { has: ['add'] } } };
+export const ConsumeOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function', pool: PoolOptionsShape, confirmsStarts: 'boolean', keeper: { has: ['endOf'] } } };
 export const FetchOptionsShape: Shape = { fields: { offsets: { fields: {}, values: 'number' }, after: { fields: {}, values: { fields: { offset: 'number', ts: 'string' }, isOpen: true } }, last: 'number', maxBytes: 'number', waitMillis: 'number', once: 'boolean', signal: { has: ['addEventListener'] } } };
 export const FollowOptionsShape: Shape = { fields: { from: { or: 'number string', words: ['all', 'new'] }, onMissed: 'function', signal: { has: ['addEventListener'] } } };
 export const DueFilterShape: Shape = { fields: { from: 'number string', until: 'number string', limit: 'number', after: 'string' } };
@@ -274,7 +274,7 @@ export const QueenQueue = {
   limit: [{ 'count?': 'number' }],
   idleMillis: [{ 'millis?': 'number' }],
   supervision: [{ 'config?': { or: 'boolean', fields: { group: 'string' } } }],
-  consume: [{ handler: 'function', 'options?': { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function', pool: PoolOptionsShape, confirmsStarts: 'boolean', keeper: { has: ['add'] }, supervision: { or: 'boolean', fields: { group: 'string' } } } } }, 'ConsumeOperation'],
+  consume: [{ handler: 'function', 'options?': { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function', pool: PoolOptionsShape, confirmsStarts: 'boolean', keeper: { has: ['endOf'] }, supervision: { or: 'boolean', fields: { group: 'string' } } } } }, 'ConsumeOperation'],
 } satisfies Signatures;
 
 export const QueenTransaction = {

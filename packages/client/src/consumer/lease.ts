@@ -26,7 +26,7 @@ import { endSuspect } from './suspects.ts';
 export interface LeaseKeeper {
   /** Until when it has renewed the lease, by `performance.now()`. */
   endOf(leaseId: string): number;
-  add(leaseId: string, lengthMillis: number, transport: Pick<Transport, 'routes'>): void;
+  keep(leaseId: string, lengthMillis: number, transport: Pick<Transport, 'routes'>): void;
   remove(leaseId: string): void;
 }
 
@@ -124,7 +124,7 @@ export class Lease {
     this.#endsAtMs = (terms.renews && nowMs < this.#doubtfulAtMs ? terms.askedAtMs : nowMs) + this.#lengthMillis;
     this.#startByMs = terms.confirmsStarts ? context.leases.startWindow.endOf(terms.askedAtMs) : 0;
     context.leases.add(terms.leaseId, this);
-    terms.keeper?.add(terms.leaseId, this.#lengthMillis, context.transport);
+    terms.keeper?.keep(terms.leaseId, this.#lengthMillis, context.transport);
     this.#renewalDueAtMs = terms.askedAtMs + this.#intervalMillis;
     // At least half of the lease is left, else it is confirmed at once: quick handlers end before the first request.
     if (terms.renews) this.#speakAt(nowMs + Math.min(this.#pauseMillis, this.#lengthMillis / 6));

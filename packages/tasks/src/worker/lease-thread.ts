@@ -79,7 +79,7 @@ export class LeaseThread {
   }
 
   /** The client calls this and the next two methods; see its `LeaseKeeper`. */
-  add(leaseId: string, lengthMs: number, transport: Transport): void {
+  keep(leaseId: string, lengthMs: number, transport: Transport): void {
     this.#transport = transport;
     if (transport.routes !== this.#routes) {
       this.#routes = transport.routes;
