@@ -1,11 +1,14 @@
-/** Writes what only the packed packages need: the CommonJS form of the libraries, and the list of the broker's public types. */
+/** Writes what only the packed packages need: the SDK reference, the CommonJS form of the libraries, and the list of the broker's public types. */
 import { execFileSync } from 'node:child_process';
 import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { writeSdkPages } from './manual/sdk-pages.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
+
+writeSdkPages();
 
 for (const library of ['protocol', 'client', 'tasks']) {
   const dist = join(root, 'packages', library, 'dist');

@@ -75,7 +75,7 @@ function ignoreUntracked(directory) {
   const git = spawnSync('git', ['ls-files', '-z', '--others', '--directory'], { cwd: directory, encoding: 'utf8' });
   // Outside a git checkout, only the exclusions in `files` apply.
   if (git.status !== 0 || !existsSync(join(root, '.git'))) return;
-  const paths = git.stdout.split('\0').filter((path) => path !== '');
+  const paths = git.stdout.split('\0').filter((path) => path !== '' && path !== 'reference/sdk/');
   const patterns = paths.map(
     (path) => `/${path.replace(/[^\w/.-]/gu, (mark) => (/[ -~]/.test(mark) ? `\\${mark}` : '*'))}\n`,
   );

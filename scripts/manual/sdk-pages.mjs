@@ -1,5 +1,5 @@
 /** The SDK reference, from the declaration files that the compiler writes. Their layout is regular, so they are read as text. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 const dist = new URL('../../packages/client/dist/', import.meta.url);
 
@@ -65,8 +65,8 @@ function readExports() {
   return [...lists].flatMap(([, names, file]) => names.match(/\w+(?=\s*(,|$))/g).map((name) => ({ file, name })));
 }
 
-/** @type {(notice: string) => Record<string, string>} the pages by their paths */
-export function sdkPages(notice) {
+/** @type {() => string[]} writes the pages for the site or a package, and returns their paths. Git ignores them */
+export function writeSdkPages() {
   const declarations = readDeclarations();
   const exports = readExports();
 
@@ -111,10 +111,14 @@ export function sdkPages(notice) {
   const introduction =
     'Part of the [TypeScript SDK](../../../packages/client/README.md). Types of responses that are not listed here are ' +
     'described in the [HTTP reference](../http/README.md).';
-  return Object.fromEntries(
-    Object.entries(entries).map(([page, { classes, others }]) => [
-      `docs/reference/sdk/${page}.md`,
-      `${[notice, `# SDK: ${pages[page][0]}`, introduction, ...classes, ...others].join('\n\n')}\n`,
-    ]),
-  );
+  const root = new URL('../../', import.meta.url);
+  mkdirSync(new URL('docs/reference/sdk', root), { recursive: true });
+  return Object.entries(entries).map(([page, { classes, others }]) => {
+    const path = `docs/reference/sdk/${page}.md`;
+    writeFileSync(
+      new URL(path, root),
+      `${[`# SDK: ${pages[page][0]}`, introduction, ...classes, ...others].join('\n\n')}\n`,
+    );
+    return path;
+  });
 }

@@ -4,6 +4,7 @@ import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { slug } from 'github-slugger';
 import { defineConfig } from 'vitepress';
+import { writeSdkPages } from '../../scripts/manual/sdk-pages.mjs';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 /** Files other than pages and images that the manual links to. */
@@ -63,7 +64,7 @@ export default defineConfig({
         items: [
           ...['docs/tutorial.md', 'docs/tutorial-python.md', 'docs/concepts.md', 'docs/comparison.md'].map(entry),
           ...['guides', 'operations', 'reference', 'reference/http'].map((name) => section(`docs/${name}/README.md`)),
-          section('packages/client/README.md', 'docs/reference/sdk'),
+          { ...entry('packages/client/README.md'), collapsed: true, items: writeSdkPages().map(entry) },
           ...[...briefs, 'docs/benchmarks.md', 'CHANGELOG.md'].map(entry),
         ],
       },

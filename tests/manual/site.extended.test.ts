@@ -22,6 +22,7 @@ describe('the site', { skip: withoutBrowser }, () => {
     for (const path of paths.split('\n').filter((each) => existsSync(join(checkout, each)))) {
       await cp(join(checkout, path), join(copy, path));
     }
+    await cp(join(checkout, 'packages/client/dist'), join(copy, 'packages/client/dist'), { recursive: true });
     await run(join(copy, 'site'), ['npm', 'ci']);
     await run(join(copy, 'site'), ['npm', 'run', 'build']);
   });
@@ -44,6 +45,10 @@ describe('the site', { skip: withoutBrowser }, () => {
       [...links].filter((link) => !exists(new URL(link))),
       [],
     );
+  });
+
+  it("has the SDK's declarations", () => {
+    assert.match(readFileSync(fileOf(new URL('/docs/reference/sdk/consumers.html', origin)), 'utf8'), /RetryLater/);
   });
 
   it('serves the briefs of both SDKs as llms.txt', () => {

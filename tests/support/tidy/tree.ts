@@ -18,8 +18,8 @@ export type Rule = (tree: Tree) => Finding[];
 
 /** Folders without files written by people, wherever they are. */
 const skippedFolders: readonly string[] = ['node_modules', 'dist', 'dist-tests', '.git'];
-/** Folders in the root in which runs leave data. */
-const dataFolders: readonly string[] = ['data', 'lanemq-data', 'lanemq-demo-data', '.bench-data'];
+/** Folders in which runs and builds leave data. */
+const dataFolders: readonly string[] = ['data', 'lanemq-data', 'lanemq-demo-data', '.bench-data', 'docs/reference/sdk'];
 const textFile = /\.(tsx?|go|mjs|js|py|css|html|json|md|svg|sh|conf|yml|yaml)$|^(LICENSE|\.gitignore|run)$/;
 
 /** Files that documents link to, and that have no text. */
