@@ -27,6 +27,13 @@ const kind = { free: 0, waiting: 1, cancelled: 2, merged: 3, expired: 4 } as con
 /** Cancelled rows that `firstKept` passes at most. */
 const passedRowsMax = 32;
 
+/** Of a chunk of rows, so that a search in a long partition need not visit each. */
+interface Summary {
+  /** Records, of which a row may have several. */
+  readonly cancelled: number;
+  readonly hasWaiting: boolean;
+}
+
 export class DueTable {
   #pid = new Float64Array(rowsAtFirst);
   #offset = new Float64Array(rowsAtFirst);
@@ -39,7 +46,15 @@ export class DueTable {
   readonly #rows = new RowAllocator();
   readonly #comparePlaces = (a: number, b: number): number =>
     this.#pid[a] - this.#pid[b] || this.#offset[a] - this.#offset[b];
-  readonly #byPlace = new OrderedRows(this.#comparePlaces);
+  readonly #byPlace = new OrderedRows<Summary>(this.#comparePlaces);
+  readonly #summarize = (rows: Int32Array): Summary => {
+    let [cancelled, hasWaiting] = [0, false];
+    for (const row of rows) {
+      if (this.isCancelled(row)) cancelled += this.#offset[row] + 1 - this.firstOffsetOf(row);
+      else hasWaiting = true;
+    }
+    return { cancelled, hasWaiting };
+  };
   readonly #byTime = new WaitingRows(rowsAtFirst, this.#comparePlaces);
   /** Partitions that lost all records below an offset, and may still have rows for them. */
   readonly #forgotten: { readonly pid: number; from: number; readonly below: number }[] = [];
@@ -177,9 +192,11 @@ export class DueTable {
    */
   firstWaiting(pid: number, offset: number, nowUs: number, expiredBeforeUs: number): number {
     let found = Number.POSITIVE_INFINITY;
+    if (this.waiting === 0) return found;
     this.#pid[probe] = pid;
     this.#offset[probe] = offset;
-    this.#byPlace.forEachFrom(probe, (row) => {
+    const skips = ({ hasWaiting }: Summary, last: number): boolean => !hasWaiting && this.#pid[last] === pid;
+    this.#byPlace.skimFrom(probe, this.#summarize, skips, (row) => {
       if (this.#pid[row] !== pid) return false;
       if (!this.isWaiting(row, nowUs) || this.#stampUs[row] < expiredBeforeUs) return true;
       found = this.#offset[row];
@@ -207,7 +224,12 @@ export class DueTable {
     let count = 0;
     this.#pid[probe] = pid;
     this.#offset[probe] = from;
-    this.#byPlace.forEachFrom(probe, (row) => {
+    const skips = ({ cancelled }: Summary, last: number): boolean => {
+      if (this.#pid[last] !== pid || this.#offset[last] > to || (visit !== undefined && cancelled > 0)) return false;
+      count += cancelled;
+      return true;
+    };
+    this.#byPlace.skimFrom(probe, this.#summarize, skips, (row) => {
       if (this.#pid[row] !== pid || this.firstOffsetOf(row) > to) return false;
       if (!this.isCancelled(row)) return true;
       count += Math.max(0, Math.min(to, this.#offset[row]) + 1 - Math.max(from, this.firstOffsetOf(row)));
@@ -264,6 +286,7 @@ export class DueTable {
     this.#count(this.#waitingOf, row, -1);
     this.#count(this.#cancelledOf, row, 1);
     this.#kind[row] = kind.cancelled;
+    this.#byPlace.touch(row);
   }
 
   /** Cancels any record. Its row is made anew, because that of a record that became due may or may not be there. */

@@ -23,9 +23,11 @@ interface Position {
   at: number;
 }
 
-export class OrderedRows {
+export class OrderedRows<Summary = never> {
   readonly #compare: (a: number, b: number) => number;
   readonly #numbers = new RowAllocator();
+  /** By chunk. `skimFrom` makes them, and a change of the chunk drops them. */
+  readonly #summaries = new Map<number, Summary>();
   /** Chunk `n` is rows[n × chunkRows, n × chunkRows + counts[n]). No chunk in `order` is empty. */
   #rows: Int32Array = new Int32Array(chunksAtFirst * chunkRows);
   #counts: Uint16Array = new Uint16Array(chunksAtFirst);
@@ -76,9 +78,14 @@ export class OrderedRows {
   }
 
   #removeChunk(index: number): void {
+    this.#changed(this.#order[index]);
     this.#numbers.give(this.#order[index]);
     this.#order.copyWithin(index, index + 1, this.#chunks);
     this.#chunks--;
+  }
+
+  #changed(chunk: number): void {
+    if (this.#summaries.size > 0) this.#summaries.delete(chunk);
   }
 
   /** The last row of the chunk at `index` of the order. */
@@ -152,6 +159,7 @@ export class OrderedRows {
       at = this.#counts[this.#order[index]];
     }
     let chunk = this.#order[index];
+    this.#changed(chunk);
     if (this.#counts[chunk] === chunkRows) {
       // The last chunk, filled in ascending order, stays full; any other chunk is cut in the middle.
       const keep = index === this.#chunks - 1 && at === chunkRows ? chunkRows : chunkRows >>> 1;
@@ -177,6 +185,7 @@ export class OrderedRows {
     const chunk = this.#order[index];
     const place = chunk * chunkRows + at;
     assert(index < this.#chunks && this.#rows[place] === row, 'only a row that is there is taken out');
+    this.#changed(chunk);
     this.#rows.copyWithin(place, place + 1, chunk * chunkRows + this.#counts[chunk]);
     this.#size--;
     const count = --this.#counts[chunk];
@@ -207,6 +216,40 @@ export class OrderedRows {
       const end = chunk * chunkRows + this.#counts[chunk];
       for (let place = chunk * chunkRows + i; place < end; place++) if (!visit(this.#rows[place])) return;
     }
+  }
+
+  /**
+   * As `forEachFrom`, but leaves out each whole chunk for which `skips` returns true.
+   *
+   * @param summarize must be the same in every call. If its result for a row changes, call `touch`.
+   */
+  skimFrom(
+    row: number,
+    summarize: (rows: Int32Array) => Summary,
+    skips: (summary: Summary, lastRow: number) => boolean,
+    visit: (row: number) => boolean,
+  ): void {
+    const { chunk: first, at } = this.#seek(row);
+    for (let index = first, i = at; index < this.#chunks; index++, i = 0) {
+      const chunk = this.#order[index];
+      const start = chunk * chunkRows;
+      const end = start + this.#counts[chunk];
+      // Most searches end within their first chunk.
+      if (index > first) {
+        let summary = this.#summaries.get(chunk);
+        if (summary === undefined) {
+          summary = summarize(this.#rows.subarray(start, end));
+          this.#summaries.set(chunk, summary);
+        }
+        if (skips(summary, this.#rows[end - 1])) continue;
+      }
+      for (let place = start + i; place < end; place++) if (!visit(this.#rows[place])) return;
+    }
+  }
+
+  /** Drops the summary of the chunk that has the row. */
+  touch(row: number): void {
+    if (this.#summaries.size > 0) this.#changed(this.#order[this.#seek(row).chunk]);
   }
 
   /** Visits rows in reverse, starting at the last that does not come after `row`, until `visit` returns false. */

@@ -204,6 +204,24 @@ describe('the table of due messages', () => {
     );
   });
 
+  it('searches a long partition without visiting each row, also after changes', (t) => {
+    const table = new DueTable();
+    const rows = 20_000;
+    for (let i = 0; i < rows; i++) table.addCancelled(1, 2 * i, 0);
+    table.addCancelled(2, 0, 0);
+    table.add(1, 2 * rows, 9, 0, false, 0, 0);
+    const search = () => [table.cancelledIn(1, 1, 2 * rows - 3), table.firstWaiting(1, 0, 0, 0)];
+    assert.deepEqual(search(), [rows - 2, 2 * rows]);
+    table.add(1, 10_001, 9, 0, false, 0, 0);
+    assert.deepEqual(search(), [rows - 2, 10_001]);
+    table.cancel(table.find(1, 10_001));
+    table.withdraw({ pid: 1, from: 30_001, to: 30_001, reason: 'merged' } as Parameters<DueTable['withdraw']>[0]);
+    assert.deepEqual(search(), [rows, 2 * rows]);
+    const visits = [t.mock.method(table, 'isCancelled'), t.mock.method(table, 'isWaiting')];
+    search();
+    for (const { mock } of visits) assert.ok(mock.callCount() <= 512, `${mock.callCount()} rows`);
+  });
+
   it('drops what is due when more is added, so that a replay does not collect it', () => {
     const table = new DueTable();
     for (let i = 0; i < 10_000; i++) table.add(1, i, i + 10, i, false, i, 0);
