@@ -180,7 +180,7 @@ class Consumer<T> implements PoolMember {
       onFatal: this.#fail,
       onPollEnded: () => {
         if (this.#reservedSlots > 0) this.fillSlots();
-        this.#pool.schedule();
+        this.#pool.schedule(this);
       },
     });
   }
@@ -210,14 +210,14 @@ class Consumer<T> implements PoolMember {
     if (this.#state.left <= 0) return;
     // The check would make the members join in any order.
     if (!this.#pool.isShared) await this.#fetcher.checkStart();
-    this.#pool.members.add(this);
+    this.#pool.join(this);
     this.#lastMessageAtMs = performance.now();
     await new Promise<void>((resolve) => {
       this.#onEnded = resolve;
       this.advance();
-      if (this.#pool.isShared) this.#pool.schedule();
+      if (this.#pool.isShared) this.#pool.schedule(this);
     });
-    this.#pool.members.delete(this);
+    this.#pool.leave(this);
     for (const watch of this.#watches) watch.close();
     if (this.#fault !== null) throw this.#fault.error;
   }
@@ -227,7 +227,7 @@ class Consumer<T> implements PoolMember {
     for (const poll of this.#fetcher.polls) poll.stop();
     this.#giveBackAll();
     this.#cutPolls();
-    this.#pool.schedule();
+    this.#pool.schedule(this);
   }
 
   /** Stops because the client closes, which waits for handlers until `closesAtMs`. */
@@ -338,7 +338,7 @@ class Consumer<T> implements PoolMember {
     this.#enqueue(tasks.filter((task) => this.#busy.admit(task)));
     if (this.#state.isStopped) this.#giveBackAll();
     if (!fetched.isReserved) this.#pool.recheckBefore(this);
-    this.#pool.assignSlots();
+    this.#pool.assignSlots([this]);
     this.fillSlots();
     // Without renewals, the end of the lease frees the partitions for other workers.
     if (this.#ready.length === 0 || !(renewLease || fetched.isRateLimited)) return;
@@ -416,7 +416,7 @@ class Consumer<T> implements PoolMember {
       }
       this.#accounts.ended(task);
       this.#returnLate();
-      this.#pool.schedule();
+      this.#pool.schedule(this);
       if (this.#pool.reclaimsSlotOf(this)) {
         this.slots -= 1;
         break;
@@ -443,6 +443,6 @@ class Consumer<T> implements PoolMember {
     this.#lastMessageAtMs = performance.now();
     this.#fetcher.released();
     this.#cutPolls();
-    this.#pool.schedule();
+    this.#pool.schedule(this);
   }
 }

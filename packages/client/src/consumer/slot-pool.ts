@@ -2,6 +2,9 @@
  * Schedules consumers that share their slots. A consumer pops only for slots that the pool has assigned to it, and keeps
  * them only while it has work for them. A free slot goes to the consumer that has the fewest: with plain turns, the slowest
  * jobs would end up in every slot.
+ *
+ * A step looks only at the consumers that have changed or have slots, and at the first ones that wait for a slot. So its cost
+ * does not depend on the number of queues.
  */
 import { limits } from '@lanemq/protocol';
 import { afterTurn } from '../host.ts';
@@ -36,8 +39,17 @@ export class SlotPool {
   readonly isShared: boolean;
   readonly isStrict: boolean;
   readonly #size: number;
-  /** By rank. Unless the order is strict, the one that was least recently given a slot is first. */
-  readonly members = new Set<PoolMember>();
+  /** The rank of each member. Unless the order is strict, the one that was least recently given a slot has the lowest. */
+  readonly #ranks = new Map<PoolMember, number>();
+  #nextRank = 0;
+  /** Members with slots or running handlers. */
+  readonly #holders = new Set<PoolMember>();
+  /** The other members that want a slot, by rank. */
+  readonly #waiting: PoolMember[] = [];
+  /** Those of them whose handlers are not fast. */
+  readonly #waitingSlow = new Set<PoolMember>();
+  /** Members that advance at the end of the turn. */
+  readonly #changed = new Set<PoolMember>();
   readonly polls = new SharedPolls();
   /** How long the latest pop that did not wait has taken. */
   roundTripMillis = 0;
@@ -64,51 +76,112 @@ export class SlotPool {
   /** The partitions that a long poll asks for. */
   get pollWidth(): number {
     let free = this.isStrict ? 1 : this.#size;
-    for (const { running } of this.members) free -= running;
+    for (const { running } of this.#holders) free -= running;
     return Math.max(1, Math.min(free, limits.popPartitionsMax));
   }
 
   /** False if prefetched messages would overtake others, or would wait while a slow handler has their slot. */
   get allowsPrefetch(): boolean {
-    for (const { slots, wanted, isFast } of this.members) if (slots === 0 && wanted > 0 && !isFast) return false;
-    return !this.isStrict;
+    return !this.isStrict && this.#waitingSlow.size === 0;
   }
 
-  /** Advances at the end of the turn, so that slots freed together share a pop. */
-  schedule(): void {
+  join(member: PoolMember): void {
+    this.#ranks.set(member, this.#nextRank++);
+  }
+
+  leave(member: PoolMember): void {
+    this.#unlist(member);
+    this.#ranks.delete(member);
+  }
+
+  /** Call it after each change of a member. It advances at the end of the turn, so that slots freed together share a pop. */
+  schedule(member: PoolMember): void {
+    this.#list(member);
+    this.#changed.add(member);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     afterTurn(() => {
       this.#isScheduled = false;
-      this.assignSlots();
-      for (const member of [...this.members]) member.advance();
+      this.assignSlots(this.#changed);
+      const members = this.#byRank(new Set([...this.#changed, ...this.#holders]));
+      this.#changed.clear();
+      for (const each of members) each.advance();
     });
+  }
+
+  #rankOf(member: PoolMember): number {
+    return this.#ranks.get(member) ?? -1;
+  }
+
+  #byRank(members: Iterable<PoolMember>): PoolMember[] {
+    return [...members].filter((each) => this.#ranks.has(each)).sort((a, b) => this.#rankOf(a) - this.#rankOf(b));
+  }
+
+  /** Where the member is in `#waiting`, or belongs. */
+  #placeOf(member: PoolMember): number {
+    let [low, high] = [0, this.#waiting.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#rankOf(this.#waiting[middle]) < this.#rankOf(member)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #unlist(member: PoolMember): void {
+    if (this.#holders.delete(member)) return;
+    const place = this.#placeOf(member);
+    if (this.#waiting[place] === member) this.#waiting.splice(place, 1);
+    this.#waitingSlow.delete(member);
+  }
+
+  #list(member: PoolMember): void {
+    if (!this.isShared || !this.#ranks.has(member)) return;
+    this.#unlist(member);
+    if (member.slots > 0 || member.running > 0) this.#holders.add(member);
+    else if (member.wanted > 0) {
+      this.#waiting.splice(this.#placeOf(member), 0, member);
+      if (!member.isFast) this.#waitingSlow.add(member);
+    }
+  }
+
+  /** Up to `count` members that still want their first slot. */
+  #firstWaiting(count: number): PoolMember[] {
+    for (;;) {
+      const first = this.#waiting.slice(0, count);
+      const satisfied = first.filter(({ wanted }) => wanted === 0);
+      if (satisfied.length === 0) return first;
+      for (const member of satisfied) this.#unlist(member);
+    }
   }
 
   /** True if a slot whose handler has ended goes back to the pool, even if the member has more work for it. */
   reclaimsSlotOf(member: PoolMember): boolean {
     if (!this.isShared || this.isStrict) return this.isStrict;
     const fewer = Math.max(1, member.slots - 1);
-    for (const other of this.members) if (other.slots < fewer && other.wanted > other.slots) return true;
-    return false;
+    for (const other of this.#holders) if (other.slots < fewer && other.wanted > other.slots) return true;
+    return this.#firstWaiting(1).length > 0;
   }
 
   /** Long polls that end together respond in any order. So in strict order, the queues before this one are asked again. */
   recheckBefore(member: PoolMember): void {
-    for (const other of this.members) {
+    for (const other of this.#ranks.keys()) {
       if (other === member || !this.isStrict) return;
       other.recheck();
+      this.#list(other);
     }
   }
 
   /** Takes back the slots that their members do not need, and distributes them. */
-  assignSlots(): void {
+  assignSlots(changed: Iterable<PoolMember>): void {
     if (!this.isShared) return;
-    const shares = [...this.members].map((member) => ({
+    for (const member of changed) this.#list(member);
+    const shares = this.#byRank([...this.#holders, ...this.#firstWaiting(this.#size)]).map((member) => ({
       member,
       wanted: member.wanted,
       slots: this.isStrict ? member.running : Math.min(member.slots, member.committed),
     }));
+    for (const { member } of shares) this.#unlist(member);
     let free = shares.reduce((left, { slots }) => left - slots, this.#size);
     while (free > 0) {
       const wanting = shares.filter(({ slots, wanted }) => slots < wanted);
@@ -121,11 +194,15 @@ export class SlotPool {
       for (const share of next) {
         share.slots += step;
         free -= step;
-        if (!this.isStrict && this.members.delete(share.member)) this.members.add(share.member);
+        if (!this.isStrict) this.#ranks.set(share.member, this.#nextRank++);
       }
     }
     const grown = shares.filter(({ member, slots }) => slots > member.slots);
-    for (const { member, slots } of shares) member.slots = slots;
+    for (const { member, slots } of shares) {
+      if (slots !== member.slots) this.#changed.add(member);
+      member.slots = slots;
+      this.#list(member);
+    }
     for (const { member } of grown) member.fillSlots();
   }
 }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections import Counter, deque
+from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -41,9 +41,10 @@ class _Source:
     has_backlog: bool = False
     """The last pop was full, so the next ones need not wait."""
     is_parked: bool = False
+    turn: int = 0
+    """The lowest has waited longest for a pop."""
     is_quiet: bool = False
     """Its last long poll was empty, and it is not spread."""
-    is_rate_limited: bool = False
     overdue_pops: int = 0
     retry_at: float = 0.0
 
@@ -77,7 +78,13 @@ class Fetcher:
         self.occupied: Counter[str] = Counter()
         """Slots by queue. The scheduler counts those in use, and a pop under way counts those that it will fill."""
         self._transport = transport
-        self._sources = deque(_Source(queue) for queue in queues)
+        self._sources = {queue: _Source(queue) for queue in queues}
+        # Indexes of the sources, so that the cost of a pop does not depend on the number of queues.
+        self._backlogs: OrderedDict[_Source, None] = OrderedDict()
+        self._unparked = OrderedDict.fromkeys(self._sources.values())
+        """They have neither a backlog nor a long poll."""
+        self._rate_limited: set[_Source] = set()
+        self._turns = 0
         self._is_filtered, self._batch = where is not None, batch
         query = query if where is None else {**query, "where": where}
         self._query = urlencode({**query, "retryPolicy": "backoff", "each": "true", "tellLease": "true"})
@@ -98,9 +105,8 @@ class Fetcher:
 
     def fetch(self, slots: int, free: int, job_seconds: float) -> None:
         """`free` is the number of idle slots, less the lanes that wait for one."""
-        is_paced = any(source.is_rate_limited for source in self._sources)
         # A rate limit counts a message at its delivery, so it has to start at once.
-        per_slot = 0.0 if is_paced or self._batch else _AHEAD_SECONDS / max(job_seconds, 1e-6)
+        per_slot = 0.0 if self._rate_limited or self._batch else _AHEAD_SECONDS / max(job_seconds, 1e-6)
         if self.has_priorities:
             per_slot = math.floor(per_slot * RANKED_SECONDS / _AHEAD_SECONDS)
         ahead = int(min(slots * per_slot, _AHEAD_MESSAGES_MAX) / self._lane_depth)
@@ -110,45 +116,64 @@ class Fetcher:
             # While the slots have work, wait until a wide pop is possible.
             if free <= self._expected and capacity < min(_PARTITIONS_MAX, ahead / 2):
                 return
-            ready = (each for each in self._sources if self._may_pop(each, now))
-            source = min(ready, key=lambda each: self.occupied[each.queue], default=None)
+            source = self._next_source(now)
             if source is None:
                 return
-            self._sources.remove(source)
-            self._sources.append(source)
+            self._turns += 1
+            source.turn = self._turns
             width = min(capacity, _PARTITIONS_MAX)
             if source.has_backlog:
                 # Slots that are freed together would otherwise all go to one queue.
-                share = math.ceil(slots / sum(each.has_backlog for each in self._sources))
+                share = math.ceil(slots / len(self._backlogs))
+                self._backlogs.move_to_end(source)
                 self._reserve(source, min(width, share + ahead), per_lane)
             else:
                 # After a failure no pop waits, so that the first response shows the end of an outage.
                 self._park(source, width, per_lane, 0 if self._has_failed else self.long_poll_seconds)
 
     async def pop_now(self, queue: str, lanes: int) -> None:
-        source = next(each for each in self._sources if each.queue == queue)
+        source = self._sources[queue]
         if not source.overdue_pops:
             await self._reserve(source, min(lanes, _PARTITIONS_MAX), 1).wait()
 
     @property
     def is_parked(self) -> bool:
-        return all(each.is_parked for each in self._sources)
+        return not self._unparked and all(each.is_parked for each in self._backlogs)
 
     def unwatched(self) -> list[_Source]:
         """The queues that have no long poll, and may get one."""
-        return [each for each in self._sources if not each.is_parked and monotonic() >= each.retry_at]
+        return [
+            each for each in (*self._backlogs, *self._unparked) if not each.is_parked and monotonic() >= each.retry_at
+        ]
 
     def watch_all(self) -> None:
         for source in self.unwatched():
             self._park(source, 1, 1, self.long_poll_seconds)
 
-    def _may_pop(self, source: _Source, now: float) -> bool:
-        if now < source.retry_at:
-            return False
-        return self._prompt_pops < _CONCURRENT_POPS_MAX if source.has_backlog else not source.is_parked
+    def _next_source(self, now: float) -> _Source | None:
+        candidates: list[_Source] = []
+        for index in (self._unparked, self._backlogs if self._prompt_pops < _CONCURRENT_POPS_MAX else ()):
+            for source in index:
+                if now >= source.retry_at:
+                    candidates.append(source)
+                    if not self.occupied[source.queue]:
+                        break
+        return min(candidates, key=lambda each: (self.occupied[each.queue], each.turn), default=None)
+
+    def _update(self, source: _Source, *, has_backlog: bool | None = None, is_parked: bool | None = None) -> None:
+        if has_backlog is not None:
+            source.has_backlog = has_backlog
+        if is_parked is not None:
+            source.is_parked = is_parked
+        is_unparked = not (source.has_backlog or source.is_parked)
+        for index, belongs in ((self._backlogs, source.has_backlog), (self._unparked, is_unparked)):
+            if belongs:
+                index[source] = None
+            else:
+                index.pop(source, None)
 
     def _park(self, source: _Source, width: int, per_lane: int, wait: float) -> None:
-        source.is_parked = True
+        self._update(source, is_parked=True)
         if source.is_quiet and wait > _SHARED_WAIT_MIN and len(self._sources) > 1:
             if not self._joined:
                 self._start(self._share(width, per_lane, wait))
@@ -171,7 +196,7 @@ class Fetcher:
     def _poll(self, sources: list[_Source], width: int, per_lane: int, wait: float) -> None:
         def ended(_: object) -> None:
             for source in sources:
-                source.is_parked = False
+                self._update(source, is_parked=False)
             self._on_pop_ended()
 
         self._start(self._pop(sources, width, per_lane, wait)).add_done_callback(ended)
@@ -191,7 +216,7 @@ class Fetcher:
             self._on_pop_ended()
 
         def expire() -> None:
-            source.has_backlog = False
+            self._update(source, has_backlog=False)
             source.overdue_pops += 1
             release()
 
@@ -236,7 +261,7 @@ class Fetcher:
             if not response or not response["messages"]:
                 is_spread = (request.response_headers or {}).get("lanemq-shards", "").startswith("0-")
                 for each in sources:
-                    each.has_backlog = False
+                    self._update(each, has_backlog=False)
                     if wait:
                         # A long poll that is empty at once would otherwise spin.
                         each.retry_at = asked_at + min(wait, 0.1)
@@ -246,8 +271,11 @@ class Fetcher:
                 source = next(each for each in sources if each.queue == response["queue"])
             source.is_quiet = False
             count, lanes = len(response["messages"]), response["partitionsClaimed"]
-            source.has_backlog = lanes >= width or count >= batch
-            source.is_rate_limited = response.get("rateLimited", False)
+            self._update(source, has_backlog=lanes >= width or count >= batch)
+            if response.get("rateLimited"):
+                self._rate_limited.add(source)
+            else:
+                self._rate_limited.discard(source)
             self._lane_depth = count / lanes
             waited = int((request.response_headers or {}).get(WAITED_HEADER, 0)) / 1000
             await self._on_messages(source.queue, response, min(asked_at + waited, monotonic()))
@@ -257,7 +285,7 @@ class Fetcher:
             # Polls of their own will tell whether one queue is the cause.
             if is_shared and isinstance(error, LaneError):
                 return
-            source.has_backlog = False
+            self._update(source, has_backlog=False)
             if not isinstance(error, LaneError) or not error.retriable:
                 self._on_fatal(error)
                 return
@@ -284,7 +312,8 @@ class Fetcher:
 
     async def close(self) -> None:
         """A response that is on its way holds leases, so it gets a moment to arrive."""
-        await until(lambda: not self._prompt_pops and not any(each.overdue_pops for each in self._sources), 2)
+        sources = self._sources.values()
+        await until(lambda: not self._prompt_pops and not any(each.overdue_pops for each in sources), 2)
         await until(lambda: not self._pops, 0.25)
         for pop in self._pops:
             pop.cancel()
