@@ -1,15 +1,15 @@
 /**
  * Lets the `result()` calls of an app share a few connections. The first few have a long poll each. The others wait in batches,
- * which the broker ends when one of their jobs is final. The Python SDK follows the same rules.
+ * which the broker ends when one of their jobs is final. The newest calls have small batches of their own, so that a quick job does
+ * not wait for the rounds of many slow ones. The Python SDK follows the same rules.
  */
 import type { DeliveryStatus, LaneClient } from '@lanemq/client';
 import type { Statuses, StatusesBody } from '@lanemq/protocol';
 import { startTimer } from '../values/time.ts';
 
 const ownPollsMax = 8;
-/** More are opened only if these are full. */
-const batchesMax = 4;
-const entriesMax = 500;
+/** More than `batches` are opened only if those are full. */
+const limitsOf = { newest: { batches: 2, entries: 32 }, older: { batches: 4, entries: 500 } } as const;
 /** Each round reads all its jobs again, so the pause before the next one grows with their number. */
 const pauseMs = { min: 5, perEntry: 0.25, withoutNews: 100, max: 500 } as const;
 /** After this time, any response ends a wait. So the waits of a batch come to expire together. */
@@ -44,12 +44,22 @@ class Batch extends Set<Waiter> {
   readonly request = new AbortController();
 }
 
+/** Batches that are merged and paced together. */
+class Tier {
+  readonly unsent = new Batch();
+  readonly sent = new Set<Batch>();
+  isScheduled = false;
+  sendAtMs = 0;
+
+  pause(ms: number): void {
+    this.sendAtMs = Math.max(this.sendAtMs, performance.now() + Math.min(ms, pauseMs.max));
+  }
+}
+
 export class ResultWaits {
-  readonly #unsent = new Batch();
-  readonly #sent = new Set<Batch>();
+  readonly #newest = new Tier();
+  readonly #older = new Tier();
   #ownPolls = 0;
-  #isScheduled = false;
-  #sendAtMs = 0;
   #aloneUntilMs = 0;
 
   /** The status may come before it is final and before `waitMs` is over. */
@@ -77,49 +87,53 @@ export class ResultWaits {
         clearTimeout(timer);
         signal.removeEventListener('abort', leave);
         batch.delete(waiter);
-        if (batch.size === 0 && this.#sent.delete(batch)) batch.request.abort();
+        if (batch.size === 0 && (this.#newest.sent.delete(batch) || this.#older.sent.delete(batch)))
+          batch.request.abort();
         resolve(status);
       };
-      const waiter: Waiter = { sinceMs: performance.now(), untilMs, end, batch: this.#unsent, ...call };
+      const waiter: Waiter = { sinceMs: performance.now(), untilMs, end, batch: this.#newest.unsent, ...call };
       signal.addEventListener('abort', leave);
-      this.#unsent.add(waiter);
-      this.#schedule();
+      waiter.batch.add(waiter);
+      this.#schedule(this.#newest);
     });
   }
 
-  #schedule(): void {
-    if (this.#isScheduled || this.#unsent.size === 0) return;
-    this.#isScheduled = true;
-    startTimer(() => this.#flush(), Math.max(0, this.#sendAtMs - performance.now()));
+  #schedule(tier: Tier): void {
+    if (tier.isScheduled || tier.unsent.size === 0) return;
+    tier.isScheduled = true;
+    startTimer(() => this.#flush(tier), Math.max(0, tier.sendAtMs - performance.now()));
   }
 
-  #flush(): void {
-    const [smallest] = [...this.#sent].sort((a, b) => a.size - b.size);
-    if (this.#sent.size >= batchesMax && smallest.size < entriesMax) {
-      this.#sent.delete(smallest);
+  #flush(tier: Tier): void {
+    const { batches, entries } = tier === this.#newest ? limitsOf.newest : limitsOf.older;
+    const [smallest] = [...tier.sent].sort((a, b) => a.size - b.size);
+    if (tier.sent.size >= batches && (tier === this.#newest || smallest.size < entries)) {
+      tier.sent.delete(smallest);
       smallest.request.abort();
-      move(smallest, this.#unsent);
+      move(smallest, tier.unsent);
     }
-    const waiters = [...this.#unsent];
-    this.#isScheduled = false;
-    this.#pause(pauseMs.min + waiters.length * pauseMs.perEntry);
-    for (let at = 0; at < waiters.length; at += entriesMax) void this.#send(waiters.slice(at, at + entriesMax));
+    if (tier === this.#newest && tier.unsent.size > entries) {
+      // Half stay, so that the next calls find room.
+      const byAge = [...tier.unsent].sort((a, b) => a.sinceMs - b.sinceMs);
+      move(byAge.slice(0, -entries / 2), this.#older.unsent);
+      this.#schedule(this.#older);
+    }
+    const waiters = [...tier.unsent];
+    tier.isScheduled = false;
+    tier.pause(pauseMs.min + waiters.length * pauseMs.perEntry);
+    for (let at = 0; at < waiters.length; at += entries) void this.#send(tier, waiters.slice(at, at + entries));
   }
 
-  #pause(ms: number): void {
-    this.#sendAtMs = Math.max(this.#sendAtMs, performance.now() + Math.min(ms, pauseMs.max));
-  }
-
-  async #send(waiters: readonly Waiter[]): Promise<void> {
+  async #send(tier: Tier, waiters: readonly Waiter[]): Promise<void> {
     const batch = new Batch();
     move(waiters, batch);
-    this.#sent.add(batch);
+    tier.sent.add(batch);
     const statuses = await this.#request(waiters, batch.request.signal).catch(() => []);
-    if (!this.#sent.delete(batch)) return;
+    if (!tier.sent.delete(batch)) return;
     const nowMs = performance.now();
     if (statuses.length === 0) {
       this.#aloneUntilMs = nowMs + aloneMs;
-      for (const { end } of this.#unsent) end(null);
+      for (const { end } of [...this.#newest.unsent, ...this.#older.unsent]) end(null);
     }
     for (const [at, { name, sinceMs, untilMs, end }] of waiters.entries()) {
       const status = statuses.at(at);
@@ -128,9 +142,9 @@ export class ResultWaits {
       if (status === undefined || (isUnknown && !name.waitIfUnknown)) end(null);
       else if ((status.final && !isUnknown) || nowMs >= Math.min(untilMs, sinceMs + waitedMsMin)) end(status);
     }
-    if (batch.size === waiters.length) this.#pause(pauseMs.withoutNews);
-    move(batch, this.#unsent);
-    this.#schedule();
+    if (batch.size === waiters.length) tier.pause(pauseMs.withoutNews);
+    move(batch, tier.unsent);
+    this.#schedule(tier);
   }
 
   async #request(waiters: readonly Waiter[], signal: AbortSignal): Promise<readonly DeliveryStatus[]> {

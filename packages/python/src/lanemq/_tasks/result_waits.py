@@ -1,6 +1,7 @@
 """Lets the `result()` calls of a client share a few connections.
 
 The first few have a long poll each. The others wait in batches, which the broker ends when one of their jobs is final.
+The newest calls have small batches of their own, so that a quick job does not wait for the rounds of many slow ones.
 The TypeScript SDK follows the same rules.
 """
 
@@ -25,9 +26,6 @@ from .._transport.transport import Request, Transport
 from .._values.encoding import to_json
 
 _OWN_POLLS_MAX = 8
-# More are opened only if these are full.
-_BATCHES_MAX = 4
-_ENTRIES_MAX = 500
 # Each round reads all its jobs again, so the pause before the next one grows with their number.
 _PAUSE_MIN, _PAUSE_PER_ENTRY, _PAUSE_WITHOUT_NEWS, _PAUSE_MAX = 0.005, 0.00025, 0.1, 0.5
 # After this time, any response ends a wait. So the waits of a batch come to expire together.
@@ -50,6 +48,21 @@ class _Waiter:
     since: float = field(default_factory=monotonic)
 
 
+@dataclass(slots=True)
+class _Tier:
+    """Batches that are merged and paced together."""
+
+    batches_max: int
+    """More are opened only if these are full."""
+    entries_max: int
+    unsent: list[_Waiter] = field(default_factory=list)
+    sent: dict[asyncio.Task[None], list[_Waiter]] = field(default_factory=dict)
+    send_at: float = 0.0
+
+    def pause(self, seconds: float) -> None:
+        self.send_at = max(self.send_at, monotonic() + min(seconds, _PAUSE_MAX))
+
+
 class ResultWaits:
     """Any thread may call `wait`. The batches belong to the I/O thread."""
 
@@ -57,9 +70,8 @@ class ResultWaits:
         self._transport = transport
         self._own_polls: list[None] = []
         """Unlike a counter, a list needs no lock."""
-        self._unsent: list[_Waiter] = []
-        self._sent: dict[asyncio.Task[None], list[_Waiter]] = {}
-        self._send_at = 0.0
+        self._newest = _Tier(batches_max=2, entries_max=32)
+        self._older = _Tier(batches_max=4, entries_max=500)
         self._alone_until = 0.0
 
     async def wait(
@@ -79,35 +91,38 @@ class ResultWaits:
 
     async def _join(self, entry: dict[str, Any], until: float, deadline: float) -> dict[str, Any] | None:
         waiter = _Waiter(entry, until, runtime().loop.create_future())
-        self._add([waiter])
+        self._add(self._newest, [waiter])
         try:
             async with asyncio.timeout(None if deadline == math.inf else deadline + _OVERDUE_SECONDS - monotonic()):
                 return await waiter.row
         except TimeoutError:
             return None
 
-    def _add(self, waiters: list[_Waiter]) -> None:
-        if waiters and not self._unsent:
-            runtime().loop.call_later(self._send_at - monotonic(), self._flush, context=contextvars.Context())
-        self._unsent += waiters
+    def _add(self, tier: _Tier, waiters: list[_Waiter]) -> None:
+        if waiters and not tier.unsent:
+            runtime().loop.call_later(tier.send_at - monotonic(), self._flush, tier, context=contextvars.Context())
+        tier.unsent += waiters
 
-    def _flush(self) -> None:
-        self._sent = {task: batch for task, batch in self._sent.items() if not task.done()}
-        if len(self._sent) >= _BATCHES_MAX:
-            smallest = min(self._sent, key=lambda task: len(self._sent[task]))
-            if len(self._sent[smallest]) < _ENTRIES_MAX:
+    def _flush(self, tier: _Tier) -> None:
+        entries_max = tier.entries_max
+        tier.sent = {task: batch for task, batch in tier.sent.items() if not task.done()}
+        if len(tier.sent) >= tier.batches_max:
+            smallest = min(tier.sent, key=lambda task: len(tier.sent[task]))
+            if tier is self._newest or len(tier.sent[smallest]) < entries_max:
                 smallest.cancel()
-                self._unsent += self._sent.pop(smallest)
-        waiters, self._unsent = [each for each in self._unsent if not each.row.done()], []
-        self._pause(_PAUSE_MIN + len(waiters) * _PAUSE_PER_ENTRY)
-        for start in range(0, len(waiters), _ENTRIES_MAX):
-            batch = waiters[start : start + _ENTRIES_MAX]
-            self._sent[runtime().spawn(self._send(batch))] = batch
+                tier.unsent += tier.sent.pop(smallest)
+        waiters, tier.unsent = [each for each in tier.unsent if not each.row.done()], []
+        if tier is self._newest and len(waiters) > entries_max:
+            # Half stay, so that the next calls find room.
+            waiters.sort(key=lambda each: each.since)
+            self._add(self._older, waiters[: -entries_max // 2])
+            del waiters[: -entries_max // 2]
+        tier.pause(_PAUSE_MIN + len(waiters) * _PAUSE_PER_ENTRY)
+        for start in range(0, len(waiters), entries_max):
+            batch = waiters[start : start + entries_max]
+            tier.sent[runtime().spawn(self._send(tier, batch))] = batch
 
-    def _pause(self, seconds: float) -> None:
-        self._send_at = max(self._send_at, monotonic() + min(seconds, _PAUSE_MAX))
-
-    async def _send(self, batch: list[_Waiter]) -> None:
+    async def _send(self, tier: _Tier, batch: list[_Waiter]) -> None:
         wait = max(0, min(each.until for each in batch) - monotonic())
         try:
             body = to_json({"entries": [each.entry for each in batch], "waitMs": math.ceil(wait * 1000)})
@@ -115,7 +130,7 @@ class ResultWaits:
             rows = (await self._transport.send(request))["statuses"]
         except Exception:
             self._alone_until = monotonic() + _ALONE_SECONDS
-            batch += self._unsent
+            batch += self._newest.unsent + self._older.unsent
             rows = []
         now = monotonic()
         # Rows are also missing if large results have filled the response.
@@ -125,9 +140,9 @@ class ResultWaits:
                 each.row.set_result(row)
         left = [each for each in batch if not each.row.done()]
         if len(left) == len(batch):
-            self._pause(_PAUSE_WITHOUT_NEWS)
+            tier.pause(_PAUSE_WITHOUT_NEWS)
         batch.clear()
-        self._add(left)
+        self._add(tier, left)
 
 
 _by_process: WeakKeyDictionary[Client, dict[int, ResultWaits]] = WeakKeyDictionary()
