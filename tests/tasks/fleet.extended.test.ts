@@ -1,6 +1,6 @@
 /** What many workers, many queues and many waiting callers cost. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { App } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
@@ -21,11 +21,11 @@ async function call({ url }: BrokerProcess, method: string, path: string, body?:
 /** `rewrite` changes the URL or body of each request, so that the broker refuses it as an older one would. */
 async function setUp(t: TestContext, options = {}, rewrite = (text: string) => text) {
   const broker = await BrokerProcess.pooled(options);
-  const requests: { path: string; app: string; isOpen: boolean }[] = [];
+  const requests: { path: string; app: string; isOpen: boolean; body: string }[] = [];
   t.mock.method(globalThis, 'fetch', (url, init) => {
-    const request = { path: new URL(url).pathname.slice('/api/v1/'.length), app: init.headers.app, isOpen: true };
-    requests.push(request);
     const body = typeof init.body === 'string' ? rewrite(init.body) : init.body;
+    const request = { path: new URL(url).pathname.slice('/api/v1/'.length), app: init.headers.app, isOpen: true, body };
+    requests.push(request);
     return send(rewrite(url), { ...init, body }).finally(() => Object.assign(request, { isOpen: false }));
   });
   const apps: App[] = [];
@@ -80,6 +80,61 @@ test('an idle worker sends the same requests for one queue and for thirty', asyn
     return ['1', '30'].every((name) => String(pathsOf(name).filter((path) => !isBeat(path))) === 'pop/queues');
   };
   await eventually(renewsOnePoll, 100 * 31_000, 'each worker has one poll');
+});
+
+test('the broker ends the polls of a worker that stops, and no others', async (t) => {
+  const { broker, createApp, parked } = await setUp(t, { clock });
+  const hold = new AbortController();
+  const { app, tasks } = createApp('', 3, () => once(hold.signal, 'abort'));
+  const worker = new Worker(app);
+  await worker.start();
+  await tasks[0].enqueue({});
+  await until(async () => (await app.queue('q0').counts()).running === 1, 'the job runs');
+  await parked(3);
+  const other = { headers: { 'LaneMQ-Confirm': '1' }, signal: hold.signal };
+  send(`${broker.url}/api/v1/pop/queue/q1?wait=true&consumer=other`, other).catch(() => {});
+  await parked(4);
+  const stopped = worker.stop();
+  // The worker itself cuts off no poll of a queue while its job runs.
+  await parked(1);
+  hold.abort();
+  await stopped;
+});
+
+test('the steps per job do not depend on the number of queues that share the slots', async (t) => {
+  const { broker } = await setUp(t);
+  // The bundle does not export the fetcher.
+  const load = (path: string) => import(new URL(`../${path}`, import.meta.resolve('@lanemq/client')).href);
+  const [{ LaneClient }, { Fetcher }] = await Promise.all([load('mod.js'), load('consumer/fetcher.js')]);
+  const client = new LaneClient({ urls: [broker.url], logger: null });
+  const queues = range(300).map((n) => client.queue(`q${n}`).each().concurrency(10));
+  await Promise.all(queues.map((queue) => queue.push(1)));
+  const looks = t.mock.getter(Fetcher.prototype, 'mayHaveBacklog');
+  const [stop, pool, handler] = [new AbortController(), { strictOrder: false }, t.mock.fn()];
+  setMaxListeners(0, stop.signal);
+  const consumers = Promise.all(queues.map((queue) => queue.consume(handler, { pool, signal: stop.signal })));
+  await until(() => handler.mock.callCount() === 300, 'all messages are handled');
+  const count = looks.mock.callCount();
+  stop.abort();
+  await consumers.then(() => client.close());
+  assert.ok(count > 0 && count < 300 * 200, `${count} looks at a queue`);
+});
+
+test('a result does not send the jobs of many pending ones again', async (t) => {
+  const { createApp, requests, parked } = await setUp(t);
+  const { app, tasks, start } = createApp('', 1);
+  const refs = await app.enqueueMany(range(1900).map((n) => tasks[0].prepare({ n }, { delay: '1h' })));
+  const stop = new AbortController();
+  setMaxListeners(0, stop.signal);
+  const pending = Promise.allSettled(refs.map((ref) => ref.result({ signal: stop.signal })));
+  await parked(1900);
+  await start();
+  requests.length = 0;
+  for (const n of range(5)) assert.equal(await (await tasks[0].enqueue({ n })).result(), n);
+  const batches = requests.filter(({ path }) => path === 'messages/status');
+  stop.abort();
+  await pending;
+  assert.ok(batches.length >= 5 && batches.every(({ body }) => JSON.parse(body).entries.length <= 32));
 });
 
 for (const queues of [1, 3]) {

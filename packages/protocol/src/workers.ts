@@ -67,6 +67,8 @@ export interface HeartbeatBody extends WorkerRow {
   readonly runsSequence?: number;
   /** Queues that the worker sweeps without serving them. */
   readonly otherQueues?: readonly string[];
+  /** Ends the worker's long polls on its `queues`. If it closed their connections instead, it could lose a response with a lease. */
+  readonly stopping?: boolean;
 }
 
 /** Response to a heartbeat. */

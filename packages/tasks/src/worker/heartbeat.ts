@@ -26,6 +26,7 @@ export class Heartbeat {
   readonly #id = `2:${randomUUID()}`;
   readonly #queueIds = new Map<string, string | null>();
   #beating: Promise<void> = Promise.resolve();
+  #endingPolls: Promise<unknown> | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** The broker may or may not have counted these, so they are sent unchanged until it responds. */
   #unconfirmedRuns: readonly TaskRuns[] = [];
@@ -45,25 +46,50 @@ export class Heartbeat {
     return this.#beating;
   }
 
+  /** Has the broker end the long polls of a worker that stops. If that fails, the consumers cut them off a little later. */
+  endPolls(): void {
+    const body = { ...this.#worker(), queues: this.#queues(), stopping: true };
+    this.#endingPolls = this.#post(body).catch(() => {});
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#timer);
-    await this.#beating;
+    await Promise.all([this.#beating, this.#endingPolls]);
     if (this.#unconfirmedRuns.length > 0) await this.#send([]);
     await this.#send([]);
   }
 
+  #worker(): Pick<HeartbeatBody, 'id' | 'name' | 'slots'> {
+    return { id: this.#id, name: `${hostname()}:${process.pid}`, slots: this.#context.slots };
+  }
+
+  #queues(): HeartbeatBody['queues'] {
+    const { app, runners } = this.#context;
+    return runners.map(({ name, tasks, running, unknownSample }) => ({
+      queue: name,
+      tasks: [...tasks.keys()],
+      crons: [...(app.queues.get(name)?.crons.keys() ?? [])],
+      unknownTasks: unknownSample.list(),
+      running: running.size,
+    }));
+  }
+
+  #post(body: HeartbeatBody): Promise<HeartbeatResult> {
+    const path = '/api/v1/workers/heartbeat';
+    return this.#context.control.jobs.request({
+      method: 'POST',
+      path,
+      body,
+      hasKey: false,
+      attempts: 1,
+      timeoutMillis,
+    });
+  }
+
   async #beat(): Promise<void> {
-    const { app, runners, onArrived, onRecreated } = this.#context;
-    const rows = await this.#send(
-      runners.map(({ name, tasks, running, unknownSample }) => ({
-        queue: name,
-        tasks: [...tasks.keys()],
-        crons: [...(app.queues.get(name)?.crons.keys() ?? [])],
-        unknownTasks: unknownSample.list(),
-        running: running.size,
-      })),
-    );
+    const { runners, onArrived, onRecreated } = this.#context;
+    const rows = await this.#send(this.#queues());
     if (rows.length > 0) onArrived();
     for (const [index, runner] of runners.entries()) {
       if (rows[index] === undefined) return;
@@ -78,7 +104,7 @@ export class Heartbeat {
   }
 
   async #send(queues: HeartbeatBody['queues']): Promise<HeartbeatResult['queues']> {
-    const { control, slots, log, runners, sweptQueues, leaseThread } = this.#context;
+    const { log, runners, sweptQueues, leaseThread } = this.#context;
     const others = new Set(sweptQueues());
     for (const { name } of runners) others.delete(name);
     if (this.#unconfirmedRuns.length === 0) {
@@ -90,25 +116,15 @@ export class Heartbeat {
         .filter((each) => each.runs + each.succeeded + each.failed > 0);
     }
     const body: HeartbeatBody = {
-      id: this.#id,
-      name: `${hostname()}:${process.pid}`,
-      slots,
+      ...this.#worker(),
       queues,
       runs: this.#unconfirmedRuns,
       runsSequence: this.#runsSequence,
       ...(others.size > 0 && { otherQueues: [...others].slice(0, otherQueuesMax) }),
     };
-    if (leaseThread !== null) leaseThread.heartbeat = { id: body.id, name: body.name, slots, queues };
-    const call = {
-      method: 'POST',
-      path: '/api/v1/workers/heartbeat',
-      body,
-      hasKey: false,
-      attempts: 1,
-      timeoutMillis,
-    } as const;
+    if (leaseThread !== null) leaseThread.heartbeat = { ...this.#worker(), queues };
     try {
-      const result = await control.jobs.request<HeartbeatResult>(call);
+      const result = await this.#post(body);
       this.#unconfirmedRuns = [];
       this.hints = new Map(result.sweeps?.map((hint) => [hint.queue, hint]));
       return result.queues ?? [];

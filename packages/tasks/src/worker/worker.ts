@@ -470,6 +470,7 @@ export class Worker {
 
   async #shutDown(): Promise<Error | null> {
     this.#processes?.stopAcquiring();
+    if (this.#state === 'ready') this.#heartbeat?.endPolls();
     if (!(await within(this.#graceMs, this.#consumers))) {
       const reason = new LaneError({ code: 'closed', message: 'the grace time of the worker has ended' });
       for (const job of this.#running()) job.interrupt(reason);

@@ -10,7 +10,8 @@ import { RunsByTenant } from './task-stats.ts';
 
 export { sweepHints } from './sweep-hints.ts';
 
-interface HeartbeatRequest extends Required<Omit<HeartbeatBody, 'otherQueues'>> {
+interface HeartbeatRequest extends Required<Omit<HeartbeatBody, 'otherQueues' | 'stopping'>> {
+  readonly stopping?: boolean | undefined;
   /** The queues that need hints. */
   readonly swept?: readonly string[] | undefined;
 }
@@ -41,9 +42,11 @@ export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
       if (shards.isSpread(queue)) void Promise.allSettled([shards.askAll(shards.of(queue), noteTaskQueue, queue)]);
     return swept ? { ...result, sweeps: await hintsOfShards(shards, swept) } : result;
   },
-  run: (session, { runs, runsSequence, swept, ...body }, reply) =>
+  run: (session, { runs, runsSequence, swept, stopping, ...body }, reply) =>
     session.decide(() => {
       const { context } = session;
+      if (stopping)
+        for (const { queue } of body.queues) session.parkedPops.endOfWorker(context.tenant, queue, body.name);
       if (!registryOf(session).put(context.tenant, body, context.nowUs)) return full;
       for (const { queue } of body.queues) addTaskQueue(session, queue);
       const hour = runsOf(session).of(context.tenant, context.nowUs);

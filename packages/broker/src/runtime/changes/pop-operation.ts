@@ -76,6 +76,7 @@ export class PopOperation extends Waiter implements Operation {
     this.caller = reply.caller;
     this.group = request.group;
     this.worker = request.worker ?? null;
+    this.isOfTaskWorker = request.confirms === true;
     this.queueName = request.target.kind === 'discover' ? '' : request.target.queue;
     this.partition = request.target.kind === 'partition' ? request.target.partition : null;
     this.labels = request.target.kind === 'discover' ? request.target : null;

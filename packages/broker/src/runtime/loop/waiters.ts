@@ -37,6 +37,7 @@ export abstract class Waiter extends ListNode<Waiter> {
   wokenFor: Subscription | null = null;
   /** Who asks; null = not known. */
   worker: Worker | null = null;
+  isOfTaskWorker = false;
   /** Stamp since which the pop waits; 0 = it never did. */
   waitsSinceUs = 0;
   /** True when the pop waits for room within its group's limits, not for messages. */
@@ -192,6 +193,14 @@ export class Waiters implements ReadyListener {
   /** Ends the pops of a tenant that was deleted. */
   endOf(tenant: number): void {
     for (const waiter of this.all()) if (waiter.caller.tenant === tenant) waiter.end();
+  }
+
+  /** Ends the pops with which a task worker waits for a queue. */
+  endOfWorker(tenant: number, queueName: string, consumer: string): void {
+    const lists = [this.#anywhere, this.#limited].flatMap((maps) => [...(maps.get(tenant, queueName)?.values() ?? [])]);
+    for (const waiter of lists.flatMap((waiters) => [...waiters])) {
+      if (waiter.isOfTaskWorker && waiter.worker?.consumer === consumer) waiter.end();
+    }
   }
 
   refuseAll(refusal: Refusal): void {

@@ -54,6 +54,13 @@ class Heartbeat:
         self._task = runtime().spawn(self._repeat())
         await self._beat()
 
+    async def end_polls(self) -> None:
+        """Has the broker end the long polls of a worker that stops. Otherwise the fetchers cut them off later."""
+        if self._task is not None:
+            with contextlib.suppress(LaneError):
+                async with self._beating:
+                    await self._post({**self._worker(), "queues": self.describe_queues(), "stopping": True})
+
     async def stop(self) -> None:
         if self._task is None:
             return
@@ -82,20 +89,27 @@ class Heartbeat:
                 if is_recreated:
                     await self.on_recreated(name)
 
-    async def _send(self, queues: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    def _worker(self) -> dict[str, Any]:
         name = f"{socket.gethostname()}:{os.getpid()}"
         # A worker may have been created before a fork.
-        worker = {"id": f"2:{self._id}:{os.getpid()}", "name": name, "slots": self.slots}
+        return {"id": f"2:{self._id}:{os.getpid()}", "name": name, "slots": self.slots}
+
+    async def _post(self, body: dict[str, Any]) -> Any:
+        route = "/api/v1/workers/heartbeat"
+        return await self.transport.send(
+            Request("POST", route, to_json(body), timeout=_TIMEOUT_SECONDS, is_background=True)
+        )
+
+    async def _send(self, queues: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        worker = self._worker()
         if not self._unconfirmed_runs:
             self._runs_sequence += 1
             self._unconfirmed_runs = self.take_runs()
         runs = {"runs": self._unconfirmed_runs, "runsSequence": self._runs_sequence}
         if others := self.swept_queues() - {each["queue"] for each in queues}:
             worker["otherQueues"] = list(others)[:_OTHER_QUEUES_MAX]
-        body = to_json({**worker, "queues": queues, **runs})
-        request = Request("POST", "/api/v1/workers/heartbeat", body, timeout=_TIMEOUT_SECONDS, is_background=True)
         try:
-            response = await self.transport.send(request)
+            response = await self._post({**worker, "queues": queues, **runs})
         except LaneError as error:
             self.hints = {}
             # Repeating a body that is invalid or too large would keep the worker off the list.
