@@ -38,6 +38,32 @@ describe('reports', () => {
     return lines.join('\n');
   }
 
+  it('jobs cancel spares new jobs, and asks again if older ones have failed during its question', async () => {
+    const queue = client.queue('asked');
+    await queue.configure({ forgetAfterSeconds: 3600 });
+    const lease = async (lane: string) => {
+      await queue.partition(lane).push({ task: 'index' });
+      return queue.partition(lane).pop();
+    };
+    const older = await lease('a');
+    await client.ack(await lease('b'), 'dlq');
+    const lines: string[] = [];
+    const print = (line: string) => void lines.push(line);
+    const ask = async (): Promise<string> => {
+      if (lines.length === 1) for (const job of [older, await lease('c')]) await client.ack(job, 'dlq');
+      return 'yes';
+    };
+    const args = ['jobs', 'cancel', '--queue', 'asked', '--phase', 'failed'];
+    const terminal = { out: print, err: print, columns: 200, ask, lines: null };
+    await run(args, { LANEMQ_URL: broker.url }, terminal, { version: '0.0.0' } as Tools);
+    assert.deepEqual(lines, [
+      '1 job would be cancelled in asked',
+      '2 jobs would be cancelled in asked',
+      '2 jobs cancelled in asked',
+    ]);
+    await queue.delete();
+  });
+
   async function metric(start: string): Promise<number> {
     const lines = String((await broker.client.request('GET', '/metrics/prometheus')).bytes).split('\n');
     return Number(lines.find((line) => line.startsWith(start))?.split(' ')[1]);

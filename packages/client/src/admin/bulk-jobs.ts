@@ -22,8 +22,24 @@ interface Part {
 }
 
 export class BulkJobs extends Diagnosis {
+  readonly #admin: JobAdmin;
+
   constructor(admin: JobAdmin) {
     super(Diagnosis.contextOf(admin));
+    this.#admin = admin;
+  }
+
+  /** The selection without the jobs that are enqueued from now on, so that a preview of it stays true. */
+  async untilNow(selection: JobSelection): Promise<JobSelection> {
+    const [newest] = await this.#admin.list({ ...selection, task: undefined }).next(1);
+    return { ...selection, to: newest?.enqueuedAt ?? selection.from ?? new Date(0).toISOString() };
+  }
+
+  /** How many jobs the action would change. */
+  async count(action: JobAction, selection: JobSelection): Promise<number> {
+    let total = 0;
+    for await (const soFar of this.change(action, selection, true)) total = soFar;
+    return total;
   }
 
   /** Yields the number of jobs so far after each request, and adds the queues that it changes to `changed`. */

@@ -26,7 +26,10 @@ function parentKeyOf({ parent = 'null' }: FailedJob): string {
   }
 }
 
-/** Each job comes after its children, and after the earlier jobs of its lane. If both cannot hold, the lane's order does. */
+/**
+ * Each job comes after its children, and after the earlier jobs of its lane. If both cannot hold, the lane's order does.
+ * A shared child's header names only its first parent, so any job without a parent may be another one, and comes late.
+ */
 function roundsOf(jobs: readonly FailedJob[]): FailedJob[][] {
   const children = new Map<string, number>();
   const countChild = (job: FailedJob, change: number): void => {
@@ -43,7 +46,9 @@ function roundsOf(jobs: readonly FailedJob[]): FailedJob[][] {
   const rounds: FailedJob[][] = [];
   for (let lanes = [...byLane.values()]; lanes.length > 0; lanes = lanes.filter((lane) => lane.length > 0)) {
     const ready = lanes.filter((lane) => !children.get(keyOf(lane[lane.length - 1])));
-    const round = (ready.length > 0 ? ready : lanes).flatMap((lane) => lane.splice(-1));
+    const readyChildren = ready.filter((lane) => lane[lane.length - 1].parent !== undefined);
+    const next = [readyChildren, ready].find((some) => some.length > 0) ?? lanes;
+    const round = next.flatMap((lane) => lane.splice(-1));
     for (const job of round) countChild(job, -1);
     rounds.push(round);
   }
@@ -54,7 +59,8 @@ function roundsOf(jobs: readonly FailedJob[]): FailedJob[][] {
 export function retryOrder(queues: readonly string[], jobs: readonly FailedJob[]): RetryOrder {
   const parents = new Set(jobs.map(parentKeyOf));
   const withChildren = new Set(jobs.filter(({ parent }) => parent !== undefined).map(({ queue }) => queue));
-  const withParents = new Set(jobs.filter((job) => parents.has(keyOf(job))).map(({ queue }) => queue));
+  const mayBeParent = (job: FailedJob): boolean => job.parent === undefined || parents.has(keyOf(job));
+  const withParents = new Set(jobs.filter(mayBeParent).map(({ queue }) => queue));
   return {
     first: queues.filter((queue) => withChildren.has(queue) && !withParents.has(queue)),
     rounds: roundsOf(jobs.filter(({ queue }) => withChildren.has(queue) && withParents.has(queue))),

@@ -5,7 +5,7 @@ import { type JobAdmin, mapInTurns } from './job-admin.ts';
 import { failureText } from './job-reasons.ts';
 import type { ScheduleRow } from './task-lists.ts';
 
-/** Other jobs may share the lane. */
+/** More than one, because the newest dead letters of the lane may be those of other jobs. */
 const lettersSearched = 20;
 
 interface ScheduleFailure {

@@ -227,18 +227,22 @@ async function change(call: Call, admin: JobAdmin, action: JobAction, job: Shown
 async function changeAll(call: Call, admin: JobAdmin, action: JobAction, selection: JobSelection): Promise<undefined> {
   if (selection.phase !== undefined && !appliesTo(action, selection.phase))
     throw new UsageError(`${action} changes only jobs that are ${jobActions[action].join(', ')}`);
-  const queues = new Set<string>();
-  const run = async (dryRun: boolean): Promise<number> => {
-    let changed = 0;
-    for await (const total of new BulkJobs(admin).change(action, selection, dryRun, queues)) changed = total;
-    return changed;
+  const bulk = new BulkJobs(admin);
+  const previewed = await bulk.untilNow(selection);
+  const confirm = (matches: number): Promise<boolean> => {
+    const where = matches === 0 ? '' : ` in ${selection.queues.join(', ')}`;
+    const sentence = `${count(matches, 'job')} would be ${done[action]}${where}`;
+    const name = call.given.text('--queue') ?? 'all';
+    return isWanted(call, { sentence, counts: { changed: matches }, name, isGrave: false });
   };
-  const matches = await run(true);
-  const where = matches === 0 ? '' : ` in ${selection.queues.join(', ')}`;
-  const sentence = `${count(matches, 'job')} would be ${done[action]}${where}`;
-  const loss = { sentence, counts: { changed: matches }, name: call.given.text('--queue') ?? 'all', isGrave: false };
-  if ((matches > 0 || call.given.has('--dry-run')) && !(await isWanted(call, loss))) return;
-  const changed = matches === 0 ? 0 : await run(false);
+  const matches = await bulk.count(action, previewed);
+  if ((matches > 0 || call.given.has('--dry-run')) && !(await confirm(matches))) return;
+  // Older jobs may have entered the phase while the question was open.
+  const matchesNow = matches === 0 || call.given.has('--yes') ? matches : await bulk.count(action, previewed);
+  if (matchesNow > matches && !(await confirm(matchesNow))) return;
+  const queues = new Set<string>();
+  let changed = 0;
+  if (matches > 0) for await (const total of bulk.change(action, previewed, false, queues)) changed = total;
   call.printer.result(
     { changed },
     `${count(changed, 'job')} ${done[action]}${changed === 0 ? '' : ` in ${[...queues].join(', ')}`}`,
