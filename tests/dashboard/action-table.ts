@@ -108,7 +108,6 @@ function pauses(what: string, view: Action['arrange'], kind: string, pause: (sce
       state,
       before: false,
       after: true,
-      hasUndo: true,
     },
     [`resume ${what}`]: { arrange: and(view, pause), button: 'Resume', state, before: true, after: false },
   } satisfies Record<string, Action>;

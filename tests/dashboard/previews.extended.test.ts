@@ -17,6 +17,8 @@ const unavailable = { status: 503, json: { error: 'out of order', code: 'memory_
 const button = (page: Page, name: string) => page.getByRole('button', { name }).first();
 const lanemq = (words: string[]) => promisify(execFile)(process.execPath, [brokerMain, ...words]);
 const confirm = (page: Page) => page.locator('dialog [type=submit]');
+/** The notice of a confirmed action, or the reason why its dialog stays open. */
+const outcome = (page: Page) => page.locator('.notice, dialog [role=alert]').first().textContent();
 
 describe('previews and pages', { skip: withoutBrowser }, () => {
   let stage: Stage;
@@ -234,6 +236,86 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     assert.equal((await admin.counts({ queues: ['bulk'] })).queued, 1);
   });
 
+  it('asks again before it cancels a job that has failed since the preview', async () => {
+    const task = app.queue('late').declare({ name: 'index' });
+    for (const lane of ['a', 'b']) await task.enqueue({}, { lane });
+    const leased = await stage.client.queue('late').partitions(2).batch(2).pop();
+    const [older, newer] = leased.toSorted((a, b) => a.partition.localeCompare(b.partition));
+    await stage.client.ack(newer, 'dlq', { error: 'no' });
+    await stage.show('#/jobs?queue=late&phase=failed', async (page) => {
+      await button(page, 'Cancel all').click();
+      await page.getByText('1 job will be cancelled').waitFor();
+      await stage.client.ack(older, 'dlq', { error: 'no' });
+      await confirm(page).click();
+      assert.match(await outcome(page), /the preview has changed/);
+      await page.getByText('2 jobs will be cancelled').waitFor();
+      await confirm(page).click();
+      await page.getByText('2 jobs cancelled in late.').waitFor();
+    });
+  });
+
+  it("offers no Undo that would end another tab's pause, and says which pause holds", async () => {
+    const queue = stage.client.queue('held');
+    await queue.configure({ accountSeparator: ':' });
+    await queue.partition('a:1').push(1);
+    await stage.show('#/queues/held/accounts/a', async (page) => {
+      await button(page, 'Pause').click();
+      await page.getByLabel('Duration').selectOption('15');
+      await queue.account('a').pause({ reason: 'fraud' });
+      await confirm(page).click();
+      assert.match(await outcome(page), /is paused until it is resumed/);
+      assert.equal(await button(page, 'Undo').count(), 0);
+    });
+  });
+
+  it('undoes an option to the value that it had when it was saved', async () => {
+    const queue = stage.client.queue('tabs');
+    await queue.configure({ maxWaitTimeSeconds: 60 });
+    await stage.show('#/queues/tabs', async (page) => {
+      await button(page, 'Edit').click();
+      await page.getByLabel('maxWaitTimeSeconds').fill('9000');
+      await page.locator('dialog [type=submit]:enabled').waitFor();
+      await queue.configure({ maxWaitTimeSeconds: 7000 });
+      await confirm(page).click();
+      await button(page, 'Undo').click();
+      await page.getByText('Undone.').waitFor();
+    });
+    assert.equal((await stage.client.admin.getQueue('tabs')).options.maxWaitTimeSeconds, 7000);
+  });
+
+  it('keeps an Undo that has failed', async () => {
+    await push('again', 1);
+    await stage.show('#/queues/again/lanes/a', async (page) => {
+      await button(page, 'Rate limit').click();
+      await page.getByLabel('Messages per second').fill('7');
+      await confirm(page).click();
+      await page.getByRole('dialog').waitFor({ state: 'detached' });
+      await page.route('**/rate*', (route) => route.fulfill(unavailable), { times: 1 });
+      await button(page, 'Undo').click();
+      await page.getByText('out of order').waitFor();
+      await button(page, 'Undo').click();
+      await page.getByText('Undone.').waitFor();
+    });
+  });
+
+  it('retries a shared child before each of its parents', async () => {
+    const queue = app.queue('shared');
+    const child = queue.task({ name: 'child' }, () => Promise.reject(new DeadLetter('broken')));
+    const parent = queue.task({ name: 'parent' }, (_, job) => job.gather('one', [child.prepare({}, { key: 'k' })]));
+    const queues = [queue.name];
+    const worker = new Worker(app, { queues });
+    await worker.start();
+    for (const n of [1, 2]) await parent.enqueue({ n });
+    await until(async () => (await admin.counts({ queues })).failed === 3, 'all have failed');
+    await worker.stop();
+    for await (const total of new BulkJobs(admin).change('retry', { queues }, false)) if (total > 0) break;
+    const retried = await admin.list({ queues, phase: 'queued' }).next(3);
+    assert.deepEqual(
+      retried.map(({ task }) => task),
+      ['child'],
+    );
+  });
+
   it('retries children before their parents, in any queue', async () => {
     let isBroken = true;
     const work = (): void => {
@@ -272,6 +354,8 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
       'only dead letters are left',
     );
     await stage.show(`#/jobs/${id}`, (page) => page.getByText('"row": 0').waitFor());
+    const bulk = new BulkJobs(admin);
+    assert.equal(await bulk.count('retry', await bulk.untilNow({ queues: ['rows'] })), 1100);
   });
 
   it('names the failure of a schedule, and a lost lease as the reason of an alert', async () => {

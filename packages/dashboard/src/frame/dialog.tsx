@@ -7,7 +7,7 @@ import { refusal } from './notices.tsx';
 
 /** What an action would do, together with the call that does just that. */
 export interface Preview {
-  /** The first line is the main one. */
+  /** The first line is shown in bold. Those that are false are left out. */
   readonly lines: readonly (string | false)[];
   /** Replaces the text of the button. */
   readonly button?: string;
@@ -34,8 +34,22 @@ interface Question extends Pick<Preview, 'run'> {
   readonly preview?: (fields: FormData) => Promise<Preview>;
 }
 
-/** A busy queue changes all the time, so a repeated confirmation accepts other numbers for this long. */
+/** For this long after a refusal, a confirmation is accepted even if the preview has changed again, as on a busy queue. */
 const repeatMillis = 10_000;
+
+/** Refuses a confirmation whose preview has changed, unless it repeats one that was just refused. */
+export class PreviewGuard {
+  #refusedAt = Number.NEGATIVE_INFINITY;
+
+  get isRepeated(): boolean {
+    return performance.now() - this.#refusedAt < repeatMillis;
+  }
+
+  refuse(): never {
+    this.#refusedAt = performance.now();
+    throw new Error('Nothing was done yet, because the preview has changed. Review it, and confirm again.');
+  }
+}
 
 const question = signal<Question | null>(null);
 
@@ -69,7 +83,7 @@ function OpenDialog({ asked }: { readonly asked: Question }) {
   const [failure, setFailure] = useState<string | null>(null);
   /** Null while it is outdated, or could not be read. */
   const [shown, show] = useState<Preview | null>(preview ? null : { ...asked, lines: [] });
-  const latest = useRef({ reading: 0, changedAt: Number.NEGATIVE_INFINITY }).current;
+  const latest = useRef({ reading: 0, guard: new PreviewGuard() }).current;
   const fields = (): FormData => new FormData(form.current ?? undefined);
   /** Null if it has failed, or a later input or the dialog's end has outdated it. */
   const read = async (): Promise<Preview | null> => {
@@ -83,7 +97,7 @@ function OpenDialog({ asked }: { readonly asked: Question }) {
   };
   const renew = (): void => {
     if (preview === undefined) return;
-    latest.changedAt = Number.NEGATIVE_INFINITY;
+    latest.guard = new PreviewGuard();
     show(null);
     setFailure(null);
     void read();
@@ -99,11 +113,9 @@ function OpenDialog({ asked }: { readonly asked: Question }) {
   const confirm = async (confirmed: Preview): Promise<void> => {
     const now = await read();
     if (now?.run === undefined) return;
-    const isRepeated = performance.now() - latest.changedAt < repeatMillis;
-    if (now.typed !== confirmed.typed || (!isRepeated && now.lines.join() !== confirmed.lines.join())) {
-      latest.changedAt = performance.now();
-      throw new Error('Nothing was done yet, because the preview has changed. Review it, and confirm again.');
-    }
+    const { guard } = latest;
+    if (now.typed !== confirmed.typed || (!guard.isRepeated && now.lines.join() !== confirmed.lines.join()))
+      guard.refuse();
     if (await confirmed.run?.(fields())) box.current?.close();
     else setFailure(refusal.value);
   };

@@ -67,7 +67,8 @@ export function Notices() {
               type="button"
               onClick={() => {
                 dismiss(id);
-                void act(undo, 'Undone.');
+                // One that fails is offered again.
+                void act(undo, 'Undone.').then((isDone) => isDone || say(text, undo));
               }}
             >
               Undo

@@ -2,7 +2,7 @@
 import { BulkJobs, isCountable, type JobAction, type JobSelection, jobActions } from '@lanemq/client/operator';
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { ask } from '../frame/dialog.tsx';
+import { ask, PreviewGuard } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { isAllowed, useWhoAmI } from '../live/rights.tsx';
 import { counted } from '../parts/words.ts';
@@ -40,25 +40,44 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
   let isCounting = true;
   let isOpen = true;
   let previewed = selection;
+  /** Null until the count has ended. */
+  let shownTotal: number | null = null;
+  const bulk = new BulkJobs(jobAdmin.value);
+  const guard = new PreviewGuard();
+  const show = (total: number): void => {
+    shownTotal = total;
+    impact.value = total === 0 ? 'No job matches.' : `${counted(total, 'job')} ${effect}.`;
+    isReady.value = total > 0;
+  };
+  /** From the broker's counters, which include the jobs that were enqueued after the preview. */
+  const quickCount = async (): Promise<number> => {
+    const phases: readonly string[] = phase === undefined ? jobActions[action] : [phase];
+    const counts = Object.entries(await jobAdmin.value.counts(selection));
+    return counts.reduce((sum, [each, jobs]) => (phases.includes(each) ? sum + jobs : sum), 0);
+  };
   const countMatches = async (): Promise<void> => {
-    // Jobs that are enqueued after the preview are left alone.
-    const [newest] = await jobAdmin.value.list({ ...selection, task: undefined }).next(1);
-    previewed = { ...selection, to: newest?.enqueuedAt ?? new Date(0).toISOString() };
+    previewed = await bulk.untilNow(selection);
     let total = 0;
     if (isCountable(selection)) {
-      const phases: readonly string[] = phase === undefined ? jobActions[action] : [phase];
-      for (const [each, jobs] of Object.entries(await jobAdmin.value.counts(selection)))
-        if (phases.includes(each)) total += jobs;
+      total = await quickCount();
     } else {
       // This reads every job, so the operator need not wait for its end.
-      for await (total of new BulkJobs(jobAdmin.value).change(action, previewed, true)) {
+      for await (total of bulk.change(action, previewed, true)) {
         if (!isCounting) return;
         impact.value = `Counting… At least ${counted(total, 'job')} ${effect}.`;
         isReady.value = total > 0;
       }
     }
-    impact.value = total === 0 ? 'No job matches.' : `${counted(total, 'job')} ${effect}.`;
-    isReady.value = total > 0;
+    show(total);
+  };
+  /** Older jobs may have entered the phase since the preview, for example by failing. */
+  const refuseIfGrown = async (): Promise<void> => {
+    if (shownTotal === null || guard.isRepeated) return;
+    if (isCountable(selection) && (await quickCount()) <= shownTotal) return;
+    const total = await bulk.count(action, previewed);
+    if (total <= shownTotal) return;
+    show(total);
+    guard.refuse();
   };
   const Impact = () => {
     useEffect(() => {
@@ -87,12 +106,16 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
     isCounting = false;
     let summary = `0 jobs ${done}.`;
     const changed = new Set<string>();
-    for await (const total of new BulkJobs(jobAdmin.value).change(action, previewed, false, changed)) {
+    for await (const total of bulk.change(action, previewed, false, changed)) {
       summary = `${counted(total, 'job')} ${done}${total === 0 ? '' : ` in ${[...changed].join(', ')}`}.`;
       if (!isOpen) return `Stopped: ${summary}`;
       impact.value = `${counted(total, 'job')} ${done} so far. Back leaves the rest unchanged.`;
     }
     return summary;
   };
-  ask({ title: all, button: all, dismiss: 'Back', isReady, body: <Impact />, run: () => act(change, (text) => text) });
+  const run = async (): Promise<boolean> => {
+    await refuseIfGrown();
+    return isOpen && act(change, (text) => text);
+  };
+  ask({ title: all, button: all, dismiss: 'Back', isReady, body: <Impact />, run });
 }

@@ -87,7 +87,7 @@ export function Choice({ name, all, choices }: ChoiceFacts) {
   );
 }
 
-/** A pasted name often ends with a space. Only links lead to a customer whose name really does. */
+/** Trims the name, because pasting often adds a space. A name that really has one is reached by clicking it in a list. */
 export function CustomerFilter() {
   const account = place.value.query['account'] ?? '';
   const [typed, setTyped] = useState('');

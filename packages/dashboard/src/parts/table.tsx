@@ -46,7 +46,7 @@ export function Table<Row>(facts: Facts<Row>) {
   const { title, rows, keyOf, columns, empty, beside, update = (row) => row, limit } = facts;
   const id = useId();
   const box = useRef<HTMLElement>(null);
-  // While more rows are read, the former ones keep the page from scrolling.
+  // After *Show more*, the previous rows stay until the new ones arrive, so that the page keeps its scroll position.
   const loaded = useRef({ rows, limit: limit?.rows });
   if (rows !== undefined || loaded.current.limit === limit?.rows) loaded.current = { rows, limit: limit?.rows };
   const still = useStillRows(loaded.current.rows ?? [], keyOf, box, loaded.current.limit);

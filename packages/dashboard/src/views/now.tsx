@@ -97,7 +97,7 @@ function useRates(latest: Metrics | undefined): { readonly pushed: number; reado
   if (latest !== undefined && latest.at !== before?.at) {
     const { figures, at } = latest;
     const now: Totals = { pushed: Number(figures['pushedRecords']), settled: Number(figures['ackedItems']), at };
-    // It counts anew after a restart of the broker, and after a time in which the view was not shown.
+    // Earlier samples are dropped if the broker has restarted, or if the view was hidden for long.
     if (before !== undefined && (now.pushed < before.pushed || at - before.at > 2 * averagedMillis)) totals.length = 0;
     totals.push(now);
     while (totals.length > 2 && at - totals[1].at >= averagedMillis) totals.shift();

@@ -4,6 +4,7 @@ import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { client } from '../live/client.ts';
 import { PauseFields, pauseTermsOf } from '../parts/pause-fields.tsx';
+import { exactTime } from '../parts/time.tsx';
 import { groupName } from '../parts/words.ts';
 
 export interface PauseTarget {
@@ -21,7 +22,7 @@ function nameOf({ queue, account, enqueuedAs, lane, group }: PauseTarget): strin
 }
 
 interface PauseCalls {
-  pause(terms?: PauseTerms): Promise<{ readonly paused: boolean; readonly changed?: boolean }>;
+  pause(terms?: PauseTerms): Promise<{ readonly until: string | null }>;
   resume(): Promise<{ readonly paused: boolean; readonly changed?: boolean }>;
 }
 
@@ -40,6 +41,7 @@ export function resume(target: PauseTarget): Promise<boolean> {
   );
 }
 
+/** It has no Undo: the broker merges pauses, so resuming would also end that of another operator or a worker. */
 export function askToPause(target: PauseTarget): void {
   ask({
     title: `Pause ${nameOf(target).replace('The', 'the')}`,
@@ -50,16 +52,10 @@ export function askToPause(target: PauseTarget): void {
         <PauseFields />
       </>
     ),
-    run: (fields) => {
-      const terms = pauseTermsOf(fields);
-      return act(
-        () => callsOf(target).pause(terms),
-        ({ changed }) => `${nameOf(target)} ${changed === false ? 'was paused already' : 'is paused'}.`,
-        async ({ changed }) => {
-          if (changed === false) throw new Error('the pause is not yours, so it stays');
-          await callsOf(target).resume();
-        },
-      );
-    },
+    run: (fields) =>
+      act(
+        () => callsOf(target).pause(pauseTermsOf(fields)),
+        ({ until }) => `${nameOf(target)} is paused until ${until === null ? 'it is resumed' : exactTime(until)}.`,
+      ),
   });
 }

@@ -115,16 +115,22 @@ function edit(detail: QueueDetail): void {
       const changed = Object.keys(changes) as QueueOptionName[];
       if (changed.length === 0) return { lines: [], run: async () => true };
       const { lines, losesUnread } = await lossesOf(queue, changes);
-      const before = Object.fromEntries(changed.map((name) => [name, setValueOf(detail, name)]));
-      const save = (values: OptionChanges) => () => client.value.queue(queue).configure(values as QueueOptionChanges);
+      const configure = (values: OptionChanges) => client.value.queue(queue).configure(values as QueueOptionChanges);
+      const save = async () => {
+        // Somebody else may have changed the options since the form was opened.
+        const current = await client.value.admin.getQueue(queue, { partitionsLimit: 1 });
+        const before = Object.fromEntries(changed.map((name) => [name, setValueOf(current, name)]));
+        const { warnings = [] } = await configure(changes);
+        return { before, warnings };
+      };
       return {
         lines,
         typed: losesUnread ? queue : undefined,
         run: () =>
           act(
-            save(changes),
-            ({ warnings = [] }) => ['Options saved.', ...warnings].join(' '),
-            lines.length > 0 ? null : save(before),
+            save,
+            ({ warnings }) => ['Options saved.', ...warnings].join(' '),
+            lines.length > 0 ? null : ({ before }) => configure(before),
           ),
       };
     },

@@ -18,7 +18,7 @@ const stateWords: Readonly<Record<Redrive['state'], string>> = {
   failed: 'ended early',
 };
 
-/** All that run, and the end of the queue's latest one. */
+/** Lists the running redrives of all queues, and the outcome of this queue's latest one. */
 export function Redrives({ queue }: { readonly queue: string }) {
   const all = useLive('redrives', () => jobAdmin.value.redrives()).value.value ?? [];
   const latest = all.find((each) => each.queue === queue);
