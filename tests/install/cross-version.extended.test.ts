@@ -2,13 +2,15 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import type { LaneClient } from '@lanemq/client';
+import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
+import { lanemq } from '../support/connector-command.ts';
 import { buildRelease, latestRelease, mainOf } from '../support/release-build.ts';
 import { checkout, environment } from '../support/sandbox.ts';
 
@@ -112,3 +114,20 @@ for (const [name, sdkRoot, brokerRoot] of [
     await exerciseFilters(client);
   });
 }
+
+test(`this worker command runs an application that has the SDK of ${latestRelease}`, async (t) => {
+  const broker = await BrokerProcess.pooled();
+  t.after(() => broker.dispose());
+  const module = join(scratch, 'tasks.mjs');
+  await symlink(join(latest, 'node_modules'), join(scratch, 'node_modules'));
+  await writeFile(
+    module,
+    `import { App } from '@lanemq/tasks';
+    export const greet = new App().queue('mail').task({ name: 'greet' }, () => console.log('greeted'));
+    await greet.enqueue();`,
+  );
+  const worker = lanemq(['worker', module], { LANEMQ_URL: broker.url });
+  t.after(() => worker.kill());
+  await worker.printed(/greeted/);
+  assert.doesNotMatch(worker.stderr, /not listed|ignores/);
+});

@@ -2,6 +2,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
 import { parseDuration } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
@@ -116,6 +119,25 @@ function optionsOf(values: Values): Record<string, unknown> {
   return options;
 }
 
+/**
+ * A worker uses the internals of its app, so both must be of one release. The command may have been installed apart from the
+ * application, so it prefers the worker of the package that the module would import.
+ */
+function importWorker(module: string): Promise<typeof import('../worker/worker.ts')> {
+  const file = resolve(module);
+  const name = '@lanemq/tasks/command';
+  const command = resolveFrom(file, name) ?? resolveFrom(resolveFrom(file, 'lanemq/tasks') ?? file, name);
+  return command ? import(new URL('worker.js', pathToFileURL(command)).href) : import('../worker/worker.ts');
+}
+
+function resolveFrom(file: string, specifier: string): string | undefined {
+  try {
+    return createRequire(file).resolve(specifier);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Node's watch mode knows which files the worker has imported. */
 async function watch(subcommand: readonly string[], values: Values): Promise<Error | null> {
   const kept = [...new Map([['--grace', '1s'], ...values])].filter(([name]) => !watchFlags.includes(name));
@@ -145,7 +167,7 @@ export async function runWorker(command: readonly string[], values: Values): Pro
   if (!existsSync(module)) throw new TypeError(`there is no file ${module}`);
   const options = { module, ...optionsOf(values) };
   if (watchFlags.some((flag) => values.has(flag))) return await watch(command.slice(1), values);
-  const { loadApp, Worker } = await import('../worker/worker.ts');
+  const { loadApp, Worker } = await importWorker(module);
   let app: App;
   try {
     app = await loadApp(module);
