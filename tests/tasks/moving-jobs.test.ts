@@ -7,10 +7,10 @@ import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 
-async function setUp(t, handler) {
+async function setUp(t, handler, queueOptions = {}) {
   const broker = await BrokerProcess.start({ port: (await freePorts(1))[0] });
   const app = new App({ url: broker.url, logger: null });
-  const queue = app.queue('mail');
+  const queue = app.queue('mail', queueOptions);
   const task = queue.task({ name: 'send', retries: 1, backoff: '1h' }, handler);
   const worker = new Worker(app, { grace: 0 });
   t.after(async () => {
@@ -87,6 +87,24 @@ test('a job that a lost worker held counts as started', async (t) => {
   await pop(1);
   const results = [await refs[1].cancel({ unlessStarted: true }), await refs[2].cancel({ unlessStarted: true })];
   assert.deepEqual(results, [false, true]);
+});
+
+test('a job that a deploy has interrupted counts as started, also with maxDeliveries', async (t) => {
+  let hasStarted = false;
+  const untilAborted = (_, { signal }) => {
+    hasStarted = true;
+    return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+  };
+  const { broker, task, worker } = await setUp(t, untilAborted, { options: { maxDeliveries: 5 } });
+  const ref = await task.enqueue({}, { lane: 'x' });
+  await worker.start();
+  await until(() => hasStarted, 'the job has started');
+  await worker.stop();
+  const next = await task.enqueue({}, { lane: 'x' });
+  await broker.restart();
+  assert.equal(await phaseOf(ref), 'queued');
+  assert.deepEqual([await ref.reschedule('1h'), await ref.cancel({ unlessStarted: true })], [false, false]);
+  assert.equal(await next.cancel({ unlessStarted: true }), true);
 });
 
 test('a status has the arguments and the lane, and a list has the lane', async (t) => {

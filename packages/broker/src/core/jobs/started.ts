@@ -5,7 +5,8 @@ import { type JobPlace, phaseOf } from './phases.ts';
 
 /**
  * False only if no worker can have begun a job. Workers fetch ahead and ack later, so the broker cannot tell that of a job
- * which is leased, or which was in a lease that was lost.
+ * which is leased, or which was in a lease that was lost. With `maxDeliveries`, they return an interrupted job as unhandled, so
+ * that a deploy does not count against it. There, the broker cannot tell it of any job of the last lease.
  */
 export function mayHaveStarted(context: DecisionContext, job: JobPlace): boolean {
   const { state, schedule, nowUs } = context;
@@ -13,9 +14,12 @@ export function mayHaveStarted(context: DecisionContext, job: JobPlace): boolean
   const phase = phaseOf(context, job, nowUs)?.[0];
   if (phase !== 'queued' && phase !== 'delayed') return true;
   const slot = state.slotOf(job.pid);
-  return workingGroups(state.queueOfSlot(slot)).some((group) => {
+  const queue = state.queueOfSlot(slot);
+  return workingGroups(queue).some((group) => {
     const row = schedule.rowOf(group, slot);
     const wasLost = row >= 0 && cursors.claim[row] >= 0 && job.offset <= cursors.aloneThrough[cursors.claim[row]];
-    return wasLost || progressIn(context, group, slot, job.offset, job.stampUs) !== 'unstarted';
+    const wasReturned =
+      row >= 0 && queue.deliveriesMax > 0 && job.offset < cursors.memoFrom[row] + cursors.memoCount[row];
+    return wasLost || wasReturned || progressIn(context, group, slot, job.offset, job.stampUs) !== 'unstarted';
   });
 }
