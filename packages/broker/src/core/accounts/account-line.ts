@@ -12,7 +12,7 @@ import { type Subscription, usPerSecond } from '../state/queue.ts';
 import type { AccountRules } from './account-settings.ts';
 import { AccountSweep } from './account-sweep.ts';
 import type { AccountTable } from './account-table.ts';
-import { FairShares } from './fair-shares.ts';
+import { type AwaitedRate, FairShares } from './fair-shares.ts';
 import { type ReadyLinks, ReadyLists } from './ready-lists.ts';
 
 /** Lease time that a message costs when it is committed on delivery. */
@@ -169,11 +169,11 @@ export class AccountLine {
     this.release(account, nowUs);
   }
 
-  /** `hasAwaitedRate`: the pop had to wait for the rate of the group. */
-  delivered(account: number, count: number, isCommitted: boolean, hasAwaitedRate: boolean, nowUs: number): void {
+  /** `awaited`: the rate of the group, if that is what holds pops back. */
+  delivered(account: number, count: number, isCommitted: boolean, awaited: AwaitedRate | null, nowUs: number): void {
     const { maxPerSecond } = this.table.rulesOf(account);
-    this.shares.started(account, count, hasAwaitedRate, nowUs);
-    if (maxPerSecond === 0 && !isCommitted && !hasAwaitedRate) return;
+    if (awaited !== null) this.shares.started(account, count, awaited, nowUs);
+    if (maxPerSecond === 0 && !isCommitted && awaited === null) return;
     if (isCommitted) {
       this.shares.adjust(account, count * committedUs, nowUs);
       this.sweep.leaseEnded(account, 0);

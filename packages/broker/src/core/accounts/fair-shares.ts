@@ -13,7 +13,8 @@
  * and starve the rest, so it also advances by itself, at half the rate at which the active accounts gain `used`.
  *
  * While workers wait for the queue's rate, their time is plentiful and starts are scarce. Lease time is then free, and
- * each start adds `startUs` / weight to `used` instead.
+ * a start costs what all workers' time would until the next start. The most leases seen at once stand for the workers'
+ * slots. Lease time counts again as soon as the rate goes unused, so long jobs that fill the slots pay for the lost starts.
  *
  * The accounts that a job's priority passes over earn no credit. An account that is alone with a positive job priority
  * does not raise the clock, so it pays those turns back later.
@@ -29,8 +30,8 @@ import type { AccountRules } from './account-settings.ts';
 
 const jobPriorities = 2 * jobPriorityMax + 1;
 const leaseGuessUs = 1_000_000;
-/** Far above `leaseGuessUs`, so that running jobs hardly delay their account's next start. */
-const startUs = 10_000_000;
+/** Far below `memoryUs`, which would otherwise level the weights at a low rate. */
+const startUsMax = 10_000_000;
 const memoryUs = 60_000_000;
 const sweepLeadUs = 30_000_000;
 /** Age from which the `used` of an account with leases is updated before it is served. */
@@ -48,6 +49,13 @@ interface Level {
   servable: number;
   /** The clock when a job's priority last won a turn. */
   floorUs: number;
+}
+
+export interface AwaitedRate {
+  /** The time between two starts. */
+  readonly intervalUs: number;
+  /** From when the rate goes unused, unless there is another delivery. */
+  readonly freeAtUs: number;
 }
 
 export class FairShares {
@@ -68,8 +76,8 @@ export class FairShares {
   #isSwept = new Int32Array(0);
   #sweptCount = 0;
   #turns = 0;
-  /** As of the latest delivery. */
-  #areStartsScarce = false;
+  #scarceUntilUs = 0;
+  #leasesMax = 1;
   readonly #levels = new Map<number, Level>();
 
   grow(capacity: number): void {
@@ -172,10 +180,14 @@ export class FairShares {
     return this.servable.subarray(0, 5).some((other) => other !== first && this.rankOf(other) === this.rankOf(first));
   }
 
-  /** Notes a delivery. Takes effect with the next `update`. */
-  started(account: number, count: number, hasAwaitedRate: boolean, nowUs: number): void {
-    this.#areStartsScarce = hasAwaitedRate;
-    if (hasAwaitedRate) this.adjust(account, count * startUs, nowUs);
+  areStartsScarce(nowUs: number): boolean {
+    return nowUs < this.#scarceUntilUs;
+  }
+
+  /** Notes a delivery while starts are scarce. Takes effect with the next `update`. */
+  started(account: number, count: number, { intervalUs, freeAtUs }: AwaitedRate, nowUs: number): void {
+    this.adjust(account, count * Math.min(startUsMax, this.#leasesMax * intervalUs), nowUs);
+    this.#scarceUntilUs = freeAtUs;
   }
 
   /** Adds lease time, or refunds it down to the clock. Takes effect with the next `update`. */
@@ -206,6 +218,7 @@ export class FairShares {
     if (isServable) this.#rescore(account);
     else this.#heap.clear(account);
     this.#count(account, level, 1);
+    this.#leasesMax = Math.max(this.#leasesMax, level.leases);
   }
 
   #level(priority: number, nowUs: number): Level {
@@ -224,8 +237,7 @@ export class FairShares {
       this.#levels.set(priority, level);
     }
     if (nowUs > level.updatedUs) {
-      if (level.leases > 0 && !this.#areStartsScarce)
-        level.clockUs += (level.leases * (nowUs - level.updatedUs)) / level.weight / 2;
+      if (level.leases > 0) level.clockUs += (level.leases * this.#paidUs(level.updatedUs, nowUs)) / level.weight / 2;
       level.updatedUs = nowUs;
     }
     return level;
@@ -239,16 +251,21 @@ export class FairShares {
     level.jobPrioritySum += sign * this.#jobPriority[account];
   }
 
+  /** The part of a period in which lease time counts. */
+  #paidUs(fromUs: number, toUs: number): number {
+    return Math.max(0, toUs - Math.max(fromUs, this.#scarceUntilUs));
+  }
+
   #charge(account: number, level: Level, nowUs: number): void {
-    const timeUs = this.leases[account] * Math.max(0, nowUs - this.#updatedUs[account]);
-    this.#workedUs[account] += timeUs;
-    const chargedUs = this.#areStartsScarce ? 0 : timeUs / this.#weight[account];
+    this.#workedUs[account] = this.workedUs(account, nowUs);
+    const chargedUs = (this.leases[account] * this.#paidUs(this.#updatedUs[account], nowUs)) / this.#weight[account];
     this.#usedUs[account] = Math.min(level.clockUs + memoryUs, this.#usedUs[account] + chargedUs);
     this.#updatedUs[account] = Math.max(nowUs, this.#updatedUs[account]);
   }
 
   #rescore(account: number): void {
-    const guessUs = (this.leases[account] + this.#loads[account]) * leaseGuessUs;
+    const isFree = this.areStartsScarce(this.#updatedUs[account]);
+    const guessUs = isFree ? 0 : (this.leases[account] + this.#loads[account]) * leaseGuessUs;
     this.#score[account] =
       this.#usedUs[account] + guessUs / this.#weight[account] + this.#isSwept[account] * sweepLeadUs;
     this.#heap.set(account, -this.rankOf(account));

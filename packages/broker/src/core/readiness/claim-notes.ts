@@ -38,7 +38,8 @@ export class ClaimNotes {
     for (let row = cursors.firstOfLease(leaseStamp); row >= 0; ) {
       const claim = cursors.claim[row];
       const isAgain = this.#isAgain(claim);
-      if (!isAgain || !this.#isNoted(row, claim)) this.#begin(row, claim, (isAgain && this.#nackedLease(row)) || leaseStamp, isAgain);
+      if (!isAgain || !this.#isNoted(row, claim))
+        this.#begin(row, claim, (isAgain && this.#nackedLease(row)) || leaseStamp, isAgain);
       this.#workers[claim] = worker;
       row = cursors.nextOfLease[claim];
     }

@@ -74,7 +74,9 @@ export function spendRates(
   const hasAwaitedRate = perSecondMax > 0 && arrivedUs < allowedFromUs(perSecondMax, subscription.rateFreeAtUs);
   subscription.rateFreeAtUs = spend(perSecondMax, subscription.rateFreeAtUs, count, nowUs);
   const line = schedule.accounts.lineOf(subscription);
-  line?.delivered(schedule.accounts.accountIn(line, slot), count, commitOnDelivery, hasAwaitedRate, nowUs);
+  const isScarce = hasAwaitedRate || (perSecondMax > 0 && line?.shares.areStartsScarce(nowUs));
+  const awaited = isScarce ? { intervalUs: refillUs(perSecondMax, 1), freeAtUs: subscription.rateFreeAtUs } : null;
+  line?.delivered(schedule.accounts.accountIn(line, slot), count, commitOnDelivery, awaited, nowUs);
   subscription.unbegun?.delete(state.partitions.pid[slot]);
 }
 
