@@ -4,7 +4,15 @@
  * take their room.
  */
 
-import { BlockReader, block, blockCount, type Hasher, hasLinks, isWholeBlock } from '../../codec/mod.ts';
+import {
+  BlockReader,
+  block,
+  blockCount,
+  block as blockLayout,
+  type Hasher,
+  hasLinks,
+  isWholeBlock,
+} from '../../codec/mod.ts';
 import {
   type BlockPlaces,
   type Blocks,
@@ -216,6 +224,8 @@ export class StoreDamage extends Error {
   }
 }
 
+const sharedBytes = { min: 16 * 1024, max: 16 * 1024 * 1024 } as const;
+
 export class StoreAccess implements Blocks, Ids, BlockPlaces {
   readonly #log: Log;
   readonly #index: RecordIndex;
@@ -236,6 +246,8 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
    * have ended.
    */
   readonly #reads = new Set<Promise<unknown>>();
+  /** The large block that was read last. Otherwise each status of its messages would copy and verify all of it again. */
+  #shared: Readonly<{ address: number; head: Uint8Array; bytes: Uint8Array; view: DataView }> | null = null;
   /** Needs of the current decision. */
   needs: Need[] = [];
 
@@ -827,12 +839,19 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
   async #wholeBlock(pid: number, place: BlockLocation, reader = new BlockReader()): Promise<BlockReader> {
     const { address, length, firstOffset, stampUs, count } = place;
     await this.#load(address, length);
-    // The block belongs to who asked for it.
-    const bytes = new Uint8Array(this.#loadedBytes(address, length));
+    const stored = this.#loadedBytes(address, length);
+    const shared = this.#shared;
+    // The head has the block's place and checksum, so a block that was rewritten does not match.
+    if (shared?.address === address && shared.head.every((byte, at) => byte === stored[at]))
+      return reader.open(shared.bytes, shared.view, 0);
+    // A copy outlives the log's memory. Nobody writes to it.
+    const bytes = new Uint8Array(stored);
     const view = new DataView(bytes.buffer);
     if (!isWholeBlock(bytes, view, 0, length, pid, firstOffset, stampUs, this.#hasher)) {
       throw damaged(pid, { address, firstOffset, count });
     }
+    if (length >= sharedBytes.min && length <= sharedBytes.max)
+      this.#shared = { address, head: bytes.subarray(0, blockLayout.headerBytes), bytes, view };
     return reader.open(bytes, view, 0);
   }
 }

@@ -86,6 +86,24 @@ class Machine extends VirtualMachine {
   }
 }
 
+it('copies a large block once for the statuses of its messages', async () => {
+  const machine = new Machine();
+  await machine.restart();
+  const items = Array.from({ length: appends }, (_, n) => ({ queue: 'q', partition: 'p', payload: `payload ${n}` }));
+  const scanned = scanPushBody(Buffer.from(JSON.stringify({ items })));
+  assert.ok(scanned.ok);
+  await machine.call(
+    (reply) => machine.shard.push(scanned.items, reply),
+    () => null,
+  );
+  const { access, state } = machine.shard.session;
+  const reads = [0, 1, appends - 1].map((offset) => access.readBlock(state.slotOf(1), 1, offset));
+  const blocks = await machine.scheduler.runUntil(Promise.all(reads));
+  assert.equal(blocks[0].count, appends);
+  assert.equal(new Set(blocks).size, 3, 'each reader has its own position');
+  assert.equal(new Set(blocks.map(({ bytes }) => bytes)).size, 1);
+});
+
 describe('a long backlog on disk', () => {
   it('is searched to its end for an ack without a lease', async () => {
     const machine = new Machine();
