@@ -25,6 +25,7 @@ import type { ChangedDue, DueChangeRequest, DueFilter, DueMessage, DuePage, DueP
 
 /** Waiting messages examined by one slice: about two milliseconds. */
 const rowsPerSlice = 20_000;
+const sortedRowsMax = 1000;
 
 /** Messages that become due while a client reads the pages may be missing; all others are listed exactly once. */
 export const listDue: Operation<DueFilter, DuePage> = {
@@ -144,7 +145,7 @@ class ListOperation extends SlicedOperation<FoundPage> {
     let steps = 0;
     let outcome: 'more' | 'full' | 'end' = 'end';
     const start = this.#start(nowUs);
-    due.forEachByTime(start.dueUs, start.pid, start.offset, (row) => {
+    this.#forEachFrom(start, wantedSlot, (row) => {
       const dueUs = due.dueUsOf(row);
       if (dueUs >= filter.untilUs) return false;
       const slot = state.slotOf(due.pidOf(row));
@@ -165,6 +166,19 @@ class ListOperation extends SlicedOperation<FoundPage> {
       return false;
     });
     return outcome;
+  }
+
+  /** Visits waiting rows by time. A partition with few rows is sorted here, so that those of the others cost nothing. */
+  #forEachFrom(start: DuePlace, slot: number | null, visit: (row: number) => boolean): void {
+    const { due, partitions } = this.#session.state;
+    const pid = slot === null ? 0 : partitions.pid[slot];
+    const places: (DuePlace & { readonly row: number })[] = [];
+    let row = slot === null ? -1 : due.next(pid, 0);
+    for (let rows = 0; row >= 0 && rows < sortedRowsMax; rows++, row = due.next(pid, due.offsetOf(row) + 1)) {
+      if (!due.isCancelled(row)) places.push({ row, pid, offset: due.offsetOf(row), dueUs: due.dueUsOf(row) });
+    }
+    if (slot === null || row >= 0) due.forEachByTime(start.dueUs, start.pid, start.offset, visit);
+    else for (const place of places.sort(byDueTime)) if (byDueTime(place, start) >= 0 && !visit(place.row)) return;
   }
 
   /** Where the walk continues. Messages that are due by now do not wait, and are passed over. */
