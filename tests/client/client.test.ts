@@ -186,6 +186,8 @@ test('reads by offset show what was pushed, find it by time and tell which parti
   assert.deepEqual(record.payload, { n: 2 });
   const [found] = await queue.fetchOffsets([{ partition: 'b', timestamp: record.ts }]);
   assert.deepEqual([found.offset, found.ts], [0, record.ts]);
+  const many = await queue.fetchOffsets(Array(2500).fill({ partition: 'b', timestamp: record.ts }));
+  assert.deepEqual(many, Array(2500).fill(found));
   const changed = await queue.changedSince(safeTime);
   assert.ok(changed.partitions.some(({ name, lastOffset }) => name === 'b' && lastOffset === 0));
   assert.equal((await queue.changedSince(new Date(Date.now() + 3_600_000))).partitions.length, 0);

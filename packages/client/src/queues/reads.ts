@@ -256,10 +256,14 @@ export async function fetchOffsets(
   queue: string,
   entries: readonly { readonly partition?: string; readonly timestamp: number | string }[],
 ): Promise<FoundOffset[]> {
-  const body: OffsetsBody = { entries: entries.map((entry) => ({ queue, ...entry })) };
   const affinityKey = `${queue}:*:__READ__`;
-  const answer = await transport.send({ method: 'POST', path: '/api/v1/fetch/offsets', body, affinityKey });
-  return arrayIn(answer, objectIn<{ entries?: unknown }>(answer).entries, entries.length);
+  const found: FoundOffset[] = [];
+  for (let at = 0; at < entries.length; at += entriesPerCall) {
+    const body: OffsetsBody = { entries: entries.slice(at, at + entriesPerCall).map((entry) => ({ queue, ...entry })) };
+    const answer = await transport.send({ method: 'POST', path: '/api/v1/fetch/offsets', body, affinityKey });
+    found.push(...arrayIn<FoundOffset>(answer, objectIn<{ entries?: unknown }>(answer).entries, body.entries.length));
+  }
+  return found;
 }
 
 export async function changedSince(
