@@ -16,6 +16,7 @@ import { failover } from './cases/failover.ts';
 import { fairness } from './cases/fairness.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { fleet } from './cases/fleet.ts';
+import { growth } from './cases/growth.ts';
 import { headline } from './cases/headline.ts';
 import { history } from './cases/history.ts';
 import { idle } from './cases/idle.ts';
@@ -49,6 +50,11 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...entities, name: 'entities', summary: 'event-sourced commands, beside a PostgreSQL table and JetStream' },
   { ...history, name: 'history', summary: 'importing and exporting 1,000,000 and 10,000,000 records' },
   { ...fleet, name: 'fleet', summary: '20 workers on 30 queues, idle and at a light load, beside BullMQ' },
+  {
+    ...growth,
+    name: 'growth',
+    summary: 'the CPU of every route, call and command at a usual size and at ten times that',
+  },
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
   { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
   { ...tasks, name: 'tasks', summary: 'an empty TypeScript task beside a plain consumer and BullMQ' },

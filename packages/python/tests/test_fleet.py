@@ -4,8 +4,10 @@ import asyncio
 import contextlib
 import json
 import math
+import runpy
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -66,6 +68,75 @@ def test_an_idle_worker_sends_only_heartbeats_and_one_poll(
                 assert await (await task.aenqueue(n)).aresult() == n
 
     asyncio.run(main())
+
+
+def test_the_broker_ends_the_polls_of_a_worker_that_stops(app: App, monkeypatch: pytest.MonkeyPatch) -> None:
+    @app.queue("q").task
+    async def hold() -> None:
+        running.set()
+        await release.wait()
+
+    running, release = asyncio.Event(), asyncio.Event()
+
+    async def main() -> None:
+        async with Worker(app, grace=600) as worker:
+            await hold.aenqueue()
+            await running.wait()
+            await parked(app, 1)
+            worker.stop()
+            # The worker itself cuts off no poll while a job runs.
+            await parked(app, 0)
+            release.set()
+
+    monkeypatch.setattr("lanemq._client.fetcher.Fetcher.long_poll_seconds", 3600)
+    asyncio.run(main())
+
+
+def test_the_steps_per_job_do_not_depend_on_the_number_of_queues(app: App, monkeypatch: pytest.MonkeyPatch) -> None:
+    looks: Counter[str] = Counter()
+
+    def look(source: object, name: str) -> Any:
+        looks[name] += 1
+        return object.__getattribute__(source, name)
+
+    monkeypatch.setattr("lanemq._client.fetcher._Source.__getattribute__", look)
+    refs = app.enqueue_many([app.queue(f"q{n}").task(echo).prepare(n) for n in range(300)])
+
+    async def main() -> list[int]:
+        async with Worker(app):
+            return await asyncio.gather(*(ref.aresult() for ref in refs))
+
+    assert asyncio.run(main()) == list(range(300))
+    assert looks.total() < 300 * 300
+
+
+def test_a_result_does_not_send_the_jobs_of_many_pending_ones_again(app: App, monkeypatch: pytest.MonkeyPatch) -> None:
+    send, sizes = Transport.send, []
+
+    async def record(self: Transport, request: Request) -> Any:
+        if request.path == "/api/v1/messages/status":
+            sizes.append(len(json.loads(request.body or "")["entries"]))
+        return await send(self, request)
+
+    task = app.queue("q").task(echo)
+    refs = app.enqueue_many([task.using(delay=3600).prepare(n) for n in range(1900)])
+
+    async def main() -> None:
+        pending = [asyncio.create_task(ref.aresult()) for ref in refs]
+        await parked(app, len(pending))
+        monkeypatch.setattr(Transport, "send", record)
+        async with Worker(app):
+            for n in range(5):
+                assert await (await task.aenqueue(n)).aresult() == n
+
+    asyncio.run(main())
+    assert len(sizes) >= 5
+    assert max(sizes) <= 32
+
+
+def test_every_call_has_a_workload_in_the_growth_benchmark() -> None:
+    benchmark = runpy.run_path(str(Path(__file__).parents[3] / "benchmarks/python/growth.py"))
+    assert benchmark["uncovered"]() == set()
 
 
 def test_three_idle_workers_share_a_burst(app: App) -> None:
