@@ -108,3 +108,43 @@ it('a stream of new accounts does not starve an old one', async (t) => {
   const { time } = await work(machine, 1, 60, (second) => machine.fill(`new${second}`, 1));
   assert.ok(time.old >= 5, `${time.old}`);
 });
+
+/** Like `work`, but with a long poll for the free slots. Returns the starts of each account in the last two thirds. */
+async function startsWithin(machine: AccountsMachine, slots: number, seconds: number): Promise<Record<string, number>> {
+  const [beginUs, started] = [machine.nowUs, [] as Delivery[]];
+  let running: { message: Delivery; endUs: number }[] = [];
+  while (machine.nowUs < beginUs + seconds * 1e6) {
+    if (running.length === slots)
+      await machine.pass((Math.min(...running.map(({ endUs }) => endUs)) - machine.nowUs + 1) / 1e6);
+    const done = running.filter(({ endUs }) => endUs <= machine.nowUs);
+    if (done.length > 0) await machine.ack(done.map(({ message }) => message));
+    running = running.filter((job) => !done.includes(job));
+    const messages = await machine.pop('q', { wait: 'true', partitions: `${slots - running.length}` });
+    running.push(...messages.map((message) => ({ message, endUs: machine.nowUs + message.data.n * 1e6 })));
+    if (machine.nowUs > beginUs + (seconds * 1e6) / 3) started.push(...messages);
+  }
+  return tally(started);
+}
+
+for (const [maxPerSecond, slots, jobSeconds, weight] of [
+  [20, 50, 2, 1],
+  [20, 50, 2, 3],
+  [1, 100, 60, 1],
+]) {
+  it(`jobs of ${jobSeconds} s with the weight ${weight} get their share of ${maxPerSecond} starts a second`, async (t) => {
+    const machine = await AccountsMachine.with(t, { maxPerSecond });
+    await machine.set('slow', { weight });
+    await machine.fill('flood', 400, 0.005);
+    await machine.fill('slow', 400, jobSeconds);
+    const { slow, flood } = await startsWithin(machine, slots, 300 / maxPerSecond);
+    assertWithin(slow / flood / weight, 0.8, 1.2);
+  });
+}
+
+it('long jobs that fill the slots do not reduce another account to their own pace', async (t) => {
+  const machine = await AccountsMachine.with(t, { maxPerSecond: 20 });
+  await machine.fill('flood', 1000, 0.005);
+  await machine.fill('slow', 400, 7);
+  const { slow, flood } = await startsWithin(machine, 10, 42);
+  assert.ok(slow >= 20 && flood >= 5 * slow, `${flood} and ${slow} starts`);
+});
