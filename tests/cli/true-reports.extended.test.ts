@@ -38,7 +38,7 @@ describe('reports', () => {
     return lines.join('\n');
   }
 
-  it('jobs cancel spares new jobs, and asks again if older ones have failed during its question', async () => {
+  it('jobs cancel spares the jobs that are enqueued or fail during its question', async () => {
     const queue = client.queue('asked');
     await queue.configure({ forgetAfterSeconds: 3600 });
     const lease = async (lane: string) => {
@@ -50,17 +50,14 @@ describe('reports', () => {
     const lines: string[] = [];
     const print = (line: string) => void lines.push(line);
     const ask = async (): Promise<string> => {
-      if (lines.length === 1) for (const job of [older, await lease('c')]) await client.ack(job, 'dlq');
+      for (const job of [older, await lease('c')]) await client.ack(job, 'dlq');
       return 'yes';
     };
     const args = ['jobs', 'cancel', '--queue', 'asked', '--phase', 'failed'];
     const terminal = { out: print, err: print, columns: 200, ask, lines: null };
     await run(args, { LANEMQ_URL: broker.url }, terminal, { version: '0.0.0' } as Tools);
-    assert.deepEqual(lines, [
-      '1 job would be cancelled in asked',
-      '2 jobs would be cancelled in asked',
-      '2 jobs cancelled in asked',
-    ]);
+    assert.deepEqual(lines, ['1 job would be cancelled in asked', '1 job cancelled in asked']);
+    assert.equal((await queue.partition('b').dlq().get()).total, 0);
     await queue.delete();
   });
 

@@ -129,6 +129,7 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
     await stage.show('#/jobs?account=hooli', async (page) => {
       const dialog = page.getByRole('dialog');
       await page.route('**/queues/a/jobs/cancel', async (route) => {
+        if (route.request().postDataJSON().dryRun) return route.continue();
         await dialog.getByRole('button', { name: 'Back' }).click();
         await page.locator('dialog').waitFor({ state: 'detached' });
         await route.continue();

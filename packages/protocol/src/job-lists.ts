@@ -39,6 +39,8 @@ export interface JobChangeBody {
   readonly phase?: JobPhase;
   /** Counts the jobs without changing them. */
   readonly dryRun?: boolean;
+  /** Only the jobs that a dry run has counted: the `counted` of one of its responses. */
+  readonly counted?: string;
   /** The `next` of the previous response. */
   readonly after?: string | null;
   /** Only the jobs enqueued at this ISO time or later. */
@@ -51,6 +53,8 @@ export interface JobChangeBody {
 export interface JobChange {
   /** The number of jobs that it has changed, or would change in a dry run. */
   readonly changed: number;
+  /** In a dry run that has found jobs: names them, for a later request. Missing during a rolling upgrade. */
+  readonly counted?: string;
   /** Repeat the request with this as `after`, until it is null. */
   readonly next: string | null;
 }

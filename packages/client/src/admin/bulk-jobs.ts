@@ -1,5 +1,13 @@
 /** Retries, runs or cancels all jobs of a selection, for the CLI and the dashboard. */
-import { counted, type JobChange, type JobPage, type JobRetry } from '@lanemq/protocol';
+import {
+  counted,
+  type JobChange,
+  type JobPage,
+  type JobRetry,
+  type ListedJob,
+  type LogPage,
+  splitEntryName,
+} from '@lanemq/protocol';
 import { Diagnosis } from './diagnosis.ts';
 import {
   filterOf,
@@ -7,6 +15,7 @@ import {
   type JobAdmin,
   type JobSelection,
   jobActions,
+  mapInTurns,
   messagePath,
   queuePath,
 } from './job-admin.ts';
@@ -23,6 +32,8 @@ interface Part {
 
 export class BulkJobs extends Diagnosis {
   readonly #admin: JobAdmin;
+  /** By queue: the `counted` of each response to the dry run of a cancellation. */
+  readonly #counted = new Map<string, (string | undefined)[]>();
 
   constructor(admin: JobAdmin) {
     super(Diagnosis.contextOf(admin));
@@ -42,7 +53,10 @@ export class BulkJobs extends Diagnosis {
     return total;
   }
 
-  /** Yields the number of jobs so far after each request, and adds the queues that it changes to `changed`. */
+  /**
+   * Yields the number of jobs so far after each request, and adds the queues that it changes to `changed`.
+   * A cancellation that follows its dry run reaches only the jobs which that has counted.
+   */
   async *change(
     action: JobAction,
     selection: JobSelection,
@@ -70,14 +84,20 @@ export class BulkJobs extends Diagnosis {
     const route = action === 'cancel' ? action : 'retry';
     const phases = selection.phase === undefined && action === 'run' ? jobActions.run : [selection.phase];
     for (const queue of selection.queues) {
-      for (const phase of phases) {
+      if (action === 'cancel' && dryRun) this.#counted.set(queue, []);
+      const known = action === 'cancel' ? this.#counted.get(queue) : undefined;
+      // An older broker does not name the jobs that it counts.
+      const isBounded = !dryRun && known !== undefined && !known.includes(undefined);
+      const filters = isBounded ? known.map((counted) => ({ counted })) : phases.map((phase) => ({ phase }));
+      for (const filter of filters) {
         for (let after: string | null | undefined; after !== null; ) {
-          const body: object = { ...filterOf({ ...selection, phase }), dryRun, after };
-          const { next, ...part } = await this.send<JobChange>('POST', `${queuePath(queue)}/jobs/${route}`, body).catch(
+          const body: object = { ...filterOf(selection), ...filter, dryRun, after };
+          const part: JobChange = await this.send<JobChange>('POST', `${queuePath(queue)}/jobs/${route}`, body).catch(
             (error: Error) => ({ changed: 0, next: null, error }),
           );
+          if (dryRun && part.changed > 0) known?.push(part.counted);
           yield [{ queue, ...part }];
-          after = next;
+          after = part.next;
         }
       }
     }
@@ -89,8 +109,7 @@ export class BulkJobs extends Diagnosis {
       for (let after: string | null | undefined; after !== null; yield []) {
         const query = { ...filterOf(selection), phase: 'failed', after, limit: pageJobs };
         const page: JobPage = await this.get<JobPage>(`${queuePath(queue)}/jobs`, query);
-        for (const { partition, id, headers } of page.jobs)
-          jobs.push({ queue, partition, id, parent: headers?.['lanemq-parent'] });
+        jobs.push(...(await mapInTurns(page.jobs, (job) => this.#withParents(job))));
         after = page.next;
       }
     }
@@ -100,6 +119,19 @@ export class BulkJobs extends Diagnosis {
       for (let at = 0; at < round.length; at += retriesAtOnce)
         yield await Promise.all(round.slice(at, at + retriesAtOnce).map((job) => this.#retryOne(job)));
     yield* this.#inQueues('retry', { ...selection, queues: last }, false);
+  }
+
+  /** A header names a job's first parent. Those that share it later name themselves in its log. */
+  async #withParents({ queue, partition, id, headers, log }: ListedJob): Promise<FailedJob> {
+    const links: unknown[] = [headers];
+    const path = `${messagePath({ queue, partition, id })}/log`;
+    let end = log?.events && headers?.['lanemq-parent-log'] === undefined ? log.length : 0;
+    for (let from = 0; from < end; ) {
+      const page = await this.get<LogPage>(path, { kind: 'event', from });
+      for (const { name, value } of page.entries) if (splitEntryName(name)[0] === 'lanemq:parent') links.push(value);
+      [from, end] = [page.next, page.length];
+    }
+    return { queue, partition, id, parents: links.flatMap((link) => Object(link)['lanemq-parent'] ?? []) };
   }
 
   #retryOne(job: FailedJob): Promise<Part> {

@@ -2,8 +2,8 @@
 import type { ListedJob } from '@lanemq/protocol';
 
 export interface FailedJob extends Pick<ListedJob, 'queue' | 'partition' | 'id'> {
-  /** The header `lanemq-parent`: the parent's queue, partition and message ID, as JSON. */
-  readonly parent: string | undefined;
+  /** Each as in the header `lanemq-parent`: its queue, partition and message ID, as JSON. */
+  readonly parents: readonly string[];
 }
 
 export interface RetryOrder {
@@ -18,7 +18,7 @@ export interface RetryOrder {
 const keyOf = ({ queue, partition, id }: FailedJob): string => JSON.stringify([queue, partition, id]);
 
 /** Python escapes other characters than JavaScript does, and any producer can set the header. */
-function parentKeyOf({ parent = 'null' }: FailedJob): string {
+function parentKeyOf(parent: string): string {
   try {
     return JSON.stringify(JSON.parse(parent));
   } catch {
@@ -26,15 +26,11 @@ function parentKeyOf({ parent = 'null' }: FailedJob): string {
   }
 }
 
-/**
- * Each job comes after its children, and after the earlier jobs of its lane. If both cannot hold, the lane's order does.
- * A shared child's header names only its first parent, so any job without a parent may be another one, and comes late.
- */
+/** Each job comes after its children, and after the earlier jobs of its lane. If both cannot hold, the lane's order does. */
 function roundsOf(jobs: readonly FailedJob[]): FailedJob[][] {
   const children = new Map<string, number>();
   const countChild = (job: FailedJob, change: number): void => {
-    const key = parentKeyOf(job);
-    children.set(key, (children.get(key) ?? 0) + change);
+    for (const key of job.parents.map(parentKeyOf)) children.set(key, (children.get(key) ?? 0) + change);
   };
   const byLane = new Map<string, FailedJob[]>();
   for (const job of jobs) {
@@ -46,9 +42,7 @@ function roundsOf(jobs: readonly FailedJob[]): FailedJob[][] {
   const rounds: FailedJob[][] = [];
   for (let lanes = [...byLane.values()]; lanes.length > 0; lanes = lanes.filter((lane) => lane.length > 0)) {
     const ready = lanes.filter((lane) => !children.get(keyOf(lane[lane.length - 1])));
-    const readyChildren = ready.filter((lane) => lane[lane.length - 1].parent !== undefined);
-    const next = [readyChildren, ready].find((some) => some.length > 0) ?? lanes;
-    const round = next.flatMap((lane) => lane.splice(-1));
+    const round = (ready.length > 0 ? ready : lanes).flatMap((lane) => lane.splice(-1));
     for (const job of round) countChild(job, -1);
     rounds.push(round);
   }
@@ -57,10 +51,9 @@ function roundsOf(jobs: readonly FailedJob[]): FailedJob[][] {
 
 /** @param jobs the failed jobs of the queues, newest first within each lane */
 export function retryOrder(queues: readonly string[], jobs: readonly FailedJob[]): RetryOrder {
-  const parents = new Set(jobs.map(parentKeyOf));
-  const withChildren = new Set(jobs.filter(({ parent }) => parent !== undefined).map(({ queue }) => queue));
-  const mayBeParent = (job: FailedJob): boolean => job.parent === undefined || parents.has(keyOf(job));
-  const withParents = new Set(jobs.filter(mayBeParent).map(({ queue }) => queue));
+  const parents = new Set(jobs.flatMap((job) => job.parents.map(parentKeyOf)));
+  const withChildren = new Set(jobs.filter((job) => job.parents.length > 0).map(({ queue }) => queue));
+  const withParents = new Set(jobs.filter((job) => parents.has(keyOf(job))).map(({ queue }) => queue));
   return {
     first: queues.filter((queue) => withChildren.has(queue) && !withParents.has(queue)),
     rounds: roundsOf(jobs.filter(({ queue }) => withChildren.has(queue) && withParents.has(queue))),

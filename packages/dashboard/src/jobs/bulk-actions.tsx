@@ -43,6 +43,8 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
   /** Null until the count has ended. */
   let shownTotal: number | null = null;
   const bulk = new BulkJobs(jobAdmin.value);
+  /** A cancellation reaches only the jobs that a dry run has counted. */
+  const isExact = action === 'cancel';
   const guard = new PreviewGuard();
   const show = (total: number): void => {
     shownTotal = total;
@@ -58,21 +60,21 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
   const countMatches = async (): Promise<void> => {
     previewed = await bulk.untilNow(selection);
     let total = 0;
-    if (isCountable(selection)) {
+    if (!isExact && isCountable(selection)) {
       total = await quickCount();
     } else {
-      // This reads every job, so the operator need not wait for its end.
+      // This reads every job, so the operator need not wait for its end if nothing is destroyed.
       for await (total of bulk.change(action, previewed, true)) {
         if (!isCounting) return;
         impact.value = `Counting… At least ${counted(total, 'job')} ${effect}.`;
-        isReady.value = total > 0;
+        isReady.value = !isExact && total > 0;
       }
     }
     show(total);
   };
   /** Older jobs may have entered the phase since the preview, for example by failing. */
   const refuseIfGrown = async (): Promise<void> => {
-    if (shownTotal === null || guard.isRepeated) return;
+    if (isExact || shownTotal === null || guard.isRepeated) return;
     if (isCountable(selection) && (await quickCount()) <= shownTotal) return;
     const total = await bulk.count(action, previewed);
     if (total <= shownTotal) return;

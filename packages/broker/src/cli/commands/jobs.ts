@@ -237,8 +237,9 @@ async function changeAll(call: Call, admin: JobAdmin, action: JobAction, selecti
   };
   const matches = await bulk.count(action, previewed);
   if ((matches > 0 || call.given.has('--dry-run')) && !(await confirm(matches))) return;
-  // Older jobs may have entered the phase while the question was open.
-  const matchesNow = matches === 0 || call.given.has('--yes') ? matches : await bulk.count(action, previewed);
+  // Older jobs may have entered the phase while the question was open. A cancellation leaves them out.
+  const isSettled = action === 'cancel' || matches === 0 || call.given.has('--yes');
+  const matchesNow = isSettled ? matches : await bulk.count(action, previewed);
   if (matchesNow > matches && !(await confirm(matchesNow))) return;
   const queues = new Set<string>();
   let changed = 0;

@@ -10,7 +10,7 @@ import {
   phaseOf,
   type Refusal,
 } from '../../core/mod.ts';
-import type { Reply } from '../../engine/mod.ts';
+import type { Caller, Reply } from '../../engine/mod.ts';
 import { decideReplay } from '../../runtime/changes/replay.ts';
 import { isNeedsLoad, isRefusal } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -51,15 +51,27 @@ export function decideRetry(
   return { changed: true };
 }
 
-export function changeJobs(session: Session, request: ChangeRequest, reply: Reply<ChangeView>): void {
+const placeText = ({ pid, offset }: JobPlace): string => `${pid}:${offset}`;
+
+/** `counted` only narrows the selection, so a forged one reaches no job that the caller may not change. */
+async function select(session: Session, caller: Caller, request: ChangeRequest): Promise<Selected> {
   // Retried jobs must run in their lane's order. A cancellation goes backwards, so that it frees no job that it is about to cancel.
   const direction = request.action === 'retry' ? 1 : -1;
+  const options = { direction, keepsLaneOrder: !request.dryRun, withRecords: false } as const;
+  if (request.counted === undefined) return await selectJobs(session, caller, request, options);
+  const [fromUs, toUs, places] = request.counted[session.state.identity.shard] ?? [0, 0, []];
+  const period = { fromUs: Math.max(fromUs, request.fromUs ?? 0), toUs: Math.min(toUs, request.toUs ?? toUs) };
+  const page = await selectJobs(session, caller, { ...request, ...period }, options);
+  const wanted = new Set(places);
+  return { ...page, jobs: page.jobs.filter((job) => wanted.has(placeText(job))) };
+}
+
+export function changeJobs(session: Session, request: ChangeRequest, reply: Reply<ChangeView>): void {
   readThen(
     session,
     'jobs',
     reply,
-    (caller) =>
-      selectJobs(session, caller, request, { direction, keepsLaneOrder: !request.dryRun, withRecords: false }),
+    (caller) => select(session, caller, request),
     (selected) => session.submit(new JobChanges(session, request, selected, reply)),
   );
 }
@@ -69,7 +81,7 @@ class JobChanges extends SlicedOperation<ChangeView> {
   readonly #request: ChangeRequest;
   readonly #selected: Selected;
   #done = 0;
-  #count = 0;
+  readonly #matched: SelectedJob[] = [];
 
   constructor(session: Session, request: ChangeRequest, selected: Selected, reply: Reply<ChangeView>) {
     super(session.turns.budget, reply);
@@ -85,16 +97,20 @@ class JobChanges extends SlicedOperation<ChangeView> {
       const outcome = this.#change(jobs[this.#done]);
       if (isNeedsLoad(outcome)) return outcome;
       if (isRefusal(outcome)) return this.refused(outcome);
-      if (outcome.changed) this.#count++;
-      this.changed = this.#count > 0 && !this.#request.dryRun;
+      if (outcome.changed) this.#matched.push(jobs[this.#done]);
+      this.changed = this.#matched.length > 0 && !this.#request.dryRun;
       if (++this.#done % 16 === 0 && this.isTimeOver) return unfinished;
     }
-    return { changed: this.#count, next };
+    const changed = this.#matched.length;
+    if (changed === 0 || !this.#request.dryRun) return { changed, next };
+    const stamps = this.#matched.map(({ stampUs }) => stampUs);
+    const own = [Math.min(...stamps), Math.max(...stamps), this.#matched.map(placeText)] as const;
+    return { changed, next, counted: { [this.#session.state.identity.shard]: own } };
   }
 
   protected override refused(refusal: Refusal): Refusal {
     return this.changed
-      ? { ...refusal, message: `after ${this.#count} jobs were changed: ${refusal.message}` }
+      ? { ...refusal, message: `after ${this.#matched.length} jobs were changed: ${refusal.message}` }
       : refusal;
   }
 

@@ -29,16 +29,34 @@ const cursorSchema = v.record(
   v.nullable(v.strictTuple([v.number(), v.number(), v.number()])),
 );
 
-function cursorText(cursor: Cursor | null): string | null {
-  return cursor && Buffer.from(JSON.stringify(cursor)).toString('base64url');
+const countedSchema = v.record(
+  v.pipe(v.string(), v.digits()),
+  v.strictTuple([v.number(), v.number(), v.array(v.string())]),
+);
+
+const opaqueText = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url');
+
+function parseOpaque<Value>(schema: v.GenericSchema<Value>, text: string, problem: string): Value {
+  try {
+    return v.parse(schema, JSON.parse(Buffer.from(text, 'base64url').toString()));
+  } catch {
+    throw new BadParameter(problem);
+  }
 }
 
+const cursorText = (cursor: Cursor | null): string | null => cursor && opaqueText(cursor);
+
 function cursorOf(text: string | null): Cursor {
-  try {
-    return text === null ? {} : v.parse(cursorSchema, JSON.parse(Buffer.from(text, 'base64url').toString()));
-  } catch {
-    throw new BadParameter('after must be the next of an earlier response');
-  }
+  return text === null ? {} : parseOpaque(cursorSchema, text, 'after must be the next of an earlier response');
+}
+
+/** An older member would ignore `where` and `counted`, and change every job. */
+const isUpgraded = ({ services }: Call): boolean => services.peers?.allHave('job-moves') !== false;
+
+function countedOf(call: Call, text: string | undefined): Pick<ChangeRequest, 'counted'> {
+  if (text === undefined) return {};
+  if (!isUpgraded(call)) throw new BadParameter('counted needs every broker of the cluster to be upgraded');
+  return { counted: parseOpaque(countedSchema, text, 'counted must be that of a dry run') };
 }
 
 /** An empty value is usually a variable that was not set, and must not widen the request. */
@@ -67,9 +85,8 @@ function periodOf({ services }: Call, from: string | null = null, to: string | n
   };
 }
 
-/** An older member would ignore the filter, and change every job. */
-function whereOf({ services }: Call, text: string | null): Pick<PageRequest, 'where'> {
-  if (text !== null && services.peers?.allHave('job-moves') === false)
+function whereOf(call: Call, text: string | null): Pick<PageRequest, 'where'> {
+  if (text !== null && !isUpgraded(call))
     throw new BadParameter('where needs every broker of the cluster to be upgraded');
   return parseWhere(text);
 }
@@ -122,6 +139,7 @@ const changeBody = field.object(
     phase: filter,
     from: filter,
     to: filter,
+    counted: filter,
     dryRun: v.optional(field.boolean, false),
     after: v.nullish(field.string, null),
   } satisfies field.Entries<JobChangeBody>,
@@ -144,13 +162,17 @@ function changeJobs(
       ...whereOf(exchange.call, body.where ?? null),
       phases: phasesOf(body.phase ?? null, allowed, byDefault),
       ...periodOf(exchange.call, body.from, body.to),
+      ...countedOf(exchange.call, body.counted),
       dryRun: body.dryRun,
       after: cursorOf(body.after),
       limit: pageJobs.max,
     }),
     operation: operations.change,
     names: () => ({ trustsEscapes: true, isDestructive: true }),
-    respond: ({ changed, next }) => ok({ changed, next: cursorText(next) } satisfies JobChange),
+    respond: ({ changed, next, counted = {} }, { dryRun }, { exchange }) => {
+      const names = dryRun && changed > 0 && isUpgraded(exchange.call) && { counted: opaqueText(counted) };
+      return ok({ changed, next: cursorText(next), ...names } satisfies JobChange);
+    },
   });
 }
 

@@ -57,7 +57,8 @@ export const change: Operation<ChangeRequest, ChangeView> = {
     const numbers = shards.of(request.queue);
     const parts = await shards.change(numbers, change, request);
     const positions = parts.map(({ next }, i) => next?.[numbers[i]] ?? null);
-    return { changed: sum(parts, ({ changed }) => changed), next: joinCursors(numbers, positions) };
+    const counted = Object.assign({}, ...parts.map((part) => part.counted));
+    return { changed: sum(parts, ({ changed }) => changed), counted, next: joinCursors(numbers, positions) };
   },
 };
 

@@ -8,6 +8,9 @@ export type Position = readonly [stampUs: number, pid: number, offset: number];
 /** By shard: the last job that was looked at; null = all were. A shard that is missing starts at its first job. */
 export type Cursor = Readonly<Record<number, Position | null>>;
 
+/** By shard: jobs as `pid:offset`, and the stamps between which they lie. A tuple, like a position. */
+export type Counted = Readonly<Record<number, readonly [fromUs: number, toUs: number, places: readonly string[]]>>;
+
 export interface CountRequest {
   readonly queue: string;
   readonly account: string | null;
@@ -30,6 +33,8 @@ export interface PageRequest extends CountRequest, Period {
 export interface ChangeRequest extends PageRequest {
   readonly action: 'retry' | 'cancel';
   readonly dryRun: boolean;
+  /** Only these jobs, if they still match. */
+  readonly counted?: Counted;
 }
 
 export interface JobView extends Pick<ListedJob, 'partition' | 'id' | 'transactionId' | 'superseded'> {
@@ -51,5 +56,7 @@ export interface PageView {
 
 export interface ChangeView {
   readonly changed: number;
+  /** The jobs of a dry run. */
+  readonly counted?: Counted;
   readonly next: Cursor | null;
 }
