@@ -31,7 +31,7 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
   });
   after(async () => {
     await app?.close();
-    await stage?.close(/status of (404|503)/);
+    await stage?.close(/status of (404|503)|ERR_FAILED/);
   });
 
   const fail = (name: string, errors: Record<string, number>) =>
@@ -208,6 +208,7 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
       await page.route('**/jobs/cancel', (route) => route.fulfill(unavailable), { times: 1 });
       await confirm(page).click();
       await page.getByRole('dialog').getByText('out of order').waitFor();
+      assert.match(await page.locator('dialog strong').textContent(), /^1 job will be cancelled/);
       for (let presses = 0; presses < 2; presses++) await page.keyboard.press('Escape');
       await page.getByRole('dialog').waitFor({ state: 'detached' });
       assert.match(page.url(), /account=acme$/);
@@ -236,22 +237,43 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     assert.equal((await admin.counts({ queues: ['bulk'] })).queued, 1);
   });
 
-  it('asks again before it cancels a job that has failed since the preview', async () => {
+  it('spares a job that has failed since the preview, even if the count is the same', async () => {
     const task = app.queue('late').declare({ name: 'index' });
-    for (const lane of ['a', 'b']) await task.enqueue({}, { lane });
-    const leased = await stage.client.queue('late').partitions(2).batch(2).pop();
-    const [older, newer] = leased.toSorted((a, b) => a.partition.localeCompare(b.partition));
-    await stage.client.ack(newer, 'dlq', { error: 'no' });
+    const [, , { id }] = await Promise.all(['a', 'b', 'c'].map((lane) => task.enqueue({}, { lane })));
+    const leased = await stage.client.queue('late').partitions(3).batch(3).pop();
+    const [late, ...early] = leased.toSorted((a, b) => a.partition.localeCompare(b.partition));
+    await stage.client.ack(early, 'dlq', { error: 'early' });
     await stage.show('#/jobs?queue=late&phase=failed', async (page) => {
       await button(page, 'Cancel all').click();
-      await page.getByText('1 job will be cancelled').waitFor();
-      await stage.client.ack(older, 'dlq', { error: 'no' });
-      await confirm(page).click();
-      assert.match(await outcome(page), /the preview has changed/);
       await page.getByText('2 jobs will be cancelled').waitFor();
+      await stage.client.ack(late, 'dlq', { error: 'late' });
+      await admin.change('retry', id);
       await confirm(page).click();
-      await page.getByText('2 jobs cancelled in late.').waitFor();
+      assert.match(await outcome(page), /^1 job cancelled in late/);
     });
+    assert.deepEqual(await errorsOf('late'), ['late']);
+  });
+
+  it('cancels exactly the counted jobs of many pages, between others that have entered their phase', async () => {
+    const queue = stage.client.queue('paged');
+    const jobs = Array.from({ length: 3000 }, (_, n) => ({ partition: n % 2 ? 'a' : 'b', value: { task: 'index' } }));
+    await queue.configure({ forgetAfterSeconds: 3600 });
+    await queue.pushMany(jobs);
+    const failLane = async (lane: string) =>
+      stage.client.ack(await queue.partition(lane).batch(1500).pop(), 'dlq', { error: lane });
+    const [bulk, selection] = [new BulkJobs(admin), { queues: ['paged'], phase: 'failed' }];
+    await failLane('a');
+    assert.equal(await bulk.count('cancel', selection), 1500);
+    await failLane('b');
+    for await (const _ of bulk.change('cancel', selection, false));
+    assert.equal((await queue.partition('a').dlq().get()).total, 0);
+    assert.equal((await queue.partition('b').dlq().get()).total, 1500);
+    const body = JSON.stringify({ counted: 'nonsense' });
+    const refused = await fetch(`${stage.broker.url}/api/v1/resources/queues/paged/jobs/cancel`, {
+      method: 'POST',
+      body,
+    });
+    assert.match((await refused.json()).error, /counted must be/);
   });
 
   it("offers no Undo that would end another tab's pause, and says which pause holds", async () => {
@@ -298,15 +320,18 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     });
   });
 
-  it('retries a shared child before each of its parents', async () => {
+  it('retries a shared child before each of its parents, even one that is a child', async () => {
     const queue = app.queue('shared');
     const child = queue.task({ name: 'child' }, () => Promise.reject(new DeadLetter('broken')));
     const parent = queue.task({ name: 'parent' }, (_, job) => job.gather('one', [child.prepare({}, { key: 'k' })]));
+    const top = queue.task({ name: 'top' }, (_, job) => job.gather('one', [parent.prepare({})]));
     const queues = [queue.name];
     const worker = new Worker(app, { queues });
     await worker.start();
-    for (const n of [1, 2]) await parent.enqueue({ n });
-    await until(async () => (await admin.counts({ queues })).failed === 3, 'all have failed');
+    await parent.enqueue({});
+    await until(async () => (await admin.counts({ queues })).failed > 0, 'the child has its first parent');
+    await Promise.all([parent.enqueue({}), top.enqueue({})]);
+    await until(async () => (await admin.counts({ queues })).failed === 5, 'all have failed');
     await worker.stop();
     for await (const total of new BulkJobs(admin).change('retry', { queues }, false)) if (total > 0) break;
     const retried = await admin.list({ queues, phase: 'queued' }).next(3);
@@ -356,6 +381,49 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     await stage.show(`#/jobs/${id}`, (page) => page.getByText('"row": 0').waitFor());
     const bulk = new BulkJobs(admin);
     assert.equal(await bulk.count('retry', await bulk.untilNow({ queues: ['rows'] })), 1100);
+  });
+
+  const storedArgs = '{"price":1.0,"rate":0.12345678901234567890}';
+  async function failedJob(queue: string): Promise<string> {
+    const item = `"queue":"${queue}","headers":{"lanemq-task-queue":"1"},"payload":{"task":"bill","args":${storedArgs}}`;
+    await fetch(`${stage.broker.url}/api/v1/push`, { method: 'POST', body: `{"items":[{${item},"partition":"a:1"}]}` });
+    await stage.client.ack(await stage.client.queue(queue).pop(), 'dlq', { error: 'no' });
+    return `#/jobs/${(await admin.list({ queues: [queue] }).next(1))[0].id}`;
+  }
+
+  it('shows and corrects arguments without rounding them', async () => {
+    await stage.show(await failedJob('exact'), async (page) => {
+      assert.equal((await page.locator('pre').first().textContent()).replace(/\s/g, ''), storedArgs);
+      await button(page, 'Correct the arguments').click();
+      await confirm(page).click();
+      await page.getByText('The new job was enqueued.').waitFor();
+    });
+    const { texts } = await stage.client.admin.peekTexts('exact', 'a:1', { offset: 1 });
+    assert.equal(texts[0].replace(/\s/g, ''), `{"task":"bill","args":${storedArgs}}`);
+  });
+
+  it('enqueues one corrected job if a response is lost', async () => {
+    await stage.show(await failedJob('lost'), async (page) => {
+      await button(page, 'Correct the arguments').click();
+      await page.route('**/push', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+      await confirm(page).click();
+      await page.getByRole('dialog').getByText('may or may not').waitFor();
+      await confirm(page).click();
+      await page.getByText('The new job was enqueued.').waitFor();
+    });
+    assert.deepEqual(await admin.counts({ queues: ['lost'] }), { failed: 1, queued: 1 });
+  });
+
+  it('stays on the page to which the user has gone during a slow action', async () => {
+    await stage.show(await failedJob('left'), async (page) => {
+      await button(page, 'Correct the arguments').click();
+      await page.route('**/push', (route) =>
+        page.evaluate(() => location.assign('#/more')).then(() => route.continue()),
+      );
+      await confirm(page).click();
+      await page.getByText('The new job was enqueued.').waitFor();
+      assert.equal(await page.evaluate(() => location.hash), '#/more');
+    });
   });
 
   it('names the failure of a schedule, and a lost lease as the reason of an alert', async () => {

@@ -281,6 +281,11 @@ export class JobAdmin extends Diagnosis {
     return { ...job, id };
   }
 
+  /** A job's status as JSON, for `textAt`. Parsing would round numbers, and turn `1.0` into `1`. */
+  async statusText(id: string): Promise<string> {
+    return (await this.context.transport.send({ method: 'GET', path: `${jobPath(id)}/status` })).text;
+  }
+
   /** The dead letters of one message, among those of its lane that `filter` selects. */
   async deadLettersAt(offset: number | null, filter: ListParameters): Promise<DeadLetter[]> {
     const found: DeadLetter[] = [];
@@ -306,8 +311,11 @@ export class JobAdmin extends Diagnosis {
     return false;
   }
 
-  /** Enqueues a failed job anew with other arguments, in the same lane. Resolves with the ID of the new job. */
-  async rerun(id: string, argsText: string): Promise<string> {
+  /**
+   * Enqueues a failed job anew with other arguments, in the same lane. Resolves with the ID of the new job.
+   * Calls with the same `transactionId` enqueue one job.
+   */
+  async rerun(id: string, argsText: string, transactionId?: string): Promise<string> {
     const { queue, partition, phase, data, headers } = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
     const task = taskOf(data);
     if (phase !== 'failed' || task === null) {
@@ -315,7 +323,7 @@ export class JobAdmin extends Diagnosis {
       throw new LaneError({ code: 'conflict', status: 409, message: `the job cannot be run again: ${reason}` });
     }
     const job = correctedJob({ ...Object(data), task }, headers ?? {}, argsText);
-    const item = JSON.stringify({ queue, partition, headers: job.headers }).slice(0, -1);
+    const item = JSON.stringify({ queue, partition, transactionId, headers: job.headers }).slice(0, -1);
     const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;
     const { body } = await this.context.transport.send({
       method: 'POST',

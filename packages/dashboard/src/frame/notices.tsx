@@ -31,18 +31,21 @@ export function say(text: string, undo: (() => Promise<unknown>) | null = null):
 
 /**
  * Does something at once, says what was done, and offers to undo it. `done` is the text, or makes it from the answer. `next`
- * leads to another view afterwards, for when what was shown is gone. False: the broker refused, and the notice says why.
+ * leads to another view afterwards, unless the user has left. False: the broker refused, and the notice says why.
  */
 export async function act<Answer>(
   change: () => Promise<Answer>,
   done: string | ((answer: Answer) => string),
   undo: ((answer: Answer) => Promise<unknown>) | null = null,
-  next: string | null = null,
+  next: string | ((answer: Answer) => string) | null = null,
 ): Promise<boolean> {
+  const { hash } = location;
   let isDone = false;
+  let link: string | null = null;
   try {
     const answer = await change();
     isDone = true;
+    link = typeof next === 'function' ? next(answer) : next;
     refusal.value = null;
     say(typeof done === 'string' ? done : done(answer), undo === null ? null : () => undo(answer));
   } catch (error) {
@@ -51,7 +54,7 @@ export async function act<Answer>(
     say(outcomeUnknown ? refusal.value : `Failed: ${message}`);
   }
   // A view reads what it shows when it appears.
-  if (isDone && next !== null) go(next);
+  if (link !== null && location.hash === hash) go(link);
   else await refresh();
   return isDone;
 }

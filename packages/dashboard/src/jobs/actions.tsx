@@ -4,9 +4,9 @@ import { type JobAction, jobActions, type ShownJob, waitsOf } from '@lanemq/clie
 import { parseJson, stringifyJson } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
-import { go } from '../frame/place.ts';
 import { Allowed } from '../live/rights.tsx';
 import { ActionButton } from '../parts/action-button.tsx';
+import { indented } from '../parts/json-text.ts';
 import { jobAdmin, jobLink } from './questions.ts';
 
 const argsLengthMax = 200;
@@ -71,9 +71,16 @@ export function JobButtons({ job, isInList = false }: { readonly job: ShownJob; 
   );
 }
 
-export function CorrectButton({ job }: { readonly job: ShownJob }) {
+/** @param args as they are stored */
+export function CorrectButton({ job, args }: { readonly job: ShownJob; readonly args: string }) {
   if (job.phase !== 'failed' || job.task === null) return null;
-  const correct = (): void =>
+  const correct = (): void => {
+    /** By arguments, so that confirming again after a lost response enqueues no second job. */
+    const keys = new Map<string, string>();
+    const enqueue = (text: string): Promise<string> => {
+      if (!keys.has(text)) keys.set(text, crypto.getRandomValues(new Uint32Array(4)).join('-'));
+      return jobAdmin.value.rerun(job.id, text, keys.get(text));
+    };
     ask({
       title: `Run ${job.task} with other arguments`,
       button: 'Enqueue a new job',
@@ -85,16 +92,13 @@ export function CorrectButton({ job }: { readonly job: ShownJob }) {
           </p>
           <label>
             Arguments, as JSON
-            <textarea name="args" rows={8} spellcheck={false} required defaultValue={stringifyJson(job.args) ?? ''} />
+            <textarea name="args" rows={8} spellcheck={false} required defaultValue={indented(args)} />
           </label>
         </>
       ),
-      run: (fields) =>
-        act(
-          async () => go(jobLink(await jobAdmin.value.rerun(job.id, String(fields.get('args'))))),
-          () => 'The new job was enqueued.',
-        ),
+      run: (fields) => act(() => enqueue(String(fields.get('args'))), 'The new job was enqueued.', null, jobLink),
     });
+  };
   return (
     <Allowed right="write-only" on={job.queue} action="push">
       <button type="button" onClick={correct}>

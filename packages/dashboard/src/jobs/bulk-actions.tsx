@@ -117,7 +117,11 @@ function askToChangeAll(action: JobAction, selection: JobSelection): void {
   };
   const run = async (): Promise<boolean> => {
     await refuseIfGrown();
-    return isOpen && act(change, (text) => text);
+    const preview = impact.value;
+    const isDone = isOpen && (await act(change, (text) => text));
+    // After a failure it can be confirmed again, so the progress must not hide what that does.
+    if (!isDone) impact.value = preview;
+    return isDone;
   };
   ask({ title: all, button: all, dismiss: 'Back', isReady, body: <Impact />, run });
 }

@@ -1,5 +1,5 @@
 /** One job: why it waits, and a timeline of its attempts, steps, waits and children. */
-import { explainJob, firstLine, type ShownJob } from '@lanemq/client/operator';
+import { explainJob, firstLine, type ShownJob, textAt } from '@lanemq/client/operator';
 import { decodeJobId, defaultGroupName, messageNameOf, stringifyJson } from '@lanemq/protocol';
 import type { ComponentChildren } from 'preact';
 import { copyText } from '../frame/command.tsx';
@@ -22,10 +22,10 @@ const headlineLengthMax = 300;
 
 export function JobPage({ id, application }: { readonly id: string; readonly application: Application }) {
   const live = useLive(JSON.stringify(['job page', id]), async () => {
-    const job = await jobAdmin.value.show(id);
-    return { job, why: job.final ? undefined : await jobAdmin.value.why(job.queue, job.partition) };
+    const [job, status] = await Promise.all([jobAdmin.value.show(id), jobAdmin.value.statusText(id)]);
+    return { job, status, why: job.final ? undefined : await jobAdmin.value.why(job.queue, job.partition) };
   });
-  const { job, why } = live.value.value ?? {};
+  const { job, why, status = '{}' } = live.value.value ?? {};
   if (job === undefined) {
     return (
       <>
@@ -35,6 +35,8 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
     );
   }
   const { queue, partition, task, account, headers } = job;
+  const stored = (value: unknown, ...path: string[]): string => textAt(status, path) ?? stringifyJson(value) ?? '';
+  const args = task === null ? stored(job.args, 'data') : stored(job.args, 'data', 'args');
   const error = firstLine(job.lastError).slice(0, headlineLengthMax) || 'without an error message';
   const reason = job.phase === 'failed' ? `It failed: ${error}` : explainJob(job, application, why);
   const copyId = (): Promise<void> =>
@@ -68,7 +70,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
       >
         <EventButtons job={job} />
         <JobButtons job={job} />
-        <CorrectButton job={job} />
+        <CorrectButton job={job} args={args} />
         <button type="button" onClick={() => void copyId()}>
           Copy ID
         </button>
@@ -95,10 +97,10 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
           {task === null && job.args === null ? (
             <p class="quiet">The arguments are no longer stored.</p>
           ) : (
-            <Value title="Arguments" text={stringifyJson(job.args) ?? ''} />
+            <Value title="Arguments" text={args} />
           )}
-          {job.progress !== undefined && <Value title="Progress" text={stringifyJson(job.progress) ?? ''} />}
-          {job.result !== undefined && <Value title="Result" text={stringifyJson(job.result) ?? ''} />}
+          {job.progress !== undefined && <Value title="Progress" text={stored(job.progress, 'progress')} />}
+          {job.result !== undefined && <Value title="Result" text={stored(job.result, 'result')} />}
           {job.resultError && <ErrorText text={job.resultError}>No result</ErrorText>}
           {Object.keys(headers).length > 0 && <Value title="Headers" text={JSON.stringify(headers)} />}
           <p class="quiet">
