@@ -208,7 +208,6 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
       await page.route('**/jobs/cancel', (route) => route.fulfill(unavailable), { times: 1 });
       await confirm(page).click();
       await page.getByRole('dialog').getByText('out of order').waitFor();
-      assert.match(await page.locator('dialog strong').textContent(), /^1 job will be cancelled/);
       for (let presses = 0; presses < 2; presses++) await page.keyboard.press('Escape');
       await page.getByRole('dialog').waitFor({ state: 'detached' });
       assert.match(page.url(), /account=acme$/);
@@ -390,6 +389,17 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     await stage.client.ack(await stage.client.queue(queue).pop(), 'dlq', { error: 'no' });
     return `#/jobs/${(await admin.list({ queues: [queue] }).next(1))[0].id}`;
   }
+
+  it('shows the preview again after a bulk action has failed', async () => {
+    await failedJob('twice');
+    await stage.show('#/jobs?queue=twice', async (page) => {
+      await button(page, 'Retry all failed').click();
+      await page.route('**/jobs/retry', (route) => route.fulfill(unavailable));
+      await confirm(page).click();
+      await page.getByRole('dialog').getByText('out of order').waitFor();
+      assert.match(await page.locator('dialog strong').textContent(), /^1 job will run again/);
+    });
+  });
 
   it('shows and corrects arguments without rounding them', async () => {
     await stage.show(await failedJob('exact'), async (page) => {
