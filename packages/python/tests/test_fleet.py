@@ -268,7 +268,8 @@ def test_results_stop_sharing_if_only_the_broker_knows_of_a_short_retention(
     send, shared = Transport.send, []
 
     async def record(self: Transport, request: Request) -> Any:
-        shared.append(request.path == "/api/v1/messages/status")
+        if request.wait:
+            shared.append(request.path == "/api/v1/messages/status")
         return await send(self, request)
 
     ref = task.enqueue(1)
