@@ -48,23 +48,24 @@ async function startGateway(t: TestContext) {
     if (authorization !== `Bearer ${gateway.token}`) return void response.writeHead(401).end();
     gateway.paths.push(incoming.url);
     const options = { method: incoming.method, headers: { ...headers, host: new URL(broker.url).host } };
-    const outgoing = request(broker.url + incoming.url, options, (reply) =>
-      reply.pipe(response.writeHead(reply.statusCode, reply.headers)),
-    );
+    const outgoing = request(broker.url + incoming.url, options, async (reply) => {
+      if (incoming.url.includes('/ack')) await gateway.afterAck();
+      reply.pipe(response.writeHead(reply.statusCode, reply.headers));
+    });
     incoming.pipe(outgoing.on('error', () => response.destroy()));
     response.on('close', () => outgoing.destroy());
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const stop = () => server.close().closeAllConnections();
   t.after(stop);
-  const gateway = { url: `https://127.0.0.1:${server.address().port}`, token: 'old', paths: [], stop };
+  const gateway = { url: `https://127.0.0.1:${server.address().port}`, token: 'old', paths: [], stop, afterAck() {} };
   return gateway;
 }
 
 const client = authority.issue('client');
 const tls = { LANEMQ_CLIENT_CA: authority.path, LANEMQ_CLIENT_CERT: client.cert, LANEMQ_CLIENT_KEY: client.key };
 
-describe('while a handler blocks the event loop', { concurrency: 3 }, () => {
+describe('while a handler blocks the event loop', { concurrency: 4 }, () => {
   for (const format of ['cjs', 'esm'] as const) {
     it(`no job runs twice, in a minified bundle (${format})`, async (t) => {
       const { quick, start, enqueue, unblock } = setUp(t);
@@ -87,6 +88,30 @@ describe('while a handler blocks the event loop', { concurrency: 3 }, () => {
       assert.doesNotMatch(worker.stderr, /lease/);
     });
   }
+
+  it('a job that arrives later is not leased to the blocked worker', async (t) => {
+    const { quick, start, enqueue, unblock } = setUp(t);
+    await enqueue();
+    await start([main], { PAUSE_MS: '300' }).printed(/blocking/);
+    await sleep(pastLeaseMs);
+    const ref = await quick.enqueue();
+    assert.equal((await ref.status()).phase, 'queued');
+    unblock();
+    await ref.result();
+    assert.equal((await ref.status()).attempts, 1);
+  });
+
+  it('a lease is not reported as lost if only the response to its ack is read late', async (t) => {
+    const { quick, start } = setUp(t);
+    const gateway = await startGateway(t);
+    gateway.afterAck = () => sleep(pastLeaseMs);
+    const ref = await quick.enqueue();
+    const worker = start([main], { LANEMQ_URL: gateway.url, TOKEN: 'old', ...tls });
+    await ref.result();
+    await sleep(pastLeaseMs);
+    await worker.stop();
+    assert.doesNotMatch(worker.stderr, /lease/);
+  });
 
   it('the job goes to another worker after its timeout', async (t) => {
     const { start, enqueue } = setUp(t);

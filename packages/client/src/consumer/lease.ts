@@ -83,6 +83,8 @@ export class Lease {
   #wasRenewalAnswered = false;
   /** Number of acks under way by partition: a partition that they release is not lost. */
   readonly #acking = new Map<string, number>();
+  /** Why partitions were lost, until no ack is under way: a late response may show that an ack released them in time. */
+  readonly #unreported = new Map<string, LaneError>();
   /** Acks sent by the program itself, by partition and message. */
   readonly #programAcks = new Map<string, ProgramAck>();
   #isOver = false;
@@ -271,13 +273,24 @@ export class Lease {
   lose(partitionIds: Iterable<string>, why: string): void {
     const found = [...new Set(partitionIds)].filter((id) => this.#open.delete(id));
     if (found.length === 0) return;
-    for (const id of found) this.#lost.add(id);
     endSuspect(this.#terms.leaseId);
     const reason = new LaneError({ code: 'lease_lost', message: `the lease is lost: ${why}` });
+    for (const id of found) {
+      this.#lost.add(id);
+      this.#unreported.set(id, reason);
+    }
     for (const handling of this.#handlings) {
       if (handling.messages.some(({ partitionId }) => found.includes(partitionId))) handling.lose(reason);
     }
-    this.#terms.onLost(reason, found);
+    if (this.#acking.size === 0) this.#reportLost();
+  }
+
+  #reportLost(): void {
+    if (this.#unreported.size === 0) return;
+    const [reason] = this.#unreported.values();
+    const partitionIds = [...this.#unreported.keys()];
+    this.#unreported.clear();
+    this.#terms.onLost(reason, partitionIds);
   }
 
   /** Notes an ack that the program sends by itself. `answered` resolves with false when nothing of it was done. */
@@ -322,14 +335,18 @@ export class Lease {
     const others = (this.#acking.get(partitionId) ?? 1) - 1;
     if (others === 0) this.#acking.delete(partitionId);
     else this.#acking.set(partitionId, others);
-    if (!isReleased) return;
-    this.#open.delete(partitionId);
-    this.#presumedLost.delete(partitionId);
+    if (isReleased) {
+      this.#open.delete(partitionId);
+      this.#presumedLost.delete(partitionId);
+      this.#unreported.delete(partitionId);
+    }
+    if (this.#acking.size === 0) this.#reportLost();
   }
 
   /** Called when no handler has messages of the lease any more. */
   close(): void {
     this.#isOver = true;
+    this.#reportLost();
     endSuspect(this.#terms.leaseId);
     // An abort creates an error with a stack trace, which costs as much as several empty jobs.
     if (this.#renewing !== null || this.#confirming !== null) this.#over?.abort();

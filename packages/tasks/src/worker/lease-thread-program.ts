@@ -112,6 +112,7 @@ function leasesToKeep() {
 function tick() {
   if (!state.isPinging) {
     Object.assign(state, { isPinging: true, hasFailed: false });
+    heartbeatAtMs = 0;
     return port.postMessage({ type: 'ping' });
   }
   const leases = leasesToKeep();
@@ -119,7 +120,7 @@ function tick() {
   for (const [leaseId, lengthMs] of leases) if (now() >= (renewAtMs.get(leaseId) ?? 0)) renew(leaseId, lengthMs);
   if (leases.size === 0 || !state.heartbeat || now() < heartbeatAtMs) return;
   heartbeatAtMs = now() + heartbeatMs;
-  post('/api/v1/workers/heartbeat', state.heartbeat, heartbeatMs).catch(() => {});
+  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true }, heartbeatMs).catch(() => {});
 }
 
 port.on('message', (change) => {
