@@ -561,6 +561,8 @@ test('the error of a job shows the fields of a thrown object, without its secret
     { message: { status: 403 } },
     [{ status: 403 }],
     {},
+    { errors: [{ message: 'denied' }] },
+    { message: null, status: 500 },
     new Response('', { status: 403 }),
   ];
   const task = queue.task({ name: 'throws', retries: 0 }, ({ n }) => Promise.reject(thrown[n]));
@@ -572,8 +574,10 @@ test('the error of a job shows the fields of a thrown object, without its secret
     'Error: { status: 403 }',
     '{ 0: { status: 403 } }',
     'an object without a message was thrown',
+    '{ errors: { 0: { message: "denied" } } }',
+    '{ status: 500 }',
   ]);
-  assert.match(errors[5], /status: 403/);
+  assert.match(errors[7], /status: 403/);
 });
 
 test('drain waits for the customer "..", beside more than a page of paused customers', async () => {

@@ -13,7 +13,7 @@ export const isSkippedField = (key: string): boolean => skippedField.test(key);
 export const isSecretField = (key: string): boolean => secretField.test(key) || tokenField.test(key);
 
 /** Stands for the message of an object that has none, as in `{ status: 403 }`. Empty if it has no field to show. */
-export function fieldsText(thrown: object, depth = 2): string {
+export function fieldsText(thrown: object, depth = 3): string {
   const fields: string[] = [];
   // The fields of a `Response` are inherited.
   for (const key in thrown) {

@@ -66,7 +66,7 @@ export function describe(error: unknown): string {
     const parts: string[] = [];
     for (let each = error; each !== undefined && parts.length < causesMax; each = causeOf(each)) {
       const { stack, name, message } = Object(each);
-      const head = message === undefined ? textOf(each) : `${name ?? 'Error'}: ${textOf(message)}`;
+      const head = message == null ? textOf(each) : `${name ?? 'Error'}: ${textOf(message)}`;
       const frames = String(stack).match(/^\s+at .*/gm) ?? [];
       parts.push([head.slice(0, 1000), ...frames].join('\n'));
     }
