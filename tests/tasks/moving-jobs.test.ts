@@ -6,6 +6,7 @@ import { Worker } from 'lanemq/tasks/worker';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
+import { answer, ScriptedServer } from '../support/scripted-server.ts';
 
 async function setUp(t, handler, queueOptions = {}) {
   const broker = await BrokerProcess.start({ port: (await freePorts(1))[0] });
@@ -121,4 +122,15 @@ test('a status has the arguments and the lane, and a list has the lane', async (
   const plain = app.client.queue('plain').partition('p');
   await plain.push({ secret: 1 }, { transactionId: 'm' });
   assert.equal('data' in (await plain.status('m')), false);
+});
+
+test('a broker without the route is named as too old', async (t) => {
+  await using old = await ScriptedServer.start((_seen, response) =>
+    answer(response, 404, { code: 'no_such_route', error: 'not found' }),
+  );
+  const app = new App({ url: old.url });
+  t.after(() => app.close());
+  const id = Buffer.from(JSON.stringify(['mail', '_:a', 'a', 0])).toString('base64url');
+  const ref = app.queue('mail').declare({ name: 'send' }).job(id);
+  await assert.rejects(ref.reschedule('1h'), { code: 'no_such_route', message: /upgrade/ });
 });

@@ -43,3 +43,8 @@ def test_a_status_has_the_arguments_and_the_lane(lanemq, app):
     seen += [*updates, failed.value.status, *app.queue("mail").jobs()]
     assert [(each.args, each.lane) for each in seen] == [({"to": "zoë"}, "inbox:7")] * 4
     assert app.queue("mail").job("a:b", "none").status().args is None
+
+
+def test_a_broker_without_the_route_is_named_as_too_old(lanemq):
+    with pytest.raises(LaneError, match="upgrade"):
+        lanemq.client.request("POST", "/api/v1/of-a-later-release")

@@ -787,7 +787,9 @@ export function refusalOf(status: number, text: string, retryAfterSeconds: numbe
   const body = parsedOrUndefined(text) as Partial<ErrorBody & ErrorBodyV1 & RequestExpiredFacts> | null | undefined;
   const isEdge = typeof body?.message === 'string' && body.status === status;
   // Refusals of keys have a word in `error`, and the text for people beside it.
-  const said = isEdge ? body.message : (body?.['detail'] ?? body?.error);
+  const advice =
+    body?.code === 'no_such_route' ? 'the broker has no such route: upgrade it if it is older than this SDK' : null;
+  const said = isEdge ? body.message : (body?.['detail'] ?? advice ?? body?.error);
   const isProxyLimit = status === 413 && !text.startsWith('body over the limit');
   const plain = isProxyLimit
     ? 'a proxy refused the request as too large: raise its body limit'

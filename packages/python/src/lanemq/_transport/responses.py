@@ -107,6 +107,8 @@ def read(method: str, path: str, status: int, headers: Mapping[str, str], text: 
     facts = body if isinstance(body, dict) else {}
     facts["isRecorded"] = "idempotent-replayed" in headers
     reason = facts.get("detail") or facts.get("error") or " ".join(text[:500].decode(errors="replace").split())
+    if facts.get("code") == "no_such_route" and not facts.get("detail"):
+        reason = "the broker has no such route: upgrade it if it is older than this SDK"
     if 300 <= status < 400:
         reason = f"it is redirected to {headers.get('location')}: use that address"
     code = facts.get("code") or ("body_too_large" if status == 413 else "http_error")
