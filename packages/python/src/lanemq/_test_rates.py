@@ -9,7 +9,7 @@ from ._client.client import Client
 from ._test_backlog import overridden_accounts
 from ._values.encoding import path
 
-# Unlike 0, it tells a lifted limit from one that a job has removed since.
+# Stands for no limit. With 0, a limit that a job removes during the drain would be restored too.
 _LIFTED = 1_000_000_000
 _OPTIONS = ("maxPerSecond", "maxPerSecondPerAccount")
 

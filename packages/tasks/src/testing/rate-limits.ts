@@ -11,7 +11,7 @@ interface Rate {
   readonly set: (value: number) => Promise<unknown>;
 }
 
-/** Unlike 0, it tells a lifted limit from one that a job has removed since. */
+/** Stands for no limit. With 0, a limit that a job removes during the drain would be restored too. */
 const lifted = accountSettingTable.maxPerSecond.max;
 const optionNames = ['maxPerSecond', 'maxPerSecondPerAccount'] as const;
 

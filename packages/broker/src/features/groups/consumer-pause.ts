@@ -26,7 +26,7 @@ interface Request {
 function decide({ context }: Session, { queue: name, partition, terms: given }: Request): Refusal | null {
   const queue = findQueue(context, name);
   if (queue === undefined) return refusal('not_found', `there is no queue ${name}`);
-  // A pause is stored in clear text, and its reason is an error of the handler.
+  // Pauses are stored unencrypted, and a handler's reason may quote the payload.
   const terms = queue.options.encryptionEnabled ? { ...given, reason: '' } : given;
   if (partition === null) {
     decidePauseQueue(context, queue, terms);

@@ -52,7 +52,7 @@ export const cancelMessage: Operation<CancelRequest, MessageCancellation> = {
 };
 
 export const messageStatus: Operation<StatusRequest, StatusView> = {
-  // A wait is for the result, and would carry the arguments with each poll.
+  // A long poll only wants the result, so its responses leave out the job's arguments.
   run: (session, request, reply) => readStatus(session, request, reply, { withJob: request.waitMs === 0 }),
 };
 
