@@ -62,6 +62,7 @@ export const taskWorkloads: readonly Workload[] = [
   constant('Worker.start', '200 jobs beside n idle queues', 100, async (data) => {
     const [task] = data.all.map((n) => data.task(`${data.name}-${n}`));
     await data.work();
+    await until(async () => (await data.client.admin.getTenant()).use.parkedPolls >= data.n);
     return () => inTurn(range(200), async (n) => (await task.enqueue({ n })).result());
   }),
   linear('Worker.start', 'n jobs on n slots', 300, async (data) => {

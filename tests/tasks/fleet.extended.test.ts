@@ -290,7 +290,7 @@ for (const reason of ['the batch hangs', 'the response is full']) {
     const hangs = reason.includes('hangs');
     const { app, tasks } = createApp('', 1);
     const refs = await app.enqueueMany(range(12).map((n) => tasks[0].prepare({ n })));
-    const status = { state: 'completed', final: true, outcome: 'succeeded', result: 1 };
+    const status = { partition: '_:p', state: 'completed', final: true, outcome: 'succeeded', result: 1 };
     // Without the broker's headers, a response counts as that of a proxy.
     const real = await send(`${broker.url}/api/v1/workers`);
     const headers = [...real.headers].filter(([name]) => name !== 'content-length');
