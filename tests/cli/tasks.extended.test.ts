@@ -347,7 +347,7 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     assert.deepEqual(await Promise.all(refs.map(phaseOf)), ['cancelled', 'failed']);
   });
 
-  it("lets a worker with only the consume grant pause a queue, and hides the reason from a customer's token", async (t) => {
+  it("lets a worker with only the consume grant pause an account, and hides the reason from a customer's token", async (t) => {
     const connect = async (bearerToken: string): Promise<App> => {
       const each = new App({ url: broker.url, bearerToken, logger: null });
       t.after(() => each.close());
@@ -358,17 +358,17 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       await connect((await app.client.issueToken({ grants: ['read:calls'], partition: 'b:*' })).token),
     ];
     const call = app.queue('calls').declare({ name: 'call' });
-    const refs = [await call.enqueue({}, { account: 'a' }), await call.enqueue({}, { account: 'b', delay: '1h' })];
+    const refs = [await call.enqueue({}, { account: 'b' }), await call.enqueue({}, { account: 'b', delay: '1h' })];
     consumer
       .queue('calls')
-      .task({ name: 'call' }, () => Promise.reject(new RetryLater('2h', 'a is blocked', { pause: 'queue' })));
+      .task({ name: 'call' }, () => Promise.reject(new RetryLater('2h', 'b is blocked', { pause: 'account' })));
     const second = new Worker(consumer, { grace: 0 });
     await second.start();
-    await until(async () => (await refs[1].status()).pause !== null, 'the queue is paused');
+    await until(async () => (await refs[1].status()).pause !== null, 'the account is paused');
     await second.stop();
-    assert.equal((await refs[1].status()).pause?.reason, 'a is blocked');
+    assert.equal((await refs[1].status()).pause?.reason, 'b is blocked');
     const { pause } = await customer.queue('calls').declare({ name: 'call' }).job(refs[1].id).status();
-    assert.deepEqual([pause?.scope, pause?.by, pause?.reason], ['queue', null, null]);
+    assert.deepEqual([pause?.scope, pause?.by, pause?.reason], ['account', null, null]);
   });
 
   it('keeps the last run of a schedule that is declared again, also over a restart', async () => {

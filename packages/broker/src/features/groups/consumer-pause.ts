@@ -2,6 +2,7 @@
 import { accountOf } from '@lanemq/protocol';
 import {
   accountRefusal,
+  decideConfigure,
   decidePauseAccount,
   decidePauseQueue,
   findQueue,
@@ -10,6 +11,7 @@ import {
   refusal,
 } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
+import { utf8Length } from '../../runtime/loop/text.ts';
 import { idempotent, type Operation } from '../operation.ts';
 
 interface Request {
@@ -31,6 +33,12 @@ function decide({ context }: Session, { queue: name, partition, terms: given }: 
   if (partition === null) {
     decidePauseQueue(context, queue, terms);
     return null;
+  }
+  // Task workers turn on accounts when they start, but only if they have the grant to configure.
+  if (queue.isTaskQueue && queue.accountSeparator === '' && !queue.isSet('accountSeparator')) {
+    const command = { queue: name, queueBytes: utf8Length(name), namespace: null, task: null, mode: 'merge' } as const;
+    const configured = decideConfigure(context, { ...command, options: { accountSeparator: ':' } });
+    if ('ok' in configured) return configured;
   }
   const account = queue.accountSeparator && accountOf(partition, queue.accountSeparator);
   return accountRefusal(queue, account) ?? decidePauseAccount(context, queue, account, terms);
