@@ -236,6 +236,17 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     assert.equal((await admin.counts({ queues: ['bulk'] })).queued, 1);
   });
 
+  it('reaches a debounced job whose last call is newer than every other job', async () => {
+    const task = app.queue('moved').declare({ name: 'index' });
+    const debounced = () => task.enqueue({}, { debounce: { key: 'a', period: '1h' } });
+    await debounced();
+    await task.enqueue({}, { delay: '1h' });
+    await debounced();
+    const bulk = new BulkJobs(admin);
+    const selection = await bulk.untilNow({ queues: ['moved'] });
+    for (const action of ['run', 'cancel'] as const) assert.equal(await bulk.count(action, selection), 2);
+  });
+
   it('spares a job that has failed since the preview, even if the count is the same', async () => {
     const task = app.queue('late').declare({ name: 'index' });
     const [, , { id }] = await Promise.all(['a', 'b', 'c'].map((lane) => task.enqueue({}, { lane })));

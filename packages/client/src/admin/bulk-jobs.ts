@@ -8,6 +8,7 @@ import {
   type LogPage,
   splitEntryName,
 } from '@lanemq/protocol';
+import { LaneError } from '../errors.ts';
 import { Diagnosis } from './diagnosis.ts';
 import {
   filterOf,
@@ -23,6 +24,11 @@ import { type FailedJob, retryOrder } from './retry-order.ts';
 
 const pageJobs = 1000;
 const retriesAtOnce = 32;
+const notUpgraded = {
+  code: 'conflict',
+  message:
+    'nothing was cancelled: keeping to the preview needs every broker to be upgraded. Until then, `lanemq jobs cancel --yes` cancels without one',
+} as const;
 
 interface Part {
   readonly queue: string;
@@ -42,8 +48,19 @@ export class BulkJobs extends Diagnosis {
 
   /** The selection without the jobs that are enqueued from now on, so that a preview of it stays true. */
   async untilNow(selection: JobSelection): Promise<JobSelection> {
-    const [newest] = await this.#admin.list({ ...selection, task: undefined }).next(1);
-    return { ...selection, to: newest?.enqueuedAt ?? selection.from ?? new Date(0).toISOString() };
+    const anyTask = { ...selection, task: undefined };
+    const [first] = await this.#admin.list(anyTask).next(1);
+    if (first?.enqueuedAt === undefined) return { ...selection, to: selection.from ?? new Date(0).toISOString() };
+    // The first job may not be the newest: a debounced job is listed by its first call, but filtered by its last.
+    let to = first.enqueuedAt;
+    for (const later = this.#admin.list({ ...anyTask, from: to }); !later.isDone; )
+      for (const { enqueuedAt = to } of await later.next(pageJobs)) if (enqueuedAt > to) to = enqueuedAt;
+    return { ...selection, to };
+  }
+
+  /** False after the dry run of a cancellation whose jobs an older broker has not named. */
+  get canKeepToCount(): boolean {
+    return ![...this.#counted.values()].flat().includes(undefined);
   }
 
   /** How many jobs the action would change. */
@@ -63,6 +80,7 @@ export class BulkJobs extends Diagnosis {
     dryRun: boolean,
     changed = new Set<string>(),
   ): AsyncGenerator<number> {
+    if (action === 'cancel' && !dryRun && !this.canKeepToCount) throw new LaneError(notUpgraded);
     const retriesFailed = action === 'retry' && !dryRun && (selection.phase ?? 'failed') === 'failed';
     let total = 0;
     for await (const parts of retriesFailed ? this.#retry(selection) : this.#inQueues(action, selection, dryRun)) {
@@ -86,8 +104,7 @@ export class BulkJobs extends Diagnosis {
     for (const queue of selection.queues) {
       if (action === 'cancel' && dryRun) this.#counted.set(queue, []);
       const known = action === 'cancel' ? this.#counted.get(queue) : undefined;
-      // An older broker does not name the jobs that it counts.
-      const isBounded = !dryRun && known !== undefined && !known.includes(undefined);
+      const isBounded = !dryRun && known !== undefined;
       const filters = isBounded ? known.map((counted) => ({ counted })) : phases.map((phase) => ({ phase }));
       for (const filter of filters) {
         for (let after: string | null | undefined; after !== null; ) {
