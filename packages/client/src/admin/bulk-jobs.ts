@@ -112,7 +112,7 @@ export class BulkJobs extends Diagnosis {
           const part: JobChange = await this.send<JobChange>('POST', `${queuePath(queue)}/jobs/${route}`, body).catch(
             (error: Error) => ({ changed: 0, next: null, error }),
           );
-          if (dryRun && part.changed > 0) known?.push(part.counted);
+          if (dryRun && (part.changed > 0 || part.counted !== undefined)) known?.push(part.counted);
           yield [{ queue, ...part }];
           after = part.next;
         }

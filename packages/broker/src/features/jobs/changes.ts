@@ -12,6 +12,7 @@ import {
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
 import { decideReplay } from '../../runtime/changes/replay.ts';
+import { compare as comparePlaces } from '../../runtime/jobs/job-table.ts';
 import { isNeedsLoad, isRefusal } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
@@ -57,7 +58,7 @@ const placeText = ({ pid, offset }: JobPlace): string => `${pid}:${offset}`;
 async function select(session: Session, caller: Caller, request: ChangeRequest): Promise<Selected> {
   // Retried jobs must run in their lane's order. A cancellation goes backwards, so that it frees no job that it is about to cancel.
   const direction = request.action === 'retry' ? 1 : -1;
-  const options = { direction, keepsLaneOrder: !request.dryRun, withRecords: false } as const;
+  const options = { direction, keepsLaneOrder: true, withRecords: false } as const;
   if (request.counted === undefined) return await selectJobs(session, caller, request, options);
   const [fromUs, toUs, places] = request.counted[session.state.identity.shard] ?? [0, 0, []];
   const period = { fromUs: Math.max(fromUs, request.fromUs ?? 0), toUs: Math.min(toUs, request.toUs ?? toUs) };
@@ -101,11 +102,15 @@ class JobChanges extends SlicedOperation<ChangeView> {
       this.changed = this.#matched.length > 0 && !this.#request.dryRun;
       if (++this.#done % 16 === 0 && this.isTimeOver) return unfinished;
     }
-    const changed = this.#matched.length;
-    if (changed === 0 || !this.#request.dryRun) return { changed, next };
+    if (this.#matched.length === 0 || !this.#request.dryRun) return { changed: this.#matched.length, next };
+    const { shard } = this.#session.state.identity;
+    // A debounced job may appear again at its first call. Both pages name it, but only the later one counts it.
+    const end = this.#request.action === 'cancel' && next?.[shard];
+    const last = end && { stampUs: end[0], pid: end[1], offset: end[2] };
+    const changed = this.#matched.filter(({ firstCall }) => !last || comparePlaces(firstCall, last) >= 0).length;
     const stamps = this.#matched.map(({ stampUs }) => stampUs);
     const own = [Math.min(...stamps), Math.max(...stamps), this.#matched.map(placeText)] as const;
-    return { changed, next, counted: { [this.#session.state.identity.shard]: own } };
+    return { changed, next, counted: { [shard]: own } };
   }
 
   protected override refused(refusal: Refusal): Refusal {

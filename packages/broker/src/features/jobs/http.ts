@@ -169,8 +169,8 @@ function changeJobs(
     }),
     operation: operations.change,
     names: () => ({ trustsEscapes: true, isDestructive: true }),
-    respond: ({ changed, next, counted = {} }, { dryRun }, { exchange }) => {
-      const names = dryRun && changed > 0 && isUpgraded(exchange.call) && { counted: opaqueText(counted) };
+    respond: ({ changed, next, counted = {} }, _input, { exchange }) => {
+      const names = Object.keys(counted).length > 0 && isUpgraded(exchange.call) && { counted: opaqueText(counted) };
       return ok({ changed, next: cursorText(next), ...names } satisfies JobChange);
     },
   });

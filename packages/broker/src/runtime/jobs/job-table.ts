@@ -44,7 +44,8 @@ export interface OrderedJob extends JobPlace {
   readonly firstCall: JobPlace;
 }
 
-const compare = (a: JobPlace, b: JobPlace): number => a.stampUs - b.stampUs || a.pid - b.pid || a.offset - b.offset;
+export const compare = (a: JobPlace, b: JobPlace): number =>
+  a.stampUs - b.stampUs || a.pid - b.pid || a.offset - b.offset;
 
 export class JobTable extends MessageRows {
   stampUs = new Float64Array(this.pid.length);

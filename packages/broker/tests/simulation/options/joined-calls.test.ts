@@ -119,6 +119,21 @@ it('a page of a cancellation does not free a debounced job that the next page ca
   assert.equal(await machine.take(), undefined, 'the debounced job has started');
 });
 
+it('the pages of a dry run count a debounced job once, and their cancellation does not free it', async (t) => {
+  const machine = await RecordsMachine.with(t, 1);
+  const debounced = { headers: { [jobHeaders.unique]: 'k', [jobHeaders.uniqueMode]: 'debounce' } };
+  for (const item of [debounced, { delayMs: 900_000 }, debounced]) await machine.enqueue(item);
+  await machine.enqueue(...Array.from({ length: 999 }, () => ({ partition: 'other' })));
+  const cancel = (body: object) => machine.call<JobChange>('POST', `${jobsPath}/cancel`, body);
+  const first = await cancel({ dryRun: true });
+  const second = await cancel({ dryRun: true, after: first.next });
+  assert.equal(first.changed + second.changed, 1001);
+  await machine.change('cancel', { counted: first.counted });
+  assert.equal(await machine.take(), undefined, 'the debounced job has started');
+  await machine.change('cancel', { counted: second.counted });
+  assert.deepEqual(await machine.counts(), { cancelled: 1001 });
+});
+
 it('a snapshot has the IDs of all calls of a job, and they are released with it', async (t) => {
   const machine = await RecordsMachine.with(t, 1);
   await machine.enqueue(...Array.from({ length: 1100 }, (_, n) => call('debounce', n)), {});
