@@ -163,7 +163,7 @@ ${optionsMarkdown()}
 
 No option changes these. The names are those of \`limits\` in \`@lanemq/protocol\`, and some error messages cite them. Totals
 apply per shard, and [tenants share them](http/administration.md#quotas). The [HTTP reference](http/README.md) has page sizes
-and timeouts, and the [filter reference](filters.md) the limits of filters.
+and timeouts, and the [filter guide](../guides/filters.md) the limits of filters.
 
 ${table(['Limit', 'Value', 'Meaning'], limitRows)}
 `;

@@ -103,8 +103,8 @@ describe('the examples', () => {
     assert.match(output, /"messages":\[\],"total":0/);
   });
 
-  it('the filter reference filters, links and repartitions', needsCurl, async (t) => {
-    const output = await runShellBlocks(t, 'docs/reference/filters.md');
+  it('the filter guide filters, links and repartitions', needsCurl, async (t) => {
+    const output = await runShellBlocks(t, 'docs/guides/filters.md');
     assert.equal(output.match(/"type":"link".*"queueName":"escalated"/g)?.length, 1);
     assert.match(output, /^oncall: no message of this lane has matched data.priority > 5$/m);
     assert.match(output, /"where":"set"/);

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/guides/openapi.md on a copy of examples/go. */
+/** Runs the Go commands of docs/guides/curl.md on a copy of examples/go. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';

@@ -12,7 +12,8 @@ const unordered = ['fan-out', 'streams'];
 
 /** By the name of the example. */
 export function shownOutputs(root: string): Record<string, string> {
-  const pages = ['README.md', ...readdirSync(join(root, 'docs/guides')).map((name) => `docs/guides/${name}`)];
+  const guides = readdirSync(join(root, 'docs/guides')).map((name) => `docs/guides/${name}`);
+  const pages = ['README.md', 'docs/reference/queue-v1.md', ...guides];
   const text = pages.map((page) => readFileSync(join(root, page), 'utf8')).join('');
   return Object.fromEntries([...text.matchAll(withOutput)].map(([, name, output]) => [name, output]));
 }
