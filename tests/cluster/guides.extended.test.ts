@@ -54,9 +54,9 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
     await rm(folder, { recursive: true });
   });
 
-  /** Runs the n-th block of commands of a guide. */
-  async function runBlock(guide: string, index: number): Promise<string> {
-    const page = readFileSync(join(repositoryRoot, `docs/operations/${guide}.md`), 'utf8');
+  /** Runs the n-th block of commands of the guide. */
+  async function runBlock(index: number): Promise<string> {
+    const page = readFileSync(join(repositoryRoot, 'docs/operations/cluster-maintenance.md'), 'utf8');
     const blocks = [...page.matchAll(/^```sh\n([\s\S]*?)^```/gm)].map((match) => match[1] ?? '');
     let script = blocks[index] as string;
     for (const [i, letter] of letters.entries()) {
@@ -77,7 +77,7 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
   }
 
   it('upgrade it, one broker after the other', async () => {
-    const output = await runBlock('rolling-restart', 0);
+    const output = await runBlock(0);
     assert.ok(output.match(/"state":"leader"/g)?.length >= 3, output);
     await assertServes();
   });
@@ -87,10 +87,10 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
     // A third broker takes over if the chosen one is slow, as it may be on a busy machine.
     const leader = await cluster.owner();
     await cluster.brokers.findLast((broker) => broker !== leader)?.stop();
-    await runBlock('rolling-restart', 1);
+    await runBlock(1);
     await cluster.mend();
     assert.equal(await cluster.owner(), cluster.brokers[0]);
-    assert.match(await runBlock('rolling-restart', 1), /"from":"b1","to":"b1"/);
+    assert.match(await runBlock(1), /"from":"b1","to":"b1"/);
     assert.equal(await cluster.owner(), cluster.brokers[0]);
   });
 
@@ -98,12 +98,12 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
     const lost = cluster.brokers[2] as BrokerProcess;
     await lost.kill();
     await rm(lost.dataFolder, { recursive: true });
-    assert.match(await runBlock('replace-a-node', 0), /"nodeId":"b3"/);
+    assert.match(await runBlock(2), /"nodeId":"b3"/);
     await assertServes();
   });
 
   it('switch a machine off', async () => {
-    await runBlock('replace-a-node', 1);
+    await runBlock(3);
     assert.notEqual(await cluster.owner(cluster.brokers.slice(0, 2)), cluster.brokers[2]);
     await cluster.brokers[2]?.launch();
   });

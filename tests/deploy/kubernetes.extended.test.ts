@@ -49,7 +49,7 @@ describe('a Kubernetes API server', { skip }, () => {
 
   /** Renders the manual's overlay, which sets the image and an option, on another base. */
   function overlayOf(base: string): Rendered[] {
-    const manual = readFileSync(join(repositoryRoot, 'docs/operations/deploy.md'), 'utf8');
+    const manual = readFileSync(join(repositoryRoot, 'docs/operations/kubernetes.md'), 'utf8');
     const overlay = /^resources: \[.*?(?=^```)/ms.exec(manual)?.[0] ?? '';
     cpSync(bases, join(scratch, 'deploy/kubernetes'), { recursive: true });
     mkdirSync(join(scratch, 'production'), { recursive: true });

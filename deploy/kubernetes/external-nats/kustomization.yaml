@@ -1,4 +1,4 @@
-# Three brokers on NATS servers of your own. Needs the Secret lanemq-cluster: see docs/operations/deploy.md.
+# Three brokers on NATS servers of your own. Needs the Secret lanemq-cluster: see docs/operations/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../single]

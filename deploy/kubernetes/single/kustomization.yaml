@@ -1,4 +1,4 @@
-# One broker. See docs/operations/deploy.md.
+# One broker. See docs/operations/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [broker.yaml]
