@@ -17,7 +17,7 @@ test('an app presents its certificate to the broker alone, and reads a rotated t
     seen.push(`${socket.getPeerCertificate().subject.CN} ${headers.authorization}`);
     writeFileSync(tokenFile, 'new\n');
     response.writeHead(headers.authorization === 'Bearer new' ? 200 : 401, { 'content-type': 'application/json' });
-    response.end('{"state":"pending","final":false}');
+    response.end('{"partition":"_:a","state":"pending","final":false}');
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close().closeAllConnections());
