@@ -553,6 +553,28 @@ test('drain skips the declared rate limits, and restores those that no job has c
   assert.deepEqual([options.maxPerSecond, options.maxPerSecondPerAccount], [5, 0.001]);
 });
 
+test('a drain that times out while it lifts the rate limits restores them all', async (t) => {
+  const { app } = await fresh();
+  const slow = { perSecond: 0.001 };
+  const task = app.queue('mail', { limits: slow, perAccount: slow }).task({ name: 'send' }, () => {});
+  await broker.drain();
+  for (const _ of [0, 1, 2]) await task.enqueue({}, { account: 'acme' });
+  const { admin } = app.client;
+  const getQueue = admin.getQueue.bind(admin);
+  const reads: Promise<unknown>[] = [];
+  // The first read checks for runnable jobs, and the second is for the limits.
+  t.mock.method(admin, 'getQueue', (...args) => {
+    const read = sleep(reads.length === 1 ? 1000 : 0).then(() => getQueue(...args));
+    reads.push(read);
+    return read;
+  });
+  await assert.rejects(broker.drain({ timeout: 500 }), /jobs are left/);
+  await Promise.all(reads);
+  await sleep(200);
+  const { options } = await getQueue('mail');
+  assert.deepEqual([options.maxPerSecond, options.maxPerSecondPerAccount], [0.001, 0.001]);
+});
+
 test('the error of a job shows the fields of a thrown object, without its secrets', async () => {
   const { queue } = await fresh();
   const thrown = [

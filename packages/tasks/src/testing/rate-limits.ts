@@ -43,12 +43,19 @@ export class RateLimits {
   readonly #app: App;
   /** By queue and key. */
   readonly #saved = new Map<string, Map<string, number>>();
+  #lifting: Promise<void> = Promise.resolve();
+  #isOver = false;
 
   constructor(app: App) {
     this.#app = app;
   }
 
-  async lift(queue: string): Promise<void> {
+  lift(queue: string): Promise<void> {
+    if (!this.#isOver) this.#lifting = this.#lift(queue);
+    return this.#lifting;
+  }
+
+  async #lift(queue: string): Promise<void> {
     for (const { key, value, set } of await ratesOf(this.#app.client, queue).catch(unlessDeleted)) {
       if (value === 0 || value === lifted) continue;
       this.#saved.set(queue, (this.#saved.get(queue) ?? new Map()).set(key, value));
@@ -56,8 +63,10 @@ export class RateLimits {
     }
   }
 
-  /** Keeps what jobs have changed. */
+  /** Keeps what jobs have changed. After a timeout, the drain may still be lifting limits. */
   async restore(): Promise<void> {
+    this.#isOver = true;
+    await Promise.allSettled([this.#lifting]);
     for (const [queue, saved] of this.#saved)
       for (const { key, value, set } of await ratesOf(this.#app.client, queue).catch(unlessDeleted))
         if (value === lifted) await set(saved.get(key) ?? lifted);
