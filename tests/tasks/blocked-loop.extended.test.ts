@@ -21,7 +21,7 @@ const pastLeaseMs = 3000;
 let broker: BrokerProcess;
 let queues = 0;
 before(async () => {
-  broker = await BrokerProcess.pooled();
+  broker = await BrokerProcess.pooled({ args: ['--shards', '2'] });
 });
 after(() => broker.dispose());
 
@@ -36,7 +36,7 @@ function setUp(t: TestContext) {
     return worker;
   };
   const enqueue = (options = {}) => block.enqueue({ until: file }, options);
-  return { quick, start, enqueue, unblock: () => writeFileSync(file, '') };
+  return { queue: app.client.queue(QUEUE), quick, start, enqueue, unblock: () => writeFileSync(file, '') };
 }
 
 /** Requires a client certificate and its current token, and records the paths that it passes on. */
@@ -89,17 +89,22 @@ describe('while a handler blocks the event loop', { concurrency: 4 }, () => {
     });
   }
 
-  it('a job that arrives later is not leased to the blocked worker', async (t) => {
-    const { quick, start, enqueue, unblock } = setUp(t);
-    await enqueue();
-    await start([main], { PAUSE_MS: '300' }).printed(/blocking/);
-    await sleep(pastLeaseMs);
-    const ref = await quick.enqueue();
-    assert.equal((await ref.status()).phase, 'queued');
-    unblock();
-    await ref.result();
-    assert.equal((await ref.status()).attempts, 1);
-  });
+  for (const spread of [false, true]) {
+    it(`a job that arrives later is not leased to the blocked worker (spread: ${spread})`, async (t) => {
+      const { queue, quick, start, enqueue, unblock } = setUp(t);
+      await queue.configure({ spread, accountSeparator: ':' });
+      await enqueue();
+      await start([main], { PAUSE_MS: '300' }).printed(/blocking/);
+      await sleep(pastLeaseMs);
+      const refs = await Promise.all([...'abcdef'].map((account) => quick.enqueue({}, { account })));
+      for (const ref of refs) assert.equal((await ref.status()).phase, 'queued');
+      unblock();
+      for (const ref of refs) {
+        await ref.result();
+        assert.equal((await ref.status()).attempts, 1);
+      }
+    });
+  }
 
   it('a lease is not reported as lost if only the response to its ack is read late', async (t) => {
     const { quick, start } = setUp(t);

@@ -33,13 +33,27 @@ export const noteTaskQueue: Operation<string, null> = {
   run: (session, name, reply) => session.decide(() => addTaskQueue(session, name), reply),
 };
 
+/** Ends a worker's long polls in a shard of a spread queue. Such a poll lasts for as long as it waits in any shard. */
+export const endWorkerPolls: Operation<{ readonly queue: string; readonly worker: string }, null> = {
+  peer: idempotent('endWorkerPolls'),
+  run: (session, { queue, worker }, reply) =>
+    session.decide(() => {
+      session.parkedPops.endOfWorker(session.context.tenant, queue, worker);
+      return null;
+    }, reply),
+};
+
 export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
   peer: idempotent('workerHeartbeat'),
   async merge(shards, { swept, ...body }) {
     const result = await shards.ask(shards.home, heartbeat, body);
     // A shard that is down hears of it from a later heartbeat, or from the worker's pop.
-    for (const { queue } of body.queues)
-      if (shards.isSpread(queue)) void Promise.allSettled([shards.askAll(shards.of(queue), noteTaskQueue, queue)]);
+    for (const { queue } of body.queues.filter(({ queue }) => shards.isSpread(queue))) {
+      void Promise.allSettled([
+        shards.askAll(shards.of(queue), noteTaskQueue, queue),
+        body.stopping && shards.askAll(shards.of(queue), endWorkerPolls, { queue, worker: body.name }),
+      ]);
+    }
     return swept ? { ...result, sweeps: await hintsOfShards(shards, swept) } : result;
   },
   run: (session, { runs, runsSequence, swept, stopping, ...body }, reply) =>
