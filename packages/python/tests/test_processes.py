@@ -67,7 +67,7 @@ def test_a_child_starts_with_the_worker_and_logs_as_it_does(lanemq, own):
         "root shop: failed",
         "Traceback (most recent call last):",
         "ValueError: the cause for None",
-        "root shop: last for None",
+        "root shop: last for [[...]]",
     ]
 
 

@@ -34,7 +34,9 @@ def speak() -> None:
         raise ValueError("the cause")
     except ValueError:
         shop.exception("failed")
-    shop.info("last")
+    circular = []
+    circular.append(circular)
+    shop.info("last", extra={"customer": circular})
 
 
 if __name__ == "__main__":

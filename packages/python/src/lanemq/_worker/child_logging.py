@@ -43,6 +43,15 @@ def handle_records(pipe: int) -> None:
                             handler.handle(record)
 
 
+def _portable(value: object) -> object:
+    """A value of `extra` that contains itself has no JSON, and is sent as text."""
+    try:
+        json.dumps(value, default=str, skipkeys=True)
+    except ValueError:
+        return str(value)
+    return value
+
+
 class _Forwarder(logging.handlers.QueueHandler):
     """Stands for the handlers of one logger. The base class puts arguments and tracebacks into the message."""
 
@@ -52,7 +61,8 @@ class _Forwarder(logging.handlers.QueueHandler):
         self._sink = sink
 
     def enqueue(self, record: logging.LogRecord) -> None:
-        line = json.dumps([self._owner, vars(record)], default=str, skipkeys=True)
+        fields = {name: _portable(value) for name, value in vars(record).items()}
+        line = json.dumps([self._owner, fields], default=str, skipkeys=True)
         self._sink.handle(logging.makeLogRecord({"msg": line}))
 
 
