@@ -139,8 +139,7 @@ describe("the outbox's schema", { skip: withoutPostgres(['postgres']) }, () => {
 
   it('lets only roles with a grant publish, and them read nothing', async () => {
     await install();
-    const [grants] = codeBlocks('guides/outbox', 'sql');
-    const [delays] = codeBlocks('reference/outbox', 'sql');
+    const [grants, , delays] = codeBlocks('guides/outbox', 'sql');
     await sql(`${grants.replaceAll('web', 'writer')} grant usage on schema lanemq to other`);
     await sql(delays, 'writer');
     assert.deepEqual(await Promise.all(['app', 'writer', 'other', 'reporter'].map(canPush)), [

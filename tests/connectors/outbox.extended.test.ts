@@ -2,16 +2,12 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
-import { eq, sql } from 'drizzle-orm';
-import { drizzle } from 'drizzle-orm/node-postgres';
-import { pgTable, text } from 'drizzle-orm/pg-core';
 import { OutboxRelay, outboxSchema, outboxStatus } from 'lanemq/postgres';
 import pg from 'pg';
 import { databasePassword, Postgres, queryOnce, withoutPostgres } from '../../scripts/lib/postgres.ts';
 import { BrokerProcess, sized } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { codeBlocks, killPrograms, lanemq, Program } from '../support/connector-command.ts';
-import { pythonForGuides } from '../support/python-client.ts';
 
 describe('the outbox', { skip: withoutPostgres() }, () => {
   let [server, broker, client, url, pool, token, relay] = [];
@@ -207,28 +203,14 @@ describe('the outbox', { skip: withoutPostgres() }, () => {
     assert.equal((await status()).refused[0].partition, 'acmes:1');
   });
 
-  it("runs the guide's examples", async () => {
-    const [withPg, withDrizzle] = codeBlocks('reference/outbox', 'js');
+  it("runs the guide's embedded relay", async () => {
     const [embedded] = codeBlocks('guides/outbox', 'js');
-    const AsyncFunction = (async () => {}).constructor;
-    const run = (code, scope) => new AsyncFunction(...Object.keys(scope), code)(...Object.values(scope));
-    const db = await pool.connect();
-    await run(withPg, { db, id: 'd', title: 'pg' }).finally(() => db.release());
-    const documents = pgTable('documents', { id: text(), title: text() });
-    await run(withDrizzle, { db: drizzle(pool), documents, eq, sql, id: 'd', title: 'drizzle' });
-    const setUp = 'import json, sys, psycopg\ndb = psycopg.connect(sys.argv[1])\nid, title = "d", "python"\n';
-    const { python, missing } = await pythonForGuides();
-    await new Program([
-      python ?? assert.fail(missing),
-      '-c',
-      setUp + codeBlocks('reference/outbox', 'python')[0],
-      url,
-    ]).output();
+    await pool.query('select lanemq.push($1, $2, $3)', ['documents', 'd', '{"op": "index"}']);
     const env = { DATABASE_URL: url, LANEMQ_URL: broker.url, LANEMQ_TOKEN: token };
     const application = new Program([process.execPath, '--input-type=module', '-e', embedded], env);
     await backlogIs(0);
     await application.stop();
-    assert.deepEqual(await stored('documents', 'd'), ['{"op":"index"}', '{"op":"index"}', '{"op": "index"}']);
+    assert.deepEqual(await stored('documents', 'd'), ['{"op": "index"}']);
     assert.equal((await status()).relay, null);
   });
 

@@ -264,6 +264,17 @@ class Backend(BaseTaskBackend):
     """With the option `database`, an alias, tasks are enqueued through the outbox, in the caller's transaction.
 
     With `enqueue_on_commit`, True or an alias, they are pushed after its commit, which works with any database.
+
+    After a failed push or a rollback with `enqueue_on_commit`, only the enqueuing process knows that the job does not
+    exist. Other processes report it as `READY` for a while.
+
+    `get_result` returns the times and worker of the latest attempt, and up to ten errors. While the job is still in the
+    outbox, the result lacks its arguments, `priority` and `run_after`. For a job that is rolled back or not yet
+    committed, it raises `TaskResultDoesNotExist` if the database role may read the tables `lanemq.outbox` and
+    `lanemq.held`. Otherwise that job is `READY`.
+
+    The priorities 6 to 10 count as equal, as do 11 to 25, 26 to 50, 51 to 75 and 76 to 100. Negative ones are grouped
+    in the same way. A UUID arrives as its text where `str` is declared.
     """
 
     task_class = DjangoTask

@@ -141,7 +141,11 @@ export class App {
     }));
   }
 
-  /** Enqueues the jobs from `task.prepare` in few requests. After a failure, repeat it with the same jobs. */
+  /**
+   * Enqueues the jobs from `task.prepare` in few requests. After a failure, repeat it with the same jobs.
+   *
+   * While it waits for a promise that is not from `prepare`, a later call may pass it.
+   */
   enqueueMany<Result>(
     jobs: Iterable<PreparedJob<Result> | PromiseLike<PreparedJob<Result>>>,
     ...none: []

@@ -126,7 +126,12 @@ export class JobRef<Result = unknown> {
     return this.#isNew;
   }
 
-  /** Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer. */
+  /**
+   * Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer.
+   *
+   * If `enqueue` finds a duplicate through the outbox, or without the `read` grant, the SDK cannot look up the
+   * original's ID. This ID may then differ from the original's, although both lead to the same job.
+   */
   get id(): string {
     this.#takesMessageId &&= this.address.messageId !== undefined;
     return encodeId(this.address);

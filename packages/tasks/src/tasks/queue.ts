@@ -37,9 +37,20 @@ export interface QueueOptions {
   readonly perAccount?: Limits;
   /** How long the jobs of a crashed worker wait. It does not limit a job's length. Default: 60 s. */
   readonly lease?: Duration;
-  /** How long finished jobs, their results and their keys are kept; 0 is forever. Default: an hour. */
+  /**
+   * How long finished jobs, their results and their keys are kept; 0 is forever. Default: an hour.
+   *
+   * With 0, once the broker holds a million finished jobs, their status can lack the start and end times.
+   */
   readonly forgetAfter?: Duration;
-  /** Further queue options, under their names in the HTTP API. */
+  /**
+   * Further queue options, under their names in the HTTP API.
+   *
+   * `encryptionEnabled` is set before jobs are stored, which costs each call one more request. The token needs `read`
+   * for that check, and `manage` unless the queue is encrypted already. Only a process's first job through the outbox
+   * is checked, and a job that is on its way is not checked again. So stop the producers and the relay before you
+   * delete such a queue.
+   */
   readonly options?: QueueOptionChanges;
 }
 

@@ -6,7 +6,11 @@ import type { PreparedJob } from './task.ts';
 
 /** How a child of `gather` has ended. */
 export type ChildOutcome<Result = unknown> = {
-  /** The child's job ID. */
+  /**
+   * The child's job ID.
+   *
+   * Unless the child has a `key`, it differs from the ID that `prepare` gave.
+   */
   readonly id: string;
   /** As in its status, or `timed_out`. */
   readonly outcome: string;
@@ -33,7 +37,12 @@ export interface GatherOptions extends WaitOptions {
  * needs a name that is unique in the job. A wait that suspends the job never settles, so neither `catch` nor `finally` runs.
  */
 export interface Steps {
-  /** Runs `work` unless its value is stored, and stores it as JSON. `schema` checks and converts the stored value. */
+  /**
+   * Runs `work` unless its value is stored, and stores it as JSON. `schema` checks and converts the stored value.
+   *
+   * Some getters cannot be stored, such as a lazy relation of an ORM or one that returns an API client. Reading those
+   * throws.
+   */
   step<Returned, Value>(
     name: string,
     work: () => NoInfer<Returned> | PromiseLike<NoInfer<Returned>>,
@@ -49,7 +58,17 @@ export interface Steps {
     name: string,
     options: WaitOptions & { readonly timeout: Duration; readonly schema?: StandardSchema<unknown, Value> },
   ): Promise<Value>;
-  /** Enqueues the jobs once, and waits without a worker until all have ended. Throws `ChildrenFailed`. */
+  /**
+   * Enqueues the jobs once, and waits without a worker until all have ended. Throws `ChildrenFailed`.
+   *
+   * With more than 25,000 children, or a nearly full log, some children cannot report to their parent's log, so the
+   * parent's worker looks up their status. If the parent's workers are all down for longer than `forgetAfter`, those
+   * children are deleted, and count as failed with the outcome `unknown`.
+   *
+   * A child goes on after a timeout if no worker has the `manage` grant. If its parent is cancelled while the key-value
+   * store is full or off, it finishes its current run, and starts no other. If the parent's queue is rewound, the
+   * parent enqueues new children, and the old ones are cancelled unless they have a `key`.
+   */
   gather<const Jobs extends readonly Child[]>(
     name: string,
     jobs: Jobs,

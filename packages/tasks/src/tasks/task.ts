@@ -64,9 +64,17 @@ export interface Job extends Steps {
   readonly account: string | null;
   /** Counts deliveries from 1, including those after `RetryLater` or a lost lease. */
   readonly attempt: number;
-  /** The earlier runs that have used a retry. */
+  /**
+   * The earlier runs that have used a retry.
+   *
+   * If the worker cannot get that number from the broker, it gives the number of earlier runs, which can be higher.
+   */
   readonly failures: number;
-  /** 0 if a failure of this run is final. */
+  /**
+   * 0 if a failure of this run is final.
+   *
+   * If the queue limits all runs with `maxDeliveries`, a job can fail for good before this is 0.
+   */
   readonly retriesLeft: number;
   readonly headers: MessageHeaders;
   /** Aborts after a cancellation, a timeout, a lost lease, a suspension or the end of the grace time. */
@@ -105,18 +113,37 @@ export interface RunOptions {
   /**
    * With `repeat`, every run repeats the steps whose errors the task has caught. `strict` keeps an error even if
    * every later step has failed too. Default: `LANEMQ_CAUGHT_ERRORS`, or `keep`.
+   *
+   * The methods of a kept error, such as `isRetryable()`, return what they returned in the first run.
+   *
+   * If a run throws an incomplete copy of a kept error before it has made the calls that followed the original, the job
+   * still keeps the error. A step that has thrown or was cut short counts as such a call, so each step after such an
+   * error takes two entries of the log. If one of those calls fails too, and a retry repeats it, the calls that
+   * followed that failure need not be made again. So test a detail of the error before the task starts another call.
    */
   readonly caughtErrors?: 'keep' | 'repeat' | 'strict';
   /** Default: none. */
   readonly timeout?: Duration;
-  /** Runs the handler in a child process, which can be killed. Default: the worker's event loop. */
+  /**
+   * Runs the handler in a child process, which can be killed. Default: the worker's event loop.
+   *
+   * If a child cannot start, its job runs again. The worker stops with an error after five such children in a row.
+   */
   readonly runIn?: 'process';
 }
 
 export interface TaskOptions<Args, Input = Args> extends RunOptions, JobDefaults<JobKey | ((args: Args) => JobKey)> {
   /** Identifies the task in its queue. */
   readonly name: string;
-  /** A Standard Schema, such as one of Zod or Valibot, or `typed<T>()`. It checks the JSON of the arguments. */
+  /**
+   * A Standard Schema, such as one of Zod or Valibot, or `typed<T>()`. It checks the JSON of the arguments.
+   *
+   * An integer beyond `Number.MAX_SAFE_INTEGER` from another language or from release 0.9 arrives as a `bigint`. If the
+   * schema rejects that, it gets a `number` with the same digits, where there is one.
+   *
+   * If the schema validates asynchronously, a job with a lane waits for the earlier calls on its queue. A call that
+   * holds it up for ten seconds fails with `TimeoutError`.
+   */
   readonly input?: StandardSchema<Input, Args>;
   /** Accounts share the workers fairly. */
   readonly account?: (args: Args) => JobKey;
@@ -125,7 +152,12 @@ export interface TaskOptions<Args, Input = Args> extends RunOptions, JobDefaults
 }
 
 export interface EnqueueOptions extends JobOptions {
-  /** A second job of this task with the same key, account and lane is dropped. */
+  /**
+   * A second job of this task with the same key, account and lane is dropped.
+   *
+   * The key is stored as `TASK:KEY`, so the key `b:c` of a task `a` would equal the key `c` of a task `a:b`. The SDK
+   * prevents that only in an app that declares both tasks, so declare such a pair in every app.
+   */
   readonly key?: string;
   /** In place of the task's own. */
   readonly account?: JobKey;
@@ -268,7 +300,12 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     this.declaration = { ...options };
   }
 
-  /** Gives a task from `queue.declare` its handler. `options` override those of the declaration. */
+  /**
+   * Gives a task from `queue.declare` its handler. `options` override those of the declaration.
+   *
+   * A second handler is an error. But tests often start an application several times in one process, so a second
+   * handler or failure handler replaces the first if the same source line registers it.
+   */
   handler(handler: Handler<Args, Returned>, options: RunOptions = {}): this {
     checkOptions('handler()', options, runOptionNames);
     const given = Object.entries(options).filter(([, value]) => value !== undefined);

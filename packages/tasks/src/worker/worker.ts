@@ -75,6 +75,14 @@ const isUnavailable = ({ retriable, request, status }: LaneError): boolean =>
 const isHung = ({ interruption }: RunningJob): boolean =>
   interruption !== null && performance.now() - interruption.atMs > hungMs;
 
+/**
+ * Runs the tasks of an app. Declare handlers, cron jobs and queue options before it starts.
+ *
+ * While a handler blocks the event loop, a thread renews the leases. That thread connects directly, without a custom
+ * `fetch` or dispatcher. It rereads `LANEMQ_TOKEN_FILE`, but cannot call a `bearerToken` function. A job that is
+ * fetched in a block's first two seconds (at any time, on a spread queue) is not renewed, and can use up one of its
+ * `maxDeliveries` without running.
+ */
 export class Worker {
   /** @internal */
   readonly runners: QueueRunner[] = [];

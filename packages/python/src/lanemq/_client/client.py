@@ -59,6 +59,17 @@ class Client:
     """A client for a broker, or for the addresses of a cluster; by default `LANEMQ_URL`.
 
     Threads, event loops and forked processes can share it, and it needs no closing.
+
+    After a 401, it reads the `token` file or calls that function again, and a worker waits up to a minute for a new
+    token. `timeout` does not interrupt the function in a blocking call, so make sure that it cannot hang.
+
+    A client has at most 64 blocking requests in flight, and another 64 for each event loop. Long polls do not count.
+    Further calls wait for their turn, and that time does not count towards `timeout`.
+
+    With `tracing`, a job has the spans `send QUEUE TASK` and `process QUEUE TASK`, and one for each step that runs.
+    They have the attributes `lanemq.task` and `lanemq.job.id`, beside OpenTelemetry's `messaging.*`. `enqueue_many`
+    gets one span for all its jobs. A failure sets `error.type`, but a suspension, a cancellation and `RetryLater` do
+    not.
     """
 
     def __init__(self, url: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
@@ -118,6 +129,9 @@ class Client:
         """Pushes in order. If it fails, the error's `stored` tells which messages are stored.
 
         `expected_offset` is that of the first. All must then go to one partition, and are stored together.
+
+        If one account has reached its `backlog` limit, the broker refuses the whole request, including the messages of
+        other accounts.
         """
         pushes = list(pushes)
         with self._send_span(pushes) as trace_headers:
@@ -142,6 +156,9 @@ class Client:
         messages, a new group needs `subscription_mode`: "all" starts with the oldest, and "new" skips them.
         `where` is the group's filter, such as "data.total > 100". With `batch`, the handler gets a list of up to that
         many messages of one partition.
+
+        A batch handler may return a list of the messages' results. If the broker has `--default-subscription-mode`,
+        `subscription_mode` may be omitted, and is then "all".
         """
         if where is not None and not (isinstance(where, str) and where and group != DEFAULT_GROUP):
             raise ValueError(f"a filter is a text such as 'data.total > 100', and needs group=; got {where!r}")

@@ -32,7 +32,16 @@ _creating = threading.Lock()
 
 
 class StepCalls(Message):
-    """After a retry or a wait, the task runs again from its start. Each call needs a name that is unique in the job."""
+    """After a retry or a wait, the task runs again from its start. Each call needs a name that is unique in the job.
+
+    If a run throws an incomplete copy of a kept error before it has made the calls that followed the original, the job
+    still keeps the error. A step that has thrown or was cut short counts as such a call, so each step after such an
+    error takes two entries of the log. If one of those calls fails too, and a retry repeats it, the calls that followed
+    that failure need not be made again. So test a detail of the error before the task starts another call.
+
+    If `asyncio.timeout` or a `TaskGroup` has cancelled a call, later runs do not execute that call. They await it until
+    your timeout or group cancels it again.
+    """
 
     _appender: Appender
     _started_steps: Steps | None = None
@@ -51,6 +60,12 @@ class StepCalls(Message):
         """Calls the function and stores its value, by its return annotation. Later runs get the stored value.
 
         A plain function runs in a thread. It runs again if the worker dies before the value is stored: see `step_key`.
+
+        A Django or SQLAlchemy row dead-letters the job if it or a related one is new or has unsaved changes, or if a
+        column cannot be stored. Django tracks no changes, so only its new rows are refused.
+
+        If a step starts a thread that calls a wait, the worker cannot tell that the wait is inside the step. The job
+        then occupies its slot for the whole wait, with a warning after a minute.
         """
         self._check_awaitable("step")
         return self._steps.expecting(name, self._steps.step(name, function, args, kwargs))
@@ -95,6 +110,16 @@ class StepCalls(Message):
         """Enqueues the jobs from `task.prepare(...)` once, and suspends until all have ended. Returns their results.
 
         If any did not succeed, it raises ChildrenFailed; with `return_outcomes` it returns every outcome instead.
+
+        With more than 25,000 children, or a nearly full log, some children cannot report to their parent's log, so the
+        parent's worker looks up their status. If the parent's workers are all down for longer than `forget_after`,
+        those children are deleted, and count as failed with the outcome `unknown`.
+
+        A child goes on after a timeout if no worker has the `manage` grant. If its parent is cancelled while the
+        key-value store is full or off, it finishes its current run, and starts no other. If the parent's queue is
+        rewound, the parent enqueues new children, and the old ones are cancelled unless they have a `key`.
+
+        Unless a child has a `key`, the ID in its outcome differs from the one that `prepare` gave.
         """
         self._check_awaitable("gather")
         return self._steps.expecting(name, self._gather(name, jobs, timeout, return_outcomes))

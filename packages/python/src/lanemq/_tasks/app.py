@@ -63,6 +63,10 @@ class App:
         `lease` is how long the jobs of a crashed worker wait, not a limit on their length. `forget_after` is how long
         finished jobs, their results and their keys are kept: an hour by default. `options` has further queue options
         under their names in the HTTP API.
+
+        The option `encryptionEnabled` is set before jobs are stored, which costs each call one more request. The token
+        needs `read` for that check, and `manage` unless the queue is encrypted already. Only a process's first job
+        through the outbox is checked, so stop the producers and the relay before you delete such a queue.
         """
         if not isinstance(name, str) or not name:
             raise ValueError(f"a queue needs a name, got {name!r}")

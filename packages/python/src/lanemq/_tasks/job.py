@@ -39,12 +39,18 @@ class Job(StepCalls):
 
     @property
     def failures(self) -> int:
-        """The earlier runs that have used a retry."""
+        """The earlier runs that have used a retry.
+
+        If the worker cannot get that number from the broker, it gives the number of earlier runs, which can be higher.
+        """
         return int(self._wire.get("failures", 0))
 
     @property
     def retries_left(self) -> int:
-        """0 if a failure of this run is final."""
+        """0 if a failure of this run is final.
+
+        If the queue limits all runs with `maxDeliveries`, a job can fail for good before this is 0.
+        """
         return max(0, int(self._wire.get("retryLimit", 0)) - self.failures)
 
     async def _store_zones(self, result: WithZones) -> None:

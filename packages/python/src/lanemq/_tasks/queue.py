@@ -91,7 +91,22 @@ class Queue:
     def task(self, /, **options: Unpack[TaskOptions]) -> TaskDecorator: ...
 
     def task(self, function: Callable[..., Any] | None = None, /, **options: Unpack[TaskOptions]) -> Any:
-        """Declares a task. Its arguments and result are checked against its annotations, and travel as JSON."""
+        """Declares a task. Its arguments and result are checked against its annotations, and travel as JSON.
+
+        An account, lane or key can be a string, a number, a UUID or an enum, whose `value` is used. If a task with
+        `retry_on` raises an `ExceptionGroup`, the job is retried only if every exception in the group matches.
+
+        A UUID, integer, decimal, date, path, URL, IP address or lazy string for a parameter of type `str` arrives as
+        its text. To refuse such values instead, declare `StrictStr`. An `Iterable` arrives as a list. Django's
+        `QueryDict` needs a parameter of type `dict` or a model, and one value per key. A datetime whose zone is no
+        `ZoneInfo` arrives with its UTC offset.
+
+        For a `bytes` field, a model takes a string as UTF-8. If another language sends base64, set `val_json_bytes` and
+        `ser_json_bytes` to "base64" in the model's configuration.
+
+        If an annotation uses a name that is imported under `if TYPE_CHECKING`, the SDK runs that import when the task
+        is first used. If it fails, the annotation counts as `Any`.
+        """
         if function is None:
             return lambda function: self._add(function, options)
         return self._add(function, options)

@@ -220,6 +220,9 @@ class Task(Generic[P, R]):
         With `database`, the job is written to the outbox in that transaction. It is a SQLAlchemy session or connection,
         a psycopg or asyncpg connection, or a Django connection or its alias. A second job of this task with the same
         `key`, account and lane is dropped. A `delay` also holds back the later jobs of the lane.
+
+        The key is stored as `TASK:KEY`, so the key `b:c` of a task `a` would equal the key `c` of a task `a:b`. The SDK
+        prevents that only in an app that declares both tasks, so declare such a pair in every app.
         """
         check_options(options, ["database", "key", "delay", "account", "lane", *JobOptions.__annotations__])
         options["headers"] = without_own_options(options.get("headers"))
@@ -231,7 +234,11 @@ class Task(Generic[P, R]):
         return self.using()
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
-        """Checks the arguments, and returns once the job is durable."""
+        """Checks the arguments, and returns once the job is durable.
+
+        If `enqueue` finds a duplicate through the outbox, or without the `read` grant, the SDK cannot look up the
+        original's ID. The reference's ID may then differ from the original's, although both lead to the same job.
+        """
         return self._without_options.enqueue(*args, **kwargs)
 
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
