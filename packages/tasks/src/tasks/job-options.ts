@@ -29,7 +29,12 @@ export interface JobDefaults<Key> {
   readonly unique?: Unique<Key> | false;
   /** Like `unique` until started, but the newest arguments win, and each call postpones the start. */
   readonly debounce?: Debounce<Key> | false;
-  /** From -10 to 10, highest first. Default: 0, and for a child that of its parent. */
+  /**
+   * From -10 to 10, highest first. Default: 0, and for a child that of its parent.
+   *
+   * A worker prefetches jobs, and an urgent job cannot overtake those. So once a worker has seen a priority other than
+   * 0 in a queue, it prefetches only as many jobs as it can run in about 5 ms.
+   */
   readonly priority?: number;
   /** A job that has not started by then ends as `expired`. */
   readonly expires?: Duration;

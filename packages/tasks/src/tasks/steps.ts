@@ -28,7 +28,12 @@ export interface WaitOptions {
 }
 
 export interface GatherOptions extends WaitOptions {
-  /** Unfinished children are then cancelled. Default: 30 days. */
+  /**
+   * Unfinished children are then cancelled. Default: 30 days.
+   *
+   * If you redrive a parent whose `gather` has timed out, the timeout starts again, and the cancelled children are
+   * enqueued again as new jobs.
+   */
   readonly timeout?: Duration;
 }
 

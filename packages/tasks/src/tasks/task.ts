@@ -147,7 +147,12 @@ export interface TaskOptions<Args, Input = Args> extends RunOptions, JobDefaults
   readonly input?: StandardSchema<Input, Args>;
   /** Accounts share the workers fairly. */
   readonly account?: (args: Args) => JobKey;
-  /** The jobs of one account and lane run one at a time, in order, whatever their task. */
+  /**
+   * The jobs of one account and lane run one at a time, in order, whatever their task.
+   *
+   * If Python enqueues to the same lanes, build their names from strings and integers. Python writes a float as `1.0`
+   * where JavaScript writes `1`, which would be two lanes.
+   */
   readonly lane?: (args: Args) => JobKey;
 }
 

@@ -120,6 +120,9 @@ class StepCalls(Message):
         rewound, the parent enqueues new children, and the old ones are cancelled unless they have a `key`.
 
         Unless a child has a `key`, the ID in its outcome differs from the one that `prepare` gave.
+
+        If you redrive a parent whose `gather` has timed out, the timeout starts again, and the cancelled children are
+        enqueued again as new jobs.
         """
         self._check_awaitable("gather")
         return self._steps.expecting(name, self._gather(name, jobs, timeout, return_outcomes))

@@ -106,6 +106,14 @@ class Queue:
 
         If an annotation uses a name that is imported under `if TYPE_CHECKING`, the SDK runs that import when the task
         is first used. If it fails, the annotation counts as `Any`.
+
+        If TypeScript enqueues to the same lanes, build their names from strings and integers. Python writes a float as
+        `1.0` where JavaScript writes `1`, which would be two lanes.
+
+        Dates, decimals, UUIDs, bytes, tuples and dictionary keys arrive unchanged even without an annotation, or inside
+        a plain `dict`. In a result or event, they need a dictionary or model around them, or an annotation. A datetime
+        keeps its `ZoneInfo`, and a model its binary `bytes` and which fields were set. Rows from Django's `values()` or
+        SQLAlchemy's `mappings()` need a `TypedDict`.
         """
         if function is None:
             return lambda function: self._add(function, options)

@@ -75,6 +75,8 @@ class Worker(Consumer):
 
     `queue_concurrency` gives queues slots of their own, beside the `concurrency` that the others share. With
     `strict_order`, a free shared slot goes to the first of `queues` that has a ready job.
+
+    A child process logs with the worker's configuration, and its startup does not count towards a task's `timeout`.
     """
 
     _message_type = Job
