@@ -21,7 +21,7 @@ export interface AckItem {
   readonly unhandled?: true;
   /** With `failed` or `retry`: milliseconds until the group's next delivery from this partition. Replaces the retry delay. */
   readonly delayMs?: number;
-  /** With `failed`: the number of retries that this message may have, in place of the queue's `retryLimit`. */
+  /** With `failed`: the number of retries that this message may have, in place of the queue's `retryLimit`. It is not stored, so send it with each failure. */
   readonly retryLimit?: number;
   /**
    * With `retry`: suspends the message for `delayMs`, or until its log has `untilEvents` events, whichever comes first.
@@ -59,7 +59,10 @@ export interface AckResult {
   readonly transactionId: string;
   /** True on success. */
   readonly success: boolean;
-  /** Why the ack was refused; null on success. */
+  /**
+   * Null on success. Otherwise `invalid or expired lease`, `no partition`, `partitionId is not a partition id`,
+   * `transaction is unresolvable, already committed, or acknowledgment is stale`, or another reason.
+   */
   readonly error: string | null;
   /** True: the lease of the message's partition ended with this ack. */
   readonly leaseReleased: boolean;

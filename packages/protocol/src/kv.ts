@@ -181,7 +181,7 @@ export type KvRefusalReason =
   | 'kv_value_too_large'
   | 'kv_key_too_large';
 
-/** Response to `GET /api/v1/resources/kv/namespaces`. */
+/** Response to `GET /api/v1/resources/kv/namespaces`. It omits the keys of partitions. */
 export interface KvNamespaces {
   /** In the order of their names. */
   readonly namespaces: readonly {

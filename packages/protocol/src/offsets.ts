@@ -23,7 +23,7 @@ export interface FetchBody {
     /** Maximum payload and header bytes of the entry; its first record is returned whatever its size. Default 1 MiB. */
     readonly maxBytes?: number;
   }[];
-  /** Milliseconds to wait for `minBytes`. Default 0. */
+  /** Milliseconds to wait for `minBytes`, up to 30,000. Default 0. */
   readonly maxWaitMs?: number;
   /** Default 1. */
   readonly minBytes?: number;

@@ -126,7 +126,9 @@ export const queueOptionTable = {
     default: 0,
     min: 0,
     max: 60_000,
-    meaning: 'Milliseconds a long poll waits to fill its batch before it returns a partial one.',
+    meaning:
+      'Milliseconds a long poll waits to fill its batch before it returns a partial one; at most half of its timeout, ' +
+      'and not for more messages than a rate limit allows. Pops by namespace or task ignore it.',
   },
   dedupWindowSeconds: {
     type: 'integer',
@@ -209,7 +211,7 @@ export const queueOptionTable = {
     max: 1_000_000_000,
     meaning:
       'Rate limit per partition and group in messages per second; 0.1 = one every ten seconds, 0 = no limit. A ' +
-      'partition can override it.',
+      'partition can override it. One pop gets at most a tenth of the rate, and at least one message.',
   },
   partitionIdleSeconds: {
     type: 'integer',

@@ -6,7 +6,7 @@ import type { FilteredGroup, QueueRoute, ReadingOptions } from './reading-queues
 export interface ConfigureBody {
   /** Name of the queue, which is created when it does not exist. */
   readonly queue: string;
-  /** Label of the queue; missing, null or empty: unchanged. */
+  /** Label of the queue; missing, null or empty: unchanged. A label inside `options` overrides this one. */
   readonly namespace?: string | null;
   /** Second label. */
   readonly task?: string | null;

@@ -93,7 +93,7 @@ export interface AuditEntry {
   /** The HTTP method; `command` for a command run on the data directory, `file` for a direct change of its files. */
   readonly method: string;
   readonly path: string;
-  /** Start of the request body; null if there was none. */
+  /** Start of the request body; null if there was none. `spread: true` appears as the number of shards. */
   readonly request: string | null;
   /** Subject of the token, or the operating system user of a command. Null if unknown. */
   readonly subject: string | null;
@@ -103,7 +103,7 @@ export interface AuditEntry {
   readonly outcome: string;
   /** Why it was refused; null = it was not. */
   readonly reason: string | null;
-  /** How much changed, by kind: `{"queues":-1,"messages":-5000}`. `records` counts the changes written to the log. */
+  /** How much changed, by kind: `{"queues":-1,"messages":-5000}`. `records` counts the changes written to the log, and `messages` includes the links of filtered groups. */
   readonly effects: Readonly<Record<string, number>>;
 }
 

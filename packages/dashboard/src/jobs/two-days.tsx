@@ -1,4 +1,7 @@
-/** Compares each queue's last 24 hours with the 24 before. Calendar days would compare a morning with a whole day. */
+/**
+ * Compares each queue's last 24 hours with the 24 before. Calendar days would compare a morning with a whole day.
+ * The backlog is sampled every 15 minutes, from the queue's first worker on. The minute in which the broker stopped is missing.
+ */
 import { type Admin, mapInTurns } from '@lanemq/client/operator';
 import type { SeriesFigure, SeriesPoint } from '@lanemq/protocol';
 import { linkTo } from '../frame/place.ts';

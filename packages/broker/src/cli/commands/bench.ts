@@ -192,7 +192,7 @@ export const bench = callCommand({
     {
       flag: '--seconds',
       value: 'count',
-      meaning: `Push and consume at the same time for this many seconds, on the spread queue ${sharedQueue}. Several processes can share it, so it is not deleted. Latencies then include waiting for the other side.`,
+      meaning: `Push and consume at the same time for this many seconds, on the spread queue ${sharedQueue}. Several processes can share it, so it is not deleted. Latencies then include waiting for the other side. Exits with 1 if messages arrive out of order, or if a push that it has not received is not stored (it looks up at most 1,000). Everything was delivered if "missing" and "foreign" have the same sum over all processes.`,
     },
   ],
   run: async (call) => {

@@ -155,7 +155,11 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   parkedFetches: { kind: 'gauge', meaning: 'Fetches that wait for records.' },
   queuedOperations: { kind: 'gauge', meaning: 'Requests that wait for the next turn.' },
   expiredRecords: { kind: 'counter', meaning: 'Messages that retention removed.' },
-  missedRecords: { kind: 'gauge', meaning: 'Unacked messages removed by retention, counted once per group.' },
+  missedRecords: {
+    kind: 'gauge',
+    meaning:
+      'Unacked messages removed by retention, counted once per group. Omits expired ones that a pop skipped first.',
+  },
   deletedPartitions: {
     kind: 'counter',
     meaning: 'Idle partitions deleted.',

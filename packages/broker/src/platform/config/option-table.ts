@@ -160,7 +160,8 @@ export const optionTable = {
     each: 'IP addresses or CIDR ranges such as 10.0.0.0/8',
     pattern: { test: isAddressRange },
     default: [],
-    meaning: 'Reverse proxies whose X-Forwarded-For header gives the client address in logs and the worker list.',
+    meaning:
+      'Reverse proxies whose X-Forwarded-For header gives the client address in logs and the worker list: the rightmost one that is not such a proxy.',
   },
   dashboard: {
     kind: 'choice',
@@ -698,7 +699,7 @@ export const optionTable = {
     max: 64 * giB,
     meaning:
       'Memory for responses that clients have not read yet. Above it, the slowest readers are disconnected and ' +
-      'pops return 503.',
+      'pops return 503. With TLS, they take twice this memory.',
   },
   slowReaderSeconds: {
     kind: 'integer',
@@ -1042,8 +1043,8 @@ export const optionTable = {
     variable: 'LANEMQ_TIER_URL',
     default: '',
     meaning:
-      'S3-compatible bucket for old messages, as https://host/bucket/prefix. Credentials and region come from the ' +
-      'AWS_* variables.',
+      'S3-compatible bucket for old messages, as https://host/bucket/prefix or https://bucket.host/prefix. Credentials ' +
+      'and region come from the AWS_* variables.',
   },
   tierLocalBytes: {
     kind: 'bytes',
@@ -1070,7 +1071,8 @@ export const optionTable = {
     flag: '--tier-kms-key',
     variable: 'LANEMQ_TIER_KMS_KEY',
     default: '',
-    meaning: "ID, alias or ARN of the AWS KMS key that encrypts new objects. Without it, the bucket's default applies.",
+    meaning:
+      "ID, alias or ARN of the AWS KMS key that encrypts new objects. Without it, the bucket's default applies. If the store does not confirm the key, uploads stop.",
   },
   tierTakeOver: {
     kind: 'text',
