@@ -38,7 +38,9 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
   }
 
   before(async () => {
-    cluster = await BrokerCluster.start({ shards, hasProxies: true, args: ['--trust-tenant-header', 'true'] });
+    // A broker that stops returns leases only within its grace period, which a busy machine could use up.
+    const args = ['--trust-tenant-header', 'true', '--stop-grace-ms', '20s'];
+    cluster = await BrokerCluster.start({ shards, hasProxies: true, args });
     urls = cluster.brokers.map(({ url }) => url);
   });
   after(() => cluster.dispose());

@@ -160,9 +160,12 @@ it('accepts a returned object wherever the latest release does', async (t) => {
   t.diagnostic(`the release accepts ${accepted.length} of ${released.trips.size} round trips`);
   assert.ok(refusals.length === 0, `${refusals.length} are refused:\n${refusals.join('\n')}`);
   const tried = [...released.trips.keys()].map((label) => label.replace(/ \(.*?\)/g, '').split(' ← '));
-  // The routes of jobs take selections, which no response contains. The release cannot truncate.
+  // The routes of jobs take selections, which no response contains. The release cannot truncate, reschedule a job, or pause for a consumer.
   const changes = destructiveRoutes
-    .filter(({ method, path }) => method !== 'GET' && !/\/jobs\/|\/\*\/messages\/\*\/retry$|\/truncate$/.test(path))
+    .filter(
+      ({ method, path }) =>
+        method !== 'GET' && !/\/jobs\/|\/\*\/messages\/\*\/retry$|\/(truncate|reschedule|consumers\/pause)$/.test(path),
+    )
     .map(keyOf);
   const untried = changes.filter((route) => !tried.some(([to]) => to.startsWith(`${route} `)));
   assert.deepEqual(untried, [], 'each destructive route needs a subject');

@@ -42,7 +42,7 @@ export const corrections: readonly Correction[] = [
     request: /^POST \S*\/partitions\/changed/,
     accepts: /^\/body\/entries\/\d+\/reset: was absent, now true$/,
   },
-  { reason: 'Truncation is a new route', request: /^POST \S*\/truncate/ },
+  { reason: 'These routes are new', request: /^POST \S*\/(truncate|reschedule|consumers\/pause)/ },
   {
     reason: 'Cancelled messages are no lag',
     request: /^(GET|DELETE) \/api\/v1\//,
