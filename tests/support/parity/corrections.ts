@@ -42,6 +42,7 @@ export const corrections: readonly Correction[] = [
     request: /^POST \S*\/partitions\/changed/,
     accepts: /^\/body\/entries\/\d+\/reset: was absent, now true$/,
   },
+  { reason: 'A pause without an end outlasts one with an end', request: /^POST \S*\/pause \[body '(\{\})?'\]/ },
   { reason: 'These routes are new', request: /^POST \S*\/(truncate|reschedule|consumers\/pause)/ },
   {
     reason: 'Cancelled messages are no lag',

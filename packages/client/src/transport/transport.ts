@@ -560,7 +560,8 @@ export class Transport {
         call.isStream === true && response.ok && isEventStream.test(response.headers.get('content-type') ?? '');
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
       cut?.removeEventListener('abort', onAbort);
-      this.#passOnWarning(call, response.headers.get('lanemq-warning'));
+      // An application cannot act on a warning about a heartbeat, such as that of a broker which ignores a new field.
+      if (call.path !== '/api/v1/workers/heartbeat') this.#passOnWarning(call, response.headers.get('lanemq-warning'));
       const reading = readAnswer(response, call.parse ?? this.parse, call);
       if (hasBrokerHeader(response.headers)) {
         this.#expectsHeader = true;

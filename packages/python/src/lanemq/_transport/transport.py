@@ -406,7 +406,8 @@ class _Sender:
             error.outcome_unknown = connection is not None
             raise error from cause
         address.heard_at, address.is_frozen = monotonic(), False
-        warning = response.headers.get("lanemq-warning")
+        # An application cannot act on a warning about a heartbeat, such as that of a broker which ignores a new field.
+        warning = request.path != "/api/v1/workers/heartbeat" and response.headers.get("lanemq-warning")
         if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
             self._warnings.add(warning)
             log.warning("broker warning for %s: %s", request, warning)
