@@ -277,9 +277,15 @@ export class JobRef<Result = unknown> {
   async cancel(options: { readonly unlessStarted?: boolean } = {}): Promise<boolean> {
     checkOptions('cancel()', options, ['unlessStarted']);
     checkBooleans(options);
-    return await this.#app.calls.track(() =>
-      this.#change('DELETE', [], options.unlessStarted ? { unlessStarted: true } : {}),
-    );
+    if (options.unlessStarted) {
+      return await this.#app.calls.track(() => this.#change('DELETE', [], { unlessStarted: true }));
+    }
+    try {
+      // The client keeps this call behind earlier pushes to the partition.
+      return (await this.#app.calls.track(() => this.#lane().cancel(this.#name.id))).changed;
+    } catch (cause) {
+      throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
+    }
   }
 
   /**
