@@ -13,4 +13,6 @@ await scans.configureAccount('acme', { concurrency: 8, weight: 3 }); // A paid p
 await app.enqueueMany(Array.from({ length: 1000 }, () => scan.prepare({ customer: 'acme' })));
 const ref = await scan.enqueue({ customer: 'globex' });
 console.log(await ref.result());
+const urgent = await scan.enqueue({ customer: 'acme' }, { priority: 5, expires: '10m' });
+console.log(await urgent.result());
 await worker.stop();

@@ -1,4 +1,4 @@
-/** Keeps a report schedule for each customer. */
+/** Keeps a report schedule for each customer, and delays a single report. */
 import { App, typed } from 'lanemq/tasks';
 
 const app = new App({ logger: null });
@@ -14,4 +14,9 @@ await report.schedule('report-globex', { customer: 'globex' }, { every: '15m', e
 
 for await (const { id, cron } of reports.schedules({ account: 'acme' })) console.log(id, cron);
 await report.unschedule('report-globex');
+
+const ref = await report.enqueue({ customer: 'acme' }, { delay: '3d' });
+await ref.reschedule('5d');
+await ref.cancel({ unlessStarted: true });
+console.log((await ref.status()).phase);
 await app.close();

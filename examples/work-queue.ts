@@ -7,11 +7,15 @@ const resize = app
   .queue('thumbnails')
   .task(
     { name: 'resize', input: typed<{ customer: string; image: string }>(), account: (a) => a.customer },
-    async ({ image }) => ({ file: `small-${image}` }),
+    async ({ image }, job) => {
+      job.progress({ percent: 50 });
+      return { file: `small-${image}` };
+    },
   );
 
 const worker = new Worker(app);
 await worker.start();
-const job = await resize.enqueue({ customer: 'acme', image: 'beach.jpg' });
-console.log((await job.result()).file);
+const { id } = await resize.enqueue({ customer: 'acme', image: 'beach.jpg' });
+const ref = resize.job(id);
+console.log((await ref.result({ timeout: '1m' })).file);
 await worker.stop();

@@ -8,8 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
+import { runInNewContext } from 'node:vm';
+import { RetryLater } from '@lanemq/tasks';
 import { BrokerProcess, brokerMain, repositoryRoot } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
+import { codeBlocks } from '../support/connector-command.ts';
 import { assertPrints, shownOutputs } from '../support/manual/example-outputs.ts';
 
 const exec = promisify(execFile);
@@ -144,6 +147,12 @@ describe('the examples', () => {
 
   for (const [name, shown] of Object.entries(outputs))
     it(`${name} prints what its guide shows`, async () => assertPrints(name, await run(name), shown));
+
+  it("the guide on retries pauses the account for a response's Retry-After", () => {
+    const [, snippet] = codeBlocks('guides/retries', 'ts');
+    const response = new Response(null, { status: 429, headers: { 'retry-after': '30' } });
+    assert.throws(() => runInNewContext(snippet, { RetryLater, response }), { delayMs: 30_000, pause: 'account' });
+  });
 
   it('rate-limiting throttles the group and the partition', async () => {
     const output = await run('rate-limiting');
