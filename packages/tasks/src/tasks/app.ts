@@ -18,7 +18,10 @@ import type { Job, PreparedJob } from './task.ts';
 /** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
 
-/** Returns headers for a new job. It runs synchronously in the caller's context, so it can read a request's ID. */
+/**
+ * Returns headers for a new job. It runs synchronously in the caller's context, so it can read a request's ID. A header
+ * whose value is undefined is left out.
+ */
 export type EnqueueHook = (job: {
   readonly queue: string;
   readonly task: string;
