@@ -7,8 +7,8 @@ import { readTree } from '../support/tidy/tree.ts';
 
 const tree = readTree(fileURLToPath(new URL('../../../', import.meta.url)));
 
-function linksOf(page: string): { label: string; target: string }[] {
-  return [...(tree.get(page) ?? '').matchAll(/\[([^\]]+)\]\(([^):#]+\.md)[^)]*\)/g)].map(([, label, file]) => ({
+function linksOf(page: string, text = tree.get(page) ?? ''): { label: string; target: string }[] {
+  return [...text.matchAll(/\[([^\]]+)\]\(([^):#]+\.md)[^)]*\)/g)].map(([, label, file]) => ({
     label: label.replace(/\s+/g, ' ').toLowerCase(),
     target: posix.join(posix.dirname(page), file),
   }));
@@ -47,6 +47,48 @@ describe('within two links of the README', () => {
     const reached = new Set(links.map(({ target }) => target));
     const missing = [...tree.keys()].filter((path) => /^docs\/.*\.md$/.test(path) && !reached.has(path));
     assert.deepEqual(missing, [], 'link these pages from the README.md of their directory');
+  });
+});
+
+describe('the length of the manual', () => {
+  /** The words that were written by hand, so neither generated pages nor the tables of routes. */
+  function wordsOf(page: string): number {
+    const text = tree.get(page) ?? assert.fail(`there is no ${page}`);
+    if (/<!--.*generated/i.test(text.slice(0, 300))) return 0;
+    return text.replace(/<!-- routes: \w+ -->\n(\|.*\n)+/g, '').match(/\S+/g)?.length ?? 0;
+  }
+
+  function assertAtMost(limit: number, pages: Iterable<string>): void {
+    const words = [...new Set(pages)].reduce((sum, page) => sum + wordsOf(page), 0);
+    assert.ok(words <= limit, `these pages have ${words} words, and may have ${limit}: delete what no user acts on`);
+  }
+
+  /** The README, a guide, and the pages that the guide tells its reader to read in these passages. */
+  function readingPath(guide: string, ...passages: RegExp[]): string[] {
+    const text = tree.get(guide) ?? '';
+    const links = passages.flatMap((passage) =>
+      linksOf(guide, passage.exec(text)?.[0] ?? assert.fail(`${guide} has no passage that matches ${passage}`)),
+    );
+    return ['README.md', guide, ...links.map(({ target }) => target)];
+  }
+
+  it('the pages for users have at most 60,000 words', () => {
+    const forUsers = /^docs\/(?!internals\/|testing\.md|dependencies\.md).*\.md$/;
+    const pages = [...tree.keys()].filter((path) => forUsers.test(path));
+    assertAtMost(60_000, pages);
+  });
+
+  it('a task worker in production takes at most 6,000 words, with either tutorial', () => {
+    const path = readingPath('docs/guides/work-queue.md', /^To get a worker into production.*\n(.+\n)*/m);
+    for (const skipped of ['docs/tutorial.md', 'docs/tutorial-python.md']) {
+      const pages = path.filter((page) => page !== skipped);
+      assertAtMost(6000, pages);
+    }
+  });
+
+  it('an event-sourced service on a cluster takes at most 12,000 words', () => {
+    const passages = [/^Read the \[concepts.*\n(.+\n)*/m, /^## On a cluster\n\n(.+\n)+/m];
+    assertAtMost(12_000, readingPath('docs/guides/event-sourcing.md', ...passages));
   });
 });
 
