@@ -56,6 +56,27 @@ test('a job that has not started is moved or withdrawn, and stays so through a c
   await later.result();
 });
 
+test('a change of a job follows the buffered pushes to its partition', async (t) => {
+  const { app, task } = await setUp(t, () => {});
+  const changes = [
+    (ref) => ref.cancel(),
+    (ref) => ref.cancel({ unlessStarted: true }),
+    (ref) => ref.reschedule('2h'),
+    (ref) => ref.runNow(),
+  ];
+  for (const change of changes) {
+    const ref = await task.enqueue({}, { delay: '1h' });
+    const lane = app.client.queue('mail').partition(ref.address.partition);
+    await lane.buffer({ messageCount: 100, timeMillis: 3_600_000 }).push({}, { transactionId: 'buffered' });
+    assert.equal(await change(ref), true);
+    // Unlike the lane's `status`, this flushes nothing.
+    const [{ state }] = await app.client.jobs.statuses([
+      { queue: 'mail', partition: ref.address.partition, id: 'buffered' },
+    ]);
+    assert.notEqual(state, 'unknown', String(change));
+  }
+});
+
 test('a job that has started is neither moved nor withdrawn', async (t) => {
   const { queue, task, worker } = await setUp(t, async ({ phase }, job) => {
     if (phase === 'running') await new Promise((resolve) => job.signal.addEventListener('abort', resolve));

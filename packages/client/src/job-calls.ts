@@ -19,7 +19,7 @@ import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { LargePushes } from './producer/large-pushes.ts';
 import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type SentItem } from './producer/push.ts';
-import { longPollOptions } from './queues/partition-calls.ts';
+import { longPollOptions, PartitionCalls } from './queues/partition-calls.ts';
 import { objectIn, pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
 import { jsonOf } from './transport/snapshot.ts';
@@ -176,6 +176,11 @@ export class JobCalls {
   /** @internal For a `RetryLater`: begins its pause, and resolves with the delay for the nack. */
   beginDelay(message: Delayed, delay: Delay): Promise<number> {
     return beginDelay(this.#context, message, delay);
+  }
+
+  /** @internal Changes a job after the earlier pushes to its partition. The call's path continues that of the message. */
+  change({ queue, partition, id }: MessageName, call: Call): Promise<{ readonly changed: boolean }> {
+    return new PartitionCalls(this.#context, queue, partition).changeMessage(id, call);
   }
 
   /** @internal Makes the client's `close` wait for `work`, and ends as that does. */

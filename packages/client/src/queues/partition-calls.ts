@@ -68,7 +68,12 @@ export class PartitionCalls {
   }
 
   cancel(id: string): Promise<MessageCancellation> {
-    return this.#change({ method: 'DELETE', path: this.#messagePath(id) });
+    return this.changeMessage(id, { method: 'DELETE', path: '' });
+  }
+
+  /** @param call its path continues that of the message */
+  changeMessage<Result>(id: string, call: Call): Promise<Result> {
+    return this.#change({ ...call, path: this.#messagePath(id) + call.path });
   }
 
   rateLimit(maxPerSecond: number | null): Promise<PartitionRate> {

@@ -68,7 +68,7 @@ const isPlain = (value: object): boolean => Object.getPrototypeOf(Object.getProt
 /** Calls a route below the queue's own. @internal */
 export function askQueue<Result>(
   { app, name }: Source,
-  method: 'GET' | 'POST' | 'DELETE',
+  method: 'GET' | 'POST',
   route: readonly string[],
   fields: Fields,
   body?: object,

@@ -18,7 +18,6 @@ import { type Duration, millisLeft, sleep, startTimer } from '../values/time.ts'
 import { holdsLane, ownLaneError } from './current-job.ts';
 import { JobFailed, TimeoutError } from './errors.ts';
 import { accountOf, checkName, encodeId, type JobAddress, type JobStatus, messageNameOf } from './job-format.ts';
-import { askQueue } from './job-lists.ts';
 import { timingOf } from './job-options.ts';
 import { statusOf } from './job-status.ts';
 import type { MissingWorkers } from './missing-workers.ts';
@@ -277,15 +276,9 @@ export class JobRef<Result = unknown> {
   async cancel(options: { readonly unlessStarted?: boolean } = {}): Promise<boolean> {
     checkOptions('cancel()', options, ['unlessStarted']);
     checkBooleans(options);
-    if (options.unlessStarted) {
-      return await this.#app.calls.track(() => this.#change('DELETE', [], { unlessStarted: true }));
-    }
-    try {
-      // The client keeps this call behind earlier pushes to the partition.
-      return (await this.#app.calls.track(() => this.#lane().cancel(this.#name.id))).changed;
-    } catch (cause) {
-      throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
-    }
+    return await this.#app.calls.track(() =>
+      this.#change('DELETE', options.unlessStarted ? '?unlessStarted=true' : ''),
+    );
   }
 
   /**
@@ -296,7 +289,7 @@ export class JobRef<Result = unknown> {
   async reschedule(time: Duration | Date): Promise<boolean> {
     if (time === undefined) throw new TypeError('reschedule() needs a duration or a Date');
     const timing = timingOf('the time of reschedule()', time);
-    return await this.#app.calls.track(() => this.#change('POST', ['reschedule'], {}, timing));
+    return await this.#app.calls.track(() => this.#change('POST', '/reschedule', timing));
   }
 
   /**
@@ -318,19 +311,12 @@ export class JobRef<Result = unknown> {
   }
 
   #retry(phase: string): Promise<boolean> {
-    return this.#change('POST', ['retry'], { phase });
+    return this.#change('POST', `/retry?phase=${phase}`);
   }
 
-  async #change(
-    method: 'POST' | 'DELETE',
-    action: readonly string[],
-    query: Record<string, string | boolean>,
-    body?: object,
-  ): Promise<boolean> {
-    const { queue: name, partition, id } = this.#name;
-    const route = ['partitions', partition, 'messages', id, ...action];
+  async #change(method: 'POST' | 'DELETE', path: string, body?: object): Promise<boolean> {
     try {
-      return (await askQueue<{ changed: boolean }>({ app: this.#app, name }, method, route, query, body)).changed;
+      return (await this.#app.client.jobs.change(this.#name, { method, path, body })).changed;
     } catch (cause) {
       throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
     }
