@@ -83,6 +83,8 @@ export class Heartbeat {
       body,
       hasKey: false,
       attempts: 1,
+      // An older broker warns of the fields that it does not know.
+      ignoresWarning: true,
       timeoutMillis,
     });
   }

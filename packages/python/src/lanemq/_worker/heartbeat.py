@@ -96,8 +96,9 @@ class Heartbeat:
 
     async def _post(self, body: dict[str, Any]) -> Any:
         route = "/api/v1/workers/heartbeat"
+        # An older broker warns of the fields that it does not know.
         return await self.transport.send(
-            Request("POST", route, to_json(body), timeout=_TIMEOUT_SECONDS, is_background=True)
+            Request("POST", route, to_json(body), timeout=_TIMEOUT_SECONDS, is_background=True, ignores_warning=True)
         )
 
     async def _send(self, queues: list[dict[str, Any]]) -> list[dict[str, Any]]:
