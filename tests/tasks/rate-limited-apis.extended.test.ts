@@ -9,8 +9,8 @@ import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 
-async function setUp(t, handler, queueOptions = {}) {
-  const broker = await BrokerProcess.pooled({ env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
+async function setUp(t, handler, queueOptions = {}, args: string[] = []) {
+  const broker = await BrokerProcess.pooled({ args, env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
   const [lines, closers] = [[] as string[], [] as (() => Promise<unknown>)[]];
   t.after(async () => {
     for (const close of closers.reverse()) await close();
@@ -80,6 +80,21 @@ test('a pause stores no reason in an encrypted queue', async (t) => {
   await until(async () => (await ref.status()).phase === 'retrying', 'the job has run');
   const { error, pause } = await ref.status();
   assert.deepEqual([error, pause.by, pause.reason], ['a secret', 'RetryLater', null]);
+});
+
+test("a pause that the broker refuses is named in the job's error, for a task and for a consumer", async (t) => {
+  const handler = () => Promise.reject(new RetryLater('1h', 'busy', { pause: 'account' }));
+  const { app, queue, start, enqueue } = await setUp(t, handler, {}, ['--shards', '2']);
+  await queue.configure({ spread: true });
+  await start(1);
+  const [ref] = await enqueue(1, { account: 'a' });
+  await until(async () => (await ref.status()).phase === 'retrying', 'the job has run');
+  const refused = /^RetryLater could not pause the account: .*has no accounts.*\nbusy$/;
+  assert.match((await ref.status()).error, refused);
+  const plain = app.client.queue('plain').partition('p');
+  await plain.push({}, { transactionId: 'm' });
+  await plain.each().limit(1).consume(handler);
+  assert.match((await plain.status('m')).lastError, refused);
 });
 
 test('of two pauses, the one that ends later stays', async (t) => {

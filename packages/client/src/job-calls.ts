@@ -14,7 +14,7 @@ import {
 } from '@lanemq/protocol';
 import { checkMethods } from './arguments/check-methods.ts';
 import * as signatures from './arguments/signatures.ts';
-import { beginDelay, type Delay, type Delayed } from './consumer/retry-later.ts';
+import { beginDelay, type Delay, type Delayed, type DelayNack } from './consumer/retry-later.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { LargePushes } from './producer/large-pushes.ts';
@@ -173,8 +173,8 @@ export class JobCalls {
     return this.#largePushes.send(queue, items, stored);
   }
 
-  /** @internal For a `RetryLater`: begins its pause, and resolves with the delay for the nack. */
-  beginDelay(message: Delayed, delay: Delay): Promise<number> {
+  /** @internal For a `RetryLater`: begins its pause, and resolves with the fields of the nack. */
+  beginDelay(message: Delayed, delay: Delay): Promise<DelayNack> {
     return beginDelay(this.#context, message, delay);
   }
 

@@ -1,5 +1,6 @@
 """A remote service that refuses calls, as in `rate-limited-apis.extended.test.ts`."""
 
+import re
 import time
 
 import pytest
@@ -34,6 +35,17 @@ def test_a_block_costs_few_refused_calls(app, scope):
     assert phase == ("succeeded" if scope == "account" else "queued")
     assert pause == Pause(scope, pause.until, "RetryLater", "the API has answered 429")
     assert round((pause.until.timestamp() - time.time()) / 3600) == 1
+
+
+def test_a_pause_that_the_broker_refuses_is_named_in_the_error_of_the_job(app):
+    @app.queue("mail").task
+    def send() -> None:
+        raise RetryLater("1h", "busy", pause="account")
+
+    app.client.configure("mail", accountSeparator="")
+    ref = send.using(account="a").enqueue()
+    error = beside([Worker(app)], lambda: until(lambda: ref.status().error))
+    assert re.fullmatch(r"RetryLater could not pause the account: .*has no accounts.*\nbusy", error)
 
 
 def test_repeats_of_a_short_delay_back_off(app):

@@ -15,7 +15,7 @@ import { Lease } from './lease.ts';
 import { Message } from './message.ts';
 import { readMessage, readValid } from './pop.ts';
 import { type OutgoingAck, withResult } from './results.ts';
-import { beginDelay, isRetryLater } from './retry-later.ts';
+import { beginDelay, type DelayNack, isRetryLater } from './retry-later.ts';
 import { Settler } from './settler.ts';
 
 /**
@@ -250,13 +250,15 @@ export class Delivery<T> {
     const { lease, settler } = this;
     if (isRetryLater(error)) {
       const { context, target } = this.#job;
-      const delays = new Map<string, Promise<number>>();
+      const delays = new Map<string, Promise<DelayNack>>();
       for (const each of wire)
         if (!delays.has(each.partitionId))
           delays.set(each.partitionId, beginDelay(context, { queue: target.queue as string, ...each }, error));
-      const delayMs = Math.max(...(await Promise.all(delays.values())));
+      const nacks = await Promise.all(delays.values());
+      const delayMs = Math.max(...nacks.map((nack) => nack.delayMs));
+      const reason = nacks.find((nack) => nack.error !== error.message)?.error ?? error.message;
       const held = wire.filter(({ partitionId }) => !lease.isLost(partitionId));
-      this.#settle(await leftToConsumer(held, lease), (message) => settler.defer(message, delayMs, error.message));
+      this.#settle(await leftToConsumer(held, lease), (message) => settler.defer(message, delayMs, reason));
       return;
     }
     const isClosing = this.#state.isHurried || (this.#state.isStopped && isLaneError(error, 'closed'));

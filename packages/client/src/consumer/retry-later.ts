@@ -68,28 +68,37 @@ export type Delay = Pick<RetryLater, 'delayMs' | 'message'> & Partial<Pick<Retry
 
 export type Delayed = Pick<WireMessage, 'partition' | 'deliveryAttempt'> & { readonly queue: string };
 
+export interface DelayNack {
+  readonly delayMs: number;
+  readonly error: string;
+}
+
 const shortDelayMs = 100;
 const firstBackoffMs = 10;
 
 /**
- * Begins the pause that a handler has asked for, if any, and resolves with the delay for its message. Call it before
+ * Begins the pause that a handler has asked for, if any, and resolves with the fields of the nack. Call it before
  * the nack, or the free slot would start the next message. A short delay is usually a missing header, so its repeats
- * back off. Never rejects.
+ * back off. Never rejects: if the pause fails, the message's error says so.
  */
 export async function beginDelay(
   { transport, log }: ClientContext,
   { queue, partition, deliveryAttempt }: Delayed,
   { delayMs: askedMs, message: reason, pause }: Delay,
-): Promise<number> {
+): Promise<DelayNack> {
   const backoffMs = Math.min(limits.backoffWaitMsMax, firstBackoffMs * 2 ** (deliveryAttempt - 1));
   const delayMs = askedMs < shortDelayMs ? Math.max(askedMs, Math.ceil(backoffMs * (1 - Math.random() / 4))) : askedMs;
-  if (pause === undefined) return delayMs;
+  if (pause === undefined) return { delayMs, error: reason };
   const body = { delayMs, reason: cutError(reason), ...(pause === 'account' && { partition }) };
   const path = `/api/v1/resources/queues/${pathSegment(queue)}/consumers/pause`;
-  await transport.send({ method: 'POST', path, body, hasKey: false }).catch((error: unknown) => {
-    log.error('pause.failed', `RetryLater could not pause the ${pause}: ${errorText(error)}`, { queue, partition });
-  });
-  return delayMs;
+  try {
+    await transport.send({ method: 'POST', path, body, hasKey: false });
+    return { delayMs, error: reason };
+  } catch (error) {
+    const failure = `RetryLater could not pause the ${pause}: ${errorText(error)}`;
+    log.error('pause.failed', failure, { queue, partition });
+    return { delayMs, error: `${failure}\n${reason}` };
+  }
 }
 
 /** The `delayMs` of an ack. Rounds up, to at least 0. @throws LaneError `bad_argument` */

@@ -14,7 +14,7 @@ import { refuseMistake } from '../arguments/mistakes.ts';
 import { withFittingErrors } from '../consumer/ack-errors.ts';
 import { Message } from '../consumer/message.ts';
 import { readMessage } from '../consumer/pop.ts';
-import { isRetryLater, type RetryLater } from '../consumer/retry-later.ts';
+import { type DelayNack, isRetryLater, type RetryLater } from '../consumer/retry-later.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
 import { isAccountFull } from '../producer/full-accounts.ts';
@@ -94,8 +94,8 @@ export interface CycleHost {
   readonly signal: AbortSignal;
   readonly locks: KeyLocks;
   report(error: unknown, phase: StreamErrorContext['phase'], partition?: string): void;
-  /** For a `RetryLater`: begins its pause, and resolves with the delay of its message. */
-  beginDelay(lane: Lane, message: WireMessage, error: RetryLater): Promise<number>;
+  /** For a `RetryLater`: begins its pause, and resolves with the fields of the nack. */
+  beginDelay(lane: Lane, message: WireMessage, error: RetryLater): Promise<DelayNack>;
   /** Returns messages to the broker. */
   giveBack(lanes: readonly Lane[]): Promise<void>;
 }
@@ -434,10 +434,8 @@ async function acksOf(standings: ReadonlyMap<Lane, Standing>, host: CycleHost): 
     if (failure === null) continue;
     const { error } = failure;
     if (!isRetryLater(error)) items.push({ ...ack(messages[done]), status: 'failed', error: errorText(error) });
-    else {
-      const delayMs = await host.beginDelay(lane, messages[done], error);
-      items.push({ ...ack(messages[done]), status: 'retry', error: error.message, delayMs });
-    }
+    else
+      items.push({ ...ack(messages[done]), status: 'retry', ...(await host.beginDelay(lane, messages[done], error)) });
   }
   return items;
 }

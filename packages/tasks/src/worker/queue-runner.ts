@@ -332,10 +332,7 @@ export class QueueRunner {
         message: error,
         pause: this.#context.skipsDelays ? undefined : outcome.pause,
       };
-      return [
-        'retry_later',
-        { status: 'retry', error, delayMs: await this.#client.jobs.beginDelay(job.message, delay) },
-      ];
+      return ['retry_later', { status: 'retry', ...(await this.#client.jobs.beginDelay(job.message, delay)) }];
     }
     if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
     // The stop may be the cause, as when it has closed a connection pool.

@@ -38,7 +38,7 @@ function decide({ context }: Session, { queue: name, partition, terms: given }: 
   if (queue.isTaskQueue && queue.accountSeparator === '' && !queue.isSet('accountSeparator')) {
     const command = { queue: name, queueBytes: utf8Length(name), namespace: null, task: null, mode: 'merge' } as const;
     const configured = decideConfigure(context, { ...command, options: { accountSeparator: ':' } });
-    if ('ok' in configured) return configured;
+    if ('ok' in configured) return { ...configured, message: `the queue has no accounts, and ${configured.message}` };
   }
   const account = queue.accountSeparator && accountOf(partition, queue.accountSeparator);
   return accountRefusal(queue, account) ?? decidePauseAccount(context, queue, account, terms);

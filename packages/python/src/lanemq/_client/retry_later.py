@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import random
+from dataclasses import replace
 
 from .._base.errors import LaneError
 from .._base.runtime import log
@@ -24,8 +25,8 @@ def with_backoff(delay: float, attempt: int) -> float:
     return max(delay, backoff * random.uniform(0.75, 1)) if delay < _SHORT_SECONDS else delay
 
 
-async def begin_pause(transport: Transport, message: Message, ack: Ack) -> None:
-    """Precedes the nack, or the free slot would start the next message."""
+async def begin_pause(transport: Transport, message: Message, ack: Ack) -> Ack:
+    """Precedes the nack, or the free slot would start the next message. If it fails, the returned nack says so."""
     reason = (ack.error or "")[:_REASON_LENGTH_MAX].encode(errors="backslashreplace").decode()
     body = {"delayMs": math.ceil(min(ack.delay or 0, DELAY_SECONDS_MAX) * 1000), "reason": reason}
     if ack.pause == "account":
@@ -35,3 +36,5 @@ async def begin_pause(transport: Transport, message: Message, ack: Ack) -> None:
         await transport.send(Request("POST", route, json.dumps(body).encode()))
     except LaneError as error:
         log.error("RetryLater could not pause the %s of %s: %s", ack.pause, message, error)
+        return replace(ack, error=f"RetryLater could not pause the {ack.pause}: {error}\n{ack.error or ''}")
+    return ack

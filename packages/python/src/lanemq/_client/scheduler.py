@@ -306,7 +306,7 @@ class Scheduler:
             if lane.reporter is not None:
                 await lane.reporter.close()
             if ack.pause is not None and self._applies_pauses:
-                await begin_pause(self._transport, message, ack)
+                ack = await begin_pause(self._transport, message, ack)
             if ack.status == "failed":
                 decided = ack if self._is_stopping else await lane.handler.on_failure(message, ack)
                 ack = self._without_retry(message, ack) if self._is_stopping else decided
