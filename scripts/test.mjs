@@ -18,6 +18,7 @@ import { availableParallelism } from 'node:os';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { spareCpu } from './test-load.mjs';
 import { batchesOf, compiled, isCluster, isSimulated, jobsOf, soakJobsOf, timeoutSecondsOf } from './test-suites.mjs';
 
 const { values } = parseArgs({
@@ -205,8 +206,10 @@ if (values.soak !== undefined || ['extended', 'full'].includes(suite)) {
 
 const batches = batchesOf(jobs, isSlow);
 let clusters = 0;
-async function work() {
+/** @param {boolean} needsSpareCpu */
+async function work(needsSpareCpu) {
   for (;;) {
+    if (needsSpareCpu) await spareCpu(() => batches.length > 0);
     // Clusters mostly wait, so they start first. Few run at once, because some of their tests have short leases.
     const cluster =
       clusters < availableParallelism() + (isSlow ? 0 : 1) ? batches.findIndex(([job]) => isCluster(job)) : -1;
@@ -217,11 +220,13 @@ async function work() {
     if (next === cluster) clusters--;
   }
 }
-// More processes than cores, because they also wait for disks and sockets, and clusters for each other.
+// More processes than cores, because they also wait for disks and sockets, and clusters for each other. Those beyond the cores
+// start only while a core is idle. On an overloaded machine, leases expire and work is repeated, which adds to the overload.
 const concurrency = Number(
   values.concurrency ?? availableParallelism() + (isSlow ? 0 : batches.some(([job]) => isCluster(job)) ? 4 : 2),
 );
-await Promise.all(Array.from({ length: concurrency }, work));
+const always = values.concurrency === undefined ? availableParallelism() : concurrency;
+await Promise.all(Array.from({ length: concurrency }, (_, index) => work(index >= always)));
 
 const counted = results.splice(0);
 for (const { job, name } of counted.filter(({ failed }) => failed > 0)) {
