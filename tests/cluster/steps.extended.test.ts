@@ -153,18 +153,24 @@ async function runWithFaults(t: TestContext, server: BrokerProcess | BrokerClust
   }
   await Promise.all([...thaws, ...sending]);
 
-  /** Fails if the list stops shrinking. When a child expires, its parent notices that only after up to half of its own age. */
+  /** Fails if no job makes progress. When a child expires, its parent notices that only after up to half of its own age. */
   async function untilNone(what: string, look: () => Promise<string[]>): Promise<void> {
     let paths: string[] = [];
-    const areFewer = async (count: number): Promise<boolean> => {
+    const hasAdvanced = async (progress: number): Promise<boolean> => {
       await passed(300);
       await workload.sendEvents(events, 100);
       paths = await look();
-      return paths.length < count;
+      return paths.length === 0 || workload.progress > progress;
     };
     try {
-      for (let count = Number.POSITIVE_INFINITY; count > 0; count = paths.length)
-        await eventually(() => areFewer(count), 120_000 + Math.round((performance.now() - startedAtMs) / 2), what);
+      do {
+        const { progress } = workload;
+        await eventually(
+          () => hasAdvanced(progress),
+          120_000 + Math.round((performance.now() - startedAtMs) / 2),
+          what,
+        );
+      } while (paths.length > 0);
     } catch (error) {
       const related = [...workload.jobs.keys()].filter((path) => `${path}/`.startsWith(`${paths[0]}/`));
       const jobs = await Promise.all(related.map((path) => workload.describe(path)));

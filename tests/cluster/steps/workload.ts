@@ -17,6 +17,7 @@ export class Workload {
   readonly #cancelled = new Set<string>();
   readonly #readers: Promise<void>[] = [];
   readonly #closing = new AbortController();
+  readonly #completed = new Set<string>();
   #lines = 0;
 
   constructor(urls: string[], queues: readonly string[], journal: string) {
@@ -44,7 +45,14 @@ export class Workload {
       const line: Line = JSON.parse(text);
       const { id, plan } = Object(line.value);
       this.#add(line.path, id, plan).lines.push(line);
+      if (line.type !== 'delivered' && line.type !== 'started')
+        this.#completed.add(`${line.path} ${line.type} ${line.name}`);
     }
+  }
+
+  /** The number of different calls that have completed. A job that only repeats itself does not raise it. */
+  get progress(): number {
+    return this.#completed.size;
   }
 
   /** Sends some of the events that jobs may wait for: early, in time or late. Never rejects. */
