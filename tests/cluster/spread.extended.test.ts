@@ -115,23 +115,6 @@ describe('spread queues in a cluster', { skip: withoutNats }, () => {
     for (const { messages } of await Promise.all(polls)) assert.equal(messages[0].data, 'late');
   });
 
-  it('does not start the wait of a long poll again when an empty shard finds its map stale', async () => {
-    const coordinator = await cluster.owner(cluster.brokers, 0);
-    const router = via(cluster.brokers.find((broker) => broker !== coordinator) as BrokerProcess);
-    const path = 'pop/queue/skewed?consumerGroup=g&subscriptionMode=all&batch=1&autoAck=true';
-    await router.configure('skewed');
-    await router.send('POST', 'push', { items: names.map(() => ({ queue: 'skewed', partition: 'one', payload: 1 })) });
-    for (const _ of names) await router.send('GET', path);
-    const timeoutMs = 2000;
-    const startedMs = performance.now();
-    const polls = Promise.all([1, 2, 3].map(() => router.request('GET', `${path}&wait=true&timeout=${timeoutMs}`)));
-    const parked = async () => (await via(coordinator).send('GET', 'resources/tenant')).use.parkedPolls;
-    await until(async () => (await parked()) === 3 || performance.now() > startedMs + timeoutMs, 'the pops wait');
-    await via(coordinator).configure('another');
-    for (const { status } of await polls) assert.equal(status, 204);
-    assert.ok(performance.now() - startedMs < 2 * timeoutMs);
-  });
-
   it('leaves no lease behind while long polls race and epochs rise', async () => {
     const brokers = rotated(0);
     const rounds = 10;
@@ -215,6 +198,24 @@ describe('spread queues in a cluster', { skip: withoutNats }, () => {
       const items = ['popped', partition].map((queue) => ({ queue, partition, payload: 1 }));
       assert.equal((await stale.send('POST', 'transaction', { operations: [{ type: 'push', items }] })).success, true);
     }
+    await cluster.mend();
+  });
+
+  it('reroutes a long poll with only the rest of its wait', async () => {
+    const [a] = rotated(0);
+    const follower = cluster.brokers[3];
+    const path = 'pop/queue/idle?consumerGroup=g&autoAck=true&wait=true&timeout=';
+    await a.configure('idle');
+    await via(follower).send('GET', `${path}1`);
+    const toCoordinator = cluster.networksOf(await cluster.owner(cluster.brokers, 0)).fromBrokers;
+    for (const network of cluster.networksOf(follower).toLog) network.hold();
+    await a.configure('another');
+    for (const broker of cluster.brokers) cluster.networksOf(broker).fromBrokers.slowDown(10);
+    const forwarded = toCoordinator.record();
+    assert.equal((await via(follower).request('GET', `${path}1000`)).status, 204);
+    // Only a rerouted poll keeps the client's query.
+    const timeoutMs = Number(/autoAck=true&wait=true&timeout=(\d+)/.exec(forwarded())?.[1]);
+    assert.ok(timeoutMs < 1000, `it was rerouted with a timeout of ${timeoutMs}`);
     await cluster.mend();
   });
 
