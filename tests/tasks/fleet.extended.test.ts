@@ -129,12 +129,15 @@ test('a result does not send the jobs of many pending ones again', async (t) => 
   const pending = Promise.allSettled(refs.map((ref) => ref.result({ signal: stop.signal })));
   await parked(1900);
   await start();
-  requests.length = 0;
-  for (const n of range(5)) assert.equal(await (await tasks[0].enqueue({ n })).result(), n);
-  const batches = requests.filter(({ path }) => path === 'messages/status');
+  // The pending jobs are also sent again when their own polls end, which can fall into a round.
+  await until(async () => {
+    requests.length = 0;
+    for (const n of range(5)) assert.equal(await (await tasks[0].enqueue({ n })).result(), n);
+    const batches = requests.filter(({ path }) => path === 'messages/status');
+    return batches.length >= 5 && batches.every(({ body }) => JSON.parse(body).entries.length <= 32);
+  }, 'five results in a row need only small batches');
   stop.abort();
   await pending;
-  assert.ok(batches.length >= 5 && batches.every(({ body }) => JSON.parse(body).entries.length <= 32));
 });
 
 for (const queues of [1, 3]) {
