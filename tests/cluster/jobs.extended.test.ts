@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '@lanemq/protocol';
+import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
 import { EventReader } from '../support/event-reader.ts';
@@ -54,3 +55,53 @@ test("a pause waits for the start window of the previous leader's leases", setti
   await new JobCalls(cluster.brokers[next], 'q').call('POST', 'resources/queues/q/pause');
   assert.ok(performance.now() - poppedAtMs >= limits.startWindowMs);
 });
+
+test(
+  "a heartbeat at any broker ends a worker's polls, and keeps the leases that it has not read",
+  settings,
+  async (t) => {
+    const cluster = await BrokerCluster.start({ brokers: 2, shards: 2 });
+    t.after(() => cluster.dispose());
+    await cluster.arrange([1, 0], {});
+    const headers = { 'LaneMQ-Confirm': '1' };
+    // A tenant's first spread queue changes the path of its heartbeats.
+    for (const [queue, spread] of [
+      ['plain', false],
+      ['spread', true],
+    ] as const) {
+      const calls = cluster.brokers.map((broker) => new JobCalls(broker, queue));
+      await calls[0].call('POST', 'configure', { queue, options: { spread, leaseTime: 50 } });
+      for (const [at, broker] of cluster.brokers.entries()) {
+        const name = `worker-${at}`;
+        const heartbeat = { id: name, name, slots: 1, queues: [{ queue, tasks: [], running: 0 }], stopping: true };
+        const beat = (fields = {}) => calls[at].call('POST', 'workers/heartbeat', { ...heartbeat, ...fields });
+        const pop = (consumer: string) =>
+          broker.client.request(
+            'GET',
+            `/api/v1/pop/queue/${queue}?wait=true&timeout=300000&batch=1&consumer=${consumer}`,
+            { headers },
+          );
+
+        let hasEnded = false;
+        const poll = pop(name).finally(() => {
+          hasEnded = true;
+        });
+        await until(() => beat().then(() => hasEnded), 'the poll has ended');
+        assert.equal((await poll).status, 204);
+
+        const items = ['a', 'b', 'c', 'd'].map((partition) => ({ queue, partition, payload: 1 }));
+        await calls[at].call('POST', 'push', { items });
+        const jobs = [];
+        for (const consumer of [name, name, name, 'other']) jobs.push((await pop(consumer)).body.messages[0]);
+        const endOf = async ({ leaseId }) =>
+          (await calls[at].call('POST', `lease/${leaseId}/extend`, { seconds: 1 })).newExpiresAt;
+        const before = await Promise.all(jobs.map(endOf));
+        const moved = async () => (await Promise.all(jobs.map(endOf))).map((end, index) => end > before[index]);
+        await beat({ ttlSeconds: 60, knownLeases: [jobs[0].leaseId] });
+        await until(async () => (await moved()).filter(Boolean).length >= 2, 'the unread leases are extended');
+        assert.deepEqual(await moved(), [false, true, true, false]);
+        for (const job of jobs) await calls[at].ack(job);
+      }
+    }
+  },
+);

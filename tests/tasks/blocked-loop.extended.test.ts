@@ -104,6 +104,19 @@ describe('while a handler blocks the event loop', { concurrency: 4 }, () => {
         assert.equal((await ref.status()).attempts, 1);
       }
     });
+
+    it(`a job that is leased as the block begins loses no attempt (spread: ${spread})`, async (t) => {
+      const { queue, quick, start, enqueue, unblock } = setUp(t);
+      await queue.configure({ spread, accountSeparator: ':', maxDeliveries: 1 });
+      await enqueue();
+      const worker = start([main], { PAUSE_MS: '300', ENQUEUES: '1' });
+      await worker.printed(/blocking/);
+      const ref = quick.job(/enqueued (\S+)/.exec(worker.stdout)[1]);
+      await sleep(pastLeaseMs);
+      unblock();
+      await ref.result();
+      assert.equal((await ref.status()).attempts, 1);
+    });
   }
 
   it('a lease is not reported as lost if only the response to its ack is read late', async (t) => {

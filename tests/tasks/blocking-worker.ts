@@ -4,13 +4,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { App } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 
-const { QUEUE, TOKEN, PAUSE_MS } = process.env;
+const { QUEUE, TOKEN, PAUSE_MS, ENQUEUES } = process.env;
 const app = new App(TOKEN === undefined ? {} : { bearerToken: () => TOKEN });
 const queue = app.queue(String(QUEUE), { lease: '2s' });
-queue.task({ name: 'quick' }, () => {});
+const quick = queue.task({ name: 'quick' }, () => {});
 queue.task({ name: 'block', retries: 0 }, async ({ until }, job) => {
   // Lets the worker send its next long poll.
   if (PAUSE_MS) await sleep(Number(PAUSE_MS));
+  // It is due early in the block, before the thread has noticed that.
+  if (ENQUEUES) writeSync(1, `enqueued ${(await quick.enqueue({}, { delay: '50ms' })).id}\n`);
   writeSync(1, 'blocking\n');
   while (!existsSync(until)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
   await job.step('after', () => {});

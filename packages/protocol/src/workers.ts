@@ -69,6 +69,8 @@ export interface HeartbeatBody extends WorkerRow {
   readonly otherQueues?: readonly string[];
   /** Ends the worker's long polls on its `queues`. If it closed their connections instead, it could lose a response with a lease. */
   readonly stopping?: boolean;
+  /** With `stopping`, from a worker that cannot read responses now. Its other leases on its `queues` are extended to `ttlSeconds`. */
+  readonly knownLeases?: readonly string[];
 }
 
 /** Response to a heartbeat. */

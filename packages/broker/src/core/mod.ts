@@ -104,7 +104,7 @@ export {
   readKvChanges,
   watchedPlace,
 } from './decisions/kv-watch.ts';
-export { decideExtend, extendAfterOutage, handBack, leasedFrom } from './decisions/lease.ts';
+export { decideExtend, extendAfterOutage, handBack, leasedFrom, leasesOfWorker } from './decisions/lease.ts';
 export {
   decideLocks,
   type LockAcquireOperation,

@@ -94,7 +94,7 @@ async function renew(leaseId, lengthMs) {
   }
 }
 
-function leasesToKeep() {
+function readTable() {
   const bytes = Buffer.from(state.table);
   const numbers = new Float64Array(state.table);
   const leases = new Map();
@@ -106,7 +106,8 @@ function leasesToKeep() {
     else leases.set(row, [bytes.toString('latin1', row + layout.id, row + layout.rowBytes).split('\\0')[0], ms]);
   }
   const latest = timeouts.size === 0 ? Infinity : Math.max(...timeouts.values());
-  return new Map([...leases].filter(([row]) => now() < (timeouts.get(row) ?? latest)).map(([, lease]) => lease));
+  const kept = [...leases].filter(([row]) => now() < (timeouts.get(row) ?? latest)).map(([, lease]) => lease);
+  return { leases: new Map(kept), knownLeases: [...leases.values()].map(([leaseId]) => leaseId) };
 }
 
 function tick() {
@@ -115,12 +116,12 @@ function tick() {
     heartbeatAtMs = 0;
     return port.postMessage({ type: 'ping' });
   }
-  const leases = leasesToKeep();
+  const { leases, knownLeases } = readTable();
   for (const leaseId of renewAtMs.keys()) if (!leases.has(leaseId)) renewAtMs.delete(leaseId);
   for (const [leaseId, lengthMs] of leases) if (now() >= (renewAtMs.get(leaseId) ?? 0)) renew(leaseId, lengthMs);
   if (leases.size === 0 || !state.heartbeat || now() < heartbeatAtMs) return;
-  heartbeatAtMs = now() + heartbeatMs;
-  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true }, heartbeatMs).catch(() => {});
+  heartbeatAtMs = now() + Math.min(heartbeatMs, 2 * state.tickMs);
+  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true, knownLeases }, heartbeatMs).catch(() => {});
 }
 
 port.on('message', (change) => {

@@ -8,7 +8,8 @@
  * Nobody knows which job blocks, and the broker renews only whole leases. So a lease is kept until all its running jobs are past
  * their timeouts. A lease without a running job may have acks that are not sent yet, and is kept for as long as any other.
  *
- * A lease that arrives during a block never reaches the table. So the thread's heartbeats also end the worker's long polls.
+ * A lease that arrives during a block never reaches the table. So the thread's heartbeats end the worker's long polls, and have
+ * the broker extend those of its leases that are not in the table.
  *
  * The thread cannot call the application's functions. It connects directly, whatever `fetch` would do, and uses the client's
  * latest token, unless that comes from a file.

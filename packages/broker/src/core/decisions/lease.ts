@@ -74,6 +74,16 @@ export function decideExtend(
   };
 }
 
+/** The leases, live or expired, that a worker has taken on the named queues since this broker became the leader. */
+export function leasesOfWorker(context: DecisionContext, consumer: string, queues: readonly string[]): number[] {
+  const { state, schedule } = context;
+  return [...state.cursors.leaseStamps()].filter((leaseStamp) => {
+    const row = state.cursors.firstOfLease(leaseStamp);
+    const queue = schedule.notes.workerOf(row)?.consumer === consumer ? state.subscriptionOf(row)?.queue : undefined;
+    return queue?.tenant === context.tenant && queues.includes(queue.name);
+  });
+}
+
 /** True if a truncation has removed unacked records of a lease. Its holder then returns what it has not begun, as under a pause. */
 function isCut({ cursors, revisits, truncatedBefore }: BrokerState, row: number, pid: number): boolean {
   const isRevisit = (cursors.claimFlags[cursors.claim[row]] & claimBit.revisits) !== 0;

@@ -241,6 +241,11 @@ export class CursorTable {
     return this.#firstOfLease.size > 0;
   }
 
+  /** The ids of the leases, live or expired. */
+  leaseStamps(): Iterable<number> {
+    return this.#firstOfLease.keys();
+  }
+
   /** One more than the highest claim row ever used. */
   get claimLimit(): number {
     return this.#claims.used;

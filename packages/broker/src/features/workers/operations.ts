@@ -1,6 +1,15 @@
 /** Operations on workers. The tenant's home shard has all of them. */
 import { type HeartbeatBody, type HeartbeatResult, limits, type WorkerList } from '@lanemq/protocol';
-import { declareTaskQueue, findQueue, type Refusal, recordsAttempts, retriesMax } from '../../core/mod.ts';
+import {
+  decideExtend,
+  declareTaskQueue,
+  findQueue,
+  leaseStampOf,
+  leasesOfWorker,
+  type Refusal,
+  recordsAttempts,
+  retriesMax,
+} from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { queueId } from '../../runtime/reads/sight.ts';
 import { idempotent, type Operation, perSession } from '../operation.ts';
@@ -10,12 +19,14 @@ import { RunsByTenant } from './task-stats.ts';
 
 export { sweepHints } from './sweep-hints.ts';
 
-interface HeartbeatRequest extends Required<Omit<HeartbeatBody, 'otherQueues' | 'stopping'>> {
+interface HeartbeatRequest extends Required<Omit<HeartbeatBody, 'otherQueues' | 'stopping' | 'knownLeases'>> {
   readonly stopping?: boolean | undefined;
+  readonly knownLeases?: readonly string[] | undefined;
   /** The queues that need hints. */
   readonly swept?: readonly string[] | undefined;
 }
 
+const encoder = new TextEncoder();
 const runsOf = perSession(() => new RunsByTenant());
 const registryOf = perSession(() => new Registry());
 
@@ -33,34 +44,50 @@ export const noteTaskQueue: Operation<string, null> = {
   run: (session, name, reply) => session.decide(() => addTaskQueue(session, name), reply),
 };
 
-/** Ends a worker's long polls in a shard of a spread queue. Such a poll lasts for as long as it waits in any shard. */
-export const endWorkerPolls: Operation<{ readonly queue: string; readonly worker: string }, null> = {
+interface PollsEnd extends Pick<HeartbeatRequest, 'name' | 'ttlSeconds' | 'knownLeases'> {
+  readonly queues: readonly string[];
+}
+
+function pollsEndOf({ name, ttlSeconds, knownLeases, queues }: HeartbeatRequest): PollsEnd {
+  return { name, ttlSeconds, ...(knownLeases && { knownLeases }), queues: queues.map(({ queue }) => queue) };
+}
+
+/**
+ * A blocked worker has not read the responses to the polls that ended before, so it cannot renew their leases. They are extended
+ * rather than released: the worker may read them at any moment, and two workers can have the same name.
+ */
+function endPolls({ context, parkedPops }: Session, { name, ttlSeconds, knownLeases, queues }: PollsEnd): null {
+  for (const queue of queues) parkedPops.endOfWorker(context.tenant, queue, name);
+  if (knownLeases === undefined) return null;
+  const ids = knownLeases.map((id) => encoder.encode(id));
+  const known = new Set(ids.map((id) => leaseStampOf(context.state.identity, id, 0, id.length)));
+  for (const leaseStamp of leasesOfWorker(context, name, queues))
+    if (!known.has(leaseStamp)) decideExtend(context, leaseStamp, ttlSeconds);
+  return null;
+}
+
+/** For each shard of a tenant with spread queues. A poll of such a queue lasts for as long as it waits in any shard. */
+export const endWorkerPolls: Operation<PollsEnd, null> = {
   peer: idempotent('endWorkerPolls'),
-  run: (session, { queue, worker }, reply) =>
-    session.decide(() => {
-      session.parkedPops.endOfWorker(session.context.tenant, queue, worker);
-      return null;
-    }, reply),
+  run: (session, request, reply) => session.decide(() => endPolls(session, request), reply),
 };
 
 export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
   peer: idempotent('workerHeartbeat'),
-  async merge(shards, { swept, ...body }) {
+  async merge(shards, request) {
+    const { swept, stopping, knownLeases: _, ...body } = request;
+    if (stopping) void shards.askAll(shards.of(null), endWorkerPolls, pollsEndOf(request)).catch(() => {});
     const result = await shards.ask(shards.home, heartbeat, body);
     // A shard that is down hears of it from a later heartbeat, or from the worker's pop.
-    for (const { queue } of body.queues.filter(({ queue }) => shards.isSpread(queue))) {
-      void Promise.allSettled([
-        shards.askAll(shards.of(queue), noteTaskQueue, queue),
-        body.stopping && shards.askAll(shards.of(queue), endWorkerPolls, { queue, worker: body.name }),
-      ]);
-    }
+    for (const { queue } of body.queues.filter(({ queue }) => shards.isSpread(queue)))
+      void shards.askAll(shards.of(queue), noteTaskQueue, queue).catch(() => {});
     return swept ? { ...result, sweeps: await hintsOfShards(shards, swept) } : result;
   },
-  run: (session, { runs, runsSequence, swept, stopping, ...body }, reply) =>
+  run: (session, request, reply) =>
     session.decide(() => {
+      const { runs, runsSequence, swept, stopping, knownLeases: _, ...body } = request;
       const { context } = session;
-      if (stopping)
-        for (const { queue } of body.queues) session.parkedPops.endOfWorker(context.tenant, queue, body.name);
+      if (stopping) endPolls(session, pollsEndOf(request));
       if (!registryOf(session).put(context.tenant, body, context.nowUs)) return full;
       for (const { queue } of body.queues) addTaskQueue(session, queue);
       const hour = runsOf(session).of(context.tenant, context.nowUs);

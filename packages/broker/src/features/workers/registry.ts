@@ -27,7 +27,7 @@ export class Registry {
   /** False if the tenant's list is full. */
   put(
     number: number,
-    { id, ttlSeconds, ...row }: Required<Omit<HeartbeatBody, 'runs' | 'runsSequence' | 'otherQueues' | 'stopping'>>,
+    { id, ttlSeconds, ...row }: WorkerRow & Required<Pick<HeartbeatBody, 'id' | 'ttlSeconds'>>,
     nowUs: number,
   ): boolean {
     this.#expire(nowUs);
