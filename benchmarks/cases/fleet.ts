@@ -15,13 +15,16 @@ import type { BenchCase } from './case.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const host = '127.0.0.1';
+/** Jobs of the warm-up that are enqueued at once, for each worker. */
+const burstPerWorker = 10;
 
 /** A phase lasts as long as the longest poll. */
 const shapeOf = ({ scale, rate }: BenchOptions) => ({
   workers: Math.ceil(20 * scale),
   queues: Math.ceil(30 * scale),
   perSecond: rate ?? 50,
-  warmUpSeconds: 20 * scale,
+  warmUpJobs: Math.ceil(20_000 * scale),
+  settleSeconds: 10 * scale,
   seconds: 30 * scale,
 });
 
@@ -87,7 +90,7 @@ async function cpuDuring(groups: readonly (readonly number[])[], work: () => Pro
 }
 
 async function measure(system: string, options: BenchOptions) {
-  const { perSecond, warmUpSeconds, seconds, ...size } = shapeOf(options);
+  const { perSecond, warmUpJobs, settleSeconds, seconds, ...size } = shapeOf(options);
   const folder = mkdtempSync(join(options.folder, 'fleet-'));
   const python = system === 'Python' ? installPython(folder, null) : null;
   const server = await ({ BullMQ: redis, baseline: baselineBroker }[system] ?? broker)({ ...options, folder });
@@ -96,26 +99,40 @@ async function measure(system: string, options: BenchOptions) {
   const take = async () => (await Promise.all(workers.map((worker) => worker.takeLatencies()))).flat();
   await take();
   const producer = await startProducer(system, server.port, queues);
+  const enqueue = (queue: number) => producer.enqueue(queue, { sent: Number(process.hrtime.bigint() / 1000n) });
   /** Open loop: no job waits for an earlier one. */
-  const load = async (forSeconds: number, latency?: Latency): Promise<void> => {
+  const load = async (latency: Latency): Promise<void> => {
     const jobs: Promise<unknown>[] = [];
-    for (const startedAtMs = performance.now(); jobs.length < forSeconds * perSecond; ) {
+    for (const startedAtMs = performance.now(); jobs.length < seconds * perSecond; ) {
       await sleep(Math.max(0, startedAtMs + (jobs.length * 1000) / perSecond - performance.now()));
-      const sent = Number(process.hrtime.bigint() / 1000n);
-      jobs.push(producer.enqueue(Math.floor(Math.random() * queues.length), { sent }));
+      jobs.push(enqueue(Math.floor(Math.random() * queues.length)));
     }
     for (let left = (await Promise.all(jobs)).length; left > 0; ) {
       const latencies = await sleep(50).then(take);
       left -= latencies.length;
-      for (const us of latencies) latency?.record(us);
+      for (const us of latencies) latency.record(us);
     }
+  };
+  /** Resolves with the number of jobs that each worker ran. Without a backlog, no worker can take most of them in large batches. */
+  const warmUp = async (): Promise<number[]> => {
+    const ran = workers.map(() => 0);
+    for (let sent = 0; sent < warmUpJobs; ) {
+      const length = Math.min(burstPerWorker * workers.length, warmUpJobs - sent);
+      await Promise.all(Array.from({ length }, () => enqueue(sent++ % queues.length)));
+      while (ran.reduce((sum, count) => sum + count) < sent) {
+        await sleep(10);
+        const taken = await Promise.all(workers.map((worker) => worker.takeLatencies()));
+        for (const [at, latencies] of taken.entries()) ran[at] += latencies.length;
+      }
+    }
+    return ran;
   };
   const groups = [workers.map(({ pid }) => pid), server.pids];
   const latency = new Latency();
-  await sleep(warmUpSeconds * 1000);
+  const warmedUp = await warmUp();
+  await sleep(settleSeconds * 1000);
   const idle = await cpuDuring(groups, () => sleep(seconds * 1000));
-  await load(warmUpSeconds);
-  const loaded = await cpuDuring(groups, () => load(seconds, latency));
+  const loaded = await cpuDuring(groups, () => load(latency));
   await Promise.all([producer.close(), ...workers.map((worker) => worker.end())]);
   await server.end();
   rmSync(folder, { recursive: true });
@@ -127,6 +144,7 @@ async function measure(system: string, options: BenchOptions) {
     'loaded, server': loaded[1],
     'p50 ms': latency.figures()?.p50Ms ?? '',
     'p99 ms': latency.figures()?.p99Ms ?? '',
+    'warm-up jobs per worker': `${Math.min(...warmedUp)} to ${Math.max(...warmedUp)}`,
   };
 }
 
