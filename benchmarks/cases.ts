@@ -106,7 +106,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker and a cluster of three, beside JetStream and Kafka' },
   { ...idle, name: 'idle', summary: 'CPU and disk writes of a cluster without clients, with 1 and 12 shards' },
-  { ...replicatedBytes, name: 'replication', summary: 'pushes to a cluster: order events, random text and encrypted' },
+  { ...replicatedBytes, name: 'replication', summary: 'pushes to a cluster: orders, words, random text and encrypted' },
   { ...headline, name: 'headline', summary: "Queen MQ's published workload on three replicas, at a fixed rate" },
   { ...sustained, name: 'sustained', summary: 'the same at full speed, with 10,000,000 partitions and retention' },
   { ...distance, name: 'distance', summary: 'pushes to a cluster with a round trip of 2 ms between its servers' },

@@ -1,5 +1,5 @@
 /** What it costs a cluster to replicate pushes whose payloads compress well, a little, or not at all. */
-import { randomBytes, randomUUID } from 'node:crypto';
+import { randomBytes, randomInt, randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,8 +10,20 @@ import { orderEvent } from '../support/order-events.ts';
 import { processUsage, writtenBytes } from '../support/process-usage.ts';
 import type { BenchCase } from './case.ts';
 
+const vocabulary = Array.from({ length: 5000 }, () =>
+  String.fromCharCode(...Array.from({ length: randomInt(3, 10) }, () => 97 + randomInt(26))),
+);
+
+/** A string that has 290 bytes as JSON. */
+function randomWords(): string {
+  let text = '';
+  while (text.length < 288) text += `${vocabulary[randomInt(vocabulary.length)]} `;
+  return text.slice(0, 288);
+}
+
 const payloads: Readonly<Record<string, (number: number) => unknown>> = {
   orders: orderEvent,
+  words: randomWords,
   'random-text': () => randomBytes(150).toString('base64'),
   encrypted: orderEvent,
 };
@@ -102,7 +114,14 @@ async function pushAll({ owner }: BenchCluster, bodies: readonly string[]): Prom
 function totalsOf({ owner, followers, nats }: BenchCluster): Costs {
   const cpuUs = (pids: readonly number[]): number => sum(pids.map((pid) => processUsage(pid).cpuUs));
   const cpu = { leader: cpuUs([owner.pid]), followers: cpuUs(followers.map(({ pid }) => pid)), NATS: cpuUs(nats.pids) };
-  return { 'CPU µs/msg': sum(Object.values(cpu)), ...cpu, 'NATS disk bytes/msg': sum(nats.pids.map(writtenBytes)) };
+  const perMachine = (pids: readonly number[]): number => sum(pids.map(writtenBytes)) / pids.length;
+  const inNats = perMachine(nats.pids);
+  return {
+    'CPU µs/msg': sum(Object.values(cpu)),
+    ...cpu,
+    'disk bytes/msg per machine': perMachine([owner, ...followers].map(({ pid }) => pid)) + inNats,
+    'of those, NATS': inNats,
+  };
 }
 
 function sum(values: readonly number[]): number {

@@ -19,7 +19,7 @@ const compression = {
   /** For a shorter body, it costs the brokers about as much as it saves NATS. */
   bytesMin: 16 * 1024,
   /** A body that keeps more than this share of its length is sent as it is, and so are the next few. */
-  shareMax: 0.5,
+  shareMax: 0.75,
   skippedFrames: 15,
   headerBytes: 4,
 } as const;

@@ -641,6 +641,12 @@ describe('large frames', () => {
     assert.equal(new Set(await cluster.hashes()).size, 1);
   });
 
+  it('are compressed if that saves a third, as with text', () => {
+    const codec = new FrameCodec({ plain, zstd: { compress: (bytes) => zlibCompression.deflate(bytes) } }, 1, {});
+    const fiveBitsPerByte = new Uint8Array(randomBytes(20_000)).map((byte) => byte % 32);
+    assert.ok(codec.encode(frameKind.entries, 1, 0, fiveBitsPerByte).length < 14_000);
+  });
+
   it('stay as they are if they do not shrink, and few are tried', () => {
     let tries = 0;
     const compress = (bytes) => {
