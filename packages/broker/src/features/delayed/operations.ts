@@ -145,7 +145,8 @@ class ListOperation extends SlicedOperation<FoundPage> {
     let steps = 0;
     let outcome: 'more' | 'full' | 'end' = 'end';
     const start = this.#start(nowUs);
-    this.#forEachFrom(start, wantedSlot, (row) => {
+    const slots = wantedSlot === null ? (queue?.slots.subarray(0, queue.slotCount) ?? null) : Int32Array.of(wantedSlot);
+    this.#forEachFrom(start, slots, (row) => {
       const dueUs = due.dueUsOf(row);
       if (dueUs >= filter.untilUs) return false;
       const slot = state.slotOf(due.pidOf(row));
@@ -168,17 +169,30 @@ class ListOperation extends SlicedOperation<FoundPage> {
     return outcome;
   }
 
-  /** Visits waiting rows by time. A partition with few rows is sorted here, so that those of the others cost nothing. */
-  #forEachFrom(start: DuePlace, slot: number | null, visit: (row: number) => boolean): void {
-    const { due, partitions } = this.#session.state;
-    const pid = slot === null ? 0 : partitions.pid[slot];
-    const places: (DuePlace & { readonly row: number })[] = [];
-    let row = slot === null ? -1 : due.next(pid, 0);
-    for (let rows = 0; row >= 0 && rows < sortedRowsMax; rows++, row = due.next(pid, due.offsetOf(row) + 1)) {
-      if (!due.isCancelled(row)) places.push({ row, pid, offset: due.offsetOf(row), dueUs: due.dueUsOf(row) });
-    }
-    if (slot === null || row >= 0) due.forEachByTime(start.dueUs, start.pid, start.offset, visit);
+  /**
+   * Visits waiting rows by time: at least those of `slots`, or all for null. If those partitions have few rows, they are sorted here, so that
+   * the rows of the others cost nothing.
+   */
+  #forEachFrom(start: DuePlace, slots: Int32Array | null, visit: (row: number) => boolean): void {
+    const { due } = this.#session.state;
+    const places = slots === null || slots.length > Math.min(due.waiting, rowsPerSlice) ? null : this.#placesIn(slots);
+    if (places === null) due.forEachByTime(start.dueUs, start.pid, start.offset, visit);
     else for (const place of places.sort(byDueTime)) if (byDueTime(place, start) >= 0 && !visit(place.row)) return;
+  }
+
+  /** The waiting rows of these partitions; null if they have too many rows to sort. */
+  #placesIn(slots: Int32Array): (DuePlace & { readonly row: number })[] | null {
+    const { due, partitions } = this.#session.state;
+    const places = [];
+    let rows = 0;
+    for (const slot of slots) {
+      const pid = partitions.pid[slot];
+      for (let row = due.next(pid, 0); row >= 0; row = due.next(pid, due.offsetOf(row) + 1)) {
+        if (++rows > sortedRowsMax) return null;
+        if (!due.isCancelled(row)) places.push({ row, pid, offset: due.offsetOf(row), dueUs: due.dueUsOf(row) });
+      }
+    }
+    return places;
   }
 
   /** Where the walk continues. Messages that are due by now do not wait, and are passed over. */
