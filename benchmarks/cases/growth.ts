@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { clientWorkloads } from '../growth/client.ts';
 import { commandWorkloads } from '../growth/commands.ts';
+import { offlineWorkloads } from '../growth/offline.ts';
 import { pythonWorkloads } from '../growth/python.ts';
 import { growthOf, routeSize, routeSteps, sendAll } from '../growth/routes.ts';
 import { taskWorkloads } from '../growth/tasks.ts';
@@ -121,7 +122,7 @@ export const growth: BenchCase = {
       }
     };
     await measureAll('TypeScript', [...taskWorkloads, ...clientWorkloads]);
-    await measureAll('CLI', commandWorkloads);
+    await measureAll('CLI', [...commandWorkloads, ...offlineWorkloads]);
     if (includes('Python')) {
       const folder = mkdtempSync(join(options.folder, 'python-'));
       const { workloads, end } = await pythonWorkloads(installPython(folder, null));

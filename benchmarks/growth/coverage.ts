@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { loadCommands, loadRoutes, loadSignatures } from './built.ts';
 import { clientWorkloads } from './client.ts';
 import { commandWorkloads } from './commands.ts';
+import { offlineWorkloads } from './offline.ts';
 import { routeSteps } from './routes.ts';
 import { taskWorkloads } from './tasks.ts';
 
@@ -57,9 +58,7 @@ const reasons: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     lanemq: 'serve outbox deliver',
   },
   'it is a benchmark': { lanemq: 'bench' },
-  'it works on a data directory, and has no workload yet': {
-    lanemq: 'inspect verify repair migrate recall orphans backup restore',
-  },
+  'only release 0.1 can write its input': { lanemq: 'migrate' },
 };
 
 /** The declarations of the public types of `lanemq/tasks`. */
@@ -98,7 +97,9 @@ export async function coverageFaults(): Promise<{ uncovered: string[]; unknown: 
   ]);
   const covered = new Set([
     ...(await routeSteps()).map(({ route }) => route),
-    ...[...taskWorkloads, ...clientWorkloads, ...commandWorkloads].flatMap(({ calls }) => calls.split(' ')),
+    ...[...taskWorkloads, ...clientWorkloads, ...commandWorkloads, ...offlineWorkloads].flatMap(({ calls }) =>
+      calls.split(' '),
+    ),
     ...Object.values(reasons)
       .flatMap(Object.entries)
       .flatMap(([type, names]) => names.split(/\s+/).map((name: string) => `${type}.${name}`)),

@@ -15,12 +15,22 @@ const usPerTick = 10_000;
 /** utime and stime are fields 14 and 15 of the line. Index of utime among the fields after the command name and its `)`. */
 const userTimeField = 11;
 
-export function processUsage(pid: number): ProcessUsage {
+/** The sum of a user time and the system time that follows it. */
+function cpuUsAt(pid: number, field: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return (Number(fields[field]) + Number(fields[field + 1])) * usPerTick;
+}
+
+/** Of the children of this process that have exited (cutime and cstime). */
+export function endedChildrenCpuUs(): number {
+  return cpuUsAt(process.pid, userTimeField + 2);
+}
+
+export function processUsage(pid: number): ProcessUsage {
   const status = readFileSync(`/proc/${pid}/status`, 'latin1');
   return {
-    cpuUs: (Number(fields[userTimeField]) + Number(fields[userTimeField + 1])) * usPerTick,
+    cpuUs: cpuUsAt(pid, userTimeField),
     rssBytes: kilobytesOf(status, 'VmRSS') * 1024,
     rssPeakBytes: kilobytesOf(status, 'VmHWM') * 1024,
   };
