@@ -53,7 +53,7 @@ options
   --scale N          cases fairness and fleet: factor on all sizes and durations (1)
   --chart FILE       case fairness: also write the flood's chart there, as SVG
   --payload N        bytes of each payload (256); the case application always has 200
-  --only WORD        cases application, fleet, idle, replication, sdk, tasks, python, steps, backlog, fairness, filters, outbox, scaling, throughput, tier, job-logs, job-records, job-options: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases application, cluster, fleet, idle, replication, sdk, tasks, python, steps, backlog, fairness, filters, outbox, scaling, throughput, tier, job-logs, job-records, job-options: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases baseline, filters and *-vs-redis: send JSON instead of the binary encoding
   --tokens           the broker asks for tokens, and each request carries one

@@ -18,8 +18,6 @@ import type { BenchCase } from './case.ts';
 /** Rounds that do not count: V8 compiles what runs often anew for some seconds, which then is a third of the work. */
 const warmUpRounds = 4;
 const rounds = 8;
-/** What Kafka adds to a message in a batch. */
-const kafkaRecordBytes = 10;
 
 export const syncedBatches = comparison('t', 'batches to one partition', {
   partitions: 1000,
@@ -76,10 +74,8 @@ async function compare(
   ];
   if (hasRedis) all.push(new ContenderFigures(await redisStreams(folder, load)));
   // Kafka does not scatter: it has no 100,000 partitions to scatter over.
-  if (kafkaLibs !== '' && !load.isScattered) {
-    const batchBytes = load.itemsPerPush * (load.payloadBytes + kafkaRecordBytes);
-    all.push(new ContenderFigures(await kafkaContender(folder, { ...load, batchBytes })));
-  }
+  if (kafkaLibs !== '' && !load.isScattered)
+    all.push(new ContenderFigures(await kafkaContender(folder, load, 1, 'synced')));
   for (let round = 0; round < rounds; round++) for (const one of all) await one.round(round >= warmUpRounds);
   for (const { contender } of all) await contender.end();
   rmSync(folder, { recursive: true });

@@ -7,7 +7,7 @@ import { AckPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import type { Contender, RoundWork } from './contender.ts';
 import { Latency } from './latency.ts';
-import type { NatsServers } from './nats-servers.ts';
+import { NatsServers } from './nats-servers.ts';
 import { orderText } from './order-events.ts';
 
 const itemsPerBatch = 100;
@@ -21,7 +21,8 @@ export interface StreamLoad {
   readonly payloadBytes: number;
 }
 
-export async function jetStreamContender(servers: NatsServers, load: StreamLoad, replicas: number): Promise<Contender> {
+export async function jetStreamContender(folder: string, load: StreamLoad, replicas: number): Promise<Contender> {
+  const servers = await (replicas === 1 ? NatsServers.single(folder) : NatsServers.start(folder));
   const stream = `contender${replicas}`;
   const connection = await connect({ servers: [...servers.addresses] });
   const manager = await jetstreamManager(connection);
@@ -68,6 +69,6 @@ export async function jetStreamContender(servers: NatsServers, load: StreamLoad,
       await consume(load.messages);
       return { messages: load.messages, pushSeconds, latency };
     },
-    end: () => connection.close(),
+    end: () => connection.close().then(() => servers.end()),
   };
 }
