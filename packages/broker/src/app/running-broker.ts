@@ -65,13 +65,14 @@ export class RunningBroker {
   readonly #forThreads: { close(): void } | null;
   #stopped: Promise<void> | undefined;
 
-  constructor(config: BrokerConfig, storage: Storage, tls: Tls, failure: Failure, say: Say) {
+  constructor(config: BrokerConfig, storage: Storage, tls: Tls, failure: Failure, say: Say, isEmbedded: boolean) {
     const { parts, store, authentication, cluster, threads, further } = storage;
     this.#config = config;
     this.#storage = storage;
     this.#failure = failure;
     this.#say = say;
-    const host = { ...parts.host(cluster), siblings: threads?.siblings };
+    const mayBlock = cluster === null && threads === null && !isEmbedded;
+    const host = { ...parts.host(cluster), siblings: threads?.siblings, mayBlock };
     this.#shard = new Shard(
       store,
       host,

@@ -43,16 +43,16 @@ export async function startBroker(
   log: (line: LogLine) => void,
   openSharedLog: OpenSharedLog = async (...input) =>
     (await import('./cluster/open-shared-log.ts')).openJetStream(...input),
-  onFailure: () => void = () => process.exit(fatalExitCode),
+  onFailure?: () => void,
 ): Promise<Broker> {
   checkAddressLimit(config);
   const say: Say = (level, text) => log({ level, text });
   const tls = await readCertificate(config, log);
   const location = resolve(config.dataFolder);
   await prepareFolder(location, config, say);
-  const failure = new Failure(say, onFailure);
+  const failure = new Failure(say, onFailure ?? (() => process.exit(fatalExitCode)));
   const storage = await openStorage({ config, location, log, say, failure }, openSharedLog);
-  const broker = new RunningBroker(config, storage, tls, failure, say);
+  const broker = new RunningBroker(config, storage, tls, failure, say, onFailure !== undefined);
   const url = await broker.listen();
   const { store, threads } = storage;
   const first = store?.recovered ?? `a broker of the cluster ${config.clusterName}`;

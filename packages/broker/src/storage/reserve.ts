@@ -50,7 +50,7 @@ export class ReservedDisk implements Disk {
     return {
       size: () => file.size(),
       read: (target, position) => file.read(target, position),
-      write: (source, position) => this.#write(file, source, position),
+      write: (source, position, mayBlock) => this.#write(file, source, position, mayBlock),
       sync: () => file.sync(),
       truncate: (length) => file.truncate(length),
       assertNamed: (named) => file.assertNamed(named),
@@ -145,9 +145,9 @@ export class ReservedDisk implements Disk {
   }
 
   /** Writes in pieces when the disk is full: each piece uses its freed room before another program can take it. */
-  async #write(file: DiskFile, source: Uint8Array, position: number): Promise<void> {
+  async #write(file: DiskFile, source: Uint8Array, position: number, mayBlock?: boolean): Promise<void> {
     try {
-      await file.write(source, position);
+      await file.write(source, position, mayBlock);
       return;
     } catch (error) {
       if (!isOutOfRoom(error)) throw error;

@@ -45,8 +45,11 @@ export interface DiskFile {
   size(): Promise<number>;
   /** Reads up to target.length bytes at `position`. Returns the number of bytes read, 0 at the end. */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** Writes all of `source` at `position`. Durable only after `sync`, unless the file was opened for durable writes. */
-  write(source: Uint8Array, position: number): Promise<void>;
+  /**
+   * Writes all of `source` at `position`. Durable only after `sync`, unless the file was opened for durable writes.
+   * @param mayBlock the calling thread may do the work itself
+   */
+  write(source: Uint8Array, position: number, mayBlock?: boolean): Promise<void>;
   /** fdatasync: all earlier writes are on disk when it resolves. */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;

@@ -57,7 +57,7 @@ export class StillConnecting extends Error {
 /**
  * An append-only, durable sequence of entries that is also the message store.
  *
- * Entries become durable in order. `seal` never blocks: writes are pipelined (one write and one sync per group of
+ * Entries become durable in order. Unless `seal` is told that it may block, writes are pipelined (one write and one sync per group of
  * sealed entries), and the next draft can be filled while earlier entries are on their way.
  */
 export interface Log {
@@ -81,7 +81,7 @@ export interface Log {
    */
   mayAnswer(decidedUs: number, isRoutine?: boolean): boolean;
   /** Closes the draft as one entry and queues it for the disk. Returns its sequence. */
-  seal(facts: { stampUs: number; digest: number; recordCount: number }): number;
+  seal(facts: { stampUs: number; digest: number; recordCount: number; mayBlock?: boolean }): number;
   /** Called after `durableSequence` or `storedSequence` has risen, and when answers may leave again. */
   onDurable: (throughSequence: number) => void;
   /** Called once when the log fails. Entries sealed later are not written; the log must be closed and opened again. */

@@ -205,9 +205,15 @@ class NodeFile implements DiskFile {
     });
   }
 
-  write(source: Uint8Array, position: number): Promise<void> {
+  write(source: Uint8Array, position: number, mayBlock = false): Promise<void> {
     return this.#call<void>((descriptor, done) => {
       let written = 0;
+      try {
+        if (mayBlock && !this.#syncsWrites) written = fs.writeSync(descriptor, source, 0, source.length, position);
+      } catch (error) {
+        done(error as NodeJS.ErrnoException);
+        return;
+      }
       const next = (): void => {
         fs.write(descriptor, source, written, source.length - written, position + written, (error, count) => {
           written += count ?? 0;
@@ -216,7 +222,7 @@ class NodeFile implements DiskFile {
           else done(error);
         });
       };
-      if (source.length === 0) done(null);
+      if (written === source.length) done(null);
       else next();
     });
   }

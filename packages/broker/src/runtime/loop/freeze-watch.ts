@@ -8,6 +8,7 @@ const gapUsMax = 1_500_000;
 export class FreezeWatch {
   readonly #session: Session;
   #tickUs = 0;
+  #reportedUs: number | null = null;
   /** Null = no timer is armed. */
   #cancel: (() => void) | null = null;
 
@@ -24,11 +25,19 @@ export class FreezeWatch {
     this.#cancel = host.scheduler.after(intervalMs, () => this.#tick());
   }
 
+  /** Reports a freeze that has just ended, and may have been too short for the timer. */
+  report(sinceUs: number): void {
+    this.#reportedUs = sinceUs;
+    this.#session.turns.request();
+  }
+
   /** The start of a freeze that has just ended, once; otherwise null. */
   takeFreeze(nowUs: number): number | null {
-    if (this.#isLate(nowUs)) {
+    const sinceUs = this.#isLate(nowUs) ? this.#tickUs : this.#reportedUs;
+    if (sinceUs !== null) {
+      this.#reportedUs = null;
       this.stop();
-      return this.#tickUs;
+      return sinceUs;
     }
     // This turn may treat leases as expired, so no later one may revive them for a gap that lies before it.
     this.#tickUs = nowUs;

@@ -62,6 +62,8 @@ export interface ShardHost {
   readonly waitsGoOn?: boolean;
   /** True for a member of a cluster. */
   readonly hasFollowers?: boolean;
+  /** True if the shard's thread serves nothing else, so that a quick write may block it. */
+  readonly mayBlock?: boolean;
   /** The state that this broker follows while another one leads. */
   replica?(): BrokerState | undefined;
   /** Called whenever `Shard.isServing` has changed. */

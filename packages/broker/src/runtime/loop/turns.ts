@@ -25,6 +25,7 @@ import { correctCronTimers } from '../changes/cron-correction.ts';
 import { LeaseGrace } from '../changes/lease-grace.ts';
 import { asError } from '../reads/failed-read.ts';
 import { decideNoted, tellNoted } from '../tenants/audited-decision.ts';
+import { BlockingWrites, stallUs } from './blocking-writes.ts';
 import { FreezeWatch } from './freeze-watch.ts';
 import { type Operation, refusals } from './operations.ts';
 import type { Session } from './session.ts';
@@ -89,7 +90,12 @@ export class Turns {
   /** Decided operations, in order: their replies wait until the entries that they saw are durable. */
   readonly #held = new Fifo<Held>();
   /** Entries on their way to the disk. */
-  readonly #unsynced = new Fifo<{ readonly sequence: number; readonly sealedAtUs: number }>();
+  readonly #unsynced = new Fifo<{
+    readonly sequence: number;
+    readonly sealedAtUs: number;
+    readonly mayBlock: boolean;
+  }>();
+  readonly #blockingWrites = new BlockingWrites();
   readonly #freezes: FreezeWatch;
   /** Null = no grace after a freeze is under way. */
   #grace: LeaseGrace | null = null;
@@ -194,7 +200,9 @@ export class Turns {
     }
     for (const operation of later) this.#queue.push(operation.caller.tenant, operation);
     this.#session.keyWrites.tell();
-    this.#seal();
+    const isAlone = decided === 1 && this.#queue.size === 0 && this.#unsynced.size === 0;
+    const entryBytes = log.draft.base + log.draft.position - entryStart;
+    this.#seal(isAlone && host.mayBlock === true && this.#blockingWrites.allows(entryBytes));
     this.releaseDurable();
     timerFiring.look(Math.max(this.#nowUs, state.lastStampUs));
     this.#session.deadlines.look(Math.max(this.#nowUs, state.lastStampUs));
@@ -335,14 +343,14 @@ export class Turns {
     this.#held.push({ sequence, decidedUs: this.#session.host.clock.elapsedUs(), operation, hasWritten });
   }
 
-  #seal(): void {
+  #seal(mayBlock = false): void {
     const { store, state, journal, tally } = this.#session;
     const { log } = store;
     if (!log.draftHasRecords) return;
-    log.seal({ stampUs: state.lastStampUs, digest: journal.digestBefore, recordCount: journal.recordCount });
+    log.seal({ stampUs: state.lastStampUs, digest: journal.digestBefore, recordCount: journal.recordCount, mayBlock });
     journal.reset();
     tally.counters.entries++;
-    this.#unsynced.push({ sequence: log.nextSequence - 1, sealedAtUs: this.#session.host.clock.nowUs() });
+    this.#unsynced.push({ sequence: log.nextSequence - 1, sealedAtUs: this.#session.host.clock.nowUs(), mayBlock });
   }
 
   /** Sends the answers whose entries are durable, in order. */
@@ -372,7 +380,10 @@ export class Turns {
     ) {
       this.#unsynced.shift();
       nowUs ||= host.clock.nowUs();
-      tally.commits.observe((nowUs - entry.sealedAtUs) / usPerSecond);
+      const tookUs = nowUs - entry.sealedAtUs;
+      tally.commits.observe(tookUs / usPerSecond);
+      this.#blockingWrites.noteCommit(tookUs);
+      if (entry.mayBlock && tookUs > stallUs) this.#freezes.report(entry.sealedAtUs);
     }
   }
 

@@ -154,6 +154,8 @@ export class SoloLog implements Log {
   #busy = false;
   /** False while entries come one at a time, so that waiting for more would only delay them. */
   #hasConcurrentEntries = true;
+  /** The latest entry whose write may block, if it is written alone. */
+  #blockingSequence = -1;
   /** A sealed segment of which `onSegmentSealed` was not told yet. */
   #unreported: Segment | null = null;
   #failure: Error | null = null;
@@ -314,7 +316,7 @@ export class SoloLog implements Log {
     return this.#sealed - this.#durable;
   }
 
-  seal(facts: { stampUs: number; digest: number; recordCount: number }): number {
+  seal(facts: { stampUs: number; digest: number; recordCount: number; mayBlock?: boolean }): number {
     if (this.#closed) throw new Error('the log is closed');
     const memory = this.#memory;
     const at = memory.entryAt;
@@ -333,6 +335,7 @@ export class SoloLog implements Log {
     this.#segments[this.#segments.length - 1].stampUs = facts.stampUs;
     memory.sealBytes();
     this.#beginEntry();
+    if (facts.mayBlock) this.#blockingSequence = entry.sequence;
     this.#write();
     return entry.sequence;
   }
@@ -688,7 +691,7 @@ export class SoloLog implements Log {
     let at = this.#durable;
     while (at < limit) {
       const run = this.#memory.sealedRun(at, limit);
-      await this.#writer.write(run, at);
+      await this.#writer.write(run, at, through === this.#blockingSequence);
       at += run.length;
       this.#writes++;
     }

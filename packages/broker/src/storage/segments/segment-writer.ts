@@ -99,12 +99,12 @@ export class SegmentWriter {
   }
 
   /** Writes bytes at an address of the segment; they are on disk when it resolves. */
-  async write(bytes: Uint8Array, address: LogAddress): Promise<void> {
+  async write(bytes: Uint8Array, address: LogAddress, mayBlock = false): Promise<void> {
     const file = this.#open();
     const at = positionInSegment(this.#base ?? 0, address);
     this.#meanWriteBytes += (bytes.length - this.#meanWriteBytes) / meanOverWrites;
     const written = this.#withZeros(bytes, at + bytes.length);
-    await file.write(written, at);
+    await file.write(written, at, mayBlock);
     this.#fileBytes = Math.max(this.#fileBytes, at + written.length);
   }
 

@@ -1,0 +1,37 @@
+/** When a broker writes on its event loop, and what happens if the disk stalls during such a write. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BrokerProcess } from '../support/broker-process.ts';
+import { until } from '../support/clock.ts';
+
+const nodeArgs = ['--import', new URL('./stalled-disk-preload.js', import.meta.url).href];
+
+async function start(t, shards: number) {
+  const broker = await BrokerProcess.start({ nodeArgs, args: ['--shards', String(shards)] });
+  t.after(() => broker.dispose());
+  const push = async (name: string, count = 1, rest = ''): Promise<void> => {
+    for (let n = 0; n < count; n++)
+      await broker.client.push([{ queue: 'q', partition: name, payload: [`payload ${name}`, rest] }]);
+  };
+  await push('warm', 50);
+  return { broker, push, blockers: () => new Set(broker.output.match(/(?<=^blocked by )\w+/gm)) };
+}
+
+test('a stall costs no lease, and the thread pool writes until the disk has been quick again', async (t) => {
+  const { broker, push, blockers } = await start(t, 1);
+  const [message] = await broker.client.pop('q', { partition: 'warm', leaseSeconds: 1 });
+  await push('large', 1, 'x'.repeat(20_000));
+  await push('stall');
+  assert.deepEqual(await broker.client.pop('q', { partition: 'warm' }), []);
+  assert.equal((await broker.client.ackOne(message)).success, true);
+  await push('wary', 50);
+  await push('later', 100);
+  await until(async () => blockers().has('later'), 'a write blocks again');
+  assert.deepEqual([...blockers()], ['warm', 'stall', 'later']);
+});
+
+test('no write blocks a thread that other shards depend on', async (t) => {
+  const { broker, blockers } = await start(t, 2);
+  await broker.stop();
+  assert.deepEqual([...blockers()], []);
+});
