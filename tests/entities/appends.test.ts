@@ -190,6 +190,37 @@ it('takes the same transactionId for a retry', async () => {
   assert.equal((await post('push', { appends })).body[0].status, 'duplicate');
 });
 
+it('stores no part of an append that has a duplicate, also beside other calls', async () => {
+  const queue = client.queue(freshName('orders'));
+  const a = queue.partition('a');
+  const [event, snapshot] = [{ value: 'paid', transactionId: 'pay' }, { value: 'snapshot' }];
+  await a.pushMany([event], { expectedOffset: 0 });
+  const other = { value: 'sent', transactionId: 'send' };
+  for (const entries of [
+    [event, snapshot],
+    [snapshot, event],
+    [other, other],
+  ]) {
+    const refusal = { code: 'conflict', message: /is a duplicate, but others are new/ };
+    await Promise.all([
+      queue.partition('b').push(1),
+      assert.rejects(a.pushMany(entries, { expectedOffset: 1 }), refusal),
+      queue.partition('c').push(1),
+    ]);
+    const [{ value: first, ...firstKey }, { value: second, ...secondKey }] = entries;
+    const transaction = client
+      .transaction()
+      .push(a, first, { ...firstKey, expectedOffset: 1 })
+      .push(a, second, secondKey);
+    await assert.rejects(transaction.commit(), refusal);
+  }
+  const read = await queue.fetch(['a', 'b', 'c']);
+  assert.deepEqual(
+    [...read.values()].map(({ nextOffset }) => nextOffset),
+    [1, 3, 3],
+  );
+});
+
 it('refuses a condition wherever it would be dropped', async () => {
   const queue = client.queue(freshName('orders'));
   const item = { queue: queue.name, payload: 1, expectedOffset: 0 };
