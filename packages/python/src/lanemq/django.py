@@ -488,6 +488,10 @@ class Backend(BaseTaskBackend):
         record = next((each for each in records if each["offset"] == status.offset), None)
         given = record["data"]["args"] if record else {"args": [], "kwargs": {}}
         task = _as_enqueued(task, (record or {}).get("headers") or {})
+        if task.run_after and record and "dueAt" in record:
+            # The job may have been rescheduled. The broker has that time only until it is due, in whole milliseconds.
+            due_at = _time(record["dueAt"])
+            task = task if abs(due_at - task.run_after).total_seconds() < 1 else replace(task, run_after=due_at)
         is_lost = status.state == "completed" and not status.succeeded
         state = _STATUSES.get("dead" if is_lost or status.result_error else status.state, TaskResultStatus.READY)
         enqueued_at = _time(record["createdAt"]) if record else self._outbox_time(address)

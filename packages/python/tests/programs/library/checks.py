@@ -212,6 +212,14 @@ def test_a_result_keeps_its_priority_and_run_after(lanemq, priority):
     assert task.get_result(result.id).return_value == priority
 
 
+def test_a_waiting_result_has_the_time_that_it_was_moved_to(lanemq):
+    later = (timezone.now() + timedelta(hours=2)).replace(microsecond=0)
+    result = tasks.own_priority.using(run_after=later - timedelta(hours=1)).enqueue()
+    lanemq.drain(worker_app())
+    assert tasks.own_priority.job(result.id).reschedule(later)
+    assert tasks.own_priority.get_result(result.id).task.run_after == later
+
+
 def test_a_scheduled_run_has_the_account_and_lane_of_its_task():
     assert worker_app().queues["loans"].tasks[tasks.remind.module_path].prepare([], {}).partition == "{all}:fines"
 
