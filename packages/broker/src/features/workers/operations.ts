@@ -11,6 +11,7 @@ import {
   retriesMax,
 } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
+import { utf8 } from '../../runtime/loop/text.ts';
 import { queueId } from '../../runtime/reads/sight.ts';
 import { idempotent, type Operation, perSession } from '../operation.ts';
 import { isOlder, Registry } from './registry.ts';
@@ -26,7 +27,6 @@ interface HeartbeatRequest extends Required<Omit<HeartbeatBody, 'otherQueues' | 
   readonly swept?: readonly string[] | undefined;
 }
 
-const encoder = new TextEncoder();
 const runsOf = perSession(() => new RunsByTenant());
 const registryOf = perSession(() => new Registry());
 
@@ -59,7 +59,7 @@ function pollsEndOf({ name, ttlSeconds, knownLeases, queues }: HeartbeatRequest)
 function endPolls({ context, parkedPops }: Session, { name, ttlSeconds, knownLeases, queues }: PollsEnd): null {
   for (const queue of queues) parkedPops.endOfWorker(context.tenant, queue, name);
   if (knownLeases === undefined) return null;
-  const ids = knownLeases.map((id) => encoder.encode(id));
+  const ids = knownLeases.map(utf8);
   const known = new Set(ids.map((id) => leaseStampOf(context.state.identity, id, 0, id.length)));
   for (const leaseStamp of leasesOfWorker(context, name, queues))
     if (!known.has(leaseStamp)) decideExtend(context, leaseStamp, ttlSeconds);
