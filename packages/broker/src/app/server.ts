@@ -36,7 +36,7 @@ export interface Broker {
  * A broker that belongs to a cluster serves from the start, by passing requests on to the leader.
  *
  * @param onFailure called when the state contradicts itself or a shard's thread dies. If it returns, the broker stops by itself,
- * and `stop` rejects with the cause.
+ * and `stop` rejects with the cause. Only an embedded broker has one, so no write then blocks the event loop.
  */
 export async function startBroker(
   config: BrokerConfig,
