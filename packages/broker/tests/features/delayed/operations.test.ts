@@ -36,8 +36,10 @@ it('pages through a short partition or queue without visiting the others, and th
   };
   const visits = t.mock.method(machine.shard.session.state.due, 'pidOf');
   assert.deepEqual(await twoPages('short'), [4, 3, 2, 1]);
+  assert.ok(visits.mock.callCount() < 20, `${visits.mock.callCount()} visits`);
+  visits.mock.resetCalls();
   assert.deepEqual(await twoPages(null, 'other'), [1, 0, 2, 1]);
-  assert.ok(visits.mock.callCount() < 40, `${visits.mock.callCount()} visits`);
+  assert.ok(visits.mock.callCount() < 20, `${visits.mock.callCount()} visits`);
   assert.deepEqual(await twoPages('long'), [1499, 1498, 1497, 1496]);
   assert.deepEqual(await twoPages(null), [1499, 1498, 1497, 1496]);
 });
