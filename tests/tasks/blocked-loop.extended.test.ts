@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { App } from 'lanemq/tasks';
+import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { until } from '../support/clock.ts';
@@ -25,13 +26,13 @@ before(async () => {
 });
 after(() => broker.dispose());
 
-function setUp(t: TestContext) {
+function setUp(t: TestContext, { url } = broker) {
   const QUEUE = `blocked-${queues++}`;
-  const app = new App({ url: broker.url, logger: null });
+  const app = new App({ url, logger: null });
   const [quick, block] = ['quick', 'block'].map((name) => app.queue(QUEUE).declare({ name }));
   const file = join(authority.folder, QUEUE);
   const start = (args = [main], env = {}) => {
-    const worker = new Program([process.execPath, ...args], { LANEMQ_URL: broker.url, QUEUE, ...env });
+    const worker = new Program([process.execPath, ...args], { LANEMQ_URL: url, QUEUE, ...env });
     t.after(() => worker.kill());
     return worker;
   };
@@ -118,6 +119,28 @@ describe('while a handler blocks the event loop', { concurrency: 4 }, () => {
       assert.equal((await ref.status()).attempts, 1);
     });
   }
+
+  it('a job that is leased as the block begins loses no attempt in a restart of the broker', async (t) => {
+    const own = await BrokerProcess.start({ port: (await freePorts(1))[0] });
+    t.after(() => own.dispose());
+    const { queue, quick, start, enqueue, unblock } = setUp(t, own);
+    await queue.configure({ accountSeparator: ':', maxDeliveries: 1 });
+    await enqueue();
+    const worker = start([main], { PAUSE_MS: '300', ENQUEUES: '1', LEASE: '10s' });
+    await worker.printed(/blocking/);
+    const ref = quick.job(/enqueued (\S+)/.exec(worker.stdout)[1]);
+    await until(async () => (await ref.status()).state === 'leased', 'the job is leased');
+    await own.kill();
+    await own.launch();
+    const peek = `/api/v1/resources/queues/${queue.name}/partitions/${encodeURIComponent(ref.address.partition)}/peek`;
+    const endOfLease = async () => (await own.client.request('GET', peek)).body.groups[0].lease.expiresAt;
+    const ends = new Set();
+    // The first change may be the grace after an outage.
+    await until(async () => ends.add(await endOfLease()).size > 2, 'the lease is extended');
+    unblock();
+    await ref.result();
+    assert.equal((await ref.status()).attempts, 1);
+  });
 
   it('a lease is not reported as lost if only the response to its ack is read late', async (t) => {
     const { quick, start } = setUp(t);

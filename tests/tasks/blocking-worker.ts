@@ -4,9 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { App } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 
-const { QUEUE, TOKEN, PAUSE_MS, ENQUEUES } = process.env;
+const { QUEUE, TOKEN, PAUSE_MS, ENQUEUES, LEASE = '2s' } = process.env;
 const app = new App(TOKEN === undefined ? {} : { bearerToken: () => TOKEN });
-const queue = app.queue(String(QUEUE), { lease: '2s' });
+const queue = app.queue(String(QUEUE), { lease: LEASE });
 const quick = queue.task({ name: 'quick' }, () => {});
 queue.task({ name: 'block', retries: 0 }, async ({ until }, job) => {
   // Lets the worker send its next long poll.

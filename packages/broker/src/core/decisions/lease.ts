@@ -6,7 +6,7 @@ import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { claimBit } from '../state/cursor-table.ts';
-import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
+import { defaultGroup, type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import type { ExtendOutcome } from './outcomes.ts';
 import { uncountDelivery } from './retry-policy.ts';
@@ -74,13 +74,18 @@ export function decideExtend(
   };
 }
 
-/** The leases, live or expired, that a worker has taken on the named queues since this broker became the leader. */
+/**
+ * The leases on the named queues, live or expired, that a worker may hold. Holders are not stored, so this includes every lease
+ * from before this broker became the leader.
+ */
 export function leasesOfWorker(context: DecisionContext, consumer: string, queues: readonly string[]): number[] {
-  const { state, schedule } = context;
+  const { state } = context;
+  const { notes } = context.schedule;
   return [...state.cursors.leaseStamps()].filter((leaseStamp) => {
     const row = state.cursors.firstOfLease(leaseStamp);
-    const queue = schedule.notes.workerOf(row)?.consumer === consumer ? state.subscriptionOf(row)?.queue : undefined;
-    return queue?.tenant === context.tenant && queues.includes(queue.name);
+    if (notes.knowsHolder(row) && notes.workerOf(row)?.consumer !== consumer) return false;
+    const { queue, group } = state.subscriptionOf(row) ?? {};
+    return group === defaultGroup && queue?.tenant === context.tenant && queues.includes(queue.name);
   });
 }
 

@@ -54,7 +54,8 @@ function pollsEndOf({ name, ttlSeconds, knownLeases, queues }: HeartbeatRequest)
 
 /**
  * A blocked worker has not read the responses to the polls that ended before, so it cannot renew their leases. They are extended
- * rather than released: the worker may read them at any moment, and two workers can have the same name.
+ * rather than released: the worker may read them at any moment, two workers can have the same name, and after a
+ * restart the holder is unknown. If a lease is a dead worker's, its job merely waits until this worker's block has ended.
  */
 function endPolls({ context, parkedPops }: Session, { name, ttlSeconds, knownLeases, queues }: PollsEnd): null {
   for (const queue of queues) parkedPops.endOfWorker(context.tenant, queue, name);
