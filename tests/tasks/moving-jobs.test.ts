@@ -56,6 +56,29 @@ test('a job that has not started is moved or withdrawn, and stays so through a c
   await later.result();
 });
 
+test('a rescheduled job keeps its time after it is due, and through restarts', async (t) => {
+  const { broker, task } = await setUp(t, () => {});
+  const time = new Date(Math.ceil(Date.now() / 1000) * 1000 + 3_600_000);
+  const refs = [];
+  for (const options of [{}, { delay: '5h' }, { priority: 1, expires: '9h' }]) {
+    refs.push(await task.enqueue({}, { lane: 'a', ...options }));
+    assert.equal(await refs.at(-1).reschedule(time), true);
+  }
+  await task.enqueue({}, { lane: 'a' });
+  for (const ref of refs) assert.equal(await ref.runNow(), true);
+  const timesOf = (messages) => messages.map(({ movedTo }) => movedTo && new Date(movedTo));
+  const expected = [time, time, time, undefined];
+  const lane = `/api/v1/resources/queues/mail/partitions/${encodeURIComponent(refs[0].address.partition)}`;
+  // The first start replays the log, and the second reads a snapshot.
+  for (const end of [() => broker.kill(), () => broker.stop()]) {
+    await end();
+    await broker.launch();
+    assert.deepEqual(timesOf((await broker.client.request('GET', `${lane}/peek?offset=0`)).body.records), expected);
+  }
+  const { body } = await broker.client.request('GET', '/api/v1/pop/queue/mail?batch=4');
+  assert.deepEqual(timesOf(body.messages), expected);
+});
+
 test('a change of a job follows the buffered pushes to its partition', async (t) => {
   const { app, task } = await setUp(t, () => {});
   const changes = [

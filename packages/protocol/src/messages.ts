@@ -34,6 +34,8 @@ interface MessageFacts {
   readonly isEncrypted?: boolean;
   /** The delivery time while the message is delayed; otherwise absent. */
   readonly dueAt?: string;
+  /** ISO time that the job was last rescheduled to; otherwise absent. */
+  readonly movedTo?: string;
   /** True if the message was cancelled; otherwise absent. */
   readonly cancelled?: true;
 }

@@ -37,6 +37,8 @@ export interface WireMessage {
   readonly hasLog?: true;
   /** ISO time after which the job should not start. Absent if it has no expiry, or may have started before. */
   readonly expiresAt?: string;
+  /** ISO time that the job was last rescheduled to; otherwise absent. */
+  readonly movedTo?: string;
 }
 
 /** Response to a pop. `partition` and `partitionId` are those of the first message, or empty if there is none. */

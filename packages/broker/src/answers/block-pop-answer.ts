@@ -56,6 +56,7 @@ export class BlockPopWriter extends BinaryPopWriter {
 
   #claim(run: DeliveredRun): boolean {
     const { attempt, isRedriven, pieces } = run;
+    if (run.movesUs !== undefined) return false;
     const writer = this.writer;
     this.partition(run);
     writer.number(attempt, 4);

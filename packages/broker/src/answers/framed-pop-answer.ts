@@ -44,7 +44,7 @@ export class FramedPopWriter extends BinaryPopWriter {
 
   #claim(run: DeliveredRun): boolean {
     const { attempt, pieces } = run;
-    if (run.withLogs !== null || run.deadlinesUs !== undefined) return false;
+    if (run.withLogs !== null || run.deadlinesUs !== undefined || run.movesUs !== undefined) return false;
     const writer = this.writer;
     const reader = this.reader;
     const first = pieces[0];

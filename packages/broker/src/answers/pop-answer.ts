@@ -51,6 +51,7 @@ const offsetIs = asciiBytes(',"offset":');
 const redrivenOn = asciiBytes(',"redriven":true');
 
 const hasLogOn = asciiBytes(',"hasLog":true');
+const movedToIs = asciiBytes(',"movedTo":"');
 const expiresAtIs = asciiBytes(',"expiresAt":"');
 const comma = 44;
 const quote = 34;
@@ -160,7 +161,8 @@ export class PopAnswerWriter {
     for (const piece of run.pieces) this.#piece(piece, run, firstMessageAt);
   }
 
-  #piece(piece: DeliveredPiece, { isRedriven, withLogs, deadlinesUs }: DeliveredRun, firstMessageAt: number): void {
+  #piece(piece: DeliveredPiece, run: DeliveredRun, firstMessageAt: number): void {
+    const { isRedriven, withLogs, deadlinesUs, movesUs } = run;
     const writer = this.#writer;
     const reader = this.#reader.open(piece.bytes, piece.view, piece.at);
     const runTail = this.#runTail;
@@ -206,15 +208,18 @@ export class PopAnswerWriter {
       writer.integer(reader.firstOffset + i);
       if (isRedriven) writer.raw(redrivenOn);
       if (withLogs?.has(reader.firstOffset + i)) writer.raw(hasLogOn);
-      const deadlineUs = deadlinesUs?.get(reader.firstOffset + i);
-      if (deadlineUs !== undefined) {
-        writer.raw(expiresAtIs);
-        // A header can name a year with more than four digits.
-        writer.timestamp(Math.min(this.#times.of(deadlineUs), Number.MAX_SAFE_INTEGER));
-        writer.byte(quote);
-      }
+      this.#time(expiresAtIs, deadlinesUs?.get(reader.firstOffset + i));
+      this.#time(movedToIs, movesUs?.get(reader.firstOffset + i));
       writer.byte(closeBrace);
     }
+  }
+
+  #time(fieldIs: Uint8Array, stampUs: number | undefined): void {
+    if (stampUs === undefined) return;
+    this.#writer.raw(fieldIs);
+    // A header can name a year with more than four digits.
+    this.#writer.timestamp(Math.min(this.#times.of(stampUs), Number.MAX_SAFE_INTEGER));
+    this.#writer.byte(quote);
   }
 
   #decrypted(): Uint8Array {

@@ -213,6 +213,8 @@ export interface DueChangedRecord {
   readonly isDate: boolean;
   /** The message's own stamp, if it was not waiting before. */
   readonly stampUs?: number;
+  /** A job keeps this time until it is forgotten. A call that merely ends the wait does not set it. */
+  readonly isMove?: boolean;
 }
 
 /** Files a message as a dead letter of a group. */

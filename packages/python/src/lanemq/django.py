@@ -487,11 +487,7 @@ class Backend(BaseTaskBackend):
         # A job in the outbox, or a dead letter whose message is forgotten, has no record.
         record = next((each for each in records if each["offset"] == status.offset), None)
         given = record["data"]["args"] if record else {"args": [], "kwargs": {}}
-        task = _as_enqueued(task, (record or {}).get("headers") or {})
-        if task.run_after and record and "dueAt" in record:
-            # The job may have been rescheduled. The broker has that time only until it is due, in whole milliseconds.
-            due_at = _time(record["dueAt"])
-            task = task if abs(due_at - task.run_after).total_seconds() < 1 else replace(task, run_after=due_at)
+        task = _as_stored(task, record or {})
         is_lost = status.state == "completed" and not status.succeeded
         state = _STATUSES.get("dead" if is_lost or status.result_error else status.state, TaskResultStatus.READY)
         enqueued_at = _time(record["createdAt"]) if record else self._outbox_time(address)
@@ -599,7 +595,7 @@ class _Run:
     ) -> None:
         self._backend = backend
         self._job = job
-        task = _as_enqueued(task.using(queue_name=job.queue, backend=backend.alias), job.headers)
+        task = _as_stored(task.using(queue_name=job.queue, backend=backend.alias), job._wire)
         enqueued_at, now = _time(job._wire["createdAt"]), timezone.now()
         result = backend._result(task, _result_address(job), TaskResultStatus.RUNNING, args, kwargs, enqueued_at)
         self._result = replace(result, started_at=now, last_attempted_at=now)
@@ -664,11 +660,13 @@ def _run_operation(op: str, address: JobAddress, **fields: object) -> dict[str, 
     return {"operations": [{"op": op, "ns": namespace, "key": key, **fields}]}
 
 
-def _as_enqueued(task: tasks.Task[Any, Any], headers: Mapping[str, str]) -> tasks.Task[Any, Any]:
-    """Restores what `using(...)` had set."""
+def _as_stored(task: tasks.Task[Any, Any], message: Mapping[str, Any]) -> tasks.Task[Any, Any]:
+    """Restores what `using(...)` had set, and the time that the job was rescheduled to."""
     declared = _declared[task.module_path]
+    headers = message.get("headers") or {}
     with contextlib.suppress(ValueError, InvalidTask):
-        run_after = _time(headers[_RUN_AFTER_HEADER]) if _RUN_AFTER_HEADER in headers else None
+        time = message.get("movedTo") or headers.get(_RUN_AFTER_HEADER)
+        run_after = _time(time) if time else None
         return replace(task, priority=int(headers.get(_PRIORITY_HEADER, declared.priority)), run_after=run_after)
     return task
 

@@ -349,6 +349,7 @@ export class Claimer {
       isRedriven: kind === 'redriven',
       withLogs: queue.logBytes > 0 ? state.jobs.offsetsWithLogs(this.#cursor, first, end) : null,
       deadlinesUs,
+      movesUs: state.jobs.options.movesWithin(this.#cursor.pid, first, end),
       pieces,
     };
     this.#response.add(run, count);

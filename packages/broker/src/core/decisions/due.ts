@@ -146,7 +146,7 @@ export function decideDueChange(
   const dueUs = Math.max(askedUs, nowUs);
   const isDate = change >= 0;
   if (dueUs === due.dueUsOf(row) && isDate === due.isDate(row)) return { offset, dueUs, changed: false };
-  changeDue(context, { pid, offset, dueUs, isDate });
+  changeDue(context, { pid, offset, dueUs, isDate, isMove: dueUs > nowUs });
   return { offset, dueUs, changed: true };
 }
 
@@ -158,7 +158,8 @@ function tooDistant(change: number): Refusal {
 export function decideReschedule(context: DecisionContext, job: JobPlace, change: number): Refusal | null {
   const { state, journal, nowUs } = context;
   const { pid, offset, stampUs } = job;
-  const moved = { pid, offset, dueUs: Math.max(stampOfDue(context, change), nowUs), isDate: change >= 0 };
+  const dueUs = Math.max(stampOfDue(context, change), nowUs);
+  const moved = { pid, offset, dueUs, isDate: change >= 0, isMove: true };
   if (moved.dueUs - nowUs > delayUsMax) return tooDistant(change);
   const [expiresUs = 0] = deadlinesWithin(context, pid, offset, offset + 1)?.values() ?? [];
   if (expiresUs > 0 && expiresUs <= moved.dueUs) return refusal('bad_request', 'the job expires before that time');

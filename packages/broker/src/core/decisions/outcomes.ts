@@ -77,6 +77,8 @@ export interface DeliveredRun {
   readonly withLogs: ReadonlySet<number> | null;
   /** By offset, when the jobs that have not started expire. */
   readonly deadlinesUs: ReadonlyMap<number, number> | undefined;
+  /** By offset, the times that jobs were rescheduled to. */
+  readonly movesUs: ReadonlyMap<number, number> | undefined;
   readonly pieces: readonly DeliveredPiece[];
 }
 

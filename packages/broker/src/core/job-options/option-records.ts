@@ -23,6 +23,8 @@ export interface JobOptionsRecord {
   readonly replaces?: number | undefined;
   /** Hashes of transactionIds that name the unique job, from `uniqueKeyHash`. They are added to its earlier aliases. */
   readonly aliases?: readonly number[];
+  /** Only in a snapshot. In the log, `dueChanged` has it. */
+  readonly movedUs?: number | undefined;
 }
 
 /** `merged`: the message was one call of a unique job, which is another message. */

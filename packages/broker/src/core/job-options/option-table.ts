@@ -7,7 +7,7 @@ import { grownFloat64, grownInt32, grownUint8 } from '../state/columns.ts';
 import { OrderedRows } from '../state/ordered-rows.ts';
 import type { JobOptionsRecord } from './option-records.ts';
 
-export const optionRowBytes = 104;
+export const optionRowBytes = 112;
 export const aliasBytes = 8;
 
 /** Options belong to the message, so all rows have the same group. */
@@ -18,6 +18,8 @@ export class OptionTable extends MessageRows {
   isUsed = false;
   priority = new Int32Array(rowsAtFirst);
   expiresUs = new Float64Array(rowsAtFirst);
+  /** The time that the job was rescheduled to; 0 = none. Its due row is gone once that time has come. */
+  movedUs = new Float64Array(rowsAtFirst);
   /** See `UniqueJob`. The key is 0 for other jobs. */
   key = new Float64Array(rowsAtFirst);
   firstOffset = new Float64Array(rowsAtFirst);
@@ -44,6 +46,7 @@ export class OptionTable extends MessageRows {
   protected grow(capacity: number): void {
     this.priority = grownInt32(this.priority, capacity);
     this.expiresUs = grownFloat64(this.expiresUs, capacity);
+    this.movedUs = grownFloat64(this.movedUs, capacity);
     this.key = grownFloat64(this.key, capacity);
     this.firstOffset = grownFloat64(this.firstOffset, capacity);
     this.firstUs = grownFloat64(this.firstUs, capacity);
@@ -64,14 +67,16 @@ export class OptionTable extends MessageRows {
     return this.next({ pid, subscription }, offset);
   }
 
-  put({ pid, offset, priority, expiresUs, unique, replaces = offset, aliases }: JobOptionsRecord): void {
+  put({ pid, offset, priority, expiresUs, unique, replaces = offset, aliases, movedUs }: JobOptionsRecord): void {
     this.isUsed = true;
     const previous = this.rowOf(pid, replaces);
+    movedUs ??= this.movedUsAt(pid, offset);
     const allAliases = this.aliases.get(previous) ?? [];
     if (previous >= 0) this.remove(previous);
     const row = this.add({ pid, subscription }, offset);
     this.priority[row] = priority;
     this.expiresUs[row] = expiresUs;
+    this.movedUs[row] = movedUs;
     this.key[row] = unique?.key ?? 0;
     // Most jobs have a partition of their own, and so no job ahead of them to lend a priority to.
     this.#lendsPriority[row] = Number(offset > 0);
@@ -87,6 +92,28 @@ export class OptionTable extends MessageRows {
     for (const alias of aliases ?? []) allAliases.push(alias);
     if (allAliases.length > 0) this.aliases.set(row, allAliases);
     this.aliasCount += allAliases.length;
+  }
+
+  noteMove(pid: number, offset: number, dueUs: number): void {
+    if (this.rowOf(pid, offset) < 0) this.put({ pid, offset, priority: 0, expiresUs: 0 });
+    this.movedUs[this.rowOf(pid, offset)] = dueUs;
+  }
+
+  movedUsAt(pid: number, offset: number): number {
+    const row = this.rowOf(pid, offset);
+    return row < 0 ? 0 : this.movedUs[row];
+  }
+
+  /** By offset, the times of the rescheduled jobs at [from, to); undefined if there are none. */
+  movesWithin(pid: number, from: number, to: number): Map<number, number> | undefined {
+    let moves: Map<number, number> | undefined;
+    for (
+      let row = this.rowFrom(pid, from);
+      row >= 0 && this.offset[row] < to;
+      row = this.rowFrom(pid, this.offset[row] + 1)
+    )
+      if (this.movedUs[row] > 0) moves = (moves ?? new Map()).set(this.offset[row], this.movedUs[row]);
+    return moves;
   }
 
   /** For a job that was cancelled or has expired. `row` may be −1. */
@@ -153,7 +180,7 @@ export class OptionTable extends MessageRows {
     return undefined;
   }
 
-  /** A message without options can have a row too, if its lane has a negative priority. */
+  /** A message without options can have a row too, if it was rescheduled, or its lane has a negative priority. */
   hasOptions(pid: number, offset: number): boolean {
     const row = this.rowOf(pid, offset);
     return row >= 0 && (this.priority[row] !== 0 || this.expiresUs[row] > 0 || this.key[row] !== 0);
@@ -195,6 +222,7 @@ export class OptionTable extends MessageRows {
       priority: this.priority[row],
       expiresUs: this.expiresUs[row],
       unique: unique.key === 0 ? undefined : unique,
+      movedUs: this.movedUs[row] || undefined,
     };
   }
 }

@@ -1050,7 +1050,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     this.mix(dueUs);
   }
 
-  dueChanged({ pid, offset, dueUs, isDate, stampUs }: DueChangedRecord): void {
+  dueChanged({ pid, offset, dueUs, isDate, stampUs, isMove }: DueChangedRecord): void {
     const slot = this.slotOf(pid);
     // A row whose time has passed may or may not have been given back.
     if (stampUs !== undefined && this.due.find(pid, offset) < 0)
@@ -1059,6 +1059,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     assert(slot >= 0 && row >= 0 && !this.due.isCancelled(row), 'only a record that waits gets another time');
     if (dueUs > 0) this.due.move(row, dueUs, isDate);
     else this.due.cancel(row);
+    if (isMove && this.queueOfSlot(slot).isTaskQueue) this.jobs.options.noteMove(pid, offset, dueUs);
     this.mix(offset);
     this.mix(dueUs);
     this.observer?.dueChanged(slot);

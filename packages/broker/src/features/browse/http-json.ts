@@ -31,8 +31,15 @@ function modeJson({ hasQueueMode, busGroupsCount }: ConsumptionMode): Json.Consu
 }
 
 /** Fields of a message that waits for its due time, or was cancelled before it. Other messages have none of them. */
-function dueJson({ dueUs, isCancelled }: DueFacts, times: Times): Pick<Json.MessageRow, 'dueAt' | 'cancelled'> {
-  return { ...(dueUs > 0 ? { dueAt: times.text(dueUs) } : {}), ...(isCancelled ? { cancelled: true } : {}) };
+function dueJson(
+  { dueUs, movedUs, isCancelled }: DueFacts,
+  times: Times,
+): Pick<Json.MessageRow, 'dueAt' | 'movedTo' | 'cancelled'> {
+  return {
+    ...(dueUs > 0 ? { dueAt: times.text(dueUs) } : {}),
+    ...(movedUs > 0 ? { movedTo: times.text(movedUs) } : {}),
+    ...(isCancelled ? { cancelled: true } : {}),
+  };
 }
 
 /** As in a pop, messages that were pushed without headers have no such field. */

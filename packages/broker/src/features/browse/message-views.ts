@@ -59,13 +59,14 @@ export function deadLettersOf(state: BrokerState, records: readonly RecordView[]
 function dueOf(state: BrokerState, pid: number, offset: number, nowUs: number): DueFacts {
   const { due } = state;
   const row = due.size === 0 ? -1 : due.find(pid, offset);
-  if (row < 0) return { dueUs: 0, isCancelled: false };
-  return { dueUs: due.isWaiting(row, nowUs) ? due.dueUsOf(row) : 0, isCancelled: due.isCancelled(row) };
+  const movedUs = state.jobs.options.movedUsAt(pid, offset);
+  if (row < 0) return { dueUs: 0, movedUs, isCancelled: false };
+  return { dueUs: due.isWaiting(row, nowUs) ? due.dueUsOf(row) : 0, movedUs, isCancelled: due.isCancelled(row) };
 }
 
 /** A link whose payload is gone shows as cancelled, as in a fetch. */
 function factsOf(state: BrokerState, record: RecordView, nowUs: number): DueFacts & { readonly payload?: null } {
-  if (record.origin && isGone(state, record.origin)) return { dueUs: 0, isCancelled: true, payload: null };
+  if (record.origin && isGone(state, record.origin)) return { dueUs: 0, movedUs: 0, isCancelled: true, payload: null };
   return dueOf(state, record.pid, record.offset, nowUs);
 }
 

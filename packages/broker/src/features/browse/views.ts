@@ -106,6 +106,8 @@ export interface PeekGroup {
 export interface DueFacts {
   /** Time until which the message waits; 0 = it has no due time. */
   readonly dueUs: number;
+  /** Time that a job was rescheduled to; 0 = none. */
+  readonly movedUs: number;
   readonly isCancelled: boolean;
 }
 

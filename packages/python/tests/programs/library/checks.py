@@ -212,12 +212,17 @@ def test_a_result_keeps_its_priority_and_run_after(lanemq, priority):
     assert task.get_result(result.id).return_value == priority
 
 
-def test_a_waiting_result_has_the_time_that_it_was_moved_to(lanemq):
-    later = (timezone.now() + timedelta(hours=2)).replace(microsecond=0)
-    result = tasks.own_priority.using(run_after=later - timedelta(hours=1)).enqueue()
+@pytest.mark.parametrize("hours", [1, 3])
+def test_a_result_has_the_time_that_it_was_moved_to(lanemq, hours):
+    now = timezone.now().replace(microsecond=0)
+    later = now + timedelta(hours=2)
+    result = tasks.own_time.using(run_after=now + timedelta(hours=hours)).enqueue()
     lanemq.drain(worker_app())
-    assert tasks.own_priority.job(result.id).reschedule(later)
-    assert tasks.own_priority.get_result(result.id).task.run_after == later
+    assert tasks.own_time.job(result.id).reschedule(later)
+    for delayed in (False, True):
+        lanemq.drain(worker_app(), delayed=delayed)
+        assert tasks.own_time.get_result(result.id).task.run_after == later
+    assert tasks.own_time.get_result(result.id).return_value == later.timestamp()
 
 
 def test_a_scheduled_run_has_the_account_and_lane_of_its_task():

@@ -157,6 +157,11 @@ def own_priority(context):
     return context.task_result.task.priority
 
 
+@task(takes_context=True)
+def own_time(context):
+    return context.task_result.task.run_after.timestamp()
+
+
 @task(takes_context=True, retries=2)
 def succeed_at_last(context):
     if context.attempt < 3:
