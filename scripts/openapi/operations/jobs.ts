@@ -45,7 +45,7 @@ export interface Jobs {
     body: P.JobChangeBody;
     200: P.JobChange;
   };
-  /** Does the same for one job. */
+  /** Runs one failed job again, or ends its wait, as `jobs/retry` does for many. */
   retryJob: {
     route: 'POST resources/queues/{queue}/partitions/{partition}/messages/{id}/retry';
     query: { phase?: 'failed' | 'delayed' | 'retrying' };
