@@ -5,6 +5,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { LaneClient } from '@lanemq/client';
 import { backUp } from '../../../src/app/backups.ts';
@@ -193,6 +194,22 @@ describe('lanemq repair', () => {
     );
     const delivered = await serve(target, (client) => drain(client, 'view'));
     assert.deepEqual([delivered.length, delivered.includes('b0')], [3 * rounds - 1, false]);
+  });
+
+  it('skips a lost message that was redriven after retention had passed it', async () => {
+    const [directory, target] = [newDirectory(), newDirectory()];
+    await serve(directory, async (client) => {
+      const queue = client.queue('orders');
+      await queue.configure({ retentionEnabled: true, completedRetentionSeconds: 1 });
+      await queue.push(payload('a', 0), { partition: 'a' });
+      await client.ack((await queue.group('audit').pop())[0], 'dlq');
+      while ((await queue.fetch('a')).get('a').logStartOffset === 0) await sleep(50);
+      await queue.dlq('audit').replay((await queue.dlq('audit').get()).messages[0].id);
+      await queue.push(payload('a', 1), { partition: 'a' });
+    });
+    overwrite(directory, '<a0>', 100);
+    assert.deepEqual(lostMessages(await repairDataFolder(directory, target)), ['a0']);
+    assert.deepEqual(await serve(target, (client) => drain(client)), ['a1']);
   });
 
   it('drops the tail when records after the snapshot are unreadable, and never repeats a version', async () => {
