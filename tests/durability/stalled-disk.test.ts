@@ -35,3 +35,18 @@ test('no write blocks a thread that other shards depend on', async (t) => {
   await broker.stop();
   assert.deepEqual([...blockers()], []);
 });
+
+test('no write blocks while a lock is held or an ephemeral queue exists, since a stall extends neither', async (t) => {
+  const { broker, push, blockers } = await start(t, 1);
+  const post = (path: string, json: object) => broker.client.request('POST', `/api/v1/${path}`, { json });
+  const acquired = await post('locks', { operations: [{ op: 'acquire', name: 'l', ttlSeconds: 1 }] });
+  await push('locked');
+  await post('locks', { operations: [{ op: 'release', name: 'l', token: acquired.body.results[0].token }] });
+  await push('released');
+  await post('ephemeral/push', { queue: 'e', messages: [{ payload: 1 }] });
+  await push('ephemeral');
+  await broker.client.request('DELETE', '/api/v1/ephemeral/queue/e');
+  await push('deleted');
+  await until(async () => blockers().has('deleted'), 'a write blocks again');
+  assert.deepEqual([...blockers()], ['warm', 'released', 'deleted']);
+});

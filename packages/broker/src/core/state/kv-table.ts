@@ -17,6 +17,8 @@ export const kvRowBytes = 104;
 const sweepPauseUs = 1_000_000;
 const droppedPerSweep = 2000;
 
+export const lockNamespace = 'queen-locks';
+
 export interface KvEntry {
   /** JSON text. */
   readonly value: string;
@@ -108,6 +110,8 @@ export class KvTable {
   readonly history = new KvHistory();
   /** Memory of keys and values, including expired keys that are not removed yet. */
   bytes = 0;
+  /** Holders of locks in all tenants, including expired ones that are not removed yet. */
+  lockHolders = 0;
   /** No key expires before this stamp. */
   #firstExpiryUs = Number.POSITIVE_INFINITY;
   /** Next row to be looked at by the sweep; −1 = none is running. */
@@ -257,6 +261,7 @@ export class KvTable {
     if (tenantBytes === 0) this.#tenantBytes.delete(tenant);
     else this.#tenantBytes.set(tenant, tenantBytes);
     const namespace = place.slice(0, place.indexOf('\0', tenantEnd + 1) + 1);
+    if (namespace.slice(tenantEnd + 1, -1) === lockNamespace) this.lockHolders += keys;
     const sums = this.#namespaces.get(namespace);
     if (sums === undefined) this.#namespaces.set(namespace, { keys, bytes });
     else {

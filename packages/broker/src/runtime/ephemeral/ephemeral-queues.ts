@@ -74,6 +74,10 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#parts = new HeldParts(this.#table, this.#admission, this.#consumers, this.#status, this.#expiry);
   }
 
+  get hasQueues(): boolean {
+    return this.#table.queues.size > 0;
+  }
+
   push({ tenant: number }: Caller, name: string, partition: string, payloads: SentPayloads): Refusal | null {
     const refusal = this.#admission.refusal(number) ?? this.#table.moved(number, name);
     if (refusal !== null || payloads.count === 0) return refusal;
