@@ -27,7 +27,8 @@ export class FreezeWatch {
 
   /** Reports a freeze that has just ended, and may have been too short for the timer. */
   report(sinceUs: number): void {
-    this.#reportedUs = sinceUs;
+    // Turns do run if the thread pool wrote the entry after all. The leases that they saw expire must stay expired.
+    this.#reportedUs = Math.max(sinceUs, this.#tickUs);
     this.#session.turns.request();
   }
 
