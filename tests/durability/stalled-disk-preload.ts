@@ -20,6 +20,8 @@ const { writeSync } = fs;
 fs.writeSync = (descriptor, bytes, ...rest) => {
   const [, payload] = /"payload (\w+)"/.exec(Buffer.from(bytes).toString('latin1')) ?? [];
   if (payload !== undefined) writeSync(2, `blocked by ${payload}\n`);
+  if (payload !== undefined && fs.readlinkSync(`/proc/self/fd/${descriptor}`).endsWith('spare.tmp'))
+    writeSync(2, 'blocked by spare\n');
   if (payload === 'stall') elapsedUs += 1_200_000;
   return writeSync(descriptor, bytes, ...rest);
 };

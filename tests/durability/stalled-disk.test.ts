@@ -6,8 +6,8 @@ import { until } from '../support/clock.ts';
 
 const nodeArgs = ['--import', new URL('./stalled-disk-preload.js', import.meta.url).href];
 
-async function start(t, shards: number) {
-  const broker = await BrokerProcess.start({ nodeArgs, args: ['--shards', String(shards)] });
+async function start(t, shards: number, ...args: string[]) {
+  const broker = await BrokerProcess.start({ nodeArgs, args: ['--shards', String(shards), ...args] });
   t.after(() => broker.dispose());
   const push = async (name: string, count = 1, rest = ''): Promise<void> => {
     for (let n = 0; n < count; n++)
@@ -49,4 +49,11 @@ test('no write blocks while a lock is held or an ephemeral queue exists, since a
   await push('deleted');
   await until(async () => blockers().has('deleted'), 'a write blocks again');
   assert.deepEqual([...blockers()], ['warm', 'released', 'deleted']);
+});
+
+test('the first write of a segment does not block, since turns could run before its stall is noticed', async (t) => {
+  const { broker, push, blockers } = await start(t, 1, '--segment-bytes', '64KiB');
+  await push('rolling', 30, 'x'.repeat(10_000));
+  await broker.stop();
+  assert.deepEqual([...blockers()], ['warm', 'rolling']);
 });

@@ -104,7 +104,8 @@ export class SegmentWriter {
     const at = positionInSegment(this.#base ?? 0, address);
     this.#meanWriteBytes += (bytes.length - this.#meanWriteBytes) / meanOverWrites;
     const written = this.#withZeros(bytes, at + bytes.length);
-    await file.write(written, at, mayBlock);
+    // The loop learns of a stall only when the entry is durable. In a new segment, it would run turns before that.
+    await file.write(written, at, mayBlock && !this.#unnamed);
     this.#fileBytes = Math.max(this.#fileBytes, at + written.length);
   }
 
