@@ -208,11 +208,13 @@ it('stores no part of an append that has a duplicate, also beside other calls', 
       queue.partition('c').push(1),
     ]);
     const [{ value: first, ...firstKey }, { value: second, ...secondKey }] = entries;
-    const transaction = client
-      .transaction()
-      .push(a, first, { ...firstKey, expectedOffset: 1 })
-      .push(a, second, secondKey);
-    await assert.rejects(transaction.commit(), refusal);
+    for (const condition of [{}, { expectedOffset: 2 }]) {
+      const transaction = client
+        .transaction()
+        .push(a, first, { ...firstKey, expectedOffset: 1 })
+        .push(a, second, { ...secondKey, ...condition });
+      await assert.rejects(transaction.commit(), refusal);
+    }
   }
   const read = await queue.fetch(['a', 'b', 'c']);
   assert.deepEqual(

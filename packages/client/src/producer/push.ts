@@ -40,6 +40,7 @@ export interface AppendOptions {
   /**
    * Stores only if the partition's next offset is this number: 0 for a new partition, otherwise the `nextOffset` of a
    * `fetch`. If it is not, nothing is stored, and the call throws `offset_conflict` with the real `nextOffset`.
+   * A known `transactionId` counts as a retry instead, so derive that from the command, and not from the version.
    */
   readonly expectedOffset?: number;
 }

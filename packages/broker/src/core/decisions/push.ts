@@ -169,19 +169,16 @@ export class PushDecider {
    * Withdraws the new items of each partition that does not end where they expect it to. A partition whose items are all
    * duplicates has no conflict: that is the retry of an append which has succeeded.
    *
-   * Items under one condition were decided together, such as an event and the snapshot that includes it. If only some of them are
+   * The items of an append were decided together, such as an event and the snapshot that includes it. If only some of them are
    * duplicates, the push is refused. A conflict would make the caller try the same again.
    */
   #findConflicts({ state, nowUs }: DecisionContext, expectedOffsets: Float64Array, groups: number): Refusal | null {
     const { statuses } = this.#outcome;
     for (let group = 0; group < groups; group++) {
       let expected = Number.NaN;
-      let [duplicate, isShifted, sharesCondition] = [-1, false, false];
+      let duplicate = -1;
       for (let item = this.#groupHead[group], before = 0; item >= 0; item = this.#nextOfGroup[item], before++) {
-        // A duplicate takes no offset, so a later item misses its own.
         if (statuses[item] === itemStatus.duplicate || this.#repeats[item] >= 0) duplicate = item;
-        else isShifted ||= duplicate >= 0 && !Number.isNaN(expectedOffsets[item]);
-        sharesCondition ||= Number.isNaN(expectedOffsets[item]);
         if (Number.isNaN(expected)) expected = expectedOffsets[item] - before;
         const needed = expected + before;
         if (expectedOffsets[item] !== needed && !Number.isNaN(expectedOffsets[item])) {
@@ -192,11 +189,11 @@ export class PushDecider {
       const slot = this.#groupSlot[group];
       const nextOffset = slot < 0 ? 0 : state.partitions.nextOffset[slot];
       if (Number.isNaN(expected) || this.#groupFresh[group] === 0) continue;
-      if (expected === nextOffset && duplicate >= 0 && sharesCondition) {
-        const message = `item ${duplicate} of a conditional append is a duplicate, but others are new: nothing was stored`;
+      if (expected === nextOffset) {
+        if (duplicate < 0) continue;
+        const message = `item ${duplicate} of a conditional append is a duplicate, but others are new: nothing was stored. Each event needs a transactionId of its own`;
         return { ok: false, code: 'conflict', message };
       }
-      if (expected === nextOffset && !isShifted) continue;
       if (this.conflict !== 'early') this.conflict = expected >= nextOffset ? 'early' : 'stale';
       this.#groupFresh[group] = 0;
       for (let item = this.#groupHead[group]; item >= 0; item = this.#nextOfGroup[item]) {

@@ -121,6 +121,7 @@ class Client:
 
         With `expected_offset`, it stores only if that is the partition's next offset: 0 for a new one, otherwise the
         `next_offset` of a fetch. If not, it raises LaneError with the code `offset_conflict` and `next_offset`.
+        A known `key` counts as a retry instead, so derive that from the command, and not from the version.
         """
         push = Push(queue, data, partition=partition, key=key, delay=delay, headers=headers)
         return (await self.apush_many([push], expected_offset=expected_offset))[0]
