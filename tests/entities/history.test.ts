@@ -95,8 +95,29 @@ it('keeps a record whose key its history has used before, but refuses a key that
     rekeyed: 3,
   });
   assert.deepEqual(await payloadsOf(queue, 'p'), [0, 1, 2, 3, 4, 5, 6]);
-  assert.match((await importFile(queue, lines.slice(1).join('\n'))).err, /has a record with the key b already/);
-  assert.equal((await recordsOf(queue, 'p')).length, 7);
+  const other = client.queue(freshName('orders'));
+  await other.configure({ dedupWindowSeconds: 0 });
+  await other.partition('p').push('earlier', { transactionId: 'b' });
+  assert.match((await importFile(other.name, lines.join('\n'))).err, /has a record with the key b already/);
+  assert.deepEqual(await payloadsOf(other.name, 'p'), ['earlier']);
+});
+
+it('counts exactly where repeated keys have parts of a spread push refused', async () => {
+  const queue = freshName('orders');
+  await client.queue(queue).configure({ spread: true });
+  const lines = Array.from({ length: 60 }, (_, payload) =>
+    JSON.stringify({ partition: `p${payload % 20}`, transactionId: `${payload === 40 ? 0 : payload}`, payload }),
+  );
+  const { stored, rekeyed } = JSON.parse((await importFile(queue, lines.join('\n'))).out);
+  assert.deepEqual([stored, rekeyed, await payloadsOf(queue, 'p0')], [60, 1, [0, 20, 40]]);
+});
+
+it('refuses a later dump of a lane that it has imported', async () => {
+  const [queue, flags] = [freshName('orders'), ['--key-separator', ' ']];
+  await importFile(queue, 'p "opened"\n', flags);
+  assert.match((await importFile(queue, 'p "opened"\np "paid"\n', flags)).err, /lane p has records from another file/);
+  assert.equal((await importFile(queue, 'q "opened"\n', flags)).code, 0);
+  assert.deepEqual(await payloadsOf(queue, 'p'), ['opened']);
 });
 
 it('does not bring back truncated records when it is repeated', async () => {
@@ -113,11 +134,12 @@ it('does not bring back truncated records when it is repeated', async () => {
 it('reads what Kafka tools print', async () => {
   const queue = freshName('orders');
   await importFile(queue, 'a:{"at":"09:30"}\na:\n', ['--key-separator', ':']);
-  await importFile(queue, '{"order":{"id":12345678901234567890}}\n{"order":{"id":"a"}}', [
+  await importFile(queue, '{"order":{"id":12345678901234567890}}\n{"order":{"id":"c"}}', [
     '--partition-by',
     'order.id',
   ]);
-  assert.deepEqual(await payloadsOf(queue, 'a'), [{ at: '09:30' }, null, { order: { id: 'a' } }]);
+  assert.deepEqual(await payloadsOf(queue, 'a'), [{ at: '09:30' }, null]);
+  assert.deepEqual(await payloadsOf(queue, 'c'), [{ order: { id: 'c' } }]);
   assert.equal((await recordsOf(queue, '12345678901234567890')).length, 1);
   // A tombstone from kcat, `kcat -Z` and the console consumer.
   await importFile(queue, 'b\t\nb\tNULL\nb\tnull\n', ['--key-separator', '\\t']);

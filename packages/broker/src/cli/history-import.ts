@@ -5,7 +5,7 @@
  * has a header with the hash of the file and its index there. The last such header of a partition says where to go on, and an
  * expected offset on every item makes sure that nothing has been appended since it was read. Memory does not grow with the file.
  */
-import { type FetchedRecord, LaneError, type QueueBuilder } from '@lanemq/client';
+import { type FetchedRecord, LaneError, type PushResult, type QueueBuilder } from '@lanemq/client';
 import type { ExactClient } from './exact-client.ts';
 import { type HistoryRecord, importHeader } from './history-file.ts';
 
@@ -18,6 +18,14 @@ interface End {
   readonly logStartOffset: number;
   readonly nextOffset: number;
   readonly index: number;
+}
+
+function refuse(partition: string, reason: string): never {
+  throw new LaneError({
+    code: 'conflict',
+    status: 409,
+    message: `lane ${partition} ${reason}: import into another queue`,
+  });
 }
 
 export class HistoryImport {
@@ -41,25 +49,23 @@ export class HistoryImport {
     const pending = new Map(batch);
     // Batches are stored in order, so no earlier run has got beyond one in which this run has stored something.
     const mayBeRepeat = this.stored === 0;
-    // A duplicate among the items makes a conflict of their partition. Halving them finds it.
+    // A duplicate among the items has their append refused. Halving them finds it.
     for (let itemsMax = Number.POSITIVE_INFINITY; pending.size > 0; ) {
-      const ends = await this.#ends([...pending.keys()]);
+      const ends = await this.#ends(pending);
       const sent: (readonly [IndexedRecord, number])[] = [];
       for (const [partition, { index, nextOffset, logStartOffset }] of ends) {
-        if (mayBeRepeat && index < 0 && logStartOffset > 0) {
-          const message = `lane ${partition} has lost records to truncation or retention, which may be those of this file: import into another queue`;
-          throw new LaneError({ code: 'conflict', status: 409, message });
-        }
+        if (mayBeRepeat && index < 0 && logStartOffset > 0)
+          refuse(partition, 'has lost records to truncation or retention, which may be those of this file');
         const missing = (pending.get(partition) ?? []).filter((record) => record.index > index);
         if (missing.length === 0) pending.delete(partition);
         else pending.set(partition, missing);
         for (const [i, record] of missing.slice(0, itemsMax).entries()) sent.push([record, nextOffset + i]);
       }
-      const results = sent.length === 0 ? [] : await this.#client.append(sent.map((each) => this.#item(...each)));
+      const results = sent.length === 0 ? [] : await this.#append(sent, itemsMax > 1);
       const stopped = new Set<string>();
       for (const [i, [record]] of sent.entries()) {
         const { partition } = record;
-        const { status, offset = 0 } = results[i];
+        const { status, offset = 0 } = results[i] ?? {};
         const records = pending.get(partition) ?? [];
         if (status === 'queued') {
           this.stored++;
@@ -69,6 +75,16 @@ export class HistoryImport {
         } else stopped.add(partition);
       }
       itemsMax = stopped.size === 0 ? Number.POSITIVE_INFINITY : Math.ceil(Math.min(itemsMax, sent.length) / 2);
+    }
+  }
+
+  /** If the append of several records is refused, they have no results, or those with the status `error`. */
+  async #append(sent: readonly (readonly [IndexedRecord, number])[], canHalve: boolean): Promise<PushResult[]> {
+    try {
+      return await this.#client.append(sent.map((each) => this.#item(...each)));
+    } catch (error) {
+      if (!(canHalve && error instanceof LaneError && error.code === 'conflict')) throw error;
+      return (error.body['results'] ?? []) as PushResult[];
     }
   }
 
@@ -83,11 +99,11 @@ export class HistoryImport {
     return mark?.startsWith(this.#file) ? Number(mark.slice(this.#file.length)) : -1;
   }
 
-  async #ends(partitions: readonly string[]): Promise<Map<string, End>> {
+  async #ends(batch: ReadonlyMap<string, IndexedRecord[]>): Promise<Map<string, End>> {
     const ends = new Map<string, End>();
     const offsets = new Map<string, number>();
     for (const { partition, records, logStartOffset, nextOffset } of (
-      await this.#queue.fetch(partitions, { last: 1 })
+      await this.#queue.fetch([...batch.keys()], { last: 1 })
     ).values()) {
       const index = this.#indexOf(records[0]);
       const known = this.#searched.get(partition);
@@ -96,9 +112,15 @@ export class HistoryImport {
       if (isForeign && known?.nextOffset !== nextOffset) offsets.set(partition, known?.nextOffset ?? 0);
     }
     const searched = [...offsets.keys()];
+    const keys = new Map(searched.map((name) => [name, new Set(batch.get(name)?.map((each) => each.transactionId))]));
     for await (const [partition, record] of this.#client.records(this.#queue.name, offsets)) {
-      const end = ends.get(partition) as End;
-      ends.set(partition, { ...end, index: Math.max(end.index, this.#indexOf(record)) });
+      const [end, index] = [ends.get(partition) as End, this.#indexOf(record)];
+      // A later dump of the same history repeats the earlier one, and the deduplication window may have passed.
+      if (index < 0 && record.headers?.[importHeader] !== undefined)
+        refuse(partition, 'has records from another file, which this one may repeat');
+      if (index < 0 && keys.get(partition)?.has(record.transactionId))
+        refuse(partition, `has a record with the key ${record.transactionId} already`);
+      ends.set(partition, { ...end, index: Math.max(end.index, index) });
     }
     for (const partition of searched) this.#searched.set(partition, ends.get(partition) as End);
     return ends;
@@ -115,10 +137,8 @@ export class HistoryImport {
     const [original] = read.get(partition)?.records ?? [];
     const originalIndex = original?.offset === originalOffset ? this.#indexOf(original) : null;
     if (originalIndex === index) return record;
-    if (transactionId === undefined || originalIndex === -1) {
-      const message = `lane ${partition} has a record with the key ${transactionId ?? 'of a unique job'} already: import into another queue`;
-      throw new LaneError({ code: 'conflict', status: 409, message });
-    }
+    if (transactionId === undefined || originalIndex === -1)
+      refuse(partition, `has a record with the key ${transactionId ?? 'of a unique job'} already`);
     this.rekeyed++;
     return { ...record, transactionId: undefined };
   }

@@ -124,6 +124,7 @@ export const importCommand = callCommand({
   summary: 'Append the records of a file to a queue: an export, or a Kafka topic.',
   details:
     'Repeating the command with the same file stores nothing twice. A bad line stores nothing.\n' +
+    'A lane takes the records of only one file, and numbers them from its next offset.\n' +
     `An exported record keeps its time in the header ${originalTimeHeader}.`,
   operands: [queueOperand, { name: 'file', required: true, meaning: 'JSON Lines, in UTF-8 or UTF-16.' }],
   flags: [
