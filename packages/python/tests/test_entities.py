@@ -100,6 +100,13 @@ def test_fetch_reads_many_and_large_partitions_whole(lanemq):
     assert client.changed_since("q").partitions == [*names, "large"]
 
 
+def test_a_partition_that_is_no_string_is_named_in_the_error(lanemq):
+    name = uuid.uuid4()
+    for call in (lambda: lanemq.client.fetch("q", name), lambda: lanemq.client.push("q", 1, partition=name)):
+        with pytest.raises(ValueError, match="must be non-empty strings, got UUID"):
+            call()
+
+
 def test_follow_waits_for_new_records_and_reports_a_restart(lanemq):
     client, missed = lanemq.client, []
     client.push("q", "old", partition="a")

@@ -255,7 +255,7 @@ class Client:
 
         `after` has the last record that was read from each. Unlike `offsets`, it notices a restore or a deletion.
         """
-        names = dict.fromkeys([partitions] if isinstance(partitions, str) else partitions)
+        names = dict.fromkeys(reads.names_in(partitions))
         known = {name: record for name, record in (after or {}).items() if name in names}
         starts = {**(offsets or {}), **{name: record.offset + 1 for name, record in known.items()}}
         read = await reads.fetch(self._transport, queue, names, starts, last)

@@ -54,6 +54,11 @@ class Changes:
     """Partitions were deleted, or the data was restored. No list shows what has vanished, so list everything again."""
 
 
+def names_in(partitions: str | Iterable[str]) -> Iterable[str]:
+    """A single value that is no string, such as a UUID, is left for `check_names` to refuse."""
+    return [partitions] if isinstance(partitions, str) or not isinstance(partitions, Iterable) else partitions
+
+
 def iso_time(time: datetime | str) -> str:
     if isinstance(time, str):
         return time

@@ -35,7 +35,7 @@ def check_names(*names: str) -> None:
     """The broker would take None or an empty name for the default one."""
     for name in names:
         if not (isinstance(name, str) and name):
-            raise ValueError(f"names must be non-empty strings, got {names!r}")
+            raise ValueError(f"names must be non-empty strings, got {name!r}")
 
 
 def result_seconds(ttl: Duration) -> int:
