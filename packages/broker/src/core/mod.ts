@@ -137,6 +137,7 @@ export {
   refusal,
 } from './decisions/outcomes.ts';
 export {
+  byHandler,
   decideEndedPauses,
   decidePauseAccount,
   decidePauseGroup,

@@ -16,6 +16,17 @@ export type PauseChange = PauseTerms | null;
 
 const endOf = (terms: PauseTerms | null): number => terms?.untilTimeUs || Number.POSITIVE_INFINITY;
 
+/** The `by` of a pause that a handler has asked for. */
+export const byHandler = 'RetryLater';
+
+/** A handler and an operator share the later end. The operator's name and reason stay, since they say whether to resume. */
+function merged(terms: PauseTerms | null, change: PauseTerms): PauseTerms {
+  if (terms === null || (terms.by === byHandler) === (change.by === byHandler)) return change;
+  const { by, reason } = change.by === byHandler ? terms : change;
+  const { untilTimeUs } = endOf(terms) > endOf(change) ? terms : change;
+  return by === '' && reason === '' ? change : { untilTimeUs, by, reason };
+}
+
 /**
  * The fields of a record that change a pause, or null when the change has no effect. Operators and workers pause
  * without knowing of each other, so of two pauses the one that ends later stays, with the begin of the first.
@@ -24,9 +35,10 @@ function changed(
   context: DecisionContext,
   pausedAtUs: number,
   terms: PauseTerms | null,
-  change: PauseChange,
+  asked: PauseChange,
 ): { readonly pausedAtUs: number; readonly pauseTerms?: PauseTerms } | null {
-  if (change === null) return pausedAtUs === 0 ? null : { pausedAtUs: 0 };
+  if (asked === null) return pausedAtUs === 0 ? null : { pausedAtUs: 0 };
+  const change = merged(terms, asked);
   const isTold = change.untilTimeUs > 0 || change.by !== '' || change.reason !== '';
   const isSame = terms?.untilTimeUs === change.untilTimeUs && terms.by === change.by && terms.reason === change.reason;
   const isNews = endOf(change) === endOf(terms) ? isTold && !isSame : endOf(change) > endOf(terms);

@@ -3,7 +3,7 @@
 import { type ConsumerPauseBody, limits, type PauseBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Times } from '../../answers/mod.ts';
-import type { PauseTerms } from '../../core/mod.ts';
+import { byHandler, type PauseTerms } from '../../core/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadBody } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
@@ -85,7 +85,7 @@ export const pauseForConsumer = endpoint({
   input: ({ names: [queue], body: { delayMs, partition = null, reason }, times }) => ({
     queue,
     partition,
-    terms: { untilTimeUs: times.now() + delayMs * 1000, by: 'RetryLater', reason: shortened(reason) },
+    terms: { untilTimeUs: times.now() + delayMs * 1000, by: byHandler, reason: shortened(reason) },
   }),
   operation: consumerPause,
   respond: () => ok({ success: true }),
