@@ -343,8 +343,11 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     assert.deepEqual(await own.job(id).result(), ['kim@example.com', '9007199254740993', '50%', 7, 'r1']);
     assert.equal((await own.job(id).status()).lane, 'x');
     assert.match(await lanemq(`jobs retry ${id} --args {} --yes`, 1), /its phase is succeeded/);
-    assert.equal((await json(`jobs cancel --phase failed ${where} --yes`)).changed, 1);
     assert.deepEqual(await Promise.all(refs.map(phaseOf)), ['cancelled', 'failed']);
+    assert.match(await lanemq(`jobs retry ${found.id} --args {} --yes`, 1), /its phase is cancelled/);
+    await invite.enqueue({ to: 'kim', id: 2 }, { account: '50%' }).then((ref) => ref.result().catch(() => {}));
+    assert.equal((await json(`jobs cancel --phase failed ${where} --yes`)).changed, 1);
+    assert.equal(await phaseOf(refs[1]), 'failed');
   });
 
   it("lets a worker with only the consume grant pause an account, and hides the reason from a customer's token", async (t) => {

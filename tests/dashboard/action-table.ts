@@ -542,10 +542,10 @@ export const actions: Readonly<Record<string, Action>> = {
       return `#/jobs/${(await scene.app.queue(scene.name).jobs().page()).jobs[0].id}`;
     },
     button: 'Correct the arguments',
-    dialog: { fill: (dialog) => dialog.getByLabel('Arguments').fill('{"to": 8}'), says: 'This one stays failed' },
+    dialog: { fill: (dialog) => dialog.getByLabel('Arguments').fill('{"to": 8}'), says: 'This one is cancelled' },
     state: async ({ app, name }) => (await app.queue(name).jobs().page()).jobs.map(({ phase, args }) => [phase, args]),
     before: Array(3).fill(['failed', {}]),
-    after: [['queued', { to: 8 }], ...Array(3).fill(['failed', {}])],
+    after: [['queued', { to: 8 }], ['cancelled', {}], ...Array(2).fill(['failed', {}])],
   },
   'send an event': {
     arrange: waitingJob,

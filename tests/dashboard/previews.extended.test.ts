@@ -432,7 +432,7 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
       await confirm(page).click();
       await page.getByText('The new job was enqueued.').waitFor();
     });
-    assert.deepEqual(await admin.counts({ queues: ['lost'] }), { failed: 1, queued: 1 });
+    assert.deepEqual(await admin.counts({ queues: ['lost'] }), { cancelled: 1, queued: 1 });
   });
 
   it('stays on the page to which the user has gone during a slow action', async () => {

@@ -312,7 +312,8 @@ export class JobAdmin extends Diagnosis {
   }
 
   /**
-   * Enqueues a failed job anew with other arguments, in the same lane. Resolves with the ID of the new job.
+   * Enqueues a failed job anew with other arguments, in the same account and lane, and resolves with the ID of the new job.
+   * It then cancels the old one, which a later retry of all failed jobs would run too.
    * Calls with the same `transactionId` enqueue one job.
    */
   async rerun(id: string, argsText: string, transactionId?: string): Promise<string> {
@@ -334,7 +335,12 @@ export class JobAdmin extends Diagnosis {
     const [pushed] = body as PushResult[];
     if (pushed.status === 'error')
       throw new LaneError({ code: 'items_refused', status: 201, message: 'the new job is too large to be stored' });
-    return encodeJobId(jobAddressOf({ queue, partition, transactionId: pushed.transaction_id }));
+    const newId = encodeJobId(jobAddressOf({ queue, partition, transactionId: pushed.transaction_id }));
+    await this.change('cancel', id).catch((cause: LaneError) => {
+      const message = `the new job is ${newId}, but the old one has yet to be cancelled: ${cause.message}`;
+      throw new LaneError({ code: cause.code, status: cause.status, message, cause });
+    });
+    return newId;
   }
 
   /** False if the job has an event of this name already. */

@@ -87,8 +87,8 @@ export function CorrectButton({ job, args }: { readonly job: ShownJob; readonly 
       body: (
         <>
           <p>
-            A new job{job.account !== null && ` of ${job.account}`} starts from the beginning, in the same lane. This
-            one stays failed.
+            A new job{job.account !== null && ` of ${job.account}`} starts from the beginning, in the same account and
+            lane, whatever its arguments say. This one is cancelled.
           </p>
           <label>
             Arguments, as JSON
@@ -101,9 +101,11 @@ export function CorrectButton({ job, args }: { readonly job: ShownJob; readonly 
   };
   return (
     <Allowed right="write-only" on={job.queue} action="push">
-      <button type="button" onClick={correct}>
-        Correct the arguments
-      </button>
+      <Allowed right="read-write" on={job.queue}>
+        <button type="button" onClick={correct}>
+          Correct the arguments
+        </button>
+      </Allowed>
     </Allowed>
   );
 }

@@ -68,7 +68,12 @@ export const jobs = callCommand({
   ],
   flags: [
     ...filterFlags.map((facts) => ({ ...facts, isSingle: true })),
-    { flag: '--args', value: 'json', meaning: 'For retry with a job ID: enqueue a new job with these arguments.' },
+    {
+      flag: '--args',
+      value: 'json',
+      meaning:
+        'For retry with a job ID: replace the job by a new one with these arguments, in the same account and lane.',
+    },
     { flag: '--all', meaning: 'Allow --yes without a job ID or a filter.' },
     { flag: '--limit', value: 'count', meaning: 'Maximum number of jobs in a list. Default 20.' },
     ...destroyFlags,
@@ -196,10 +201,11 @@ async function send({ given, printer }: Call, admin: JobAdmin, job: ShownJob): P
 
 async function rerun(call: Call, admin: JobAdmin, job: ShownJob): Promise<undefined> {
   const args = stringifyExactly(parseJson(call.given.text('--args') ?? '', undefined, undefined, 'write an object'));
-  const sentence = `a new job of ${job.task} would get ${args} in place of ${stringifyExactly(job.args)}`;
+  const place = `in the same lane${job.account === null ? '' : ` of the account ${job.account}`}`;
+  const sentence = `a new job of ${job.task}, ${place}, would get ${args} in place of ${stringifyExactly(job.args)}`;
   if (!(await isWanted(call, { sentence, counts: { changed: 1 }, name: job.queue, isGrave: false }))) return;
   const id = await admin.rerun(job.id, args);
-  call.printer.result({ changed: 1, id }, `the new job is ${id}; the old one stays failed`);
+  call.printer.result({ changed: 1, id }, `the new job is ${id}, ${place}; the old one is cancelled`);
 }
 
 function appliesTo(action: JobAction, phase: string | undefined): boolean {
