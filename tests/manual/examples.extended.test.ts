@@ -150,8 +150,18 @@ describe('the examples', () => {
 
   it("the guide on retries pauses the account for a response's Retry-After", () => {
     const [, snippet] = codeBlocks('guides/retries', 'ts');
-    const response = new Response(null, { status: 429, headers: { 'retry-after': '30' } });
-    assert.throws(() => runInNewContext(snippet, { RetryLater, response }), { delayMs: 30_000, pause: 'account' });
+    const clock = { parse: Date.parse, now: () => 0 };
+    for (const [after, delayMs] of [
+      ['30', 30_000],
+      [new Date(30_000).toUTCString(), 30_000],
+      [null, 0],
+    ]) {
+      const response = new Response(null, { status: 429, headers: after === null ? {} : { 'retry-after': after } });
+      assert.throws(() => runInNewContext(snippet, { RetryLater, response, Date: clock }), {
+        delayMs,
+        pause: 'account',
+      });
+    }
   });
 
   it('rate-limiting throttles the group and the partition', async () => {

@@ -72,6 +72,53 @@ test('the pause of a queue holds every customer until its end', async (t) => {
   assert.ok(starts[1] - starts[0] >= 1499);
 });
 
+test('a pause without a delay holds a backlog for about a second', async (t) => {
+  const starts: number[] = [];
+  const { start, enqueue } = await setUp(t, () => {
+    starts.push(Date.now());
+    throw new RetryLater(0, 'busy', { pause: 'account' });
+  });
+  await enqueue(20, { account: 'a' });
+  await start(1);
+  await until(async () => starts.length > 1, 'a second job has started');
+  assert.ok(starts[1] - starts[0] >= 749);
+});
+
+for (const lateMs of [0, 50]) {
+  test(`the pause of a parallel step is not lost to another step's delay (${lateMs} ms later)`, async (t) => {
+    const { start, enqueue } = await setUp(t, (_, job) =>
+      Promise.all([
+        job.step('poll', () => Promise.reject(new RetryLater('5h', 'not ready'))),
+        job.step('call', async () => {
+          if (lateMs > 0) await sleep(lateMs);
+          throw new RetryLater('1h', 'busy', { pause: 'account' });
+        }),
+      ]),
+    );
+    const [ref] = await enqueue(1, { account: 'a' });
+    await start(1);
+    await until(async () => (await ref.status()).error !== null, 'the run has ended');
+    const { pause } = await ref.status();
+    assert.deepEqual([pause.reason, Math.round((Number(pause.until) - Date.now()) / 3_600_000)], ['busy', 1]);
+  });
+}
+
+test("a handler's longer pause keeps an operator's name and reason, whichever comes first", async (t) => {
+  const { app, queue, enqueue } = await setUp(t, () => {});
+  await queue.configure({ accountSeparator: ':' });
+  for (const account of ['first', 'second']) {
+    const [ref] = await enqueue(1, { account });
+    const body = { delayMs: 7_200_000, partition: ref.address.partition, reason: 'busy' };
+    const pauses = [
+      () => queue.account(account).pause({ until: new Date(Date.now() + 3_600_000), by: 'ann', reason: 'abuse' }),
+      () => app.client.jobs.request({ method: 'POST', path: '/api/v1/resources/queues/mail/consumers/pause', body }),
+    ];
+    for (const pause of account === 'first' ? pauses : pauses.reverse()) await pause();
+    const { by, reason, until: end } = (await ref.status()).pause;
+    assert.deepEqual([by, reason, Math.round((Number(end) - Date.now()) / 3_600_000)], ['ann', 'abuse', 2]);
+  }
+});
+
 test('a pause stores no reason in an encrypted queue', async (t) => {
   const handler = () => Promise.reject(new RetryLater('1h', 'a secret', { pause: 'queue' }));
   const { start, enqueue } = await setUp(t, handler, { options: { encryptionEnabled: true } });

@@ -1,5 +1,6 @@
 """A remote service that refuses calls, as in `rate-limited-apis.extended.test.ts`."""
 
+import asyncio
 import re
 import time
 
@@ -46,6 +47,40 @@ def test_a_pause_that_the_broker_refuses_is_named_in_the_error_of_the_job(app):
     ref = send.using(account="a").enqueue()
     error = beside([Worker(app)], lambda: until(lambda: ref.status().error))
     assert re.fullmatch(r"RetryLater could not pause the account: .*has no accounts.*\nbusy", error)
+
+
+def test_a_pause_without_a_delay_holds_a_backlog_for_about_a_second(app):
+    starts = []
+
+    @app.queue("mail").task(account="a")
+    def send() -> None:
+        starts.append(time.time())
+        raise RetryLater(0, pause="account")
+
+    app.enqueue_many(send.prepare() for _ in range(20))
+    beside([Worker(app, concurrency=1)], lambda: until(lambda: len(starts) > 1))
+    assert starts[1] - starts[0] >= 0.749
+
+
+@pytest.mark.parametrize(("late", "is_group"), [(0, False), (0.05, False), (0, True)])
+def test_the_pause_of_a_parallel_step_is_not_lost_to_the_delay_of_another(app, late, is_group):
+    delays = RetryLater("5h", "not ready"), RetryLater("1h", "busy", pause="account")
+
+    async def refused(error, seconds):
+        if seconds:
+            await asyncio.sleep(seconds)
+        raise error
+
+    @app.queue("mail").task(account="a")
+    async def send(job: Job) -> None:
+        if is_group:
+            raise ExceptionGroup("", delays)
+        await asyncio.gather(job.step("poll", refused, delays[0], 0), job.step("call", refused, delays[1], late))
+
+    ref = send.enqueue()
+    beside([Worker(app)], lambda: until(lambda: ref.status().error))
+    pause = ref.status().pause
+    assert (pause.reason, round((pause.until.timestamp() - time.time()) / 3600)) == ("busy", 1)
 
 
 def test_repeats_of_a_short_delay_back_off(app):

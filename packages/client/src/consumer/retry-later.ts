@@ -31,7 +31,7 @@ export class RetryLater extends Error {
 
   /**
    * @param delayMs milliseconds, or a duration such as `30s`. It is rounded up, and clamped to its range, since it often
-   * comes from another service. Below 100 ms, it grows with each further delivery of the message, up to a minute
+   * comes from another service. Below 100 ms, it grows with each further delivery of the message, up to a minute. With `pause`, it starts at a second
    * @param reason shown as the last error by `status()` and `why`
    * @param options `pause` also pauses the message's account or queue, for all groups. In a task, the caught error of a step as `cause` makes the next run repeat that step
    * @throws LaneError `bad_argument` when `delayMs` is neither, or is a timestamp.
@@ -75,6 +75,8 @@ export interface DelayNack {
 
 const shortDelayMs = 100;
 const firstBackoffMs = 10;
+/** Each message of a backlog begins its own backoff, so the first pause decides how often they all call. */
+const firstPauseMs = 1000;
 
 /**
  * Begins the pause that a handler has asked for, if any, and resolves with the fields of the nack. Call it before
@@ -86,7 +88,8 @@ export async function beginDelay(
   { queue, partition, deliveryAttempt }: Delayed,
   { delayMs: askedMs, message: reason, pause }: Delay,
 ): Promise<DelayNack> {
-  const backoffMs = Math.min(limits.backoffWaitMsMax, firstBackoffMs * 2 ** (deliveryAttempt - 1));
+  const firstMs = pause === undefined ? firstBackoffMs : firstPauseMs;
+  const backoffMs = Math.min(limits.backoffWaitMsMax, firstMs * 2 ** (deliveryAttempt - 1));
   const delayMs = askedMs < shortDelayMs ? Math.max(askedMs, Math.ceil(backoffMs * (1 - Math.random() / 4))) : askedMs;
   if (pause === undefined) return { delayMs, error: reason };
   const body = { delayMs, reason: cutError(reason), ...(pause === 'account' && { partition }) };

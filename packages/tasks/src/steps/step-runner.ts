@@ -22,7 +22,7 @@
  */
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { StandardSchema, TracingApi } from '@lanemq/client';
+import type { RetryLater, StandardSchema, TracingApi } from '@lanemq/client';
 import { entryName, errorTypeOf } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
 import { storageKey } from '../tasks/current-job.ts';
@@ -113,6 +113,8 @@ export class StepRunner {
     readonly error: unknown;
     readonly promise?: WatchedPromise<unknown>;
   }>();
+  /** From steps that were still running when the handler ended, so that it cannot have caught them. */
+  readonly #lateDelays: RetryLater[] = [];
   #loaded: Promise<void> | undefined;
   readonly #sink: OutputSink | undefined;
   #output: OutputSink | null = null;
@@ -234,6 +236,13 @@ export class StepRunner {
   noteFailure(error: unknown): void {
     if (this.suspension !== null || this.#job.interruption !== null || this.#misuse !== null) return;
     this.#failure = { error, place: this.#endings.callsOutsideSteps };
+  }
+
+  /** After `end`. A run has one outcome, so the widest pause wins, and then the longest delay. The others can ask again later. */
+  strongestDelay(thrown: unknown): unknown {
+    if (!isRetryLater(thrown) || thrown instanceof Suspended) return thrown;
+    const width = ({ pause }: RetryLater): number => [undefined, 'account', 'queue'].indexOf(pause);
+    return [thrown, ...this.#lateDelays].sort((a, b) => width(b) - width(a) || b.delayMs - a.delayMs)[0];
   }
 
   /** Catching the error must not hide that a call was skipped. */
@@ -434,6 +443,7 @@ export class StepRunner {
     if (!isWait && call.failure) this.#names.delete(call.name);
     // A step that runs again starts afresh, so it does not get the errors of its inner steps again.
     if (call.isInStep || this.#job.interruption !== null || this.#misuse !== null) return;
+    if (this.#state === 'ending' && isRetryLater(error)) this.#lateDelays.push(error);
     this.#caught.add(call, error);
     if (!isWait && !call.isStored && (this.#calls > 1 || this.#waits.size > 0)) this.#waits.allowCleanup();
   }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
@@ -55,6 +56,7 @@ class RetryLater(PicklableError):
 
     With `pause`, no other job of its account or queue starts until then either, on any worker.
     A delay below 0.1 seconds grows with each further run of the job, up to a minute.
+    With `pause`, it starts at a second.
     """
 
     pause: Literal["account", "queue"] | None = None
@@ -71,6 +73,11 @@ class RetryLater(PicklableError):
         super().__init__(reason)
         self.delay = seconds(delay, clamp=True)
         self.pause = pause
+
+
+def strongest(delays: Iterable[RetryLater]) -> RetryLater:
+    """A run has one outcome. The widest pause wins, and then the longest delay. The others can ask again later."""
+    return max(delays, key=lambda each: ((None, "account", "queue").index(each.pause), each.delay))
 
 
 class Retry(PicklableError):

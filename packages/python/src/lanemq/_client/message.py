@@ -18,7 +18,7 @@ from typing import Any, Literal, Protocol, TypeAlias
 from .._base import orm
 from .._base.clock import EventLoop, is_frozen, monotonic
 from .._base.drivers import run_blocking
-from .._base.errors import DeadLetter, Retry, RetryLater, Suspended, Wait
+from .._base.errors import DeadLetter, Retry, RetryLater, Suspended, Wait, strongest
 from .._base.leftovers import current_tasks, end_leftovers, track_tasks
 from .._base.runtime import log, on_io_thread, runtime
 from .._base.thread_calls import ThreadCalls, current_calls, track_thread_calls
@@ -247,9 +247,9 @@ class Ack:
             causes = leaves(error)
             delays = [each for each in causes if isinstance(each, RetryLater)]
             if len(delays) == len(causes):
-                reason = "\n".join([str(causes[0]), *getattr(error, "__notes__", ())])
-                pause = next((scope for scope in ("queue", "account") for each in delays if each.pause == scope), None)
-                return Ack("retry", reason, max(each.delay for each in delays), pause=pause)
+                chosen = strongest(delays)
+                reason = "\n".join([str(chosen), *getattr(error, "__notes__", ())])
+                return Ack("retry", reason, chosen.delay, pause=chosen.pause)
             is_hopeless = any(isinstance(each, DeadLetter) for each in causes)
             if is_hopeless:
                 return Ack("dlq", _describe(error), exception=error)

@@ -15,13 +15,16 @@ from .message import DELAY_SECONDS_MAX, Ack, Message
 
 _SHORT_SECONDS = 0.1
 _FIRST_BACKOFF_SECONDS = 0.01
+# Each job of a backlog begins its own backoff, so the first pause decides how often they all call.
+_FIRST_PAUSE_SECONDS = 1.0
 _BACKOFF_SECONDS_MAX = 60.0
 _REASON_LENGTH_MAX = 200
 
 
-def with_backoff(delay: float, attempt: int) -> float:
+def with_backoff(delay: float, attempt: int, *, pauses: bool) -> float:
     """A short delay is usually a missing header, so its repeats back off."""
-    backoff = min(_BACKOFF_SECONDS_MAX, _FIRST_BACKOFF_SECONDS * 2.0 ** min(attempt - 1, 64))
+    first = _FIRST_PAUSE_SECONDS if pauses else _FIRST_BACKOFF_SECONDS
+    backoff = min(_BACKOFF_SECONDS_MAX, first * 2.0 ** min(attempt - 1, 64))
     return max(delay, backoff * random.uniform(0.75, 1)) if delay < _SHORT_SECONDS else delay
 
 

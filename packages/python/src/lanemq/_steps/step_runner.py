@@ -43,7 +43,7 @@ from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
 from .._base.entry_names import Prefix
-from .._base.errors import DeadLetter, EventTimeout, Suspended, Wait
+from .._base.errors import DeadLetter, EventTimeout, RetryLater, Suspended, Wait, strongest
 from .._base.internals import is_awaited, is_detached, may_signal, raise_in_waiters
 from .._base.runtime import executor_class, log
 from .._client.message import Message, leaves, within
@@ -157,6 +157,8 @@ class Steps:
         """The asyncio tasks whose last call was such a step."""
         self._unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self._late_steps: set[str] = set()
+        # From steps that were still running when the task ended, so that it cannot have caught them.
+        self._late_delays: list[RetryLater] = []
         """Those whose coroutine started only after the task had ended, so that they never ran."""
         self._doubt_until: float | None = None
         self._deadline = (job._began_at or monotonic()) + 0.9 * (rules.timeout or math.inf)
@@ -549,6 +551,8 @@ class Steps:
             # A step that runs again starts afresh, so it does not get the errors of its inner steps again.
             if is_loaded and not is_over and not call.is_in_step:
                 self._caught.add(call, error)
+            if isinstance(error, RetryLater) and self._state is _State.ENDING and not call.is_in_step:
+                self._late_delays.append(error)
             raise
         finally:
             self._endings.leave(call)
@@ -658,6 +662,8 @@ class Steps:
         self.raise_if_misused()
         if suspends:
             self.raise_if_suspended()
+        if isinstance(error, RetryLater) and (chosen := strongest([error, *self._late_delays])) is not error:
+            raise chosen
 
     async def _finish_calls(self) -> None:
         with self._lock:
