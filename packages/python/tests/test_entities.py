@@ -3,6 +3,7 @@
 import asyncio
 import json
 import threading
+import uuid
 from datetime import UTC, datetime, timedelta
 
 import pytest
