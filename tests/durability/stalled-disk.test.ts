@@ -30,6 +30,16 @@ test('a stall costs no lease, and the thread pool writes until the disk has been
   assert.deepEqual([...blockers()], ['warm', 'stall', 'later']);
 });
 
+for (const queue of ['q', 'new']) {
+  test(`no write blocks once a queue caps its leases (${queue})`, async (t) => {
+    const { broker, push, blockers } = await start(t, 1);
+    await broker.client.request('POST', '/api/v1/configure', { json: { queue, options: { maxLeaseSeconds: 600 } } });
+    await push('capped');
+    await broker.stop();
+    assert.deepEqual([...blockers()], ['warm']);
+  });
+}
+
 test('no write blocks a thread that other shards depend on', async (t) => {
   const { broker, blockers } = await start(t, 2);
   await broker.stop();

@@ -128,6 +128,8 @@ const values = dutiesOf('values');
 export class BrokerState extends KindHandlers implements RecordHandlers {
   #identity = noIdentity;
   createdAtUs = 0;
+  /** Not stored: a queue has had `maxLeaseSeconds` since this state was loaded. */
+  hasCappedLeases = false;
   /** `--compat queen`. Not stored: decisions and reads may use it, but record handlers must not, or replay would diverge. */
   isQueenMode = false;
   /** Likewise for decisions and reads only, because a replay has no encryption key. */
@@ -299,6 +301,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
       const wasPaused = existing.pausedAtUs !== 0;
       const { leasedMax, perSecondMax, namespace, task, options, lifetimeUs } = existing;
       const changed = existing.set(record);
+      this.hasCappedLeases ||= existing.leaseMaxUs > 0;
       if (existing.lifetimeUs !== lifetimeUs && this.jobs.shortenSuspensions(existing)) changed.holds = true;
       const differs = (name: keyof typeof options): boolean => options[name] !== record.options[name];
       if (differs('accountSeparator') || accountLimitOptions.some(differs)) {
@@ -336,6 +339,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     const base = record.filterOf && this.links.queue(record.filterOf.queue);
     const queue = new Queue(record, this.tenants.of(record.tenant), base);
     this.queueByNumber.set(queue.number, queue);
+    this.hasCappedLeases ||= queue.leaseMaxUs > 0;
     if (base !== undefined) {
       base.filtered = [...base.filtered, queue];
       return queue;

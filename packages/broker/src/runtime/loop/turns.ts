@@ -202,9 +202,9 @@ export class Turns {
     this.#session.keyWrites.tell();
     const isAlone = decided === 1 && this.#queue.size === 0 && this.#unsynced.size === 0;
     const entryBytes = log.draft.base + log.draft.position - entryStart;
-    // After a stall only the leases of durable queues are extended. Locks and ephemeral queues need a loop that keeps running.
-    const mayStall = host.mayBlock === true && state.kv.lockHolders === 0 && !this.#session.ephemeral.hasQueues;
-    this.#seal(isAlone && mayStall && this.#blockingWrites.allows(entryBytes));
+    // After a stall only the leases of durable queues are extended, and only up to their cap. The others need a loop that keeps running.
+    const hasHardDeadlines = state.kv.lockHolders > 0 || state.hasCappedLeases || this.#session.ephemeral.hasQueues;
+    this.#seal(isAlone && host.mayBlock === true && !hasHardDeadlines && this.#blockingWrites.allows(entryBytes));
     this.releaseDurable();
     timerFiring.look(Math.max(this.#nowUs, state.lastStampUs));
     this.#session.deadlines.look(Math.max(this.#nowUs, state.lastStampUs));
