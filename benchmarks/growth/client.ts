@@ -37,7 +37,8 @@ export const clientWorkloads: readonly Workload[] = [
   linear(
     'QueueBuilder.push',
     'at once, to one partition',
-    2000,
+    // Fewer pending calls die young, so only the larger size would pay for garbage collection.
+    20_000,
     direct(({ queue, all }) => atOnce(all, (n) => queue.push(n))),
   ),
   linear(

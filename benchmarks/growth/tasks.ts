@@ -120,6 +120,8 @@ export const taskWorkloads: readonly Workload[] = [
     2000,
     async (data) => {
       const jobs = (await data.laneOfJobs()).slice(-50);
+      // The first count builds the queue's index, which visits every job once.
+      await data.app.queue(data.name).counts();
       return () =>
         inTurn(jobs, async (job) => {
           await Promise.all([
