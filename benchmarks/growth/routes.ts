@@ -12,6 +12,8 @@ const linearRequests = [
   /^GET \S+\/resources\/(partitions|overview|namespaces|tasks|tenant|queues(\/[^/]+(\/depth|\/sizes)?)?(\?|$))/,
   // The first of these builds an index or a backfill, or places a group in every partition.
   /\/jobs\b|\/configure$|\/seek$|\/subscription$|pop\/queue\/[^/]+\?.*subscription/,
+  // It streams the whole partition.
+  /\/events\?from=0$/,
   // Changes of a whole queue or group.
   /\/dlq\/redrive$|^DELETE \/api\/v1\/(dlq\?|consumer-groups|resources\/queues\/[^/]+$)/,
 ];
