@@ -120,6 +120,21 @@ it('refuses a later dump of a lane that it has imported', async () => {
   assert.deepEqual(await payloadsOf(queue, 'p'), ['opened']);
 });
 
+it('stores nothing if a lane refuses a record that is far into the file', async () => {
+  const queue = client.queue(freshName('orders'));
+  await queue.configure({ dedupWindowSeconds: 0 });
+  await queue.partition('p').push('earlier', { transactionId: 'taken' });
+  await importFile(queue.name, '{"partition":"imported","payload":1}');
+  const start = '{"partition":"p","payload":1}\n'.repeat(4000);
+  for (const [last, refusal] of [
+    ['{"partition":"p","transactionId":"taken","payload":2}', /has a record with the key taken already/],
+    ['{"partition":"imported","payload":2}', /has records from another file/],
+  ] as const) {
+    assert.match((await importFile(queue.name, start + last)).err, refusal);
+    assert.deepEqual(await payloadsOf(queue.name, 'p'), ['earlier']);
+  }
+});
+
 it('does not bring back truncated records when it is repeated', async () => {
   const queue = freshName('orders');
   const repeat = () => importFile(queue, 'a:1\na:2', ['--key-separator', ':']);

@@ -37,11 +37,18 @@ export class HistoryImport {
   readonly #file: string;
   /** The partitions that end with other records, and had to be searched. */
   readonly #searched = new Map<string, End>();
+  /** By partition, the keys of those other records. The deduplication window may have passed. */
+  readonly #foreignKeys = new Map<string, Set<string | undefined>>();
 
   constructor(client: ExactClient, queue: string, fileHash: string) {
     this.#client = client;
     this.#queue = client.queue(queue);
     this.#file = `${fileHash}:`;
+  }
+
+  /** Throws if a partition cannot take its records. A repeat cannot cure that, so call it for every batch before storing any. */
+  async check(batch: ReadonlyMap<string, IndexedRecord[]>): Promise<void> {
+    await this.#ends(batch);
   }
 
   /** Stores those of the records that are missing. */
@@ -112,17 +119,21 @@ export class HistoryImport {
       if (isForeign && known?.nextOffset !== nextOffset) offsets.set(partition, known?.nextOffset ?? 0);
     }
     const searched = [...offsets.keys()];
-    const keys = new Map(searched.map((name) => [name, new Set(batch.get(name)?.map((each) => each.transactionId))]));
     for await (const [partition, record] of this.#client.records(this.#queue.name, offsets)) {
       const [end, index] = [ends.get(partition) as End, this.#indexOf(record)];
       // A later dump of the same history repeats the earlier one, and the deduplication window may have passed.
       if (index < 0 && record.headers?.[importHeader] !== undefined)
         refuse(partition, 'has records from another file, which this one may repeat');
-      if (index < 0 && keys.get(partition)?.has(record.transactionId))
-        refuse(partition, `has a record with the key ${record.transactionId} already`);
+      // What follows a record of this file was written after the file had been checked.
+      if (index < 0 && end.index < 0)
+        this.#foreignKeys.set(partition, (this.#foreignKeys.get(partition) ?? new Set()).add(record.transactionId));
       ends.set(partition, { ...end, index: Math.max(end.index, index) });
     }
     for (const partition of searched) this.#searched.set(partition, ends.get(partition) as End);
+    for (const [partition, records] of batch) {
+      const taken = records.find(({ transactionId }) => this.#foreignKeys.get(partition)?.has(transactionId));
+      if (taken) refuse(partition, `has a record with the key ${taken.transactionId} already`);
+    }
     return ends;
   }
 

@@ -48,7 +48,7 @@ async function exportQueue({ client, given, terminal }: Call): Promise<undefined
 /** Reads the whole file, so that a bad line stores nothing. The hash is that of its records, whatever its encoding. */
 async function survey({ terminal }: Call, queue: string, path: string, format: HistoryFormat) {
   const file = await stat(path).catch((error: Error) => Promise.reject(new UsageError(error.message)));
-  if (!file.isFile()) throw new UsageError(`${path} must be a regular file, because it is read twice`);
+  if (!file.isFile()) throw new UsageError(`${path} must be a regular file, because it is read more than once`);
   const nameBytesMax = limits.nameBudgetBytes - limits.tenantBytes - Buffer.byteLength(queue);
   const headersBytesMax = limits.headersBytesMax - 64;
   const hash = createHash('sha256');
@@ -66,6 +66,29 @@ async function survey({ terminal }: Call, queue: string, path: string, format: H
   return { total, hash: hash.digest('base64url').slice(0, 16) };
 }
 
+/** The records of one request by partition, and the number of records so far. */
+async function* batchesOf(
+  queue: string,
+  path: string,
+  format: HistoryFormat,
+): AsyncGenerator<[batch: Map<string, IndexedRecord[]>, end: number]> {
+  let batch = new Map<string, IndexedRecord[]>();
+  let [index, records, bytes] = [0, 0, 0];
+  for await (const record of readHistory(path, format)) {
+    const { partition, payload, transactionId = '', headers = {} } = record;
+    const size = itemBytes + Buffer.byteLength(queue + partition + transactionId + payload + JSON.stringify(headers));
+    if (records === batchRecordsMax || (records > 0 && bytes + size > batchBytesMax)) {
+      yield [batch, index];
+      [batch, records, bytes] = [new Map(), 0, 0];
+    }
+    if (!batch.has(partition)) batch.set(partition, []);
+    batch.get(partition)?.push({ ...record, index: index++ });
+    records++;
+    bytes += size;
+  }
+  if (records > 0) yield [batch, index];
+}
+
 async function importFile(call: Call): Promise<undefined> {
   const { client, given, printer, terminal } = call;
   const [queue, path] = [given.required('queue'), given.required('file')];
@@ -75,24 +98,12 @@ async function importFile(call: Call): Promise<undefined> {
     throw new UsageError('pass either --key-separator or --partition-by');
   const { total, hash } = await survey(call, queue, path, format);
   const history = new HistoryImport(client, queue, hash);
-  const batch = new Map<string, IndexedRecord[]>();
-  let [index, records, bytes] = [0, 0, 0];
   try {
-    for await (const record of readHistory(path, format)) {
-      const { partition, payload, transactionId = '', headers = {} } = record;
-      const size = itemBytes + Buffer.byteLength(queue + partition + transactionId + payload + JSON.stringify(headers));
-      if (records === batchRecordsMax || bytes + size > batchBytesMax) {
-        await history.store(batch);
-        batch.clear();
-        [records, bytes] = [0, 0];
-        terminal.progress?.(`${index.toLocaleString('en-US')} of ${count(total, 'record')} imported`);
-      }
-      if (!batch.has(partition)) batch.set(partition, []);
-      batch.get(partition)?.push({ ...record, index: index++ });
-      records++;
-      bytes += size;
+    for await (const [batch] of batchesOf(queue, path, format)) await history.check(batch);
+    for await (const [batch, end] of batchesOf(queue, path, format)) {
+      await history.store(batch);
+      if (end < total) terminal.progress?.(`${end.toLocaleString('en-US')} of ${count(total, 'record')} imported`);
     }
-    await history.store(batch);
   } catch (error) {
     terminal.progress?.(null);
     terminal.err(
