@@ -103,6 +103,19 @@ for (const lateMs of [0, 50]) {
   });
 }
 
+test('a delay that a parallel branch catches does not replace the one that the handler throws', async (t) => {
+  const { start, enqueue } = await setUp(t, (_, job) =>
+    Promise.all([
+      job.step('poll', () => Promise.reject(new RetryLater('1h', 'not ready'))),
+      job.step('extra', () => sleep(50).then(() => Promise.reject(new RetryLater('9h', 'caught')))).catch(() => null),
+    ]),
+  );
+  const [ref] = await enqueue(1);
+  await start(1);
+  await until(async () => (await ref.status()).error !== null, 'the run has ended');
+  assert.match((await ref.status()).error, /^not ready/);
+});
+
 test("a handler's longer pause keeps an operator's name and reason, whichever comes first", async (t) => {
   const { app, queue, enqueue } = await setUp(t, () => {});
   await queue.configure({ accountSeparator: ':' });

@@ -83,6 +83,21 @@ def test_the_pause_of_a_parallel_step_is_not_lost_to_the_delay_of_another(app, l
     assert (pause.reason, round((pause.until.timestamp() - time.time()) / 3600)) == ("busy", 1)
 
 
+def test_a_delay_that_a_parallel_branch_catches_does_not_replace_the_one_that_the_task_raises(app):
+    async def refused(delay, reason, seconds):
+        await asyncio.sleep(seconds)
+        raise RetryLater(delay, reason)
+
+    @app.queue("mail").task
+    async def send(job: Job) -> None:
+        extra = asyncio.gather(job.step("extra", refused, "9h", "caught", 0.05), return_exceptions=True)
+        await asyncio.gather(job.step("poll", refused, "1h", "not ready", 0), extra)
+
+    ref = send.enqueue()
+    beside([Worker(app)], lambda: until(lambda: ref.status().error))
+    assert ref.status().error.startswith("not ready")
+
+
 def test_repeats_of_a_short_delay_back_off(app):
     times = []
 

@@ -113,7 +113,7 @@ export class StepRunner {
     readonly error: unknown;
     readonly promise?: WatchedPromise<unknown>;
   }>();
-  /** From steps that were still running when the handler ended, so that it cannot have caught them. */
+  /** The pauses of steps that were still running when the handler ended. A mere delay does not count: its branch may catch it. */
   readonly #lateDelays: RetryLater[] = [];
   #loaded: Promise<void> | undefined;
   readonly #sink: OutputSink | undefined;
@@ -443,7 +443,7 @@ export class StepRunner {
     if (!isWait && call.failure) this.#names.delete(call.name);
     // A step that runs again starts afresh, so it does not get the errors of its inner steps again.
     if (call.isInStep || this.#job.interruption !== null || this.#misuse !== null) return;
-    if (this.#state === 'ending' && isRetryLater(error)) this.#lateDelays.push(error);
+    if (this.#state === 'ending' && isRetryLater(error) && error.pause) this.#lateDelays.push(error);
     this.#caught.add(call, error);
     if (!isWait && !call.isStored && (this.#calls > 1 || this.#waits.size > 0)) this.#waits.allowCleanup();
   }

@@ -157,9 +157,9 @@ class Steps:
         """The asyncio tasks whose last call was such a step."""
         self._unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self._late_steps: set[str] = set()
-        # From steps that were still running when the task ended, so that it cannot have caught them.
-        self._late_delays: list[RetryLater] = []
         """Those whose coroutine started only after the task had ended, so that they never ran."""
+        self._late_delays: list[RetryLater] = []
+        """The pauses of steps that outlasted the task. A mere delay does not count: its branch may catch it."""
         self._doubt_until: float | None = None
         self._deadline = (job._began_at or monotonic()) + 0.9 * (rules.timeout or math.inf)
         """Shortly before the run times out."""
@@ -551,7 +551,7 @@ class Steps:
             # A step that runs again starts afresh, so it does not get the errors of its inner steps again.
             if is_loaded and not is_over and not call.is_in_step:
                 self._caught.add(call, error)
-            if isinstance(error, RetryLater) and self._state is _State.ENDING and not call.is_in_step:
+            if isinstance(error, RetryLater) and error.pause and self._state is _State.ENDING and not call.is_in_step:
                 self._late_delays.append(error)
             raise
         finally:
