@@ -112,6 +112,20 @@ it('counts exactly where repeated keys have parts of a spread push refused', asy
   assert.deepEqual([stored, rekeyed, await payloadsOf(queue, 'p0')], [60, 1, [0, 20, 40]]);
 });
 
+it('does not send the rest of a batch again for each repeated key', async () => {
+  const queue = freshName('orders');
+  const payloads = Array.from({ length: 1000 }, (_, i) => i);
+  const file = payloads
+    .map((payload) =>
+      JSON.stringify({ partition: 'p', transactionId: `${payload < 40 ? payload >> 1 : payload}`, payload }),
+    )
+    .join('\n');
+  using proxy = await FaultyProxy.start(broker.url);
+  assert.equal(JSON.parse((await importFile(queue, file, [], proxy.url)).out).rekeyed, 20);
+  assert.deepEqual(await payloadsOf(queue, 'p'), payloads);
+  assert.ok(proxy.seen.reduce((sum, { bytes }) => sum + bytes, 0) < 20 * file.length);
+});
+
 it('refuses a later dump of a lane that it has imported', async () => {
   const [queue, flags] = [freshName('orders'), ['--key-separator', ' ']];
   await importFile(queue, 'p "opened"\n', flags);

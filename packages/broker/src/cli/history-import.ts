@@ -56,7 +56,7 @@ export class HistoryImport {
     const pending = new Map(batch);
     // Batches are stored in order, so no earlier run has got beyond one in which this run has stored something.
     const mayBeRepeat = this.stored === 0;
-    // A duplicate among the items has their append refused. Halving them finds it.
+    // A duplicate among the items has their append refused. Halving them finds it. They then grow by doubling, since more may follow.
     for (let itemsMax = Number.POSITIVE_INFINITY; pending.size > 0; ) {
       const ends = await this.#ends(pending);
       const sent: (readonly [IndexedRecord, number])[] = [];
@@ -81,7 +81,8 @@ export class HistoryImport {
           records[records.indexOf(record)] = await this.#withoutRepeatedKey(record, offset);
         } else stopped.add(partition);
       }
-      itemsMax = stopped.size === 0 ? Number.POSITIVE_INFINITY : Math.ceil(Math.min(itemsMax, sent.length) / 2);
+      const longest = Math.max(0, ...Array.from(pending.values(), ({ length }) => length));
+      itemsMax = stopped.size === 0 ? itemsMax * 2 : Math.ceil(Math.min(itemsMax, longest) / 2);
     }
   }
 
