@@ -30,6 +30,15 @@ test('a stall costs no lease, and the thread pool writes until the disk has been
   assert.deepEqual([...blockers()], ['warm', 'stall', 'later']);
 });
 
+test('the write of a pop does not block, since a client that leaves during a stall must return its messages', async (t) => {
+  const { broker, blockers } = await start(t, 1);
+  // The pop's entry registers the group, so the preload finds this name in it.
+  const query = 'consumerGroup=payload%20pop&subscriptionMode=all';
+  assert.equal((await broker.client.request('GET', `/api/v1/pop/queue/q?${query}`)).status, 200);
+  await broker.stop();
+  assert.deepEqual([...blockers()], ['warm']);
+});
+
 for (const queue of ['q', 'new']) {
   test(`no write blocks once a queue caps its leases (${queue})`, async (t) => {
     const { broker, push, blockers } = await start(t, 1);

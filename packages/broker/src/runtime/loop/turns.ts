@@ -32,6 +32,7 @@ import type { Session } from './session.ts';
 import { SlicedOperation } from './sliced-operation.ts';
 import { StartWindow } from './start-window.ts';
 import { TurnBudget } from './turn-budget.ts';
+import { Waiter } from './waiters.ts';
 
 const turnLimits = {
   operations: 4096,
@@ -183,6 +184,7 @@ export class Turns {
     const entryStart = log.draft.base + log.draft.position;
     this.#work = 0;
     let decided = 0;
+    let hasPop = false;
     const later: Operation[] = [];
     const endsAtUs = host.clock.elapsedUs() + turnLimits.us;
     while (decided < turnLimits.operations) {
@@ -192,6 +194,7 @@ export class Turns {
       const operation = this.#queue.shift();
       if (operation === null) break;
       decided++;
+      hasPop ||= operation instanceof Waiter;
       if (this.#queue.isShared) {
         const workBefore = this.#workSince(entryStart);
         this.#decide(operation, later);
@@ -204,7 +207,9 @@ export class Turns {
     const entryBytes = log.draft.base + log.draft.position - entryStart;
     // After a stall only the leases of durable queues are extended, and only up to their cap. The others need a loop that keeps running.
     const hasHardDeadlines = state.kv.lockHolders > 0 || state.hasCappedLeases || this.#session.ephemeral.hasQueues;
-    this.#seal(isAlone && host.mayBlock === true && !hasHardDeadlines && this.#blockingWrites.allows(entryBytes));
+    // A blocked loop would not see a pop's client leave, and would send it the messages instead of taking them back.
+    const needsLoop = hasHardDeadlines || hasPop;
+    this.#seal(isAlone && host.mayBlock === true && !needsLoop && this.#blockingWrites.allows(entryBytes));
     this.releaseDurable();
     timerFiring.look(Math.max(this.#nowUs, state.lastStampUs));
     this.#session.deadlines.look(Math.max(this.#nowUs, state.lastStampUs));
