@@ -329,6 +329,9 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
         if (!to.includes('@')) throw new DeadLetter('no address');
         return [to, String(id), job.account, job.retriesLeft, job.headers['request']];
       });
+    const parent = own
+      .queue('batches')
+      .task({ name: 'batch', retries: 0 }, (_, job) => job.gather('all', [invite.prepare({ to: 'max', id: 3 })]));
     const second = new Worker(own, { grace: 0 });
     t.after(() => second.stop().then(() => own.close()));
     await second.start();
@@ -348,6 +351,9 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     await invite.enqueue({ to: 'kim', id: 2 }, { account: '50%' }).then((ref) => ref.result().catch(() => {}));
     assert.equal((await json(`jobs cancel --phase failed ${where} --yes`)).changed, 1);
     assert.equal(await phaseOf(refs[1]), 'failed');
+    await assert.rejects((await parent.enqueue()).result());
+    const [child] = await json("jobs --queue invites --where data.args.to='max'");
+    assert.match(await lanemq(`jobs retry ${child.id} --args {} --yes`, 1), /Correct the parent/);
   });
 
   it("lets a worker with only the consume grant pause an account, and hides the reason from a customer's token", async (t) => {

@@ -319,10 +319,12 @@ export class JobAdmin extends Diagnosis {
   async rerun(id: string, argsText: string, transactionId?: string): Promise<string> {
     const { queue, partition, phase, data, headers } = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
     const task = taskOf(data);
-    if (phase !== 'failed' || task === null) {
-      const reason = phase === 'failed' ? 'its message names no task' : `its phase is ${phase}`;
-      throw new LaneError({ code: 'conflict', status: 409, message: `the job cannot be run again: ${reason}` });
-    }
+    const refusal = (reason: string): LaneError =>
+      new LaneError({ code: 'conflict', status: 409, message: `the job cannot be run again: ${reason}` });
+    if (phase !== 'failed') throw refusal(`its phase is ${phase}`);
+    if (task === null) throw refusal('its message names no task');
+    if (headers?.['lanemq-parent'] !== undefined)
+      throw refusal("its parent would not get the new job's result. Correct the parent instead");
     const job = correctedJob({ ...Object(data), task }, headers ?? {}, argsText);
     const item = JSON.stringify({ queue, partition, transactionId, headers: job.headers }).slice(0, -1);
     const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;
