@@ -116,6 +116,25 @@ test('a delay that a parallel branch catches does not replace the one that the h
   assert.match((await ref.status()).error, /^not ready/);
 });
 
+const both = (job, first: Error) =>
+  Promise.all([
+    job.step('first', () => Promise.reject(first)),
+    job.step('call', () => sleep(50).then(() => Promise.reject(new RetryLater('1h', 'busy', { pause: 'account' })))),
+  ]);
+for (const [name, handler] of Object.entries({
+  'another step has failed': (_, job) => both(job, new Error('broken')),
+  'both steps are inside a step': (_, job) => job.step('outer', () => both(job, new RetryLater('5h'))),
+  'the handler cleans up meanwhile': (_, job) => both(job, new RetryLater('5h')).finally(() => sleep(200)),
+})) {
+  test(`the pause of a parallel step holds if ${name}`, async (t) => {
+    const { start, enqueue } = await setUp(t, handler);
+    const [ref] = await enqueue(1, { account: 'a' });
+    await start(1);
+    await until(async () => (await ref.status()).error !== null, 'the run has ended');
+    assert.equal((await ref.status()).pause?.reason, 'busy');
+  });
+}
+
 test("a handler's longer pause keeps an operator's name and reason, whichever comes first", async (t) => {
   const { app, queue, enqueue } = await setUp(t, () => {});
   await queue.configure({ accountSeparator: ':' });

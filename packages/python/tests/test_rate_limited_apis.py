@@ -83,6 +83,25 @@ def test_the_pause_of_a_parallel_step_is_not_lost_to_the_delay_of_another(app, l
     assert (pause.reason, round((pause.until.timestamp() - time.time()) / 3600)) == ("busy", 1)
 
 
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_the_pause_of_a_parallel_step_holds_if_another_step_has_failed(app, is_nested):
+    async def refused(error, seconds):
+        await asyncio.sleep(seconds)
+        raise error
+
+    @app.queue("mail").task(account="a")
+    async def send(job: Job) -> None:
+        async def both() -> None:
+            busy = RetryLater("1h", "busy", pause="account")
+            await asyncio.gather(job.step("first", refused, OSError(), 0), job.step("call", refused, busy, 0.05))
+
+        await (job.step("outer", both) if is_nested else both())
+
+    ref = send.enqueue()
+    beside([Worker(app)], lambda: until(lambda: ref.status().error))
+    assert ref.status().pause.reason == "busy"
+
+
 def test_a_delay_that_a_parallel_branch_catches_does_not_replace_the_one_that_the_task_raises(app):
     async def refused(delay, reason, seconds):
         await asyncio.sleep(seconds)

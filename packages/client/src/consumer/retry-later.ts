@@ -33,7 +33,7 @@ export class RetryLater extends Error {
    * @param delayMs milliseconds, or a duration such as `30s`. It is rounded up, and clamped to its range, since it often
    * comes from another service. Below 100 ms, it grows with each further delivery of the message, up to a minute. With `pause`, it starts at a second
    * @param reason shown as the last error by `status()` and `why`
-   * @param options `pause` also pauses the message's account or queue, for all groups. In a task, the caught error of a step as `cause` makes the next run repeat that step
+   * @param options `pause` also pauses the message's account or queue, for all groups. A step's pause also begins if another error fails the run. In a task, the caught error of a step as `cause` makes the next run repeat that step
    * @throws LaneError `bad_argument` when `delayMs` is neither, or is a timestamp.
    */
   constructor(

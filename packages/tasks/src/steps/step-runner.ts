@@ -113,8 +113,8 @@ export class StepRunner {
     readonly error: unknown;
     readonly promise?: WatchedPromise<unknown>;
   }>();
-  /** The pauses of steps that were still running when the handler ended. A mere delay does not count: its branch may catch it. */
-  readonly #lateDelays: RetryLater[] = [];
+  /** What the steps of this run have thrown to ask for a pause. */
+  readonly #pauses: RetryLater[] = [];
   #loaded: Promise<void> | undefined;
   readonly #sink: OutputSink | undefined;
   #output: OutputSink | null = null;
@@ -238,13 +238,6 @@ export class StepRunner {
     this.#failure = { error, place: this.#endings.callsOutsideSteps };
   }
 
-  /** After `end`. A run has one outcome, so the widest pause wins, and then the longest delay. The others can ask again later. */
-  strongestDelay(thrown: unknown): unknown {
-    if (!isRetryLater(thrown) || thrown instanceof Suspended) return thrown;
-    const width = ({ pause }: RetryLater): number => [undefined, 'account', 'queue'].indexOf(pause);
-    return [thrown, ...this.#lateDelays].sort((a, b) => width(b) - width(a) || b.delayMs - a.delayMs)[0];
-  }
-
   /** Catching the error must not hide that a call was skipped. */
   throwIfMisused(): void {
     if (this.#misuse !== null) throw this.#misuse.error;
@@ -323,9 +316,19 @@ export class StepRunner {
     if (this.#failure === null) return;
     const { error, place } = this.#failure;
     this.#failure = null;
+    await this.#beginOtherPauses(error);
     const verdict = await this.#caught.allowRetry(error, place, this.#job.message.deliveryAttempt);
     if (verdict instanceof DeadLetter) this.#misuse ??= { error: verdict, steps: [] };
     else this.errorNote = verdict;
+  }
+
+  /** Of parallel steps, only one error ends the run. A service that has refused another one still needs its pause. */
+  async #beginOtherPauses(thrown: unknown): Promise<void> {
+    const longestFirst = this.#pauses.filter((each) => each !== thrown).sort((a, b) => b.delayMs - a.delayMs);
+    for (const scope of ['account', 'queue']) {
+      const delay = longestFirst.find(({ pause }) => pause === scope);
+      if (delay !== undefined) await this.#app.client.jobs.beginDelay(this.#job.message, delay);
+    }
   }
 
   get isInStep(): boolean {
@@ -443,7 +446,6 @@ export class StepRunner {
     if (!isWait && call.failure) this.#names.delete(call.name);
     // A step that runs again starts afresh, so it does not get the errors of its inner steps again.
     if (call.isInStep || this.#job.interruption !== null || this.#misuse !== null) return;
-    if (this.#state === 'ending' && isRetryLater(error) && error.pause) this.#lateDelays.push(error);
     this.#caught.add(call, error);
     if (!isWait && !call.isStored && (this.#calls > 1 || this.#waits.size > 0)) this.#waits.allowCleanup();
   }
@@ -543,6 +545,7 @@ export class StepRunner {
       if (this.#output !== null) await this.#output.flush();
       await this.#storeEnding(call, 'step', adopted.length > 0 ? { ...checkpoint, adopted } : checkpoint);
     } catch (error) {
+      if (isRetryLater(error) && error.pause !== undefined) this.#pauses.push(error);
       for (const [each, around] of this.#names) if (around.includes(name)) this.#names.delete(each);
       this.#stepOutput.stop(name);
       throw error;

@@ -156,8 +156,7 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
     job.steps?.throwIfMisused();
     if (cause instanceof Suspended) job.suspension = job.steps?.suspension ?? null;
     const reason = job.interruption?.reason;
-    if (reason instanceof TimeoutError && cause !== reason) throw new TimeoutError(reason.message, { cause });
-    throw job.steps?.strongestDelay(cause) ?? cause;
+    throw reason instanceof TimeoutError && cause !== reason ? new TimeoutError(reason.message, { cause }) : cause;
   }
   const hasStopped = job.interruption?.reason instanceof TimeoutError || job.mayHaveStopped;
   const ending = job.end(!hasStopped);

@@ -33,7 +33,7 @@ import os
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any, NamedTuple, TypeVar
 
@@ -46,7 +46,8 @@ from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, EventTimeout, RetryLater, Suspended, Wait, strongest
 from .._base.internals import is_awaited, is_detached, may_signal, raise_in_waiters
 from .._base.runtime import executor_class, log
-from .._client.message import Message, leaves, within
+from .._client.message import Ack, Message, leaves, within
+from .._client.retry_later import begin_pause, with_backoff
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.hints import rows_in
@@ -158,8 +159,6 @@ class Steps:
         self._unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self._late_steps: set[str] = set()
         """Those whose coroutine started only after the task had ended, so that they never ran."""
-        self._late_delays: list[RetryLater] = []
-        """The pauses of steps that outlasted the task. A mere delay does not count: its branch may catch it."""
         self._doubt_until: float | None = None
         self._deadline = (job._began_at or monotonic()) + 0.9 * (rules.timeout or math.inf)
         """Shortly before the run times out."""
@@ -551,8 +550,6 @@ class Steps:
             # A step that runs again starts afresh, so it does not get the errors of its inner steps again.
             if is_loaded and not is_over and not call.is_in_step:
                 self._caught.add(call, error)
-            if isinstance(error, RetryLater) and error.pause and self._state is _State.ENDING and not call.is_in_step:
-                self._late_delays.append(error)
             raise
         finally:
             self._endings.leave(call)
@@ -657,13 +654,21 @@ class Steps:
             elif error is None:
                 await self._store_success()
             elif self._job._stop_reason is None and self._misuse is None:
+                await self._begin_other_pauses(error)
                 self._misuse = await self._caught.allow_retry(error, place, self._job.attempt)
             await self.flush()
         self.raise_if_misused()
         if suspends:
             self.raise_if_suspended()
-        if isinstance(error, RetryLater) and (chosen := strongest([error, *self._late_delays])) is not error:
-            raise chosen
+
+    async def _begin_other_pauses(self, thrown: BaseException) -> None:
+        """Of parallel steps, only one error ends the run. A service that has refused another still needs its pause."""
+        asked = [each for each in self._errors if isinstance(each, RetryLater) and each is not thrown]
+        for scope in ("account", "queue"):
+            if delays := [each for each in asked if each.pause == scope]:
+                ack = Ack.of(strongest(delays))
+                delay = with_backoff(ack.delay or 0, self._job.attempt, pauses=True)
+                await begin_pause(self.log.client._transport, self._job, replace(ack, delay=delay))
 
     async def _finish_calls(self) -> None:
         with self._lock:
