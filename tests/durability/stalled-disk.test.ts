@@ -76,3 +76,12 @@ test('the first write of a segment does not block, since turns could run before 
   await broker.stop();
   assert.deepEqual([...blockers()], ['warm', 'rolling']);
 });
+
+test('a key that is renewed in time survives a stall', async (t) => {
+  const { broker, push } = await start(t, 1);
+  const put = (json: object) => broker.client.request('PUT', '/api/v1/kv/leaders/k', { json });
+  const { version } = (await put({ value: 1, ttlSeconds: 1 })).body;
+  // The clock moves only while the loop is blocked, so the renewal stands for one that waited in its socket.
+  await push('stall');
+  assert.equal((await put({ value: 2, ttlSeconds: 1, expect: version })).body.applied, true);
+});

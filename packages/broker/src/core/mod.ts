@@ -117,6 +117,7 @@ export {
   type LockResult,
   listLocks,
   lockKey,
+  lockNamespace,
   nextFreeUs,
 } from './decisions/locks.ts';
 export { NewestIds } from './decisions/newest-ids.ts';
@@ -481,7 +482,7 @@ export { claimBit, cursorBit } from './state/cursor-table.ts';
 export type { LetterPlace, LetterSelection } from './state/dead-letters.ts';
 export { GroupCounters } from './state/group-counters.ts';
 export type { KvHistory } from './state/kv-history.ts';
-export { kvPlace, lockNamespace, namesOfPlace } from './state/kv-table.ts';
+export { kvPlace, namesOfPlace } from './state/kv-table.ts';
 export { type LeaseGate, type LimitGate, type SharedLimit, singleShard, totalDepth } from './state/limit-gate.ts';
 export type { MemoryGate } from './state/memory-gate.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';

@@ -7,11 +7,13 @@
  */
 import type { Grants } from '../grants.ts';
 import type { KvExtendedRecord } from '../record-kinds.ts';
-import { type KvEntry, kvPlace, lockNamespace } from '../state/kv-table.ts';
+import { type KvEntry, kvPlace } from '../state/kv-table.ts';
 import { usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import { emitKv, kvOffRefusal, listKeys, PlannedKeys, quotaRefusal } from './kv.ts';
 import type { Refusal } from './outcomes.ts';
+
+export const lockNamespace = 'queen-locks';
 
 export interface LockAcquireOperation {
   readonly op: 'acquire';

@@ -17,8 +17,6 @@ export const kvRowBytes = 104;
 const sweepPauseUs = 1_000_000;
 const droppedPerSweep = 2000;
 
-export const lockNamespace = 'queen-locks';
-
 export interface KvEntry {
   /** JSON text. */
   readonly value: string;
@@ -110,8 +108,8 @@ export class KvTable {
   readonly history = new KvHistory();
   /** Memory of keys and values, including expired keys that are not removed yet. */
   bytes = 0;
-  /** Holders of locks in all tenants, including expired ones that are not removed yet. */
-  lockHolders = 0;
+  /** Number of keys with a TTL, including locks, and expired keys that are not removed yet. */
+  expiring = 0;
   /** No key expires before this stamp. */
   #firstExpiryUs = Number.POSITIVE_INFINITY;
   /** Next row to be looked at by the sweep; −1 = none is running. */
@@ -234,7 +232,9 @@ export class KvTable {
       this.#count(place, 1, kvWeight(place, entry.value));
     } else {
       this.#count(place, 0, kvWeight(place, entry.value) - kvWeight(place, this.#values[row]));
+      if (Number.isFinite(this.#expiresUs[row])) this.expiring--;
     }
+    if (entry.expiresUs !== 0) this.expiring++;
     this.#values[row] = entry.value;
     this.#versions[row] = entry.version;
     this.#updatedUs[row] = entry.updatedUs;
@@ -261,7 +261,6 @@ export class KvTable {
     if (tenantBytes === 0) this.#tenantBytes.delete(tenant);
     else this.#tenantBytes.set(tenant, tenantBytes);
     const namespace = place.slice(0, place.indexOf('\0', tenantEnd + 1) + 1);
-    if (namespace.slice(tenantEnd + 1, -1) === lockNamespace) this.lockHolders += keys;
     const sums = this.#namespaces.get(namespace);
     if (sums === undefined) this.#namespaces.set(namespace, { keys, bytes });
     else {
@@ -280,6 +279,7 @@ export class KvTable {
     const place = this.#places[row];
     this.#sorted.remove(row);
     this.#count(place, -1, -kvWeight(place, this.#values[row]));
+    if (Number.isFinite(this.#expiresUs[row])) this.expiring--;
     this.#places[row] = '';
     this.#values[row] = '';
     this.#expiresUs[row] = Number.POSITIVE_INFINITY;

@@ -206,7 +206,7 @@ export class Turns {
     const isAlone = decided === 1 && this.#queue.size === 0 && this.#unsynced.size === 0;
     const entryBytes = log.draft.base + log.draft.position - entryStart;
     // After a stall only the leases of durable queues are extended, and only up to their cap. The others need a loop that keeps running.
-    const hasHardDeadlines = state.kv.lockHolders > 0 || state.hasCappedLeases || this.#session.ephemeral.hasQueues;
+    const hasHardDeadlines = state.kv.expiring > 0 || state.hasCappedLeases || this.#session.ephemeral.hasQueues;
     // A blocked loop would not see a pop's client leave, and would send it the messages instead of taking them back.
     const needsLoop = hasHardDeadlines || hasPop;
     this.#seal(isAlone && host.mayBlock === true && !needsLoop && this.#blockingWrites.allows(entryBytes));
