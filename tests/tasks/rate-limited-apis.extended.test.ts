@@ -1,5 +1,6 @@
 /** A remote service that refuses calls, and a rate that customers share. `test_rate_limited_apis.py` is its twin. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { explainJob, JobAdmin } from '@lanemq/client/operator';
@@ -134,6 +135,45 @@ for (const [name, handler] of Object.entries({
     assert.equal((await ref.status()).pause?.reason, 'busy');
   });
 }
+
+const refused = (job) => job.step('call', () => Promise.reject(new RetryLater('1h', 'busy', { pause: 'account' })));
+for (const [name, [hook, handler]] of Object.entries({
+  'a hook wraps its error': [
+    (_, next) => next().catch((cause) => Promise.reject(new Error('wrapped', { cause }))),
+    (_, job) => refused(job),
+  ],
+  'the step is in a hook that fails': [(job) => both(job, new Error('broken')), () => {}],
+  'the run then times out': [
+    (_, next) => next(),
+    (_, job) => Promise.all([refused(job), job.step('slow', () => once(job.signal, 'abort').then(() => {}))]),
+  ],
+})) {
+  test(`the pause of a step holds if ${name}`, async (t) => {
+    const broker = await BrokerProcess.pooled();
+    const app = new App({ url: broker.url, logger: null });
+    app.hook(hook);
+    const task = app.queue('mail').task({ name: 'send', timeout: '1s' }, handler);
+    const worker = new Worker(app, { grace: 0 });
+    t.after(async () => {
+      await worker.stop();
+      await app.close();
+      await broker.dispose();
+    });
+    const ref = await task.enqueue({}, { account: 'a' });
+    await worker.start();
+    await until(async () => (await ref.status()).error !== null, 'the run has ended');
+    assert.equal((await ref.status()).pause?.reason, 'busy');
+  });
+}
+
+test('drain skips the pause of a parallel step', async (t) => {
+  const app = new App({ logger: null });
+  const broker = await startTestBroker(app);
+  t.after(() => broker.stop());
+  const task = app.queue('mail').task({ name: 'send' }, (_, job) => job.attempt > 1 || both(job, new Error('broken')));
+  await task.enqueue({}, { account: 'a' });
+  assert.equal((await broker.drain()).completed, 1);
+});
 
 test("a handler's longer pause keeps an operator's name and reason, whichever comes first", async (t) => {
   const { app, queue, enqueue } = await setUp(t, () => {});

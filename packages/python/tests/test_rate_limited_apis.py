@@ -1,6 +1,7 @@
 """A remote service that refuses calls, as in `rate-limited-apis.extended.test.ts`."""
 
 import asyncio
+import contextlib
 import re
 import time
 
@@ -96,6 +97,46 @@ def test_the_pause_of_a_parallel_step_holds_if_another_step_has_failed(app, is_n
             await asyncio.gather(job.step("first", refused, OSError(), 0), job.step("call", refused, busy, 0.05))
 
         await (job.step("outer", both) if is_nested else both())
+
+    ref = send.enqueue()
+    beside([Worker(app)], lambda: until(lambda: ref.status().error))
+    assert ref.status().pause.reason == "busy"
+
+
+def refuse():
+    raise RetryLater("1h", "busy", pause="account")
+
+
+def test_drain_skips_the_pause_of_a_step_whose_run_fails_otherwise(lanemq, app):
+    @app.queue("mail").task(account="a")
+    def send(job: Job) -> None:
+        if job.attempt == 1:
+            with contextlib.suppress(RetryLater):
+                job.sync.step("call", refuse)
+            raise OSError
+
+    send.enqueue()
+    assert lanemq.drain(app).completed == 1
+
+
+def test_the_stored_error_of_a_step_begins_no_pause(app):
+    @app.queue("mail").task(account="a", retries=0)
+    def send(job: Job) -> None:
+        with contextlib.suppress(RetryLater):
+            job.sync.step("call", refuse)
+        job.sync.step("fallback", lambda: None)
+        job.sync.sleep("later", 0.2)
+        raise OSError
+
+    ref = send.enqueue()
+    beside([Worker(app)], lambda: until(lambda: ref.status().phase == "failed"))
+    assert (ref.status().error[:7], send.enqueue().status().pause) == ("OSError", None)
+
+
+def test_the_pause_of_a_step_holds_if_the_run_then_times_out(app):
+    @app.queue("mail").task(account="a", timeout=1)
+    async def send(job: Job) -> None:
+        await asyncio.gather(job.step("call", refuse), job.step("slow", asyncio.sleep, 60), return_exceptions=True)
 
     ref = send.enqueue()
     beside([Worker(app)], lambda: until(lambda: ref.status().error))

@@ -316,19 +316,15 @@ export class StepRunner {
     if (this.#failure === null) return;
     const { error, place } = this.#failure;
     this.#failure = null;
-    await this.#beginOtherPauses(error);
     const verdict = await this.#caught.allowRetry(error, place, this.#job.message.deliveryAttempt);
     if (verdict instanceof DeadLetter) this.#misuse ??= { error: verdict, steps: [] };
     else this.errorNote = verdict;
   }
 
-  /** Of parallel steps, only one error ends the run. A service that has refused another one still needs its pause. */
-  async #beginOtherPauses(thrown: unknown): Promise<void> {
+  /** Only one error ends the run, but a service that has refused a step still needs its pause. The longest of each scope. */
+  otherPauses(thrown: unknown): RetryLater[] {
     const longestFirst = this.#pauses.filter((each) => each !== thrown).sort((a, b) => b.delayMs - a.delayMs);
-    for (const scope of ['account', 'queue']) {
-      const delay = longestFirst.find(({ pause }) => pause === scope);
-      if (delay !== undefined) await this.#app.client.jobs.beginDelay(this.#job.message, delay);
-    }
+    return ['account', 'queue'].flatMap((scope) => longestFirst.find(({ pause }) => pause === scope) ?? []);
   }
 
   get isInStep(): boolean {

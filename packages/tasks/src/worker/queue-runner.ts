@@ -326,6 +326,8 @@ export class QueueRunner {
     if (job.interruption !== null && !(job.interruption.reason instanceof TimeoutError)) {
       return ['interrupted', { status: 'retry', error: 'interrupted: shutdown', unhandled }];
     }
+    if (!this.#context.skipsDelays)
+      for (const pause of outcome.pauses ?? []) await this.#client.jobs.beginDelay(job.message, pause);
     if (outcome.type === 'retry_later') {
       const delay = {
         delayMs: outcome.delayMs,

@@ -22,6 +22,12 @@ export type Outcome =
       readonly resultError?: string;
     }
   | ({ readonly type: 'suspended' } & Suspension)
+  | (Failure & {
+      /** Those that steps have asked for, apart from the error that has ended the run. */
+      readonly pauses?: readonly Pick<RetryLater, 'delayMs' | 'message' | 'pause'>[] | undefined;
+    });
+
+type Failure =
   | {
       readonly type: 'retry_later';
       readonly error: string;
@@ -88,7 +94,7 @@ function isRetried({ retryOn }: Runnable, error: unknown): boolean {
   }
 }
 
-function outcomeOfError(task: Runnable, cause: unknown, note: string | undefined): Outcome {
+function outcomeOfError(task: Runnable, cause: unknown, note: string | undefined): Failure {
   const noted = (text: string): string =>
     note ? text.replace(/$/m, () => `\n${note}`).slice(0, limits.errorTextBytesMax) : text;
   if (retryLaterBrand in Object(cause)) {
@@ -228,6 +234,8 @@ export async function run(
   } catch (error) {
     // A hook may have wrapped the error.
     const { suspension } = job;
-    return suspension ? { type: 'suspended', ...suspension } : outcomeOfError(task, error, job.steps?.errorNote);
+    if (suspension) return { type: 'suspended', ...suspension };
+    const pauses = job.steps?.otherPauses(error).map(({ delayMs, message, pause }) => ({ delayMs, message, pause }));
+    return { ...outcomeOfError(task, error, job.steps?.errorNote), pauses };
   }
 }

@@ -296,7 +296,7 @@ class Scheduler:
             ack = Ack("retry", f"interrupted: {reason}", is_unhandled=is_unhandled, is_interrupted=True)
         elif ack.status == "retry" and ack.delay is not None and not (ack.waits or ack.is_unhandled):
             ack = replace(ack, delay=with_backoff(ack.delay, message.attempt, pauses=ack.pause is not None))
-        if lane.reporter is None and ack.status != "failed" and ack.pause is None:
+        if lane.reporter is None and ack.status != "failed" and ack.pause is None and not ack.other_pauses:
             self._finish(lane, message, ack)
         else:
             self._io.spawn(self._finish_later(lane, message, ack))
@@ -305,6 +305,9 @@ class Scheduler:
         try:
             if lane.reporter is not None:
                 await lane.reporter.close()
+            for scope, delay, reason in ack.other_pauses if self._applies_pauses else ():
+                pause = Ack("retry", reason, with_backoff(delay, message.attempt, pauses=True), pause=scope)
+                await begin_pause(self._transport, message, pause)
             if ack.pause is not None and self._applies_pauses:
                 ack = await begin_pause(self._transport, message, ack)
             if ack.status == "failed":

@@ -33,7 +33,7 @@ import os
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, NamedTuple, TypeVar
 
@@ -43,11 +43,10 @@ from .._base import orm
 from .._base.clock import monotonic
 from .._base.drivers import BlockingDriver, driver
 from .._base.entry_names import Prefix
-from .._base.errors import DeadLetter, EventTimeout, RetryLater, Suspended, Wait, strongest
+from .._base.errors import DeadLetter, EventTimeout, RetryLater, Suspended, Wait
 from .._base.internals import is_awaited, is_detached, may_signal, raise_in_waiters
 from .._base.runtime import executor_class, log
-from .._client.message import Ack, Message, leaves, within
-from .._client.retry_later import begin_pause, with_backoff
+from .._client.message import Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.hints import rows_in
@@ -154,6 +153,8 @@ class Steps:
         self._waits: dict[Call, Wait] = {}
         self._errors: list[Exception] = []
         """Those of the steps that have failed."""
+        self._pauses: list[RetryLater] = []
+        job._step_pauses = self._pauses
         self._unwinding: set[asyncio.Task[Any]] = set()
         """The asyncio tasks whose last call was such a step."""
         self._unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
@@ -203,6 +204,8 @@ class Steps:
             self._names.difference_update([name, *step.inner_names])
             if isinstance(error, Exception):
                 self._errors.append(error)
+                if isinstance(error, RetryLater) and error.pause and not ending.is_replayed:
+                    self._pauses.append(error)
                 if not ending.is_replayed and (task := current_task()):
                     self._unwinding.add(task)
             raise
@@ -654,21 +657,11 @@ class Steps:
             elif error is None:
                 await self._store_success()
             elif self._job._stop_reason is None and self._misuse is None:
-                await self._begin_other_pauses(error)
                 self._misuse = await self._caught.allow_retry(error, place, self._job.attempt)
             await self.flush()
         self.raise_if_misused()
         if suspends:
             self.raise_if_suspended()
-
-    async def _begin_other_pauses(self, thrown: BaseException) -> None:
-        """Of parallel steps, only one error ends the run. A service that has refused another still needs its pause."""
-        asked = [each for each in self._errors if isinstance(each, RetryLater) and each is not thrown]
-        for scope in ("account", "queue"):
-            if delays := [each for each in asked if each.pause == scope]:
-                ack = Ack.of(strongest(delays))
-                delay = with_backoff(ack.delay or 0, self._job.attempt, pauses=True)
-                await begin_pause(self.log.client._transport, self._job, replace(ack, delay=delay))
 
     async def _finish_calls(self) -> None:
         with self._lock:

@@ -195,6 +195,7 @@ def _serve(connection: socket.socket, log_pipe: int) -> None:
             running = None
         flush_output()
         fields = {name: getattr(ack, name) for name in ("status", "delay", "pause", "is_retriable", "is_unhandled")}
+        fields["other_pauses"] = ack.other_pauses
         fields["error"] = ack.error and ack.error[:4096]
         send("ack", fields, ack.result and ack.result.decode(), ack.waits, _resident_bytes())
     runner.close()
