@@ -1,13 +1,5 @@
 /** Retries, runs or cancels all jobs of a selection, for the CLI and the dashboard. */
-import {
-  counted,
-  type JobChange,
-  type JobPage,
-  type JobRetry,
-  type ListedJob,
-  type LogPage,
-  splitEntryName,
-} from '@lanemq/protocol';
+import { counted, type JobChange, type JobPage, type JobRetry, type ListedJob } from '@lanemq/protocol';
 import { LaneError } from '../errors.ts';
 import { Diagnosis } from './diagnosis.ts';
 import {
@@ -20,6 +12,7 @@ import {
   messagePath,
   queuePath,
 } from './job-admin.ts';
+import { parentsOf } from './job-parents.ts';
 import { type FailedJob, retryOrder } from './retry-order.ts';
 
 const pageJobs = 1000;
@@ -138,17 +131,10 @@ export class BulkJobs extends Diagnosis {
     yield* this.#inQueues('retry', { ...selection, queues: last }, false);
   }
 
-  /** A header names a job's first parent. Those that share it later name themselves in its log. */
-  async #withParents({ queue, partition, id, headers, log }: ListedJob): Promise<FailedJob> {
-    const links: unknown[] = [headers];
-    const path = `${messagePath({ queue, partition, id })}/log`;
-    let end = log?.events && headers?.['lanemq-parent-log'] === undefined ? log.length : 0;
-    for (let from = 0; from < end; ) {
-      const page = await this.get<LogPage>(path, { kind: 'event', from });
-      for (const { name, value } of page.entries) if (splitEntryName(name)[0] === 'lanemq:parent') links.push(value);
-      [from, end] = [page.next, page.length];
-    }
-    return { queue, partition, id, parents: links.flatMap((link) => Object(link)['lanemq-parent'] ?? []) };
+  async #withParents(job: ListedJob): Promise<FailedJob> {
+    const { queue, partition, id } = job;
+    const parents = await parentsOf(job, (from) => this.get(`${messagePath(job)}/log`, { kind: 'event', from }));
+    return { queue, partition, id, parents };
   }
 
   #retryOne(job: FailedJob): Promise<Part> {

@@ -33,6 +33,7 @@ import { jsonOf } from '../transport/snapshot.ts';
 import type { Admin } from './admin.ts';
 import { correctedJob } from './corrected-job.ts';
 import { Diagnosis, type ListParameters } from './diagnosis.ts';
+import { parentsOf } from './job-parents.ts';
 
 export interface JobSelection {
   readonly queues: readonly string[];
@@ -317,14 +318,15 @@ export class JobAdmin extends Diagnosis {
    * Calls with the same `transactionId` enqueue one job.
    */
   async rerun(id: string, argsText: string, transactionId?: string): Promise<string> {
-    const { queue, partition, phase, data, headers } = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
+    const status = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
+    const { queue, partition, phase, data, headers } = status;
     const task = taskOf(data);
     const refusal = (reason: string): LaneError =>
       new LaneError({ code: 'conflict', status: 409, message: `the job cannot be run again: ${reason}` });
     if (phase !== 'failed') throw refusal(`its phase is ${phase}`);
     if (task === null) throw refusal('its message names no task');
-    if (headers?.['lanemq-parent'] !== undefined)
-      throw refusal("its parent would not get the new job's result. Correct the parent instead");
+    const parents = await parentsOf(status, (from) => this.get(`${jobPath(id)}/log`, { kind: 'event', from }));
+    if (parents.length > 0) throw refusal("its parent would not get the new job's result. Correct the parent instead");
     const job = correctedJob({ ...Object(data), task }, headers ?? {}, argsText);
     const item = JSON.stringify({ queue, partition, transactionId, headers: job.headers }).slice(0, -1);
     const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;

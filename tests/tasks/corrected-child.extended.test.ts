@@ -1,0 +1,33 @@
+/** An operator corrects the arguments of a job that a parent has found by its key. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { JobAdmin } from '@lanemq/client/operator';
+import { App, DeadLetter } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
+import { BrokerProcess } from '../support/broker-process.ts';
+import { until } from '../support/clock.ts';
+
+test('the arguments of a job that has become a child later cannot be corrected', async (t) => {
+  const broker = await BrokerProcess.pooled();
+  const app = new App({ url: broker.url, logger: null });
+  const child = app.queue('children').task({ name: 'child' }, async () => {
+    await until(async () => isGathered, 'the parent has gathered the job');
+    throw new DeadLetter('no address');
+  });
+  const parent = app
+    .queue('parents')
+    .task({ name: 'parent', retries: 0 }, (_, job) => job.gather('all', [child.prepare({}, { key: 'shared' })]));
+  const worker = new Worker(app, { grace: 0 });
+  t.after(async () => {
+    await worker.stop();
+    await app.close();
+    await broker.dispose();
+  });
+  let isGathered = false;
+  const [shared, sharing] = [await child.enqueue({}, { key: 'shared' }), await parent.enqueue()];
+  await worker.start();
+  await until(async () => !['queued', 'running'].includes((await sharing.status()).phase), 'the parent waits');
+  isGathered = true;
+  await assert.rejects(shared.result());
+  await assert.rejects(new JobAdmin(app.client.admin).rerun(shared.id, '{}'), /Correct the parent/);
+});
