@@ -354,10 +354,11 @@ export class GroupAudit {
       for (const partition of queue.partitions.values()) {
         const cursors = positions.candidates(partition, row.group, moment.nowUs);
         const left = cursors.map(({ committed }) => partition.last - Math.max(committed, partition.logStart - 1));
+        const lag = cursors.map(({ committed }, at) => left[at] - partition.cancelledAfter(committed));
         const again = cursors.map((cursor) => cursor.again.reduce((sum, { from, to }) => sum + to - from + 1, 0));
         // The group may have passed over some records of a range.
-        least += Math.min(...left) + (again.includes(0) ? 0 : 1);
-        most += Math.max(...left) + Math.max(...again);
+        least += Math.min(...lag) + (again.includes(0) ? 0 : 1);
+        most += Math.max(...lag) + Math.max(...again);
         fewest += Math.min(...left) > 0 ? 1 : 0;
         greatest += Math.max(...left) > 0 ? 1 : 0;
       }

@@ -191,10 +191,8 @@ export class PushAudit {
 
   /** Unfinished messages of the group furthest behind, counted low: the broker may count more. */
   #leastDepth(queue: ExpectedQueue, nowUs: number): number {
-    const cancelledAfter = ({ due, logStart }: ExpectedPartition, committed: number): number =>
-      [...due].filter(([offset, { isCancelled }]) => isCancelled && offset > committed && offset >= logStart).length;
     if (queue.subscriptions.size === 0)
-      return [...queue.partitions.values()].reduce((left, each) => left - cancelledAfter(each, -1), queue.keptRecords);
+      return [...queue.partitions.values()].reduce((left, each) => left - each.cancelledAfter(-1), queue.keptRecords);
     let worst = 0;
     for (const [group, subscription] of queue.subscriptions) {
       if (!subscription.registered || subscription.mode !== 'all') continue;
@@ -202,7 +200,7 @@ export class PushAudit {
       for (const partition of queue.partitions.values()) {
         const candidates = this.#host.positions.candidates(partition, group, nowUs);
         const committed = Math.max(...candidates.map((cursor) => cursor.committed));
-        pending += partition.last - Math.max(committed, partition.logStart - 1) - cancelledAfter(partition, committed);
+        pending += partition.last - Math.max(committed, partition.logStart - 1) - partition.cancelledAfter(committed);
       }
       worst = Math.max(worst, pending);
     }

@@ -106,6 +106,12 @@ export class ExpectedPartition {
     return this.records.length - 1;
   }
 
+  /** They do not count as lag. */
+  cancelledAfter(committed: number): number {
+    const from = Math.max(committed + 1, this.logStart);
+    return [...this.due].filter(([offset, { isCancelled }]) => isCancelled && offset >= from).length;
+  }
+
   /** The append that holds an offset. */
   appendOf(offset: number): ExpectedAppend {
     let low = 0;
