@@ -326,7 +326,10 @@ export class JobAdmin extends Diagnosis {
     if (phase !== 'failed') throw refusal(`its phase is ${phase}`);
     if (task === null) throw refusal('its message names no task');
     const parents = await parentsOf(status, (from) => this.get(`${jobPath(id)}/log`, { kind: 'event', from }));
-    if (parents.length > 0) throw refusal("its parent would not get the new job's result. Correct the parent instead");
+    if (parents.length > 0)
+      throw refusal(
+        "its parent would not get the new job's result. Correct the parent, or enqueue the job from your application",
+      );
     const job = correctedJob({ ...Object(data), task }, headers ?? {}, argsText);
     const item = JSON.stringify({ queue, partition, transactionId, headers: job.headers }).slice(0, -1);
     const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;
