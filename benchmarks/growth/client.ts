@@ -37,7 +37,7 @@ export const clientWorkloads: readonly Workload[] = [
   linear(
     'QueueBuilder.push',
     'at once, to one partition',
-    // Fewer pending calls die young, so only the larger size would pay for garbage collection.
+    // A smaller size fits into V8's young generation, so only the larger one would pay for garbage collection.
     20_000,
     direct(({ queue, all }) => atOnce(all, (n) => queue.push(n))),
   ),

@@ -207,7 +207,7 @@ export class Turns {
     const entryBytes = log.draft.base + log.draft.position - entryStart;
     // After a stall only the leases of durable queues are extended, and only up to their cap. The others need a loop that keeps running.
     const hasHardDeadlines = state.kv.expiring > 0 || state.hasCappedLeases || this.#session.ephemeral.hasQueues;
-    // A blocked loop would not see a pop's client leave, and would send it the messages instead of taking them back.
+    // A blocked loop would not notice that a pop's client has disconnected, and would send it the messages instead of taking them back.
     const needsLoop = hasHardDeadlines || hasPop;
     this.#seal(isAlone && host.mayBlock === true && !needsLoop && this.#blockingWrites.allows(entryBytes));
     this.releaseDurable();
