@@ -98,7 +98,9 @@ export class DeadLetterAudit {
       if (subscription === undefined || slot < 0 || revisits.holds(subscription, pid, offset)) continue;
       const row = cursors.find(partitions.firstCursor[slot], subscription);
       const isPassed = row >= 0 && cursors.committed[row] >= offset;
-      if (isPassed && jobs.outcomes.at({ pid, subscription, offset }) === 'succeeded') this.#forget(key);
+      // A group that was deleted and created again has no rows.
+      const outcome = jobs.outcomes.at({ pid, subscription, offset }) ?? 'succeeded';
+      if (isPassed && outcome === 'succeeded') this.#forget(key);
     }
   }
 
