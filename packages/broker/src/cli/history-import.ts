@@ -46,6 +46,18 @@ export class HistoryImport {
     this.#file = `${fileHash}:`;
   }
 
+  /** False for a queue without partitions, which saves a pass over the file. */
+  async needsCheck(): Promise<boolean> {
+    try {
+      for await (const partitions of this.#client.partitionPages(this.#queue.name))
+        if (partitions.length > 0) return true;
+    } catch (error) {
+      // A token for some partitions may not list them. The check itself reports any other error.
+      return !(error instanceof LaneError && error.code === 'queue_not_found');
+    }
+    return false;
+  }
+
   /** Throws if a partition cannot take its records. A repeat cannot cure that, so call it for every batch before storing any. */
   async check(batch: ReadonlyMap<string, IndexedRecord[]>): Promise<void> {
     await this.#ends(batch);

@@ -99,7 +99,8 @@ async function importFile(call: Call): Promise<undefined> {
   const { total, hash } = await survey(call, queue, path, format);
   const history = new HistoryImport(client, queue, hash);
   try {
-    for await (const [batch] of batchesOf(queue, path, format)) await history.check(batch);
+    if (await history.needsCheck())
+      for await (const [batch] of batchesOf(queue, path, format)) await history.check(batch);
     for await (const [batch, end] of batchesOf(queue, path, format)) {
       await history.store(batch);
       if (end < total) terminal.progress?.(`${end.toLocaleString('en-US')} of ${count(total, 'record')} imported`);
