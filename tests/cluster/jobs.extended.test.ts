@@ -97,8 +97,8 @@ test(
           (await calls[at].call('POST', `lease/${leaseId}/extend`, { seconds: 1 })).newExpiresAt;
         const before = await Promise.all(jobs.map(endOf));
         const moved = async () => (await Promise.all(jobs.map(endOf))).map((end, index) => end > before[index]);
-        await beat({ ttlSeconds: 60, knownLeases: [jobs[0].leaseId] });
-        await until(async () => (await moved()).filter(Boolean).length >= 2, 'the unread leases are extended');
+        const { unreadLeases } = await beat({ ttlSeconds: 60, knownLeases: [jobs[0].leaseId] });
+        assert.deepEqual(unreadLeases.sort(), [jobs[1].leaseId, jobs[2].leaseId].sort());
         assert.deepEqual(await moved(), [false, true, true, false]);
         for (const job of jobs) await calls[at].ack(job);
       }

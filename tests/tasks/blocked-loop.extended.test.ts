@@ -120,23 +120,28 @@ describe('while a handler blocks the event loop', { concurrency: 4 }, () => {
     });
   }
 
-  it('a job that is leased as the block begins loses no attempt in a restart of the broker', async (t) => {
+  it('a job that is leased as the block begins loses no attempt in a restart of the broker, and no other lease is kept', async (t) => {
     const own = await BrokerProcess.start({ port: (await freePorts(1))[0] });
     t.after(() => own.dispose());
     const { queue, quick, start, enqueue, unblock } = setUp(t, own);
     await queue.configure({ accountSeparator: ':', maxDeliveries: 1 });
+    const abandoned = await quick.enqueue();
+    await own.client.request('GET', `/api/v1/pop/queue/${queue.name}?consumer=dead&leaseSeconds=20`);
     await enqueue();
     const worker = start([main], { PAUSE_MS: '300', ENQUEUES: '1', LEASE: '10s' });
     await worker.printed(/blocking/);
     const ref = quick.job(/enqueued (\S+)/.exec(worker.stdout)[1]);
     await until(async () => (await ref.status()).state === 'leased', 'the job is leased');
-    await own.kill();
-    await own.launch();
     const peek = `/api/v1/resources/queues/${queue.name}/partitions/${encodeURIComponent(ref.address.partition)}/peek`;
     const endOfLease = async () => (await own.client.request('GET', peek)).body.groups[0].lease.expiresAt;
-    const ends = new Set();
-    // The first change may be the grace after an outage.
-    await until(async () => ends.add(await endOfLease()).size > 2, 'the lease is extended');
+    const changes = (count: number, ends = new Set()) =>
+      until(async () => ends.add(await endOfLease()).size > count, 'the lease is extended');
+    // The first change may be the heartbeat whose response names the lease, or the grace after an outage.
+    await changes(2);
+    await own.kill();
+    await own.launch();
+    await changes(2);
+    await until(async () => (await abandoned.status()).state !== 'leased', "the dead worker's lease has expired");
     unblock();
     await ref.result();
     assert.equal((await ref.status()).attempts, 1);

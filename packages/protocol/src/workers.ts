@@ -95,6 +95,8 @@ export interface HeartbeatResult {
     /** Changes with its newest dead letter. */
     readonly deadLetterMark: string;
   }[];
+  /** With `knownLeases`: the IDs of the worker's other leases, which it has to renew from now on. */
+  readonly unreadLeases?: readonly string[];
 }
 
 /** The live workers. */

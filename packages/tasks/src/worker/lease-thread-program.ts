@@ -40,6 +40,7 @@ const { readFileSync } = require('node:fs');
 const now = () => Number(process.hrtime.bigint()) / 1e6 - clockOffsetMs;
 const state = { routes: [] };
 const renewAtMs = new Map();
+const unread = new Set();
 let heartbeatAtMs = 0;
 let preferred = 0;
 let timer;
@@ -84,7 +85,7 @@ async function renew(leaseId, lengthMs) {
     const path = '/api/v1/lease/' + encodeURIComponent(leaseId) + '/extend';
     const seconds = Math.max(1, Math.round(lengthMs / 1000));
     const { success, leaseMs = seconds * 1000 } = await post(path, { seconds }, Math.min(5000, lengthMs / 4));
-    if (!success) return;
+    if (!success) return void unread.delete(leaseId);
     renewAtMs.set(leaseId, sentAtMs + lengthMs / 3);
     port.postMessage({ type: 'renewed', leaseId, endsAtMs: sentAtMs + leaseMs });
   } catch (error) {
@@ -117,11 +118,15 @@ function tick() {
     return port.postMessage({ type: 'ping' });
   }
   const { leases, knownLeases } = readTable();
+  for (const leaseId of knownLeases) unread.delete(leaseId);
+  for (const leaseId of leases.size > 0 ? unread : []) leases.set(leaseId, Math.max(...leases.values()));
   for (const leaseId of renewAtMs.keys()) if (!leases.has(leaseId)) renewAtMs.delete(leaseId);
   for (const [leaseId, lengthMs] of leases) if (now() >= (renewAtMs.get(leaseId) ?? 0)) renew(leaseId, lengthMs);
   if (leases.size === 0 || !state.heartbeat || now() < heartbeatAtMs) return;
   heartbeatAtMs = now() + Math.min(heartbeatMs, 2 * state.tickMs);
-  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true, knownLeases }, heartbeatMs).catch(() => {});
+  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true, knownLeases }, heartbeatMs)
+    .then(({ unreadLeases }) => unreadLeases.forEach((leaseId) => unread.add(leaseId)))
+    .catch(() => {});
 }
 
 port.on('message', (change) => {

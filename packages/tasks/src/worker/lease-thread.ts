@@ -8,9 +8,10 @@
  * Nobody knows which job blocks, and the broker renews only whole leases. So a lease is kept until all its running jobs are past
  * their timeouts. A lease without a running job may have acks that are not sent yet, and is kept for as long as any other.
  *
- * A lease that arrives during a block never reaches the table. So the thread's heartbeats end the worker's long polls, and have
- * the broker extend those of its leases that are not in the table. Without a lease in the table, no job is the cause of the
- * block and no timeout would end it. The process then counts as hung, and its leases expire so that other workers get their jobs.
+ * A lease that arrives during a block never reaches the table. So the thread's heartbeats end the worker's long polls, and the
+ * broker responds with the worker's leases that are not in the table. The thread renews those too. Without a lease in the table,
+ * no job is the cause of the block and no timeout would end it. The process then counts as hung, and its leases expire so that
+ * other workers get their jobs.
  *
  * The thread cannot call the application's functions. It connects directly, whatever `fetch` would do, and uses the client's
  * latest token, unless that comes from a file.

@@ -74,16 +74,13 @@ export function decideExtend(
   };
 }
 
-/**
- * The leases on the named queues, live or expired, that a worker may hold. Holders are not stored, so this includes every lease
- * from before this broker became the leader.
- */
+/** The leases on the named queues, live or expired, that a worker has taken since this broker became the leader. */
 export function leasesOfWorker(context: DecisionContext, consumer: string, queues: readonly string[]): number[] {
   const { state } = context;
   const { notes } = context.schedule;
   return [...state.cursors.leaseStamps()].filter((leaseStamp) => {
     const row = state.cursors.firstOfLease(leaseStamp);
-    if (notes.knowsHolder(row) && notes.workerOf(row)?.consumer !== consumer) return false;
+    if (notes.workerOf(row)?.consumer !== consumer) return false;
     const { queue, group } = state.subscriptionOf(row) ?? {};
     return group === defaultGroup && queue?.tenant === context.tenant && queues.includes(queue.name);
   });

@@ -77,11 +77,6 @@ export class ClaimNotes {
     return this.#rows[claim] === row && this.#heads[claim] === this.#cursors.headOf(row);
   }
 
-  /** False for a lease that was taken before this broker became the leader. */
-  knowsHolder(row: number): boolean {
-    return this.#rows[this.#cursors.claim[row]] === row;
-  }
-
   /** The worker that has the lease of the cursor, or had the last one. */
   workerOf(row: number): Worker | null {
     const claim = this.#cursors.claim[row];

@@ -4,6 +4,7 @@ import {
   decideExtend,
   declareTaskQueue,
   findQueue,
+  idText,
   leaseStampOf,
   leasesOfWorker,
   type Refusal,
@@ -54,21 +55,25 @@ function pollsEndOf({ name, ttlSeconds, knownLeases, queues }: HeartbeatRequest)
 
 /**
  * A blocked worker has not read the responses to the polls that ended before, so it cannot renew their leases. They are extended
- * rather than released: the worker may read them at any moment, two workers can have the same name, and after a
- * restart the holder is unknown. If a lease is a dead worker's, its job merely waits until this worker's block has ended.
+ * rather than released: the worker may read them at any moment, and two workers can have the same name.
+ * Returns their IDs, with which the worker renews them from then on, since a new leader would not know their holder.
  */
-function endPolls({ context, parkedPops }: Session, { name, ttlSeconds, knownLeases, queues }: PollsEnd): null {
+function endPolls({ context, parkedPops }: Session, { name, ttlSeconds, knownLeases, queues }: PollsEnd): string[] {
   for (const queue of queues) parkedPops.endOfWorker(context.tenant, queue, name);
-  if (knownLeases === undefined) return null;
+  if (knownLeases === undefined) return [];
   const ids = knownLeases.map(utf8);
   const known = new Set(ids.map((id) => leaseStampOf(context.state.identity, id, 0, id.length)));
-  for (const leaseStamp of leasesOfWorker(context, name, queues))
-    if (!known.has(leaseStamp)) decideExtend(context, leaseStamp, ttlSeconds);
-  return null;
+  const unread: string[] = [];
+  for (const leaseStamp of leasesOfWorker(context, name, queues)) {
+    if (known.has(leaseStamp)) continue;
+    if (decideExtend(context, leaseStamp, ttlSeconds).renewed > 0)
+      unread.push(idText(context.state.identity, leaseStamp, 0, 0));
+  }
+  return unread;
 }
 
 /** For each shard of a tenant with spread queues. A poll of such a queue lasts for as long as it waits in any shard. */
-export const endWorkerPolls: Operation<PollsEnd, null> = {
+export const endWorkerPolls: Operation<PollsEnd, string[]> = {
   peer: idempotent('endWorkerPolls'),
   run: (session, request, reply) => session.decide(() => endPolls(session, request), reply),
 };
@@ -76,9 +81,14 @@ export const endWorkerPolls: Operation<PollsEnd, null> = {
 export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
   peer: idempotent('workerHeartbeat'),
   async merge(shards, request) {
-    const { swept, stopping, knownLeases: _, ...body } = request;
-    if (stopping) void shards.askAll(shards.of(null), endWorkerPolls, pollsEndOf(request)).catch(() => {});
-    const result = await shards.ask(shards.home, heartbeat, body);
+    const { swept, stopping, knownLeases, ...body } = request;
+    const ending = (stopping ? shards.of(null) : []).map((shard) =>
+      shards.ask(shard, endWorkerPolls, pollsEndOf(request)).catch(() => []),
+    );
+    const result = {
+      ...(await shards.ask(shards.home, heartbeat, body)),
+      ...(knownLeases && { unreadLeases: (await Promise.all(ending)).flat() }),
+    };
     // A shard that is down hears of it from a later heartbeat, or from the worker's pop.
     for (const { queue } of body.queues.filter(({ queue }) => shards.isSpread(queue)))
       void shards.askAll(shards.of(queue), noteTaskQueue, queue).catch(() => {});
@@ -86,9 +96,9 @@ export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
   },
   run: (session, request, reply) =>
     session.decide(() => {
-      const { runs, runsSequence, swept, stopping, knownLeases: _, ...body } = request;
+      const { runs, runsSequence, swept, stopping, knownLeases, ...body } = request;
       const { context } = session;
-      if (stopping) endPolls(session, pollsEndOf(request));
+      const unreadLeases = stopping ? endPolls(session, pollsEndOf(request)) : [];
       if (!registryOf(session).put(context.tenant, body, context.nowUs)) return full;
       for (const { queue } of body.queues) addTaskQueue(session, queue);
       const hour = runsOf(session).of(context.tenant, context.nowUs);
@@ -106,6 +116,7 @@ export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
           ...(shared[at].length > 0 && { tasksOfOlderWorkers: shared[at] }),
         })),
         ...(swept && { sweeps: hintsOf(context, swept) }),
+        ...(knownLeases && { unreadLeases }),
       };
     }, reply),
 };
