@@ -9,6 +9,7 @@ import { startTestBroker } from 'lanemq/tasks/testing';
 import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
+import { app as isolatedApp, refusedInProcess } from './step-tasks.ts';
 
 async function setUp(t, handler, queueOptions = {}, args: string[] = []) {
   const broker = await BrokerProcess.pooled({ args, env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
@@ -163,6 +164,23 @@ for (const [name, [hook, handler]] of Object.entries({
     await worker.start();
     await until(async () => (await ref.status()).error !== null, 'the run has ended');
     assert.equal((await ref.status()).pause?.reason, 'busy');
+  });
+}
+
+for (const ending of ['timeout', 'crash']) {
+  test(`the pause of a step outlasts the ${ending} of its process`, async (t) => {
+    const broker = await startTestBroker(isolatedApp);
+    const worker = new Worker(isolatedApp, { grace: 0, module: new URL('./step-tasks.js', import.meta.url) });
+    t.after(() => worker.stop().then(() => broker.stop()));
+    const ref = await refusedInProcess.enqueue(
+      { ending },
+      { account: 'a', ...(ending === 'timeout' && { timeout: '3s' }) },
+    );
+    await worker.start();
+    await until(async () => (await ref.status()).error !== null, 'the run has ended');
+    const { error, pause } = await ref.status();
+    assert.match(error, ending === 'timeout' ? /^TimeoutError/ : /exited with code 1/);
+    assert.equal(pause?.reason, 'busy');
   });
 }
 

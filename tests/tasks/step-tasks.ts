@@ -1,5 +1,5 @@
-/** The app of step-faults.extended.test.ts, which a child process can import. */
-import { App } from 'lanemq/tasks';
+/** Tasks with steps, which a child process can import. */
+import { App, RetryLater } from 'lanemq/tasks';
 
 export const app = new App({ logger: null });
 const queue = app.queue('isolated');
@@ -21,6 +21,12 @@ export const outlasting = app
     await new Promise((resolve) => setTimeout(resolve, 2100));
     return await job.step('late', () => 'done');
   });
+
+export const refusedInProcess = queue.task({ name: 'refused', runIn: 'process' }, async ({ ending }, job) => {
+  await job.step('call', () => Promise.reject(new RetryLater('1h', 'busy', { pause: 'account' }))).catch(() => {});
+  if (ending === 'crash') process.exit(1);
+  await new Promise(() => {});
+});
 
 // After a crash, it runs once more in the worker.
 app.hook((job, next) => {

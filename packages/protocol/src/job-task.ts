@@ -11,6 +11,8 @@ export const taskQueueHeader = 'lanemq-task-queue';
 export const jobIdHeader = 'lanemq-job-id';
 /** The message ID of the running job that has enqueued this one with its own key. */
 export const followsHeader = 'lanemq-follows';
+/** An operator has written the job's arguments. Only a worker can tell whether they still fit its account and lane. */
+export const correctedHeader = 'lanemq-corrected';
 
 /** Names a job before it has a message ID: by its key, and the time at which it was prepared. */
 export const datedKey = (key: string, preparedMs: number): string => `${key}@lanemq:${preparedMs}`;

@@ -170,6 +170,7 @@ export {
 } from './job-ids.ts';
 export type { JobChange, JobChangeBody, JobCounts, JobPage, JobRetry, ListedJob } from './job-lists.ts';
 export {
+  correctedHeader,
   datedKey,
   followsHeader,
   jobIdHeader,

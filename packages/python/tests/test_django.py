@@ -1,5 +1,6 @@
 import asyncio
 import contextlib
+import json
 import subprocess
 import sys
 from datetime import timedelta
@@ -8,7 +9,7 @@ import django
 import psycopg
 import pytest
 from asgiref.sync import sync_to_async
-from servers import PROGRAMS, Process, beside, until
+from servers import PROGRAMS, Process, beside, cli, until
 
 from lanemq import Worker
 
@@ -40,6 +41,26 @@ def test_a_job_belongs_to_the_atomic_block(shop, lanemq, app):
             raise KeyError
     assert lanemq.drain(app).completed == 2
     assert [job.result() for job in kept] == ["100%", "alias"]
+
+
+@needs_tasks
+def test_a_corrected_job_does_not_run_in_the_account_of_its_old_arguments(shop, lanemq):
+    from shop import tasks
+
+    from lanemq.django import worker_app
+
+    app = worker_app()
+    queue = app.queues[tasks.charge.queue_name]
+    broken = {"task": tasks.charge.module_path, "args": {"args": 1}}
+    app.client.push(queue.name, broken, partition="acme:7", key="broken")
+    job_id, counts = queue.job("acme:7", "broken").id, []
+    lanemq.drain(app)
+    for customer in ("globex", "acme"):
+        args = json.dumps({"args": [customer], "kwargs": {"order": 7}})
+        job_id = json.loads(cli("jobs", "retry", job_id, "--args", args, "--yes"))["id"]
+        drained = lanemq.drain(app)
+        counts.append((drained.completed, any("another account" in error for error in drained.errors)))
+    assert counts == [(0, True), (1, False)]
 
 
 @needs_tasks

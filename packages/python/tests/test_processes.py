@@ -31,6 +31,13 @@ def test_a_process_is_reused_and_its_crash_fails_only_its_job(lanemq, tasks):
     ]
 
 
+def test_the_pause_of_a_step_outlasts_its_process(tasks):
+    job = tasks.crash_after_refusal.enqueue()
+    beside([Worker(tasks.app)], lambda: until(lambda: job.status().error))
+    assert "exited with code 7" in job.status().error
+    assert job.status().pause.reason == "busy"
+
+
 def test_a_timeout_ends_the_process_and_what_it_started(lanemq, tasks):
     job = tasks.spin_briefly.enqueue()
     [error] = lanemq.drain(tasks.app).errors

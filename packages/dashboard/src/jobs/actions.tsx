@@ -88,7 +88,7 @@ export function CorrectButton({ job, args }: { readonly job: ShownJob; readonly 
         <>
           <p>
             A new job{job.account !== null && ` of ${job.account}`} starts from the beginning, in the same account and
-            lane, whatever its arguments say. This one is cancelled.
+            lane. It fails if its arguments belong to another. This one is cancelled.
           </p>
           <label>
             Arguments, as JSON

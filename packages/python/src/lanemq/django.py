@@ -249,6 +249,9 @@ class _WrappedTask(Task[..., Any]):
     def _arguments_by_name(self, named: dict[str, Any]) -> dict[str, Any]:
         return _bind(self.declared, named["args"], named["kwargs"])
 
+    def _declared_place(self, named: dict[str, Any]) -> list[str | None]:
+        return _account_and_lane(self.declared, named["args"], named["kwargs"])
+
     def _id_of(self, job: Job) -> str:
         return _result_id(self.declared, _result_address(job))
 

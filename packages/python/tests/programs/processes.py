@@ -32,6 +32,17 @@ def crash(how: str) -> None:
     os._exit(7) if how == "exit" else sys.exit("in Python")
 
 
+@queue.task(run_in="process", account="a")
+def crash_after_refusal(job: Job) -> None:
+    def refuse() -> None:
+        raise RetryLater("1h", "busy", pause="account")
+
+    try:
+        job.sync.step("call", refuse)
+    finally:
+        os._exit(7)
+
+
 def spin(job: Job) -> None:
     """Starts a program, and then holds the GIL."""
     job.progress([os.getpid(), subprocess.Popen(["sleep", "600"]).pid])

@@ -1,6 +1,9 @@
 /** What steps need from the run of a job. */
+import type { RetryLater } from '@lanemq/client';
 import type { RunningIn } from '../tasks/current-job.ts';
 import type { Job } from '../tasks/task.ts';
+
+export type Pause = Pick<RetryLater, 'delayMs' | 'message' | 'pause'>;
 
 export interface JobRun extends RunningIn {
   readonly message: Job['message'];
@@ -19,6 +22,7 @@ export interface JobRun extends RunningIn {
   /** By the local clock. */
   readonly leaseLeftMs: number;
   watchLease(): void;
+  notePause(pause: Pause): void;
   interrupt(reason: unknown): void;
   throwIfInterrupted(): void;
   suspend(reason: Error): void;

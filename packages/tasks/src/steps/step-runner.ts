@@ -22,7 +22,7 @@
  */
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { RetryLater, StandardSchema, TracingApi } from '@lanemq/client';
+import type { StandardSchema, TracingApi } from '@lanemq/client';
 import { entryName, errorTypeOf } from '@lanemq/protocol';
 import type { App } from '../tasks/app.ts';
 import { storageKey } from '../tasks/current-job.ts';
@@ -113,8 +113,6 @@ export class StepRunner {
     readonly error: unknown;
     readonly promise?: WatchedPromise<unknown>;
   }>();
-  /** What the steps of this run have thrown to ask for a pause. */
-  readonly #pauses: RetryLater[] = [];
   #loaded: Promise<void> | undefined;
   readonly #sink: OutputSink | undefined;
   #output: OutputSink | null = null;
@@ -319,12 +317,6 @@ export class StepRunner {
     const verdict = await this.#caught.allowRetry(error, place, this.#job.message.deliveryAttempt);
     if (verdict instanceof DeadLetter) this.#misuse ??= { error: verdict, steps: [] };
     else this.errorNote = verdict;
-  }
-
-  /** Only one error ends the run, but a service that has refused a step still needs its pause. The longest of each scope. */
-  otherPauses(thrown: unknown): RetryLater[] {
-    const longestFirst = this.#pauses.filter((each) => each !== thrown).sort((a, b) => b.delayMs - a.delayMs);
-    return ['account', 'queue'].flatMap((scope) => longestFirst.find(({ pause }) => pause === scope) ?? []);
   }
 
   get isInStep(): boolean {
@@ -541,7 +533,7 @@ export class StepRunner {
       if (this.#output !== null) await this.#output.flush();
       await this.#storeEnding(call, 'step', adopted.length > 0 ? { ...checkpoint, adopted } : checkpoint);
     } catch (error) {
-      if (isRetryLater(error) && error.pause !== undefined) this.#pauses.push(error);
+      if (isRetryLater(error) && error.pause !== undefined) this.#job.notePause(error);
       for (const [each, around] of this.#names) if (around.includes(name)) this.#names.delete(each);
       this.#stepOutput.stop(name);
       throw error;

@@ -218,6 +218,8 @@ export interface Runnable {
   readonly name: string;
   readonly input?: StandardSchema | undefined;
   readonly output?: StandardSchema | undefined;
+  readonly account?: Declaration['account'];
+  readonly lane?: Declaration['lane'];
   readonly handler: Handler<unknown, unknown>;
   readonly retries: number | undefined;
   readonly backoffMs: number | undefined;
@@ -264,6 +266,8 @@ export function runnableOf(options: Declaration, handler: Runnable['handler']): 
     name,
     input,
     output,
+    account: options.account,
+    lane: options.lane,
     handler,
     retries,
     backoffMs,

@@ -42,11 +42,14 @@ async function serve(request: ChildRequest): Promise<void> {
   const message = parseJson(request.message) as Job['message'];
   const task = app.queues.get(message.queue)?.tasks.get(request.task)?.runnable as Runnable;
   const throttle = new ProgressThrottle(progress);
+  // The worker takes each event for one of the running job, but an earlier job may have left a step behind.
+  let hasEnded = false;
   const job = new RunningJob(app, task.name, message, {
     // An interruption kills the process, so the signal never aborts.
     signal: new AbortController().signal,
     progress: (value) => throttle.report(value),
     output,
+    onPause: (pause) => hasEnded || send({ type: 'pause', pause }),
     get leaseLeftMs() {
       return request.leaseEndMs - machineMs();
     },
@@ -60,6 +63,7 @@ async function serve(request: ChildRequest): Promise<void> {
   const context = tracing?.propagation.extract(tracing.context.active(), traceHeaders);
   const outcome = await (tracing?.context.with(context, start) ?? start());
   throttle.close();
+  hasEnded = true;
   const sent = !('cause' in outcome) ? outcome : { ...outcome, cause: undefined };
   send({ type: 'outcome', outcome: sent, rssBytes: process.memoryUsage.rss() });
 }

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { parseJson, stringifyJson } from '@lanemq/protocol';
 import { JobLog } from '../steps/job-log.ts';
+import type { Pause } from '../steps/job-run.ts';
 import { type OutputSink, OutputWriter } from '../steps/output-writer.ts';
 import type { App, Connection } from '../tasks/app.ts';
 import { ChildProcessError } from '../tasks/errors.ts';
@@ -42,6 +43,7 @@ export type ChildEvent =
   | { readonly type: 'ready' }
   | { readonly type: 'error'; readonly error: string }
   | { readonly type: 'progress'; readonly json: string }
+  | { readonly type: 'pause'; readonly pause: Pause }
   | { readonly type: 'outcome'; readonly outcome: Outcome; readonly rssBytes: number };
 
 export interface ProcessSettings {
@@ -99,10 +101,11 @@ export class Child {
   }
 
   /** Resolves with the child's reply. Rejects with a ChildProcessError, but only once the process has ended. */
-  ask(request: ChildRequest, onProgress?: (value: unknown) => void): Promise<ChildEvent> {
+  ask(request: ChildRequest, job?: RunningJob): Promise<ChildEvent> {
     return new Promise((resolve, reject) => {
       this.#onEvent = (event) => {
-        if (event.type === 'progress') onProgress?.(parseJson(event.json));
+        if (event.type === 'progress') job?.progress(parseJson(event.json));
+        else if (event.type === 'pause') job?.notePause(event.pause);
         else if (this.reason === null) resolve(event);
       };
       this.#onExit = (how) => reject(new ChildProcessError(`the task's process ${how}`));
@@ -230,7 +233,7 @@ export class ProcessPool {
         retriesLeft: job.retriesLeft,
         traceHeaders: this.#app.traceHeaders(),
       },
-      job.progress,
+      job,
     );
     job.onInterrupt = () => child.kill();
     job.watchLease();

@@ -326,8 +326,11 @@ export class QueueRunner {
     if (job.interruption !== null && !(job.interruption.reason instanceof TimeoutError)) {
       return ['interrupted', { status: 'retry', error: 'interrupted: shutdown', unhandled }];
     }
-    if (!this.#context.skipsDelays)
-      for (const pause of outcome.pauses ?? []) await this.#client.jobs.beginDelay(job.message, pause);
+    for (const each of this.#context.skipsDelays ? [] : job.pauses) {
+      const isCovered =
+        outcome.type === 'retry_later' && outcome.pause === each.pause && outcome.delayMs >= each.delayMs;
+      if (!isCovered) await this.#client.jobs.beginDelay(job.message, each);
+    }
     if (outcome.type === 'retry_later') {
       const delay = {
         delayMs: outcome.delayMs,

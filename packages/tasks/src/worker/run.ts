@@ -1,12 +1,20 @@
 /** One run of a job: its arguments, hooks and handler, and the outcome. It is the same in a child process. */
 import type { RetryLater } from '@lanemq/client';
-import { errorTypeOf, fieldsText, isDeeperThan, limits, parseJson, stringifyJson } from '@lanemq/protocol';
+import {
+  correctedHeader,
+  errorTypeOf,
+  fieldsText,
+  isDeeperThan,
+  limits,
+  parseJson,
+  stringifyJson,
+} from '@lanemq/protocol';
 import { awaitHandler } from '../steps/await-probe.ts';
 import { current, type Suspension } from '../steps/step-runner.ts';
 import { decoded } from '../steps/stored-values.ts';
 import type { Hook } from '../tasks/app.ts';
 import { DeadLetter, Retry, Suspended, TimeoutError } from '../tasks/errors.ts';
-import { resultErrorKey } from '../tasks/job-format.ts';
+import { laneOf, resultErrorKey } from '../tasks/job-format.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { allowsToJson, encodeMarked } from '../values/encoder.ts';
@@ -22,12 +30,6 @@ export type Outcome =
       readonly resultError?: string;
     }
   | ({ readonly type: 'suspended' } & Suspension)
-  | (Failure & {
-      /** Those that steps have asked for, apart from the error that has ended the run. */
-      readonly pauses?: readonly Pick<RetryLater, 'delayMs' | 'message' | 'pause'>[] | undefined;
-    });
-
-type Failure =
   | {
       readonly type: 'retry_later';
       readonly error: string;
@@ -94,7 +96,7 @@ function isRetried({ retryOn }: Runnable, error: unknown): boolean {
   }
 }
 
-function outcomeOfError(task: Runnable, cause: unknown, note: string | undefined): Failure {
+function outcomeOfError(task: Runnable, cause: unknown, note: string | undefined): Outcome {
   const noted = (text: string): string =>
     note ? text.replace(/$/m, () => `\n${note}`).slice(0, limits.errorTextBytesMax) : text;
   if (retryLaterBrand in Object(cause)) {
@@ -134,7 +136,19 @@ async function outcomeOfValue({ output }: Runnable, value: unknown, bytesMax: nu
   }
 }
 
-async function callHandler({ input, handler }: Runnable, job: RunningJob): Promise<unknown> {
+/** In the place of its old arguments, a job would escape the order, pause and erasure of the customer that it now names. */
+function checkCorrection(task: Runnable, job: RunningJob, args: unknown): void {
+  const place = { account: job.account, lane: laneOf(job.message.partition) };
+  for (const option of ['account', 'lane'] as const) {
+    if (task[option] === undefined || String(task[option](args)) === place[option]) continue;
+    throw new DeadLetter(
+      `invalid arguments: they belong to another ${option}, so enqueue the job from your application`,
+    );
+  }
+}
+
+async function callHandler(task: Runnable, job: RunningJob): Promise<unknown> {
+  const { input, handler } = task;
   // The step would wait for the handler, and the handler's end for the step.
   if (job.steps?.isInStep) throw new DeadLetter('a hook cannot call next() inside a step');
   let { args = {}, js } = job.message.data as { readonly args?: unknown } & Pick<Stored, 'js'>;
@@ -147,6 +161,7 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
       throw new DeadLetter(`invalid arguments: ${placesOf(error) || 'the object'}: rejected by the task's schema`);
     });
   }
+  if (job.message.headers?.[correctedHeader] !== undefined) checkCorrection(task, job, args);
   // After a slow hook or schema, another worker may have the job already.
   job.throwIfInterrupted();
   let value: unknown;
@@ -235,7 +250,6 @@ export async function run(
     // A hook may have wrapped the error.
     const { suspension } = job;
     if (suspension) return { type: 'suspended', ...suspension };
-    const pauses = job.steps?.otherPauses(error).map(({ delayMs, message, pause }) => ({ delayMs, message, pause }));
-    return { ...outcomeOfError(task, error, job.steps?.errorNote), pauses };
+    return outcomeOfError(task, error, job.steps?.errorNote);
   }
 }

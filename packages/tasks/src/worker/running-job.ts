@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { MessageHeaders } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
+import type { Pause } from '../steps/job-run.ts';
 import type { OutputSink } from '../steps/output-writer.ts';
 import { heldLanes, laneHash } from '../steps/parents.ts';
 import { StepRunner, type Suspension } from '../steps/step-runner.ts';
@@ -18,7 +19,10 @@ export interface JobHost {
   readonly leaseLeftMs?: number;
   /** Default: the job stores its output itself. */
   readonly output?: OutputSink;
+  readonly onPause?: (pause: Pause) => void;
 }
+
+const noPauses: readonly Pause[] = [];
 
 /** Signals are created only on demand, since one costs more than the rest of an empty job. */
 export class RunningJob implements Job {
@@ -45,6 +49,8 @@ export class RunningJob implements Job {
   hasRunInChild = false;
   resultBytesMax: number = limits.resultBytesMax;
   hasOlderWorkers = false;
+  /** The longest pause of each scope that a step has asked for. The worker begins them if the run fails. */
+  pauses: readonly Pause[] = noPauses;
   readonly #app: App;
   readonly #host: JobHost;
   #controller: AbortController | null = null;
@@ -126,6 +132,14 @@ export class RunningJob implements Job {
     const { signal } = this.#host;
     if (signal.aborted) this.interrupt(signal.reason);
     else signal.addEventListener('abort', () => this.interrupt(signal.reason));
+  }
+
+  /** Only one error ends the run, but a service that has refused a step still needs its pause. */
+  notePause({ delayMs, message, pause }: Pause): void {
+    if (this.pauses.some((each) => each.pause === pause && each.delayMs >= delayMs)) return;
+    const longest = { delayMs, message, pause };
+    this.pauses = [...this.pauses.filter((each) => each.pause !== pause), longest];
+    this.#host.onPause?.(longest);
   }
 
   throwIfInterrupted(): void {

@@ -57,8 +57,8 @@ class Message:
 
     _batch: Sequence[Message] = ()
     """For a batch handler: all its messages. The first has the state of the run."""
-    _step_pauses: Sequence[RetryLater] = ()
-    """What the steps of this run have raised to ask for a pause."""
+    _step_pauses: Sequence[tuple[str, float, str]] = ()
+    """The scope, delay and reason of each pause that a step has asked for. The worker begins them if the run fails."""
     _stop_reason: StopReason | None = None
     _stopped_at: float | None = None
     _has_seen_stop = False
@@ -172,6 +172,10 @@ class Message:
         if self._on_stop is not None:
             self._on_stop(self, reason)
 
+    def _note_pause(self, scope: str, delay: float, reason: str) -> None:
+        """Only one error ends the run, but a service that has refused a step still needs its pause."""
+        self._step_pauses = (*self._step_pauses, (scope, delay, reason))
+
     def _raise_if_stopped(self) -> None:
         if self.cancelled:
             raise asyncio.CancelledError(self._stop_reason)
@@ -216,8 +220,6 @@ class Ack:
     result: bytes | None = None
     pause: str | None = None
     """What `RetryLater` also pauses."""
-    other_pauses: Sequence[tuple[str, float, str]] = ()
-    """The scope, delay and reason of those that steps have asked for, apart from the error that has ended the run."""
     is_unhandled: bool = False
     """No handler has seen the message, so the delivery does not count."""
     exception: BaseException | None = None
@@ -371,7 +373,7 @@ class Handler:
                     raise
                 self._check_timeout(message, None)
         except BaseException as error:
-            ack = self._failed(error, message._step_pauses)
+            ack = self._failed(error)
         else:
             ack = self._completed(message, value)
         if self.hooks:
@@ -400,7 +402,7 @@ class Handler:
                     raise
                 self._check_timeout(message, None)
         except BaseException as error:
-            ack = self._failed(error, message._step_pauses)
+            ack = self._failed(error)
         else:
             ack = self._completed(message, value)
         if self.hooks:
@@ -452,13 +454,8 @@ class Handler:
                 stack.push(functools.partial(_exit_without_suppressing, manager))
             return stack.pop_all()
 
-    def _failed(self, error: BaseException, step_pauses: Sequence[RetryLater] = ()) -> Ack:
+    def _failed(self, error: BaseException) -> Ack:
         ack = Ack.of(error)
-        if step_pauses and not ack.waits:
-            # Only one error ends the run, but a service that has refused a step still needs its pause.
-            longest = {each.pause: each for each in sorted(step_pauses, key=lambda each: each.delay)}
-            others = [Ack.of(each) for each in longest.values() if each is not error]
-            ack.other_pauses = [(str(each.pause), each.delay or 0, (each.error or "")[:4096]) for each in others]
         ack.is_retriable = ack.status != "failed" or self.is_retriable(error)
         return ack
 

@@ -28,6 +28,18 @@ def with_backoff(delay: float, attempt: int, *, pauses: bool) -> float:
     return max(delay, backoff * random.uniform(0.75, 1)) if delay < _SHORT_SECONDS else delay
 
 
+def step_pauses(message: Message, ack: Ack) -> list[Ack]:
+    """For a failed run, the longest pause of each scope that a step has asked for, unless the nack's own covers it."""
+    if ack.status == "completed" or ack.waits or ack.is_interrupted:
+        return []
+    longest = {scope: (delay, reason) for scope, delay, reason in sorted(message._step_pauses)}
+    return [
+        Ack("retry", reason, with_backoff(delay, message.attempt, pauses=True), pause=scope)
+        for scope, (delay, reason) in longest.items()
+        if scope != ack.pause or delay > (ack.delay or 0)
+    ]
+
+
 async def begin_pause(transport: Transport, message: Message, ack: Ack) -> Ack:
     """Precedes the nack, or the free slot would start the next message. If it fails, the returned nack says so."""
     reason = (ack.error or "")[:_REASON_LENGTH_MAX].encode(errors="backslashreplace").decode()

@@ -23,7 +23,7 @@ from .fetcher import Fetcher
 from .leases import Lane, Lease, ProgressReporter
 from .message import Ack, Handler, Message, RunIn, StopReason
 from .pools import Pool, Slots, StrictPool
-from .retry_later import begin_pause, with_backoff
+from .retry_later import begin_pause, step_pauses, with_backoff
 from .start_window import CONFIRM_HEADERS, StartWindow
 
 _TICK_SECONDS = 0.1
@@ -296,7 +296,7 @@ class Scheduler:
             ack = Ack("retry", f"interrupted: {reason}", is_unhandled=is_unhandled, is_interrupted=True)
         elif ack.status == "retry" and ack.delay is not None and not (ack.waits or ack.is_unhandled):
             ack = replace(ack, delay=with_backoff(ack.delay, message.attempt, pauses=ack.pause is not None))
-        if lane.reporter is None and ack.status != "failed" and ack.pause is None and not ack.other_pauses:
+        if lane.reporter is None and ack.status != "failed" and ack.pause is None and not message._step_pauses:
             self._finish(lane, message, ack)
         else:
             self._io.spawn(self._finish_later(lane, message, ack))
@@ -305,8 +305,7 @@ class Scheduler:
         try:
             if lane.reporter is not None:
                 await lane.reporter.close()
-            for scope, delay, reason in ack.other_pauses if self._applies_pauses else ():
-                pause = Ack("retry", reason, with_backoff(delay, message.attempt, pauses=True), pause=scope)
+            for pause in step_pauses(message, ack) if self._applies_pauses else ():
                 await begin_pause(self._transport, message, pause)
             if ack.pause is not None and self._applies_pauses:
                 ack = await begin_pause(self._transport, message, ack)

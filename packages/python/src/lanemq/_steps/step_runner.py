@@ -46,7 +46,7 @@ from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, EventTimeout, RetryLater, Suspended, Wait
 from .._base.internals import is_awaited, is_detached, may_signal, raise_in_waiters
 from .._base.runtime import executor_class, log
-from .._client.message import Message, leaves, within
+from .._client.message import Ack, Message, leaves, within
 from .._values.conversion import Converter, converter_of, without_values
 from .._values.encoding import UnfitValue, to_json
 from .._values.hints import rows_in
@@ -153,8 +153,6 @@ class Steps:
         self._waits: dict[Call, Wait] = {}
         self._errors: list[Exception] = []
         """Those of the steps that have failed."""
-        self._pauses: list[RetryLater] = []
-        job._step_pauses = self._pauses
         self._unwinding: set[asyncio.Task[Any]] = set()
         """The asyncio tasks whose last call was such a step."""
         self._unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
@@ -205,7 +203,9 @@ class Steps:
             if isinstance(error, Exception):
                 self._errors.append(error)
                 if isinstance(error, RetryLater) and error.pause and not ending.is_replayed:
-                    self._pauses.append(error)
+                    reason = (Ack.of(error).error or "")[:4096]
+                    with self._lock:
+                        self._job._note_pause(error.pause, error.delay, reason)
                 if not ending.is_replayed and (task := current_task()):
                     self._unwinding.add(task)
             raise

@@ -38,6 +38,7 @@ from .._steps.gather import ChildJob
 from .._values.conversion import without_values
 from .._values.encoding import check_options
 from .._values.job_format import (
+    CORRECTED_HEADER,
     FOLLOWS_HEADER,
     ID_HEADER,
     OUTBOX_HEADER,
@@ -293,6 +294,19 @@ class Task(Generic[P, R]):
     def _id_of(self, job: Job) -> str:
         """The ID that the application got from `enqueue`."""
         return job.id
+
+    def _declared_place(self, named: dict[str, Any]) -> list[str | None]:
+        """The account and lane that the declaration gives these arguments."""
+        return [self._format("account", named), self._format("lane", named)]
+
+    def _check_correction(self, job: Job, named: dict[str, Any]) -> None:
+        """In its old place, a job would escape the order, pause and erasure of the customer that it now names."""
+        place = {"account": job.account, "lane": job.partition.split(SEPARATOR, 1)[-1]}
+        for (option, name), declared in zip(place.items(), self._declared_place(named), strict=True):
+            if declared not in (None, name):
+                raise DeadLetter(
+                    f"invalid arguments: they belong to another {option}, so enqueue the job from your application"
+                )
 
     def _format(self, option: str, named: dict[str, Any]) -> str | None:
         template = self._templates[option]
@@ -588,15 +602,17 @@ class TaskHandler(Handler):
             return True
 
     def call(self, message: Message) -> Any:
+        assert isinstance(message, Job)
         signature = self.task._signature
         try:
             named = signature.decode_arguments(message.data)
+            if CORRECTED_HEADER in message.headers:
+                self.task._check_correction(message, named)
         except ValueError as error:
             raise DeadLetter(f"invalid arguments: {without_values(error)}") from None
         if self.function is not self.task.function:
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named
-        assert isinstance(message, Job)
         current_job.set(message)
         message._encode_own_result = signature.encode_own_result
         return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))

@@ -16,6 +16,8 @@ ID_HEADER = "lanemq-job-id"
 TASK_QUEUE_HEADER = "lanemq-task-queue"
 """Declares that the queue is a task queue. The broker does not store it."""
 FOLLOWS_HEADER = "lanemq-follows"
+CORRECTED_HEADER = "lanemq-corrected"
+"""An operator has written the job's arguments. Only a worker can tell whether they still fit its account and lane."""
 _NO_ACCOUNT = "_"
 _KEY_IN_PARTITION_MAX = 64
 

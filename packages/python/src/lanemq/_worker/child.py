@@ -141,6 +141,9 @@ def _serve(connection: socket.socket, log_pipe: int) -> None:
             send("confirm")
             return inbox.get() == b"[true]\n"
 
+        def _note_pause(self, scope: str, delay: float, reason: str) -> None:
+            send_for(self, "pause", scope, delay, reason)
+
         def _stop(self, reason: StopReason) -> None:
             # The worker kills this process, unless the job's own ack has ended the lease.
             if send_for(self, "stop", reason) and not self._is_in_transaction:
@@ -195,7 +198,6 @@ def _serve(connection: socket.socket, log_pipe: int) -> None:
             running = None
         flush_output()
         fields = {name: getattr(ack, name) for name in ("status", "delay", "pause", "is_retriable", "is_unhandled")}
-        fields["other_pauses"] = ack.other_pauses
         fields["error"] = ack.error and ack.error[:4096]
         send("ack", fields, ack.result and ack.result.decode(), ack.waits, _resident_bytes())
     runner.close()

@@ -330,6 +330,8 @@ class ProcessExecutor:
                         output.add(step, chunk)
                     case ["flush"]:
                         runtime().spawn(output.flush())
+                    case ["pause", scope, delay, reason]:
+                        message._note_pause(scope, delay, reason)
                     case ["stop", reason]:
                         message._stop(reason)
                     case ["before_own_ack"]:

@@ -1,4 +1,4 @@
-/** An operator corrects the arguments of a job that a parent has found by its key. */
+/** An operator corrects the arguments of a failed job. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { JobAdmin } from '@lanemq/client/operator';
@@ -30,4 +30,29 @@ test('the arguments of a job that has become a child later cannot be corrected',
   isGathered = true;
   await assert.rejects(shared.result());
   await assert.rejects(new JobAdmin(app.client.admin).rerun(shared.id, '{}'), /Correct the parent/);
+});
+
+test('a corrected job does not run in the account or lane of its old arguments', async (t) => {
+  const broker = await BrokerProcess.pooled();
+  const app = new App({ url: broker.url, logger: null });
+  const options = { name: 'send', account: ({ customer }) => customer, lane: ({ order }) => order };
+  const task = app.queue('mail').task(options, ({ to }) => to ?? Promise.reject(new DeadLetter('no address')));
+  const worker = new Worker(app, { grace: 0 });
+  t.after(async () => {
+    await worker.stop();
+    await app.close();
+    await broker.dispose();
+  });
+  await worker.start();
+  const args = { customer: 'a:50%', order: 7 };
+  let ref = await task.enqueue(args);
+  const correct = async (change) => {
+    const text = JSON.stringify({ ...args, to: 'kim', ...change });
+    ref = task.job(await new JobAdmin(app.client.admin).rerun(ref.id, text));
+    return await ref.result();
+  };
+  await assert.rejects(ref.result(), /no address/);
+  await assert.rejects(correct({ customer: 'b' }), /they belong to another account/);
+  await assert.rejects(correct({ order: 8 }), /they belong to another lane/);
+  assert.equal(await correct({}), 'kim');
 });
