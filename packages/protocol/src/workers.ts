@@ -71,6 +71,8 @@ export interface HeartbeatBody extends WorkerRow {
   readonly stopping?: boolean;
   /** With `stopping`, from a worker that cannot read responses now. Its other leases on its `queues` are extended to `ttlSeconds`. */
   readonly knownLeases?: readonly string[];
+  /** With `knownLeases`: leases that are older than this are left alone. Default: none is. */
+  readonly blockedMs?: number;
 }
 
 /** Response to a heartbeat. */

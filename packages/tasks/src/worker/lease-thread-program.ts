@@ -40,7 +40,11 @@ const { readFileSync } = require('node:fs');
 const now = () => Number(process.hrtime.bigint()) / 1e6 - clockOffsetMs;
 const state = { routes: [] };
 const renewAtMs = new Map();
-const unread = new Set();
+// The leases that the broker has named, each with the time of that.
+const unread = new Map();
+const unreadLengthMs = 10000;
+// Once two pings are answered, the event loop has read every response that arrived before the first of them.
+let pingsAtMs = [now(), now(), now()];
 let heartbeatAtMs = 0;
 let preferred = 0;
 let timer;
@@ -115,17 +119,20 @@ function tick() {
   if (!state.isPinging) {
     Object.assign(state, { isPinging: true, hasFailed: false });
     heartbeatAtMs = 0;
+    pingsAtMs = [...pingsAtMs.slice(1), now()];
+    for (const [leaseId, namedAtMs] of unread) if (namedAtMs < pingsAtMs[0]) unread.delete(leaseId);
     return port.postMessage({ type: 'ping' });
   }
   const { leases, knownLeases } = readTable();
   for (const leaseId of knownLeases) unread.delete(leaseId);
-  for (const leaseId of leases.size > 0 ? unread : []) leases.set(leaseId, Math.max(...leases.values()));
+  for (const leaseId of leases.size > 0 ? unread.keys() : []) leases.set(leaseId, unreadLengthMs);
   for (const leaseId of renewAtMs.keys()) if (!leases.has(leaseId)) renewAtMs.delete(leaseId);
   for (const [leaseId, lengthMs] of leases) if (now() >= (renewAtMs.get(leaseId) ?? 0)) renew(leaseId, lengthMs);
   if (leases.size === 0 || !state.heartbeat || now() < heartbeatAtMs) return;
   heartbeatAtMs = now() + Math.min(heartbeatMs, 2 * state.tickMs);
-  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true, knownLeases }, heartbeatMs)
-    .then(({ unreadLeases }) => unreadLeases.forEach((leaseId) => unread.add(leaseId)))
+  const blockedMs = Math.ceil(now() - pingsAtMs[0]);
+  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true, knownLeases, blockedMs }, heartbeatMs)
+    .then(({ unreadLeases }) => unreadLeases.forEach((leaseId) => unread.set(leaseId, now())))
     .catch(() => {});
 }
 

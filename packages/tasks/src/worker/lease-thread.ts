@@ -9,9 +9,11 @@
  * their timeouts. A lease without a running job may have acks that are not sent yet, and is kept for as long as any other.
  *
  * A lease that arrives during a block never reaches the table. So the thread's heartbeats end the worker's long polls, and the
- * broker responds with the worker's leases that are not in the table. The thread renews those too. Without a lease in the table,
- * no job is the cause of the block and no timeout would end it. The process then counts as hung, and its leases expire so that
- * other workers get their jobs.
+ * broker responds with the leases that it has given the worker since shortly before the block. The thread renews those too.
+ * An older lease that is not in the table has to expire: its response was lost, or it went to an earlier process of the same name.
+ *
+ * Without a lease in the table, no job is the cause of the block and no timeout would end it. The process then counts as hung,
+ * and its leases expire so that other workers get their jobs.
  *
  * The thread cannot call the application's functions. It connects directly, whatever `fetch` would do, and uses the client's
  * latest token, unless that comes from a file.

@@ -1,0 +1,18 @@
+/** A worker of two queues with different leases, whose tasks block the event loop. */
+import { writeSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { App } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
+
+const block = (ms?: number) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+const app = new App();
+const mail = app.queue('mail', { lease: '2s' });
+const send = mail.task({ name: 'send' }, () => {});
+mail.task({ name: 'compress' }, () => block(1000));
+app.queue('reports', { lease: '10m' }).task({ name: 'render' }, async () => {
+  // Lets the worker send its next long poll.
+  await sleep(300);
+  writeSync(1, `enqueued ${(await send.enqueue({}, { delay: '50ms' })).id}\n`);
+  block();
+});
+void new Worker(app, { concurrency: Number(process.env.CONCURRENCY) }).run();

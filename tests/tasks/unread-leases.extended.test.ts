@@ -1,0 +1,63 @@
+/** The leases that a blocked worker renews without having read them. */
+import assert from 'node:assert/strict';
+import { hostname } from 'node:os';
+import { type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { App } from 'lanemq/tasks';
+import { BrokerProcess } from '../support/broker-process.ts';
+import { until } from '../support/clock.ts';
+import { Program } from '../support/connector-command.ts';
+
+const main = fileURLToPath(new URL('./two-queue-worker.js', import.meta.url));
+
+async function setUp(t: TestContext) {
+  const broker = await BrokerProcess.pooled();
+  const app = new App({ url: broker.url, logger: null });
+  const workers: Program[] = [];
+  t.after(async () => {
+    for (const worker of workers) await worker.kill();
+    await app.close();
+    await broker.dispose();
+  });
+  const start = (concurrency: number) => {
+    workers.push(new Program([process.execPath, main], { LANEMQ_URL: broker.url, CONCURRENCY: `${concurrency}` }));
+    return workers.at(-1);
+  };
+  const [send, compress] = ['send', 'compress'].map((name) => app.queue('mail').declare({ name }));
+  return { broker, start, send, compress, render: app.queue('reports').declare({ name: 'render' }) };
+}
+
+test('an unread lease expires soon after its worker dies, however long its other leases are', async (t) => {
+  const { broker, start, send, render } = await setUp(t);
+  const worker = start(10);
+  await worker.printed(/mail: send/);
+  await sleep(1000);
+  await render.enqueue();
+  const ref = send.job((await worker.printed(/enqueued (\S+)/))[1]);
+  await until(async () => (await ref.status()).state === 'leased', 'the job is leased');
+  await sleep(4000);
+  await worker.kill();
+  const peek = `/api/v1/resources/queues/mail/partitions/${encodeURIComponent(ref.address.partition)}/peek`;
+  const { expiresAt } = (await broker.client.request('GET', peek)).body.groups[0].lease;
+  const seconds = Math.round((Date.parse(expiresAt) - Date.now()) / 1000);
+  // A heartbeat extends it by 10 s.
+  assert.ok(seconds <= 10, `the lease of 2 s has ${seconds} s left`);
+});
+
+test('the lease of a dead worker expires although a busy worker has its name', async (t) => {
+  const { broker, start, send, compress } = await setUp(t);
+  const abandoned = await send.enqueue();
+  const worker = start(1);
+  // A container that restarts keeps its host name and process ID.
+  worker.child.kill('SIGSTOP');
+  const name = encodeURIComponent(`${hostname()}:${worker.child.pid}`);
+  const backlog = [];
+  while (backlog.length < 20) backlog.push(await compress.enqueue({}, { lane: 'backlog', delay: '2s' }));
+  await broker.client.request('GET', `/api/v1/pop/queue/mail?consumer=${name}&leaseSeconds=4&batch=1`);
+  assert.equal((await abandoned.status()).state, 'leased');
+  worker.child.kill('SIGCONT');
+  await backlog[10].result();
+  const { state, attempts } = await abandoned.status();
+  assert.ok(state !== 'leased' || attempts > 1, 'the lease of 4 s has outlasted 11 jobs of a second each');
+});
