@@ -35,8 +35,12 @@ test('the arguments of a job that has become a child later cannot be corrected',
 test('a corrected job does not run in the account or lane of its old arguments', async (t) => {
   const broker = await BrokerProcess.pooled();
   const app = new App({ url: broker.url, logger: null });
-  const options = { name: 'send', account: ({ customer }) => customer, lane: ({ order }) => order };
-  const task = app.queue('mail').task(options, ({ to }) => to ?? Promise.reject(new DeadLetter('no address')));
+  const send = ({ to }) => to ?? Promise.reject(new DeadLetter('no address'));
+  const account = ({ customer }) => customer.id;
+  const tasks = [
+    app.queue('mail').task({ name: 'ordered', account, lane: ({ order }) => order }, send),
+    app.queue('mail').task({ name: 'unique', account, unique: { key: ({ order }) => order } }, send),
+  ];
   const worker = new Worker(app, { grace: 0 });
   t.after(async () => {
     await worker.stop();
@@ -44,15 +48,18 @@ test('a corrected job does not run in the account or lane of its old arguments',
     await broker.dispose();
   });
   await worker.start();
-  const args = { customer: 'a:50%', order: 7 };
-  let ref = await task.enqueue(args);
-  const correct = async (change) => {
-    const text = JSON.stringify({ ...args, to: 'kim', ...change });
-    ref = task.job(await new JobAdmin(app.client.admin).rerun(ref.id, text));
-    return await ref.result();
-  };
-  await assert.rejects(ref.result(), /no address/);
-  await assert.rejects(correct({ customer: 'b' }), /they belong to another account/);
-  await assert.rejects(correct({ order: 8 }), /they belong to another lane/);
-  assert.equal(await correct({}), 'kim');
+  const args = { customer: { id: 'a:50%' }, order: 7 };
+  for (const task of tasks) {
+    let ref = await task.enqueue(args);
+    const correct = async (change) => {
+      const text = JSON.stringify({ ...args, to: 'kim', ...change });
+      ref = task.job(await new JobAdmin(app.client.admin).rerun(ref.id, text));
+      return await ref.result();
+    };
+    await assert.rejects(ref.result(), /no address/);
+    await assert.rejects(correct({ customer: { id: 'b' } }), /they belong to another account/);
+    await assert.rejects(correct({ order: 8 }), /they belong to another lane/);
+    await assert.rejects(correct({ customer: null }), /finds no account, lane or key/);
+    assert.equal(await correct({}), 'kim');
+  }
 });

@@ -23,7 +23,8 @@ export const outlasting = app
   });
 
 export const refusedInProcess = queue.task({ name: 'refused', runIn: 'process' }, async ({ ending }, job) => {
-  await job.step('call', () => Promise.reject(new RetryLater('1h', 'busy', { pause: 'account' }))).catch(() => {});
+  const refusal = new RetryLater('1h', 'busy\n'.padEnd(500_000, 'x'), { pause: 'account' });
+  await job.step('call', () => Promise.reject(refusal)).catch(() => {});
   if (ending === 'crash') process.exit(1);
   await new Promise(() => {});
 });

@@ -143,6 +143,24 @@ def test_the_pause_of_a_step_holds_if_the_run_then_times_out(app):
     assert ref.status().pause.reason == "busy"
 
 
+def test_the_pause_of_a_task_group_in_a_step_begins_if_the_run_fails(app):
+    async def call_in_group() -> None:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(asyncio.to_thread(refuse))
+
+    @app.queue("mail").task(account="a", timeout=1)
+    async def send(job: Job) -> None:
+        try:
+            await job.step("call", call_in_group)
+        finally:
+            await asyncio.sleep(60)
+
+    ref = send.enqueue()
+    beside([Worker(app)], lambda: until(lambda: ref.status().error))
+    assert "TimeoutError" in ref.status().error
+    assert ref.status().pause is not None
+
+
 def test_a_delay_that_a_parallel_branch_catches_does_not_replace_the_one_that_the_task_raises(app):
     async def refused(delay, reason, seconds):
         await asyncio.sleep(seconds)

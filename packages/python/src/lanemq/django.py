@@ -250,7 +250,9 @@ class _WrappedTask(Task[..., Any]):
         return _bind(self.declared, named["args"], named["kwargs"])
 
     def _declared_place(self, named: dict[str, Any]) -> list[str | None]:
-        return _account_and_lane(self.declared, named["args"], named["kwargs"])
+        assert isinstance(self.queue.app, _DjangoApp)
+        enqueuer = self.queue.app.backend._enqueuer(self.declared, None, named["args"], named["kwargs"])
+        return [enqueuer._account, None if enqueuer._lane is None else str(enqueuer._lane)]
 
     def _id_of(self, job: Job) -> str:
         return _result_id(self.declared, _result_address(job))

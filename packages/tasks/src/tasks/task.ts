@@ -218,8 +218,7 @@ export interface Runnable {
   readonly name: string;
   readonly input?: StandardSchema | undefined;
   readonly output?: StandardSchema | undefined;
-  readonly account?: Declaration['account'];
-  readonly lane?: Declaration['lane'];
+  readonly declaration: Declaration;
   readonly handler: Handler<unknown, unknown>;
   readonly retries: number | undefined;
   readonly backoffMs: number | undefined;
@@ -266,8 +265,7 @@ export function runnableOf(options: Declaration, handler: Runnable['handler']): 
     name,
     input,
     output,
-    account: options.account,
-    lane: options.lane,
+    declaration: options,
     handler,
     retries,
     backoffMs,

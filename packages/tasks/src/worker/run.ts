@@ -14,12 +14,13 @@ import { current, type Suspension } from '../steps/step-runner.ts';
 import { decoded } from '../steps/stored-values.ts';
 import type { Hook } from '../tasks/app.ts';
 import { DeadLetter, Retry, Suspended, TimeoutError } from '../tasks/errors.ts';
-import { laneOf, resultErrorKey } from '../tasks/job-format.ts';
+import { resultErrorKey } from '../tasks/job-format.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { allowsToJson, encodeMarked } from '../values/encoder.ts';
 import { type Stored, unmarked } from '../values/hints.ts';
 import { isValidator, placesOf, read } from '../values/json.ts';
+import { checkCorrection } from './corrections.ts';
 import type { RunningJob } from './running-job.ts';
 
 /** Apart from `cause`, which stays in its process, an outcome is JSON. */
@@ -136,19 +137,7 @@ async function outcomeOfValue({ output }: Runnable, value: unknown, bytesMax: nu
   }
 }
 
-/** In the place of its old arguments, a job would escape the order, pause and erasure of the customer that it now names. */
-function checkCorrection(task: Runnable, job: RunningJob, args: unknown): void {
-  const place = { account: job.account, lane: laneOf(job.message.partition) };
-  for (const option of ['account', 'lane'] as const) {
-    if (task[option] === undefined || String(task[option](args)) === place[option]) continue;
-    throw new DeadLetter(
-      `invalid arguments: they belong to another ${option}, so enqueue the job from your application`,
-    );
-  }
-}
-
-async function callHandler(task: Runnable, job: RunningJob): Promise<unknown> {
-  const { input, handler } = task;
+async function callHandler({ input, handler, declaration }: Runnable, job: RunningJob): Promise<unknown> {
   // The step would wait for the handler, and the handler's end for the step.
   if (job.steps?.isInStep) throw new DeadLetter('a hook cannot call next() inside a step');
   let { args = {}, js } = job.message.data as { readonly args?: unknown } & Pick<Stored, 'js'>;
@@ -161,7 +150,7 @@ async function callHandler(task: Runnable, job: RunningJob): Promise<unknown> {
       throw new DeadLetter(`invalid arguments: ${placesOf(error) || 'the object'}: rejected by the task's schema`);
     });
   }
-  if (job.message.headers?.[correctedHeader] !== undefined) checkCorrection(task, job, args);
+  if (job.message.headers?.[correctedHeader] !== undefined) await checkCorrection(declaration, job, args);
   // After a slow hook or schema, another worker may have the job already.
   job.throwIfInterrupted();
   let value: unknown;

@@ -137,7 +137,8 @@ export class RunningJob implements Job {
   /** Only one error ends the run, but a service that has refused a step still needs its pause. */
   notePause({ delayMs, message, pause }: Pause): void {
     if (this.pauses.some((each) => each.pause === pause && each.delayMs >= delayMs)) return;
-    const longest = { delayMs, message, pause };
+    // A child process can send only a short message before it crashes.
+    const longest = { delayMs, message: message.slice(0, limits.errorTextBytesMax), pause };
     this.pauses = [...this.pauses.filter((each) => each.pause !== pause), longest];
     this.#host.onPause?.(longest);
   }

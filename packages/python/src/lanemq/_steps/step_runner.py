@@ -202,10 +202,11 @@ class Steps:
             self._names.difference_update([name, *step.inner_names])
             if isinstance(error, Exception):
                 self._errors.append(error)
-                if isinstance(error, RetryLater) and error.pause and not ending.is_replayed:
-                    reason = (Ack.of(error).error or "")[:4096]
-                    with self._lock:
-                        self._job._note_pause(error.pause, error.delay, reason)
+                for each in () if ending.is_replayed else leaves(error):
+                    if isinstance(each, RetryLater) and each.pause:
+                        reason = (Ack.of(each).error or "")[:4096]
+                        with self._lock:
+                            self._job._note_pause(each.pause, each.delay, reason)
                 if not ending.is_replayed and (task := current_task()):
                     self._unwinding.add(task)
             raise

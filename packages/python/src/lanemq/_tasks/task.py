@@ -297,12 +297,17 @@ class Task(Generic[P, R]):
 
     def _declared_place(self, named: dict[str, Any]) -> list[str | None]:
         """The account and lane that the declaration gives these arguments."""
-        return [self._format("account", named), self._format("lane", named)]
+        lane, key = self._format("lane", named), self._without_options._encode_options(named)[0].get(UNIQUE_HEADER)
+        return [self._format("account", named), lane_of_unique(key) if lane is None and key else lane]
 
     def _check_correction(self, job: Job, named: dict[str, Any]) -> None:
         """In its old place, a job would escape the order, pause and erasure of the customer that it now names."""
+        try:
+            declared_place = self._declared_place(named)
+        except Exception as error:
+            raise DeadLetter("invalid arguments: the task finds no account, lane or key in them") from error
         place = {"account": job.account, "lane": job.partition.split(SEPARATOR, 1)[-1]}
-        for (option, name), declared in zip(place.items(), self._declared_place(named), strict=True):
+        for (option, name), declared in zip(place.items(), declared_place, strict=True):
             if declared not in (None, name):
                 raise DeadLetter(
                     f"invalid arguments: they belong to another {option}, so enqueue the job from your application"
@@ -606,10 +611,10 @@ class TaskHandler(Handler):
         signature = self.task._signature
         try:
             named = signature.decode_arguments(message.data)
-            if CORRECTED_HEADER in message.headers:
-                self.task._check_correction(message, named)
         except ValueError as error:
             raise DeadLetter(f"invalid arguments: {without_values(error)}") from None
+        if CORRECTED_HEADER in message.headers:
+            self.task._check_correction(message, named)
         if self.function is not self.task.function:
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named
