@@ -214,11 +214,11 @@ export class AccountsWorld {
     if ('maxPerSecond' in changes) this.#forgetRate(account);
   }
 
-  /** `forMs` 0: resumes. */
+  /** `forMs` 0: resumes. Of two pauses, the one that ends later stays. */
   async #pause(name: string, account: Account, forMs: number): Promise<void> {
     this.events.push(`pause ${name} ${forMs}`);
     const until = Number.isFinite(forMs) ? new Date(this.#machine.nowUs / 1000 + forMs).toISOString() : undefined;
-    account.pausedUntilMs = forMs && this.#nowMs + forMs;
+    account.pausedUntilMs = forMs && Math.max(account.pausedUntilMs, this.#nowMs + forMs);
     if (forMs === 0) await this.#machine.call('POST', `${path(name)}/resume`);
     else await this.#machine.call('POST', `${path(name)}/pause`, { until, by: 'model' });
   }
