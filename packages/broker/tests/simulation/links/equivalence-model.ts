@@ -42,7 +42,12 @@ export class Group {
   readonly matches = new Set<Message>();
   /** Messages that retention may have removed, from either form, before the group went back to them. */
   readonly optional = new Set<Message>();
-  /** Dead letters that were sent back to the group. */
+  /**
+   * The dead letters of each form, by partition and message. They differ once a seek has brought a message back in only one
+   * form, and it has succeeded there.
+   */
+  readonly letters = { linked: new Map<string, Message>(), copied: new Map<string, Message>() };
+  /** Dead letters that were sent back to the group in both forms. */
   readonly redriven = new Set<Message>();
   hasSought = false;
   hasSoughtSinceRedrive = false;

@@ -206,6 +206,7 @@ export class EquivalenceWorld {
       const links: Message[] = [];
       const [got, expected] = await this.#both(async (machine) => {
         const handled: Message[] = [];
+        const letters = this.#lettersOf(group, machine);
         const isWanted = (message: Message): boolean =>
           machine === this.#linked || group.filter === null || group.matches.has(message);
         const actsOn = ({ data: { n } }: Delivery, divisor: number): boolean =>
@@ -217,6 +218,8 @@ export class EquivalenceWorld {
             const message = this.#messages[each.data.n] ?? assert.fail(`delivered ${JSON.stringify(each)}`);
             message.isPassed = true;
             if (isWanted(message)) handled.push(message);
+            if (actsOn(each, deadDivisor)) letters.set(`${partition} ${message.n}`, message);
+            else letters.delete(`${partition} ${message.n}`);
             // The client could not order the links that would come back to this group.
             if (machine === this.#copied || !actsOn(each, linkDivisor) || this.#dependsOn(group.topic, target))
               continue;
@@ -243,6 +246,10 @@ export class EquivalenceWorld {
     }
   }
 
+  #lettersOf({ letters }: Group, machine: HttpMachine): Map<string, Message> {
+    return machine === this.#linked ? letters.linked : letters.copied;
+  }
+
   #dependsOn(topic: Topic, other: Topic): boolean {
     return topic === other || (topic.route?.sources.some((source) => this.#dependsOn(source, other)) ?? false);
   }
@@ -251,10 +258,13 @@ export class EquivalenceWorld {
   async #redrive(group: Group): Promise<void> {
     const [queue, consumerGroup] = [group.topic.name, group.name];
     const way = this.#pick(['redrive', 'replay', 'replay', 'audit']);
-    const intact = (rows: readonly Delivery[]): number[] =>
+    const intact = (rows: readonly Pick<Delivery, 'data'>[]): number[] =>
       rows.flatMap(({ data }) => (data === null || this.#messages[data.n].isUncertain ? [] : data.n)).sort();
-    const [got, expected] = await this.#both(async (machine) => {
+    const [linked, copied] = await this.#both(async (machine) => {
       const letters = await machine.deadLetters(queue, consumerGroup);
+      const expected = this.#lettersOf(group, machine);
+      assert.deepEqual(intact(letters), intact(Array.from(expected.values(), (data) => ({ data }))));
+      expected.clear();
       const target = way === 'audit' ? { toAllGroups: true, queue: 'audit' } : { toAllGroups: false };
       if (way === 'redrive') await machine.call('POST', 'dlq/redrive', { queue, consumerGroup, ...target });
       else for (const { id } of letters) await machine.send('POST', `dlq/${id}/replay`, target);
@@ -266,13 +276,15 @@ export class EquivalenceWorld {
       if (way === 'audit') assert.deepEqual(intact(audited), intact(letters));
       return intact(letters);
     });
-    this.#note(`${way} ${queue}/${consumerGroup}: [${got}]`);
-    assert.deepEqual(got, expected);
-    if (way === 'audit' || got.length === 0) return;
+    this.#note(`${way} ${queue}/${consumerGroup}: [${linked}] for [${copied}]`);
+    if (way === 'audit') return;
+    for (const n of [...linked, ...copied]) this.#redriven.add(this.#messages[n]);
+    const common = linked.filter((n) => copied.includes(n));
+    if (common.length === 0) return;
     if (group.hasSoughtSinceRedrive) group.redriven.clear();
-    for (const n of got) for (const set of [group.redriven, this.#redriven]) set.add(this.#messages[n]);
+    for (const n of common) group.redriven.add(this.#messages[n]);
     group.hasSoughtSinceRedrive = false;
-    this.counts.redriven += got.length;
+    this.counts.redriven += common.length;
   }
 
   /** Redrives dead letters that have outlived their origins, and changes something before they are delivered. */
