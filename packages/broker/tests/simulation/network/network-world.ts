@@ -196,8 +196,9 @@ class NetworkWorld {
     this.#note(`FAULT ${name} at the ${victim} ${a.name}, beside ${others[0].name}`);
     if (isPlanned) {
       await this.#scheduler.runUntil(a.handOverEphemeral());
-      // A clean stop finishes the requests that are under way.
+      // The member serves for a while after the hand-over. A clean stop then finishes the requests that are under way.
       await this.#pass(500);
+      while (a.unanswered.size > 0) await this.#pass(1);
     }
     faults[name]({ network, a, others, clients: this.#clients, durationMs });
     await this.#pass(durationMs);

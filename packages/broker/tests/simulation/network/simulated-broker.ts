@@ -52,6 +52,8 @@ export class SimulatedBroker implements Program {
   readonly name: string;
   readonly skewMs: number;
   readonly process: SimulatedProcess;
+  /** Requests of clients, also forwarded ones, that have no response yet. */
+  readonly unanswered = new Set<WholeRequest>();
   readonly #machine: BrokerMachine;
   #side: ClusterSide;
   #services: Services | null = null;
@@ -139,9 +141,11 @@ export class SimulatedBroker implements Program {
     const fields = ['Host', this.name, 'Content-Length', String(body.length), ...headers];
     const request = new WholeRequest({ remoteAddress: '192.0.2.1' }, null, { method, target, fields }, body.slice());
     request.forwardedFor = client;
-    const response = new LinkedResponse(allTaken, (status, headers, pieces) =>
-      respond({ status, headers, body: Buffer.concat(pieces) }),
-    );
+    if (!target.startsWith('/internal/')) this.unanswered.add(request);
+    const response = new LinkedResponse(allTaken, (status, headers, pieces) => {
+      this.unanswered.delete(request);
+      respond({ status, headers, body: Buffer.concat(pieces) });
+    });
     runWhole(this.#services, request, response);
     return response;
   }
