@@ -206,6 +206,8 @@ export class PartitionsWorld {
     const holdMs = delayMs ?? scheduled;
     cursor.heldUntilMs = holdMs && this.#machine.scheduler.nowMs + holdMs;
     if (isDead) cursor.dead.add(head);
+    // A seek may have brought back a message that has a dead letter.
+    if (status === 'completed') cursor.dead.delete(head);
     if (isDead) this.counts.dead++;
     if (isDead || status === 'completed') cursor.pass(head);
   }
