@@ -1,11 +1,19 @@
 """An operator corrects the arguments of a failed job, as in `corrected-jobs.extended.test.ts`."""
 
+import contextlib
 import json
+import subprocess
+import sys
 
+import django
 import pytest
-from servers import cli
+from servers import PROGRAMS, Process, cli
 
 from lanemq import DeadLetter, JobFailed, Unique
+
+
+def correct(job_id, **args):
+    return json.loads(cli("jobs", "retry", job_id, "--args", json.dumps(args), "--yes"))["id"]
 
 
 @pytest.mark.parametrize("place", [{"lane": "{order}:{part}"}, {"unique": Unique("{order}")}])
@@ -16,12 +24,11 @@ def test_a_corrected_job_does_not_run_in_the_account_or_lane_of_its_old_argument
             raise DeadLetter("no address")
         return to
 
-    def correct(ref, **change):
+    def rerun(ref, **change):
         lanemq.drain(app)
-        args = json.dumps({"customer": {"id": "a:50%"}, "order": 7, "to": "kim", **change})
-        new = json.loads(cli("jobs", "retry", ref.id, "--args", args, "--yes"))
+        new_id = correct(ref.id, **{"customer": {"id": "a:50%"}, "order": 7, "to": "kim", **change})
         lanemq.drain(app)
-        return send.job(new["id"])
+        return send.job(new_id)
 
     ref = send.enqueue({"id": "a:50%"}, 7)
     for error, change in {
@@ -29,7 +36,18 @@ def test_a_corrected_job_does_not_run_in_the_account_or_lane_of_its_old_argument
         "they belong to another lane": {"order": 8},
         "finds no account, lane or key": {"customer": {}},
     }.items():
-        ref = correct(ref, **change)
+        ref = rerun(ref, **change)
         with pytest.raises(JobFailed, match=error):
             ref.result()
-    assert correct(ref).result() == "kim"
+    assert rerun(ref).result() == "kim"
+
+
+@pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
+def test_a_django_job_that_was_moved_to_another_backend_can_be_corrected(lanemq, app):
+    program = [sys.executable, PROGRAMS / "moved_backend.py"]
+    app.queue("bulk")
+    job_id = subprocess.check_output([*program, "enqueue"], text=True)
+    with contextlib.closing(Process([*program, "work"])):
+        with pytest.raises(JobFailed, match="no address"):
+            app.job(job_id).result(timeout=30)
+        assert app.job(correct(job_id, args=["kim"], kwargs={})).result(timeout=30) == "kim"
