@@ -209,6 +209,17 @@ test("a handler's longer pause keeps an operator's name and reason, whichever co
   }
 });
 
+test('a job that is erased while it runs leaves no pause', async (t) => {
+  const { app, queue, enqueue } = await setUp(t, () => {});
+  await queue.configure({ accountSeparator: ':' });
+  const [ref] = await enqueue(1, { account: 'a' });
+  await queue.account('a').delete();
+  const message = { queue: 'mail', partition: ref.address.partition, deliveryAttempt: 1 };
+  const { error } = await app.client.jobs.beginDelay(message, new RetryLater('1h', 'busy', { pause: 'account' }));
+  const [next] = await enqueue(1, { account: 'a' });
+  assert.deepEqual([error, (await next.status()).pause], ['busy', null]);
+});
+
 test('a pause stores no reason in an encrypted queue', async (t) => {
   const handler = () => Promise.reject(new RetryLater('1h', 'a secret', { pause: 'queue' }));
   const { start, enqueue } = await setUp(t, handler, { options: { encryptionEnabled: true } });
@@ -257,7 +268,7 @@ test('of two pauses, the one that ends later stays', async (t) => {
     }
   }
   await queue.account('a').pause({ by: 'Kim' });
-  const body = { delayMs: 1, partition: 'a:x' };
+  const body = { delayMs: 1, partition: later.address.partition };
   await app.client.jobs.request({ method: 'POST', path: '/api/v1/resources/queues/mail/consumers/pause', body });
   await sleep(50);
   assert.deepEqual((await later.status()).pause, { scope: 'account', until: null, by: 'Kim', reason: null });

@@ -297,7 +297,7 @@ export interface PauseBody {
 export interface ConsumerPauseBody {
   /** How long it lasts. */
   readonly delayMs: number;
-  /** Pauses the account of this partition. Without it, the whole queue is paused. */
+  /** Pauses the account of this partition, if that still exists. Without it, the whole queue is paused. */
   readonly partition?: string;
   /** Its first line is kept, up to 200 bytes, unless the queue is encrypted. */
   readonly reason?: string | null;

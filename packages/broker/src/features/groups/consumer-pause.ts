@@ -10,6 +10,7 @@ import {
   type Refusal,
   refusal,
 } from '../../core/mod.ts';
+import { slotOfName } from '../../runtime/changes/names.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8Length } from '../../runtime/loop/text.ts';
 import { idempotent, type Operation } from '../operation.ts';
@@ -25,7 +26,8 @@ interface Request {
  * Unlike an operator's pause, it does not wait for the start window. Nobody acts on the response, and the worker's slot
  * is needed for the other accounts.
  */
-function decide({ context }: Session, { queue: name, partition, terms: given }: Request): Refusal | null {
+function decide(session: Session, { queue: name, partition, terms: given }: Request): Refusal | null {
+  const { context } = session;
   const queue = findQueue(context, name);
   if (queue === undefined) return refusal('not_found', `there is no queue ${name}`);
   // Pauses are stored unencrypted, and a handler's reason may quote the payload.
@@ -41,7 +43,10 @@ function decide({ context }: Session, { queue: name, partition, terms: given }: 
     if ('ok' in configured) return { ...configured, message: `the queue has no accounts, and ${configured.message}` };
   }
   const account = queue.accountSeparator && accountOf(partition, queue.accountSeparator);
-  return accountRefusal(queue, account) ?? decidePauseAccount(context, queue, account, terms);
+  const refused = accountRefusal(queue, account);
+  // A job that was erased while it ran must not bring back its account's name, or a reason that may quote it.
+  if (refused !== null || slotOfName(session, queue, partition) < 0) return refused;
+  return decidePauseAccount(context, queue, account, terms);
 }
 
 export const consumerPause: Operation<Request, object> = {
