@@ -72,7 +72,7 @@ export interface HeartbeatBody extends WorkerRow {
   /** With `stopping`, from a worker that cannot read responses now. Its other leases on its `queues` are extended to `ttlSeconds`. */
   readonly knownLeases?: readonly string[];
   /** With `knownLeases`: leases that are older than this are left alone. Default: none is. */
-  readonly blockedMs?: number;
+  readonly unreadMs?: number;
 }
 
 /** Response to a heartbeat. */

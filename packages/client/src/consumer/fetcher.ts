@@ -208,6 +208,7 @@ export class Fetcher<T> {
       this.#events.onPollEnded();
     };
     const timer = this.#pool.isShared && !isMain ? setTimeout(expire, this.#pool.reservationMillis) : undefined;
+    const onRead = this.#job.options.keeper?.expect();
     try {
       const popped = await this.#pop(asked, isMain, poll);
       if (popped !== null) {
@@ -219,6 +220,7 @@ export class Fetcher<T> {
     } catch (error) {
       if (!isLaneError(error, 'aborted')) this.#events.onFatal(error);
     }
+    onRead?.();
     if (timer !== undefined) clearTimeout(timer);
     uncount();
     poll.hold();

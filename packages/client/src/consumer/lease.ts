@@ -24,6 +24,8 @@ import { endSuspect } from './suspects.ts';
 
 /** Renews leases from another thread while this one is blocked. */
 export interface LeaseKeeper {
+  /** A pop is about to be sent. Returns a function to call once its lease, if any, is kept. */
+  expect(): () => void;
   /** Until when it has renewed the lease, by `performance.now()`. */
   endOf(leaseId: string): number;
   keep(leaseId: string, lengthMillis: number, transport: Pick<Transport, 'routes'>): void;

@@ -5,9 +5,9 @@
 
 /** The offsets in a row of the shared table, in bytes. The first two fields are 64-bit floats. */
 export const layout = {
-  /** Of a lease: its length. Of a job: the end of its timeout. 0 in a free row. */
+  /** Of a lease: its length. Of a job: the end of its timeout. Of a pop: when it was sent. 0 in a free row. */
   ms: 0,
-  /** Of a job: the offset of its lease's row. Of a lease: -1. */
+  /** Of a job: the offset of its lease's row. Of a lease: -1. Of a pop: -2. */
   lease: 8,
   /** Of a lease: its ID, up to a zero byte. */
   id: 16,
@@ -43,8 +43,6 @@ const renewAtMs = new Map();
 // The leases that the broker has named, each with the time of that.
 const unread = new Map();
 const unreadLengthMs = 10000;
-// Once two pings are answered, the event loop has read every response that arrived before the first of them.
-let pingsAtMs = [now(), now(), now()];
 let heartbeatAtMs = 0;
 let preferred = 0;
 let timer;
@@ -104,34 +102,36 @@ function readTable() {
   const numbers = new Float64Array(state.table);
   const leases = new Map();
   const timeouts = new Map();
+  let askedAtMs = now();
   for (let row = 0; row < bytes.length; row += layout.rowBytes) {
     const [ms, lease] = [numbers[(row + layout.ms) / 8], numbers[(row + layout.lease) / 8]];
     if (ms === 0) continue;
     if (lease >= 0) timeouts.set(lease, Math.max(ms, timeouts.get(lease) ?? 0));
+    else if (lease === -2) askedAtMs = Math.min(askedAtMs, ms);
     else leases.set(row, [bytes.toString('latin1', row + layout.id, row + layout.rowBytes).split('\\0')[0], ms]);
   }
   const latest = timeouts.size === 0 ? Infinity : Math.max(...timeouts.values());
   const kept = [...leases].filter(([row]) => now() < (timeouts.get(row) ?? latest)).map(([, lease]) => lease);
-  return { leases: new Map(kept), knownLeases: [...leases.values()].map(([leaseId]) => leaseId) };
+  return { askedAtMs, leases: new Map(kept), knownLeases: [...leases.values()].map(([leaseId]) => leaseId) };
 }
 
 function tick() {
   if (!state.isPinging) {
     Object.assign(state, { isPinging: true, hasFailed: false });
     heartbeatAtMs = 0;
-    pingsAtMs = [...pingsAtMs.slice(1), now()];
-    for (const [leaseId, namedAtMs] of unread) if (namedAtMs < pingsAtMs[0]) unread.delete(leaseId);
     return port.postMessage({ type: 'ping' });
   }
-  const { leases, knownLeases } = readTable();
+  const { askedAtMs, leases, knownLeases } = readTable();
+  for (const [leaseId, namedAtMs] of unread) if (namedAtMs < askedAtMs) unread.delete(leaseId);
   for (const leaseId of knownLeases) unread.delete(leaseId);
   for (const leaseId of leases.size > 0 ? unread.keys() : []) leases.set(leaseId, unreadLengthMs);
   for (const leaseId of renewAtMs.keys()) if (!leases.has(leaseId)) renewAtMs.delete(leaseId);
   for (const [leaseId, lengthMs] of leases) if (now() >= (renewAtMs.get(leaseId) ?? 0)) renew(leaseId, lengthMs);
   if (leases.size === 0 || !state.heartbeat || now() < heartbeatAtMs) return;
   heartbeatAtMs = now() + Math.min(heartbeatMs, 2 * state.tickMs);
-  const blockedMs = Math.ceil(now() - pingsAtMs[0]);
-  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true, knownLeases, blockedMs }, heartbeatMs)
+  // The broker counts back from the heartbeat's arrival, which may take longer than the pop's. The process began at 0.
+  const unreadMs = Math.ceil(now() - Math.max(0, askedAtMs - 1000));
+  post('/api/v1/workers/heartbeat', { ...state.heartbeat, stopping: true, knownLeases, unreadMs }, heartbeatMs)
     .then(({ unreadLeases }) => unreadLeases.forEach((leaseId) => unread.set(leaseId, now())))
     .catch(() => {});
 }

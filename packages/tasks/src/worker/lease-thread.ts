@@ -2,14 +2,14 @@
  * Keeps a worker's leases, and its place in the list of workers, while a handler blocks the event loop.
  *
  * The client renews leases as usual. A thread pings the event loop, and renews them only while a ping is unanswered. A handler can
- * block at any moment, so each lease and running job is entered beforehand in a table in shared memory, which costs no message.
+ * block at any moment, so each pop, lease and running job is entered beforehand in a table in shared memory, which costs no message.
  * The thread reads it without a lock: a row that is being written can at worst name a lease that does not exist.
  *
  * Nobody knows which job blocks, and the broker renews only whole leases. So a lease is kept until all its running jobs are past
  * their timeouts. A lease without a running job may have acks that are not sent yet, and is kept for as long as any other.
  *
  * A lease that arrives during a block never reaches the table. So the thread's heartbeats end the worker's long polls, and the
- * broker responds with the leases that it has given the worker since shortly before the block. The thread renews those too.
+ * broker responds with the leases that it has given the worker since its oldest open pop. The thread renews those too.
  * An older lease that is not in the table has to expire: its response was lost, or it went to an earlier process of the same name.
  *
  * Without a lease in the table, no job is the cause of the block and no timeout would end it. The process then counts as hung,
@@ -46,6 +46,8 @@ export class LeaseThread {
   #bytes: Buffer = Buffer.alloc(0);
   #numbers: Float64Array = new Float64Array(0);
   #tickMs = Number.POSITIVE_INFINITY;
+  /** Among those that the app declares. A queue's first lease may arrive during a block. */
+  #shortestLeaseMs = Number.POSITIVE_INFINITY;
   #transport: Transport | undefined;
   #routes: Transport['routes'] | undefined;
   #thread: Thread | null = null;
@@ -59,6 +61,8 @@ export class LeaseThread {
   async start(app: App): Promise<void> {
     const onError = ({ message }: Error): void =>
       this.#log('warn', `a job that blocks the event loop can run twice, since no thread renews leases: ${message}`);
+    for (const { options } of app.queues.values())
+      this.#shortestLeaseMs = Math.min(this.#shortestLeaseMs, 1000 * (Number(options.leaseTime) || Infinity));
     const { port2: port } = this.#channel;
     const workerData = {
       port,
@@ -85,7 +89,13 @@ export class LeaseThread {
     await this.#thread?.terminate();
   }
 
-  /** The client calls this and the next two methods; see its `LeaseKeeper`. */
+  /** The client calls this and the next three methods; see its `LeaseKeeper`. */
+  expect(): () => void {
+    const row = this.#takeRow();
+    this.#fill(row, -2, performance.now());
+    return () => this.free(row);
+  }
+
   keep(leaseId: string, lengthMs: number, transport: Transport): void {
     this.#transport = transport;
     if (transport.routes !== this.#routes) {
@@ -97,7 +107,7 @@ export class LeaseThread {
     this.#bytes[row + layout.id + idBytes] = 0;
     this.#fill(row, -1, lengthMs);
     this.#leases.set(leaseId, { row, endsAtMs: 0 });
-    const tickMs = Math.min(tickMsMax, lengthMs / ticksPerLease);
+    const tickMs = Math.min(tickMsMax, Math.min(lengthMs, this.#shortestLeaseMs) / ticksPerLease);
     if (tickMs >= this.#tickMs) return;
     this.#tickMs = tickMs;
     this.#send({ tickMs, heartbeat: this.heartbeat });

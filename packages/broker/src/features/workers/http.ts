@@ -37,7 +37,7 @@ const heartbeatBody = field.object({
   otherQueues: v.optional(field.list(field.string, listLengthMax, tooLong), []),
   stopping: v.optional(v.boolean('stopping must be true or false')),
   knownLeases: v.optional(field.list(field.string, listLengthMax, tooLong)),
-  blockedMs: v.optional(count),
+  unreadMs: v.optional(count),
   ttlSeconds: v.optional(field.range('{name} must be a whole number from 1 to 60', 1, 60), 10),
 });
 

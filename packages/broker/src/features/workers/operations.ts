@@ -22,10 +22,10 @@ import { RunsByTenant } from './task-stats.ts';
 export { sweepHints } from './sweep-hints.ts';
 
 interface HeartbeatRequest
-  extends Required<Omit<HeartbeatBody, 'otherQueues' | 'stopping' | 'knownLeases' | 'blockedMs'>> {
+  extends Required<Omit<HeartbeatBody, 'otherQueues' | 'stopping' | 'knownLeases' | 'unreadMs'>> {
   readonly stopping?: boolean | undefined;
   readonly knownLeases?: readonly string[] | undefined;
-  readonly blockedMs?: number | undefined;
+  readonly unreadMs?: number | undefined;
   /** The queues that need hints. */
   readonly swept?: readonly string[] | undefined;
 }
@@ -47,12 +47,12 @@ export const noteTaskQueue: Operation<string, null> = {
   run: (session, name, reply) => session.decide(() => addTaskQueue(session, name), reply),
 };
 
-interface PollsEnd extends Pick<HeartbeatRequest, 'name' | 'ttlSeconds' | 'knownLeases' | 'blockedMs'> {
+interface PollsEnd extends Pick<HeartbeatRequest, 'name' | 'ttlSeconds' | 'knownLeases' | 'unreadMs'> {
   readonly queues: readonly string[];
 }
 
-function pollsEndOf({ name, ttlSeconds, knownLeases, blockedMs, queues }: HeartbeatRequest): PollsEnd {
-  return { name, ttlSeconds, ...(knownLeases && { knownLeases, blockedMs }), queues: queues.map(({ queue }) => queue) };
+function pollsEndOf({ name, ttlSeconds, knownLeases, unreadMs, queues }: HeartbeatRequest): PollsEnd {
+  return { name, ttlSeconds, ...(knownLeases && { knownLeases, unreadMs }), queues: queues.map(({ queue }) => queue) };
 }
 
 /**
@@ -61,14 +61,14 @@ function pollsEndOf({ name, ttlSeconds, knownLeases, blockedMs, queues }: Heartb
  * Returns their IDs, with which the worker renews them from then on, since a new leader would not know their holder.
  */
 function endPolls({ context, parkedPops }: Session, request: PollsEnd): string[] {
-  const { name, ttlSeconds, knownLeases, blockedMs = Infinity, queues } = request;
+  const { name, ttlSeconds, knownLeases, unreadMs = Infinity, queues } = request;
   for (const queue of queues) parkedPops.endOfWorker(context.tenant, queue, name);
   if (knownLeases === undefined) return [];
   const ids = knownLeases.map(utf8);
   const known = new Set(ids.map((id) => leaseStampOf(context.state.identity, id, 0, id.length)));
   const unread: string[] = [];
   for (const leaseStamp of leasesOfWorker(context, name, queues)) {
-    if (known.has(leaseStamp) || leaseStamp < context.nowUs - blockedMs * 1000) continue;
+    if (known.has(leaseStamp) || leaseStamp < context.nowUs - unreadMs * 1000) continue;
     if (decideExtend(context, leaseStamp, ttlSeconds).renewed > 0)
       unread.push(idText(context.state.identity, leaseStamp, 0, 0));
   }
@@ -84,7 +84,7 @@ export const endWorkerPolls: Operation<PollsEnd, string[]> = {
 export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
   peer: idempotent('workerHeartbeat'),
   async merge(shards, request) {
-    const { swept, stopping, knownLeases, blockedMs: _, ...body } = request;
+    const { swept, stopping, knownLeases, unreadMs: _, ...body } = request;
     const ending = (stopping ? shards.of(null) : []).map((shard) =>
       shards.ask(shard, endWorkerPolls, pollsEndOf(request)).catch(() => []),
     );
@@ -99,7 +99,7 @@ export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
   },
   run: (session, request, reply) =>
     session.decide(() => {
-      const { runs, runsSequence, swept, stopping, knownLeases, blockedMs: _, ...body } = request;
+      const { runs, runsSequence, swept, stopping, knownLeases, unreadMs: _, ...body } = request;
       const { context } = session;
       const unreadLeases = stopping ? endPolls(session, pollsEndOf(request)) : [];
       if (!registryOf(session).put(context.tenant, body, context.nowUs)) return full;
