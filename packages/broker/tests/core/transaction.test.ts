@@ -250,6 +250,17 @@ describe('an ack of several leases', () => {
 });
 
 describe('a transaction', () => {
+  for (const hasLetters of [true, false]) {
+    it(`takes a second nack of a message for a repeat, ${hasLetters ? 'with' : 'without'} dead letters`, () => {
+      const bench = new CoreBench();
+      bench.run(`configure a retryLimit=0 deadLetterQueue=${hasLetters} dlqAfterMaxRetries=${hasLetters}`);
+      bench.run('push a/p m1');
+      bench.run('pop a/p group=__QUEUE_MODE__ batch=1 partitions=1');
+      const nack = 'ack 1/L1:m1=failed group=__QUEUE_MODE__';
+      assert.equal(transact(bench, [nack, nack])[0], 'committed');
+    });
+  }
+
   it('does what its operations do one after the other, or nothing', () => {
     let commits = 0;
     fc.assert(

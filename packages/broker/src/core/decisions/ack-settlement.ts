@@ -43,6 +43,8 @@ export class Settlement {
   readonly cursor = new CursorRecord();
   /** Dead letters to file, by offset, ascending. */
   readonly letters = new Map<number, PlannedLetter>();
+  /** The offsets that it gives up without a dead letter. */
+  readonly dropped: number[] = [];
   #context!: DecisionContext;
   #subscription!: Subscription;
   /** The lease that the ack found; 0 = none. */
@@ -88,6 +90,7 @@ export class Settlement {
     this.#isCharged = false;
     this.#isUnused = false;
     if (this.letters.size > 0) this.letters.clear();
+    if (this.dropped.length > 0) this.dropped.length = 0;
     this.#move.begin(this.cursor.committed);
   }
 
@@ -242,6 +245,7 @@ export class Settlement {
     const isKept = isRedriven || offset >= state.partitions.logStart[state.slotOf(pid)];
     const reason = !isKept || this.#isCancelled(offset) ? 'removed' : isWanted ? 'failed' : 'dropped';
     if (reason === 'failed') this.letters.set(offset, letter);
+    if (reason === 'dropped') this.dropped.push(offset);
     // Completing a later message has completed those that the ack does not name.
     this.#commit(offset - 1, 'succeeded');
     this.#commit(offset, reason);

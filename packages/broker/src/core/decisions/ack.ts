@@ -42,6 +42,7 @@ export class AckDecider {
   #context!: DecisionContext;
   #items!: AckItems;
   #numbers!: ItemNumbers;
+  #overlay: Overlay | null = null;
   readonly #resolver = new AckResolver();
   readonly #span = { slot: 0, pid: 0, from: 0, to: 0, delivered: 'unknown' as Span['delivered'] };
   readonly #statuses = new AckStatuses();
@@ -82,12 +83,13 @@ export class AckDecider {
     this.#firstLetter = seen === null ? 0 : seen.deadLetters;
     this.#context = context;
     this.#items = items;
+    this.#overlay = seen;
     this.#planCount = 0;
     this.#acceptsRepeats = overlay === null || overlay.acceptsRepeats;
     let complete = true;
     for (let target = 0; target < targets.count; target++) {
       if (this.#planCount === this.#plans.length) this.#plans.push(new Settlement());
-      const result = this.#planTarget(group, target, seen);
+      const result = this.#planTarget(group, target);
       if (result === 'needs-load') complete = false;
       else if (result === 'planned') this.#planCount++;
     }
@@ -116,7 +118,8 @@ export class AckDecider {
     return outcome;
   }
 
-  #planTarget(group: string, target: number, overlay: Overlay | null): Plan {
+  #planTarget(group: string, target: number): Plan {
+    const overlay = this.#overlay;
     const { state, schedule, nowUs } = this.#context;
     const pid = this.#targets.pids[target];
     this.#numbers = this.#targets.itemsOf(target);
@@ -143,6 +146,10 @@ export class AckDecider {
     if (plan === 'planned' && overlay !== null) {
       overlay.writeCursor(state, row, settlement.cursor, nowUs);
       overlay.deadLetters += settlement.letters.size;
+      for (const offset of settlement.letters.keys())
+        overlay.givenUp.set(`${pid} ${subscription.number} ${offset}`, 'failed');
+      for (const offset of settlement.dropped)
+        overlay.givenUp.set(`${pid} ${subscription.number} ${offset}`, 'dropped');
     }
     return plan;
   }
@@ -304,11 +311,12 @@ export class AckDecider {
     if (status === ackStatus.completed) return false;
     const { deadLetters, due, partitions } = this.#context.state;
     const { pid, slot } = this.#span;
-    if (deadLetters.rowsIn(pid, group, offset, offset + 1).length > 0) return false;
+    const planned = this.#overlay?.givenUp.get(`${pid} ${number} ${offset}`);
+    if (planned === 'failed' || deadLetters.rowsIn(pid, group, offset, offset + 1).length > 0) return false;
     if (status === ackStatus.dlq || options.deadLetterQueue || options.dlqAfterMaxRetries) return true;
     // No outcome is recorded for these.
     if (offset < partitions.logStart[slot] || due.isCancelledAt(pid, offset)) return false;
-    return outcomeOf(this.#context, { pid, subscription: number, offset }) === 'succeeded';
+    return planned === undefined && outcomeOf(this.#context, { pid, subscription: number, offset }) === 'succeeded';
   }
 }
 

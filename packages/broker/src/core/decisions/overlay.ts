@@ -30,6 +30,8 @@ export class Overlay {
   ackCalls = 0;
   /** Number of dead letters that planned operations file; also the index of the next one. */
   deadLetters = 0;
+  /** The messages that planned acks give up, by `PID SUBSCRIPTION OFFSET`. */
+  readonly givenUp = new Map<string, 'failed' | 'dropped'>();
   readonly keys = new PlannedKeys();
   /** An ack that is repeated after it released its lease is a success, as it is outside of a transaction. */
   acceptsRepeats = false;
