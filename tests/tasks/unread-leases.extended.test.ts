@@ -91,3 +91,8 @@ test("the first job of a queue with a short lease loses no attempt in another qu
   const work = { chunks: 1, chunkMs: 5000, bytes: 10 };
   assert.equal(await attemptsOfSend(t, work, { LEASE: '60s', SEND_QUEUE: 'mail', SEND_LEASE: '1s' }), 1);
 });
+
+soakTest("a large job loses no attempt in a block that outlasts its pop's deadline", async (t) => {
+  const work = { chunks: 1, chunkMs: 40_000, bytes: 200_000 };
+  assert.equal(await attemptsOfSend(t, work, { LEASE: '5s', SEND_QUEUE: 'reports' }), 1);
+});

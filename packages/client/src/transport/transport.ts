@@ -522,11 +522,19 @@ export class Transport {
     const timeoutMillis = call.timeoutMillis ?? this.#settings.timeoutMillis;
     const stop = new RequestStop();
     let late = false;
-    const giveUp = () => {
-      late = this.#active.has(stop);
-      if (late) stop.abort();
-    };
+    let hasHeaders = false;
     let timer: ReturnType<typeof setTimeout> | undefined;
+    // After a blocked event loop, timers run before a response that has arrived is read, and a large one takes many turns.
+    const startDeadline = (): void => {
+      const endMs = performance.now() + timeoutMillis;
+      const onEnd = (): void => {
+        if (!this.#active.has(stop)) return;
+        late = !hasHeaders || performance.now() - endMs < unpolledMillisMax;
+        if (late) stop.abort();
+        else startDeadline();
+      };
+      timer = startTimer(() => afterTurn(onEnd), timeoutMillis);
+    };
     const onAbort = () => stop.abort();
     const cut = call.cut ?? call.signal;
     cut?.addEventListener('abort', onAbort, { once: true });
@@ -551,9 +559,9 @@ export class Transport {
       // The route may return between a proxy's response and the probe. An ack is safe to repeat on suspicion.
       const suspectStatus = call.path === '/api/v1/ack/batch' ? this.#catchAllStatus : null;
       const sent = send(url, init);
-      // After a blocked event loop, timers run before a response that has arrived is read.
-      timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
+      startDeadline();
       let response = await sent;
+      hasHeaders = true;
       watch?.heard();
       if (call.shard !== undefined) this.#endpoints.heard(endpoint, response.headers);
       else if (call.affinityKey !== undefined) this.#endpoints.seekOwner(call.affinityKey, endpoint, response.headers);
