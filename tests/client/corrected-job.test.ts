@@ -26,6 +26,6 @@ test('corrected arguments keep their types, and no hint undoes a correction', ()
     js: [[['from'], 'Date']],
     unset: { '/patch': ['age'] },
   });
-  assert.deepEqual(job.headers, { own: 'a', 'lanemq-retries': '1', 'lanemq-corrected': '1', 'lanemq-task-queue': '1' });
+  assert.deepEqual(job.headers, { own: 'a', 'lanemq-retries': '1', 'lanemq-corrected': 'k', 'lanemq-task-queue': '1' });
   assert.throws(() => correctedJob(payload, {}, '{},"task":"other"'), /not JSON/);
 });

@@ -50,7 +50,7 @@ test('a corrected job does not run in the account or lane of its old arguments',
   await worker.start();
   const args = { customer: { id: 'a:50%' }, order: 7 };
   for (const task of tasks) {
-    let ref = await task.enqueue(args);
+    let ref = await task.enqueue(args, task.name === 'unique' ? { lane: 'given' } : {});
     const correct = async (change) => {
       const text = JSON.stringify({ ...args, to: 'kim', ...change });
       ref = task.job(await new JobAdmin(app.client.admin).rerun(ref.id, text));
@@ -58,7 +58,7 @@ test('a corrected job does not run in the account or lane of its old arguments',
     };
     await assert.rejects(ref.result(), /no address/);
     await assert.rejects(correct({ customer: { id: 'b' } }), /they belong to another account/);
-    await assert.rejects(correct({ order: 8 }), /they belong to another lane/);
+    await assert.rejects(correct({ order: 8 }), task.name === 'unique' ? /another key/ : /another lane/);
     await assert.rejects(correct({ customer: null }), /finds no account, lane or key/);
     assert.equal(await correct({}), 'kim');
   }

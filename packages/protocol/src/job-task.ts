@@ -11,7 +11,10 @@ export const taskQueueHeader = 'lanemq-task-queue';
 export const jobIdHeader = 'lanemq-job-id';
 /** The message ID of the running job that has enqueued this one with its own key. */
 export const followsHeader = 'lanemq-follows';
-/** An operator has written the job's arguments. Only a worker can tell whether they still fit its account and lane. */
+/**
+ * An operator has written the job's arguments. Only a worker can tell whether they still fit its account, lane and unique key.
+ * The value is that key of the old job, or `1`.
+ */
 export const correctedHeader = 'lanemq-corrected';
 
 /** Names a job before it has a message ID: by its key, and the time at which it was prepared. */

@@ -33,7 +33,7 @@ def test_a_corrected_job_does_not_run_in_the_account_or_lane_of_its_old_argument
     ref = send.enqueue({"id": "a:50%"}, 7)
     for error, change in {
         "they belong to another account": {"customer": {"id": "b"}},
-        "they belong to another lane": {"order": 8},
+        "another lane" if "lane" in place else "another key": {"order": 8},
         "finds no account, lane or key": {"customer": {}},
     }.items():
         ref = rerun(ref, **change)

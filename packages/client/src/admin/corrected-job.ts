@@ -1,5 +1,5 @@
 /** The message of a new job that repeats a failed one with other arguments. See docs/internals/job-format.md. */
-import { correctedHeader, parseJson, partsAt, stringifyJson, taskQueueHeader } from '@lanemq/protocol';
+import { correctedHeader, jobHeaders, parseJson, partsAt, stringifyJson, taskQueueHeader } from '@lanemq/protocol';
 import { badArgument } from '../transport/answers.ts';
 
 type Path = readonly (string | number | null)[];
@@ -59,6 +59,10 @@ export function correctedJob(
   const kept = Object.entries(headers).filter(([name]) => keptHeader.test(name));
   return {
     payloadText: `${others.slice(0, -1)},"args":${argsText}}`,
-    headers: { ...Object.fromEntries(kept), [correctedHeader]: '1', [taskQueueHeader]: '1' },
+    headers: {
+      ...Object.fromEntries(kept),
+      [correctedHeader]: headers[jobHeaders.unique] ?? headers[correctedHeader] ?? '1',
+      [taskQueueHeader]: '1',
+    },
   };
 }

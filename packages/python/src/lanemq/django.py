@@ -250,8 +250,9 @@ class _WrappedTask(Task[..., Any]):
         return _bind(self.declared, named["args"], named["kwargs"])
 
     def _declared_place(self, named: dict[str, Any]) -> list[str | None]:
-        account, lane, _ = _place_and_options(self.declared, named["args"], named["kwargs"])
-        return [account, lane]
+        call = (self.declared, named["args"], named["kwargs"])
+        headers, _ = self.using(**_options_of(*call))._encode_options(named)
+        return [*_account_and_lane(*call), headers.get(UNIQUE_HEADER)]
 
     def _id_of(self, job: Job) -> str:
         return _result_id(self.declared, _result_address(job))
@@ -458,7 +459,10 @@ class Backend(BaseTaskBackend):
         self, task: tasks.Task[Any, Any], database: object, args: Any, kwargs: Any, *, is_cron: bool = False
     ) -> Enqueuer[..., Any]:
         ours = self._ours(task)
-        account, lane, options = _place_and_options(task, args, kwargs, is_cron=is_cron)
+        account, lane = (None, None) if is_cron else _account_and_lane(task, args, kwargs)
+        options = _options_of(task, args, kwargs)
+        if lane is None and (keyed := options.get("unique") or options.get("debounce")):
+            lane = _lane_of_unique(task, keyed.key)
         # Without USE_TZ it is in local time.
         run_after = task.run_after and task.run_after.astimezone()
         headers = {_RUN_AFTER_HEADER: run_after.isoformat()} if run_after else {}
@@ -739,16 +743,9 @@ def _account_and_lane(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: d
     return _format(task, [getattr(task, name, None) for name in ("account", "lane")], args, kwargs)
 
 
-def _place_and_options(
-    task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any], *, is_cron: bool = False
-) -> tuple[str | None, str | None, dict[str, Any]]:
-    """A job's account, lane and options."""
-    account, lane = (None, None) if is_cron else _account_and_lane(task, args, kwargs)
+def _options_of(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:
     given = getattr(task, "_job_options", {})
-    options = with_defaults(_defaults_of(task), given, lambda key: _format(task, [key], args, kwargs)[0])
-    if lane is None and (keyed := options.get("unique") or options.get("debounce")):
-        lane = _lane_of_unique(task, keyed.key)
-    return account, lane, options
+    return with_defaults(_defaults_of(task), given, lambda key: _format(task, [key], args, kwargs)[0])
 
 
 def _without_none(options: Mapping[str, Any]) -> dict[str, Any]:

@@ -296,9 +296,9 @@ class Task(Generic[P, R]):
         return job.id
 
     def _declared_place(self, named: dict[str, Any]) -> list[str | None]:
-        """The account and lane that the declaration gives these arguments."""
-        lane, key = self._format("lane", named), self._without_options._encode_options(named)[0].get(UNIQUE_HEADER)
-        return [self._format("account", named), lane_of_unique(key) if lane is None and key else lane]
+        """The account, lane and unique key that the declaration gives these arguments."""
+        headers, _ = self._without_options._encode_options(named)
+        return [self._format("account", named), self._format("lane", named), headers.get(UNIQUE_HEADER)]
 
     def _check_correction(self, job: Job, named: dict[str, Any]) -> None:
         """In its old place, a job would escape the order, pause and erasure of the customer that it now names."""
@@ -307,7 +307,9 @@ class Task(Generic[P, R]):
         except Exception as error:
             raise DeadLetter("invalid arguments: the task finds no account, lane or key in them") from error
         place = {"account": job.account, "lane": job.partition.split(SEPARATOR, 1)[-1]}
-        for (option, name), declared in zip(place.items(), declared_place, strict=True):
+        if (key := job.headers[CORRECTED_HEADER]) != "1":
+            place["key"] = key
+        for (option, name), declared in zip(place.items(), declared_place, strict=False):
             if declared not in (None, name):
                 raise DeadLetter(
                     f"invalid arguments: they belong to another {option}, so enqueue the job from your application"

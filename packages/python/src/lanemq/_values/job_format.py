@@ -17,7 +17,7 @@ TASK_QUEUE_HEADER = "lanemq-task-queue"
 """Declares that the queue is a task queue. The broker does not store it."""
 FOLLOWS_HEADER = "lanemq-follows"
 CORRECTED_HEADER = "lanemq-corrected"
-"""An operator has written the job's arguments. Only a worker can tell whether they still fit its account and lane."""
+"""An operator has written the job's arguments. The value is the old job's unique key, or `1`."""
 _NO_ACCOUNT = "_"
 _KEY_IN_PARTITION_MAX = 64
 
