@@ -1,7 +1,7 @@
 # docker build --tag lanemq . && docker run --stop-timeout 60 --publish 6632:6632 --volume lanemq:/data lanemq
 
 # Only the manifests, so that this stage stays cached when the sources change.
-FROM node:24-slim AS dependencies
+FROM node:26-slim AS dependencies
 WORKDIR /source
 COPY package.json package-lock.json ./
 COPY packages/broker/package.json packages/broker/
@@ -16,7 +16,7 @@ FROM dependencies AS build
 COPY . .
 RUN node scripts/install-broker.mjs /app
 
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=build /app /app
 RUN mkdir node_modules/.bin && ln -s ../lanemq/bin/lanemq.js node_modules/.bin/lanemq \

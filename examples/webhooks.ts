@@ -26,16 +26,13 @@ const worker = webhooks
   .consume(async ({ partition: customer, transactionId, data }, { signal }) => {
     const { value: url } = await settingsOf(customer).get<string>('settings', 'url');
     if (!url) throw new Error('the customer has no endpoint');
-    // Inside AbortSignal.any, Node 20 can garbage-collect an AbortSignal.timeout before it fires.
-    const timeout = new AbortController();
-    const timer = setTimeout(() => timeout.abort(new Error('no response within 10 s')), 10_000);
     const response = await fetch(url, {
       method: 'POST',
       headers: { 'content-type': 'application/json', 'webhook-id': encodeURIComponent(transactionId) },
       body: JSON.stringify(data),
       redirect: 'error',
-      signal: AbortSignal.any([signal, timeout.signal]),
-    }).finally(() => clearTimeout(timer));
+      signal: AbortSignal.any([signal, AbortSignal.timeout(10_000)]),
+    });
     await response.body?.cancel();
     // Uses no retry, and frees this worker until then.
     if (response.status === 429)

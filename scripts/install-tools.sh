@@ -1,21 +1,13 @@
 #!/usr/bin/env bash
 # Installs the programs of the extended suite and the soak. Needs Debian 12, root, Go and micromamba.
 #
-#   scripts/install-tools.sh [DIRECTORY [ci]] && source DIRECTORY/env
+#   scripts/install-tools.sh [DIRECTORY] && source DIRECTORY/env
 #
-# With `ci`, it leaves out the versions of Node and Python that only the soak uses.
 # Every user must be able to read the directory, because the tests start PostgreSQL and PgBouncer as nobody.
 set -euo pipefail
 tools="$(realpath -m "${1:-/opt/lanemq-tools}")"
 umask 022
 mkdir -p "$tools"
-# Ordinary runs use the first, and the soak all that LaneMQ supports.
-pythons=(3.13 3.11 3.12 3.14 3.15)
-nodes=(24 20 22 26)
-if [[ "${2:-}" == ci ]]; then
-  pythons=("${pythons[0]}")
-  nodes=("${nodes[0]}")
-fi
 
 # step NAME COMMAND ARGUMENT...: calls the command with a new directory and the arguments, unless that has already succeeded.
 step() {
@@ -46,22 +38,19 @@ conda_create() { micromamba create --yes --quiet --no-pyc --channel conda-forge 
 go_install() { GOBIN="$1" go install "${@:2}"; }
 
 from_debian() {
-  step system apt_install chromium chromium-headless-shell curl git iproute2 libc-ares2 libevent-2.1-7 nftables openssl \
-    python3-pip python3-venv
+  step system apt_install chromium chromium-headless-shell curl git iproute2 libc-ares2 libevent-2.1-7 nftables openssl
   step containers apt_install --no-install-recommends buildah patchelf podman
   step debian apt_unpack nginx prometheus pgbouncer
 }
 
 from_conda() {
-  for version in "${nodes[@]}"; do step "node$version" conda_create "nodejs=$version"; done
-  for version in "${pythons[@]}"; do step "python$version" conda_create "python=$version"; done
   step conda conda_create actionlint=1 docker-compose etcd=3 go-yq=4 kubernetes-server=1.34 kustomize=5 seaweedfs=4.18
   step postgres conda_create postgresql=17
   step redis conda_create redis-server
 }
 
 # Debian's NATS server is too old, and conda-forge has none.
-from_go() { step go go_install github.com/nats-io/nats-server/v2@v2.15.3; }
+from_go() { step go go_install github.com/nats-io/nats-server/v2@v2.15.4; }
 
 pids=()
 for source in from_debian from_conda from_go; do
@@ -74,7 +63,5 @@ for pid in "${pids[@]}"; do wait "$pid" || status=1; done
 # PostgreSQL and Redis come last, so that the programs of their dependencies do not hide those of the system.
 cat >"$tools/env" <<END
 export PATH="$tools/conda/bin:$tools/go:$tools/debian/usr/sbin:$tools/debian/usr/bin:\$PATH:$tools/postgres/bin:$tools/redis/bin"
-export LANEMQ_PYTHONS="$(for version in "${pythons[@]}"; do echo "$tools/python$version/bin/python"; done | paste -sd ' ')"
-export LANEMQ_TEST_NODES="$(for version in "${nodes[@]}"; do echo "$tools/node$version/bin/node"; done | paste -sd ' ')"
 END
 exit "$status"

@@ -4,20 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** @typedef {{ file: string, shards?: string, node?: string }} Job */
-
-/** The part `nodes` of the soak runs these on each executable in LANEMQ_TEST_NODES. They depend most on the version of Node. */
-const onEveryNode = [
-  'packages/broker/tests/cli/process',
-  'packages/broker/tests/http/http-server',
-  'packages/broker/tests/http/exchange/connection',
-  'packages/broker/tests/http/exchange/whole-request',
-  'tests/http/all-routes',
-  'tests/access/tls',
-  'tests/client/addresses',
-  'tests/client/binary-forms',
-  'tests/client/node-dispatch',
-];
+/** @typedef {{ file: string, shards?: string }} Job */
 
 const simulation = 'packages/broker/tests/simulation/';
 
@@ -43,7 +30,6 @@ export const soakParts = {
   api: apiFolders,
   clients: ['tests/'],
   shards: [],
-  nodes: [],
 };
 
 /** The part `shards` of the soak runs these on brokers with three shards. */
@@ -207,12 +193,6 @@ export function soakJobsOf(part) {
   const names = Object.keys(soakParts);
   if (!names.includes(part)) throw new Error(`unknown part of the soak "${part}": use ${names.join(', ')}`);
   if (part === 'shards') return jobsOf('all', '3').filter(({ file }) => matches(file, alsoOnShards));
-  if (part === 'nodes') {
-    const jobs = jobsOf('all').filter(({ file }) => matches(file, onEveryNode));
-    return (process.env.LANEMQ_TEST_NODES ?? process.execPath)
-      .split(' ')
-      .flatMap((node) => jobs.map(({ file }) => ({ file, node })));
-  }
   return jobsOf('all').filter(({ file }) => names.find((name) => matches(file, soakParts[name])) === part);
 }
 
@@ -250,7 +230,7 @@ export function batchesOf(jobs, isSoak) {
     const source = readFileSync(new URL(`../${job.file}`, import.meta.url), 'utf8');
     const group = batchGroups.findIndex(({ prefixes }) => matches(job.file, prefixes));
     // Importing documented-responses.ts turns its check on for the whole process.
-    const traits = [group, job.node, isSimulated(job), source.includes('documented-responses')];
+    const traits = [group, isSimulated(job), source.includes('documented-responses')];
     // With several shards, tested-shards.ts changes the environment when it is first imported.
     const isAlone = isSoak || group < 0 || job.shards !== undefined || changesProcess.test(source);
     const kind = isAlone ? job : traits.join();

@@ -10,7 +10,7 @@
  * to show whether a failure depends on load or on earlier files; the first result still counts.
  * The exit code is 1 when a test failed or none ran.
  */
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -37,14 +37,10 @@ const { values } = parseArgs({
 if (values.soak !== undefined && (values.suite ?? values.shards) !== undefined)
   throw new Error('--soak cannot be combined with --suite or --shards');
 const root = fileURLToPath(new URL('..', import.meta.url));
-// The files that the soak repeats on three shards or on further versions of Node keep their usual size.
-if (![undefined, 'shards', 'nodes'].includes(values.soak)) process.env.LANEMQ_TEST_SLOW = '1';
+// The files that the soak repeats on three shards keep their usual size.
+if (![undefined, 'shards'].includes(values.soak)) process.env.LANEMQ_TEST_SLOW = '1';
 const isSlow = process.env.LANEMQ_TEST_SLOW === '1';
 process.env.LANEMQ_TEST_SEED ??= String(isSlow ? randomInt(2 ** 31) : 1);
-
-/** @type {(node: string) => string} */
-const versionOf = (node) =>
-  node === process.execPath ? process.version : String(execFileSync(node, ['--version'])).trim();
 
 /**
  * A test process is too short-lived for eager optimization and parallel collection to pay. A compiler thread can also deadlock
@@ -53,17 +49,14 @@ const versionOf = (node) =>
  */
 function nodeArgsOf(batch) {
   const [job] = batch;
-  const major = Number.parseInt(versionOf(job.node ?? process.execPath).slice(1), 10);
   return [
     '--min-semi-space-size=16',
     '--single-threaded',
-    major === 20
-      ? `--interrupt-budget=${isSimulated(job) ? 500_000 : 2_000_000}`
-      : '--invocation-count-for-turbofan=30000',
+    '--invocation-count-for-turbofan=30000',
     '--initial-old-space-size=512',
     '--heap-growing-percent=400',
     // Each start of a broker allocates large buffers. By default, V8 marks the whole heap after every 64 MB of them.
-    ...(major >= 24 ? ['--external-memory-accounted-in-global-limit'] : []),
+    '--external-memory-accounted-in-global-limit',
     ...(isSimulated(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
     ...(batch.some(({ file }) => readFileSync(root + file, 'utf8').includes("'fast-check'"))
       ? ['--import', `${root}scripts/seed-properties.mjs`]
@@ -104,9 +97,9 @@ const results = [];
  * @param {import('./test-suites.mjs').Job[]} batch
  */
 async function run(batch) {
-  const [{ node, shards }] = batch;
+  const [{ shards }] = batch;
   const args = [...nodeArgsOf(batch), 'scripts/test-batch.mjs', ...batch.map(({ file }) => file)];
-  const child = spawn(node ?? process.execPath, args, {
+  const child = spawn(process.execPath, args, {
     cwd: root,
     env: {
       ...inherited,
@@ -125,7 +118,7 @@ async function run(batch) {
   });
   const closed = once(child, 'close');
 
-  const variant = shards ? ` (${shards} shards)` : node ? ` (Node ${versionOf(node)})` : '';
+  const variant = shards ? ` (${shards} shards)` : '';
   const remaining = [...batch];
   let counts = { passed: 0, failed: 0, skipped: 0 };
   let output = '';

@@ -76,7 +76,7 @@ jobs:
         with: { persist-credentials: false }
       # The archive and the server wheel contain this Node.
       - uses: actions/setup-node@v6
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - id: check-tag
         run: |
           version="$(node --print 'require("./package.json").version')"

@@ -12,7 +12,7 @@ let end = 0;
 
 const server = createServer({ noDelay: true }, (socket) => {
   socket.on('error', () => socket.destroy());
-  socket.on('data', (request) => {
+  socket.on('data', (request: Buffer) => {
     const at = end + request.length > fileBytes ? 0 : end;
     end = at + request.length;
     if (mode === 'sync') {

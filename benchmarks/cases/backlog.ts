@@ -168,7 +168,7 @@ async function randomRows(run: LaneRun, partitions: number): Promise<Row[]> {
   await run.use(async (queue) => {
     await pushRound(queue, 0);
     const first = queue.group('workers').subscriptionMode('all').batch(itemsPerPush).partitions(64).commitOnDelivery();
-    for (let left = partitions; left > 0; ) left -= (await first.pop()).length;
+    for (let left = partitions; left > 0;) left -= (await first.pop()).length;
   });
   const consumed = run.files('.seg');
   for (const round of [1, 2]) {

@@ -85,7 +85,7 @@ async function compare(
   const measure = async (seconds: number): Promise<number[]> => {
     const before = sides.map(({ broker }) => processUsage(broker.pid).cpuUs);
     const messages = [0, 0];
-    for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs;) {
       for (const i of [0, 1, 1, 0]) {
         authorize(sides[i].token);
         messages[i] += (await sides[i].round()).messages;

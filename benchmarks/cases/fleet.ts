@@ -103,11 +103,11 @@ async function measure(system: string, options: BenchOptions) {
   /** Open loop: no job waits for an earlier one. */
   const load = async (latency: Latency): Promise<void> => {
     const jobs: Promise<unknown>[] = [];
-    for (const startedAtMs = performance.now(); jobs.length < seconds * perSecond; ) {
+    for (const startedAtMs = performance.now(); jobs.length < seconds * perSecond;) {
       await sleep(Math.max(0, startedAtMs + (jobs.length * 1000) / perSecond - performance.now()));
       jobs.push(enqueue(Math.floor(Math.random() * queues.length)));
     }
-    for (let left = (await Promise.all(jobs)).length; left > 0; ) {
+    for (let left = (await Promise.all(jobs)).length; left > 0;) {
       const latencies = await sleep(50).then(take);
       left -= latencies.length;
       for (const us of latencies) latency.record(us);
@@ -116,7 +116,7 @@ async function measure(system: string, options: BenchOptions) {
   /** Resolves with the number of jobs that each worker ran. Without a backlog, no worker can take most of them in large batches. */
   const warmUp = async (): Promise<number[]> => {
     const ran = workers.map(() => 0);
-    for (let sent = 0; sent < warmUpJobs; ) {
+    for (let sent = 0; sent < warmUpJobs;) {
       const length = Math.min(burstPerWorker * workers.length, warmUpJobs - sent);
       await Promise.all(Array.from({ length }, () => enqueue(sent++ % queues.length)));
       while (ran.reduce((sum, count) => sum + count) < sent) {

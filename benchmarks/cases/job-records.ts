@@ -28,7 +28,7 @@ async function fill(connection: RawConnection, jobs: number): Promise<void> {
 }
 
 async function finish(connection: RawConnection, count: number, fields: object): Promise<void> {
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const jobs = await pop(connection, queue, Math.min(left, batchJobs));
     await ack(connection, jobs, fields);
     left -= jobs.length;

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LaneClient } from '@lanemq/client';
 import pg from 'pg';
-import PgBoss from 'pg-boss';
+import { PgBoss } from 'pg-boss';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
 import { Postgres } from '../../scripts/lib/postgres.ts';
 import type { BenchOptions } from '../options.ts';
@@ -67,7 +67,7 @@ async function commit({ options, pool, boss, text }: Stage): Promise<Facts> {
     for (const name of ['outbox', 'pg-boss']) facts[`${name} to insert, ${shape}`] = rates[name] / rates['insert'];
   }
   await pool.query('truncate lanemq.outbox');
-  await boss.purgeQueue('commit');
+  await boss.deleteAllJobs('commit');
   return facts;
 }
 
@@ -78,7 +78,10 @@ async function backlog({ options, pool, boss, text, startRelay }: Stage): Promis
   await pool.query(fill, [JSON.stringify({ text }), messages]);
   await boss.createQueue('backlog');
   for (let left = messages; left > 0; left -= bossBatch) {
-    await boss.insert(Array.from({ length: Math.min(left, bossBatch) }, () => ({ name: 'backlog', data: { text } })));
+    await boss.insert(
+      'backlog',
+      Array.from({ length: Math.min(left, bossBatch) }, () => ({ data: { text } })),
+    );
   }
   await pool.query('vacuum analyze');
 

@@ -213,7 +213,7 @@ export const clientWorkloads: readonly Workload[] = [
     500,
     direct(async ({ client: { ephemeral }, name, all, n }) => {
       await atOnce(all, (each) => ephemeral.push(name, each, { partition: `p${each}` }));
-      for (let left = n; left > 0; ) {
+      for (let left = n; left > 0;) {
         const { messages } = await ephemeral.pop(name, { batch: 100 });
         await ephemeral.ack(name, messages);
         left -= messages.length;

@@ -121,7 +121,7 @@ export class Fixtures {
   /** One in each of `n` partitions. */
   async deadLetters(): Promise<void> {
     await this.messages('wide');
-    for (let left = this.n; left > 0; ) {
+    for (let left = this.n; left > 0;) {
       const messages = await this.queue.batch(64).partitions(64).pop();
       await this.client.ack(messages, 'dlq', { error: 'failed' });
       left -= messages.length;

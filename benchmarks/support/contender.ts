@@ -71,7 +71,7 @@ export class ContenderFigures {
 
   async #rest(): Promise<void> {
     const pids = Object.values(this.contender.processes).flat();
-    for (const endMs = performance.now() + rest.endMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + rest.endMs; performance.now() < endMs;) {
       const before = pids.map((pid) => processUsage(pid).cpuUs);
       await delay(rest.lookMs);
       const isBusy = (pid: number, i: number): boolean =>

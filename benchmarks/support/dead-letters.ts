@@ -18,7 +18,7 @@ export async function makeDeadLetters(port: number, queue: string, group: string
     mayContinue: () => next < count,
   });
   const pop = `/api/v1/pop/queue/${queue}?consumerGroup=${group}&subscriptionMode=all&batch=${lettersPerPartition}`;
-  for (let made = 0; made < count; ) {
+  for (let made = 0; made < count;) {
     const popped = (await askJson(url, 'GET', pop)) as { messages: Record<string, unknown>[] };
     const acknowledgments = popped.messages.map(({ transactionId, partitionId, leaseId }) => ({
       transactionId,

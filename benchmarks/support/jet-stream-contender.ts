@@ -45,7 +45,7 @@ export async function jetStreamContender(folder: string, load: StreamLoad, repli
   };
 
   const consume = async (messages: number): Promise<void> => {
-    for (let left = messages; left > 0; ) {
+    for (let left = messages; left > 0;) {
       for await (const message of await consumer.fetch({ max_messages: Math.min(left, fetchMessages) })) {
         message.ack();
         left--;

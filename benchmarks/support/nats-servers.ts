@@ -22,7 +22,7 @@ export class NatsServers {
   static async start(folder: string, proxies?: DelayProxies): Promise<NatsServers> {
     if (spawnSync(program, ['--version']).status !== 0)
       throw new Error(
-        'no nats-server: run `go install github.com/nats-io/nats-server/v2@v2.15.3` and put it into the PATH, or its path into NATS_SERVER',
+        'no nats-server: run `go install github.com/nats-io/nats-server/v2@v2.15.4` and put it into the PATH, or its path into NATS_SERVER',
       );
     const ports = await freePorts(3 * names.length);
     const [routes, clients, monitors] = [ports.slice(0, 3), ports.slice(3, 6), ports.slice(6)];

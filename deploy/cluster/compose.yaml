@@ -2,7 +2,7 @@
 #
 # Three NATS servers and three brokers, at http://127.0.0.1:7001, :7002 and :7003. On real machines: one of each on every machine.
 x-nats: &nats
-  image: nats:2.15.3
+  image: nats:2.15.4
   restart: always
   command: [--config, /etc/nats.conf, --routes, "nats://nats-1:6222,nats://nats-2:6222,nats://nats-3:6222"]
 x-broker: &broker # Built by the service `create`.

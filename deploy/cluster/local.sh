@@ -9,7 +9,7 @@ lanemq=${LANEMQ:-lanemq}
 nats=nats://127.0.0.1:4221,nats://127.0.0.1:4222,nats://127.0.0.1:4223
 
 command -v nats-server >/dev/null || {
-  echo "local.sh: nats-server is missing: https://github.com/nats-io/nats-server/releases, or go install github.com/nats-io/nats-server/v2@v2.15.3" >&2
+  echo "local.sh: nats-server is missing: https://github.com/nats-io/nats-server/releases, or go install github.com/nats-io/nats-server/v2@v2.15.4" >&2
   exit 1
 }
 mkdir -p "$folder"

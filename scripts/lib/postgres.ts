@@ -193,7 +193,7 @@ export class Postgres {
     child.stderr.on('data', (chunk) => {
       this.#output = (this.#output + chunk).slice(-4000);
     });
-    for (const endMs = performance.now() + startTimeoutMs; running.has(child) && performance.now() < endMs; ) {
+    for (const endMs = performance.now() + startTimeoutMs; running.has(child) && performance.now() < endMs;) {
       if ((await queryOnce(url, 'select').catch(() => null)) !== null) return child;
       await delay(50);
     }

@@ -1,13 +1,6 @@
 /** Converts TypeScript types and their comments to JSON Schema, with the compiler's type checker. */
 import { fileURLToPath } from 'node:url';
-import {
-  API,
-  type Checker,
-  SymbolFlags,
-  type Type,
-  TypeFlags,
-  type Symbol as TypeSymbol,
-} from 'typescript/unstable/sync';
+import { API, type Checker, SymbolFlags, type Type, TypeFlags, type Symbol as TypeSymbol } from 'typescript/sync';
 import { anyOf, reference, type Schema, type Schemas } from './schema.ts';
 
 /** Numbers are 64-bit integers, except in fields with these names. */
@@ -119,7 +112,7 @@ export function readApiTypes(): { exported: Schemas; named: Schemas } {
   const compiler = new API();
   try {
     const [{ checker, program }] = compiler
-      .updateSnapshot({ openProjects: [source('../tsconfig.json')] })
+      .createSnapshot({ openProjects: [source('../tsconfig.json')] })
       .getProjects();
     const file = program.getSourceFile(source('api.ts'));
     const module = file && checker.getSymbolAtLocation(file);

@@ -9,7 +9,7 @@ import {
   type Type,
   TypeFlags,
   type Symbol as TypeSymbol,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 
 /** One member of a union. A handle is an object with methods, which the SDK uses as it is. */
 export type Alternative =
@@ -174,7 +174,7 @@ export function readPublicMethods(): Record<string, Method[]> {
   const source = (name: string) => fileURLToPath(new URL(`../../../packages/client/src/${name}`, import.meta.url));
   const compiler = new API();
   try {
-    const [{ checker, program }] = compiler.updateSnapshot({ openProjects: [source('tsconfig.json')] }).getProjects();
+    const [{ checker, program }] = compiler.createSnapshot({ openProjects: [source('tsconfig.json')] }).getProjects();
     const file = program.getSourceFile(source('mod.ts'));
     const module = file && checker.getSymbolAtLocation(file);
     if (module === undefined) throw new Error('mod.ts is not in the project');

@@ -276,7 +276,7 @@ describe('clients that send ahead', () => {
       const requests: string[] = [];
       // Null stands for any answer without an offset.
       const offsets: (number | null)[] = [];
-      for (let offset = 0; offset < 300; ) {
+      for (let offset = 0; offset < 300;) {
         if (random.chance(40)) {
           requests.push(random.chance(50) ? healthRequest : 'GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n');
           offsets.push(null);
@@ -294,7 +294,7 @@ describe('clients that send ahead', () => {
       }
       connection.socket.pause();
       const bytes = Buffer.from(requests.join(''));
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const end = at + random.pick([1, 100, 3000, 200_000]);
         connection.write(bytes.subarray(at, end));
         at = end;

@@ -6,7 +6,7 @@ import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
-/** Makes Node refuse a zone, as Node 20 refuses `+05:30`, and old zone data refuse `Europe/Kyiv`. */
+/** Makes Node refuse a zone, as old zone data refuse `Europe/Kyiv`. */
 const withoutKolkata = `Intl.DateTimeFormat = new Proxy(Intl.DateTimeFormat, {
   construct(Format, [locale, options]) {
     return new Format(locale, options?.timeZone === 'Asia/Kolkata' ? { timeZone: 'Nowhere' } : options);

@@ -29,11 +29,10 @@ export interface WatchLimits {
 }
 
 /**
- * Memory beside the limits. With several shards each request is in two threads, and each thread has a heap of its own. Node 22 and newer give memory
- * back later: up to 40 MiB were seen.
+ * Memory beside the limits. With several shards each request is in two threads, and each thread has a heap of its own. Node gives memory
+ * back late: up to 40 MiB were seen.
  */
-const allowedBytes =
-  (testedShards === 1 ? 0 : 64 * miB) + (Number.parseInt(process.versions.node, 10) > 20 ? 48 * miB : 0);
+const allowedBytes = (testedShards === 1 ? 0 : 64 * miB) + 48 * miB;
 
 /** Pause between two rounds of the good client: short enough to notice a stall, long enough to leave the cores free. */
 const pauseMs = 20;
@@ -56,7 +55,7 @@ export async function underWatch(
   limits: WatchLimits,
   attack: (broker: BrokerProcess) => Promise<void>,
 ): Promise<void> {
-  // Node 24 lets the young generation grow with the machine's memory, to four times that of Node 20 and 22.
+  // Node lets the young generation grow with the machine's memory.
   const nodeArgs = [...(settings.nodeArgs ?? []), '--max-semi-space-size=16'];
   // Packing takes memory of its own, and would begin within the measurement only on a slow machine.
   using background = new BackgroundWork('packing');

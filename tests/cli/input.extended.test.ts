@@ -155,8 +155,7 @@ describe('command-line input', { skip: isOverTls }, () => {
     }
   });
 
-  const withoutEnvFile = /^v20\.[0-5]\./.test(process.version);
-  it('never skips a variable of node --env-file', { skip: withoutEnvFile }, async () => {
+  it('never skips a variable of node --env-file', async () => {
     const path = join(home, 'env');
     for (const [text, encoding, expected] of [
       ['', 'utf8', /LANEMQ_AUTH is "typo"/],

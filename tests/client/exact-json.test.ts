@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseJson, stringifyJson } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 test('an unsafe integer is found at every position, and its neighbours stay numbers', () => {
   for (let spaces = 0; spaces < 40; spaces++) {
@@ -22,7 +22,7 @@ test('an unsafe integer is found at every position, and its neighbours stay numb
   assert.deepEqual(Object.entries(parseJson('{"__proto__":9007199254740993}')), [['__proto__', 9007199254740993n]]);
 });
 
-test('a value comes back as it was written', () => {
+test('a value comes back as it was written', async () => {
   const unsafe = fc.bigInt({ min: 2n ** 53n }).chain((each) => fc.constantFrom(each, -each));
   const numbers = fc.oneof(
     fc.double({ noNaN: true, noDefaultInfinity: true }),
@@ -34,7 +34,9 @@ test('a value comes back as it was written', () => {
     fc.string(),
     unsafe.map(String),
   );
-  fc.assert(fc.property(fc.array(part), (parts) => assert.deepEqual(parseJson(stringifyJson({ parts })), { parts })));
+  await fc.assert(
+    fc.property(fc.array(part), (parts) => assert.deepEqual(parseJson(stringifyJson({ parts })), { parts })),
+  );
 });
 
 test('what JSON cannot express still throws', () => {

@@ -12,7 +12,7 @@ import {
   parseFilter,
   pathOf,
 } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BrokerProcess, brokerMain, sized } from '../support/broker-process.ts';
 import { answer, ScriptedServer } from '../support/scripted-server.ts';
 
@@ -114,7 +114,7 @@ function nearMisses({ path, value }: Case): Sent[] {
   ];
 }
 
-test('text and array give the same conditions, which survive printing and parsing', () => {
+test('text and array give the same conditions, which survive printing and parsing', async () => {
   const property = fc.property(cases, (each) => {
     const [text, array] = spellings(each);
     const parsed = parseFilter(text);
@@ -122,11 +122,11 @@ test('text and array give the same conditions, which survive printing and parsin
     for (const same of [array, parsed, JSON.stringify(parsed), filterText(parsed)])
       assert.deepEqual(parseFilter(same), parsed);
   });
-  fc.assert(property, { seed: 1, numRuns: sized(1000, 200_000) });
+  await fc.assert(property, { seed: 1, numRuns: sized(1000, 200_000) });
 });
 
 test('groups and reading queues get the matches, also after a restart', async () => {
-  const sample = fc.sample(cases, { seed: 2, numRuns: sized(40, 1000) });
+  const sample = await fc.sample(cases, { seed: 2, numRuns: sized(40, 1000) });
   const queueOf = (name: string) => client.queue(name).batch(100).partitions(64).wait(false).subscriptionMode('all');
   const forAll = async (run: (each: Case, name: string) => Promise<unknown>) => {
     for (let from = 0; from < sample.length; from += 20)

@@ -185,7 +185,7 @@ it('pages through its own locks only', async () => {
   for (const name of ['l.a', 'l.b1', 'l.b2', 'l.c', 'l.d']) await admin.lock(name, { ttl: '1h' }).acquire();
   const client = await clientWith('keys:l.d', 'keys:l.b*', 'keys:l.b1');
   const names: string[] = [];
-  for (let after: string | null | undefined; after !== null; ) {
+  for (let after: string | null | undefined; after !== null;) {
     const page = await client.admin.listLocks({ limit: 1, after });
     names.push(...page.locks.map(({ name }) => name));
     after = page.nextAfter;

@@ -66,7 +66,7 @@ test('a deletion waits for a push that is being retried, and holds up no other p
   using proxy = await FaultyProxy.start(broker.url);
   await using proxied = new LaneClient({ url: proxy.url, logger: null, retryDelayMillis: 20 });
   const queue = proxied.queue((await newQueue()).name);
-  const { promise: otherStored, resolve } = withResolvers();
+  const { promise: otherStored, resolve } = Promise.withResolvers();
   proxy.faultOf = ({ path }) => {
     if (path.endsWith('/push')) return proxy.count('/push') === 1 ? 503 : 'none';
     return otherStored.then(() => 'none');
@@ -81,14 +81,6 @@ test('a deletion waits for a push that is being retried, and holds up no other p
   assert.deepEqual([(await deleted).messages, (await later).offset], [1, 0]);
   assert.deepEqual(await stored(queue, 'a'), [2]);
 });
-
-function withResolvers() {
-  let resolve!: (value?: unknown) => void;
-  const promise = new Promise((resolver) => {
-    resolve = resolver;
-  });
-  return { promise, resolve };
-}
 
 test('the callback of a push may ask about its partition', async () => {
   const lane = (await newQueue()).partition('a');

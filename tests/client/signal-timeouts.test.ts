@@ -1,4 +1,3 @@
-/** Node 20 can garbage-collect an `AbortSignal.timeout` that only an `AbortSignal.any` refers to. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setFlagsFromString } from 'node:v8';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { LaneClient, Queen, Stream } from '@lanemq/client';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { freshName } from '../support/broker-client.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
@@ -12,7 +12,7 @@ import { virtualTests } from './virtual-time.ts';
 const seed = Number(process.env['LANEMQ_TEST_SEED'] ?? 1);
 const awkward = String.raw`["a\u2028b\u2029", "\r\n\ndata: x", "\ufeff", "\u0000", "\ud800", "", 0, false, null, [], 1e21,
   {"if":"rain","then":"umbrella"}, {"__proto__":{"a":1}}, {"toJSON":1}, {"data":1}, {"$lanemq1":["set",[]]}, {"big":7}]`;
-const generated = fc.sample(fc.jsonValue({ maxDepth: 3, stringUnit: 'binary' }), { seed, numRuns: 25 });
+const generated = await fc.sample(fc.jsonValue({ maxDepth: 3, stringUnit: 'binary' }), { seed, numRuns: 25 });
 const json = JSON.stringify([...JSON.parse(awkward), ...generated]);
 const values: unknown[] = JSON.parse(json);
 const parsers = {

@@ -7,7 +7,6 @@ import { type BrokerProcess, sized, slow } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
-import { withoutListeningThreads } from '../support/node-version.ts';
 import { postText, type RawConnection } from '../support/raw-connection.ts';
 import { SdkStream } from './sdk-stream.ts';
 import { ask, threadConnections } from './thread-connections.ts';
@@ -118,7 +117,7 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
   });
 
   it('a forwarded long poll outlasts the silence after which a link counts as broken', {
-    skip: withoutListeningThreads || !slow,
+    skip: !slow,
   }, async () => {
     const connections = (await Promise.all(cluster.brokers.map(connectionsTo))).flat();
     const poll = 'GET /api/v1/pop/queue/quiet?wait=true&timeout=7000&autoAck=true HTTP/1.1\r\nHost: localhost\r\n\r\n';
@@ -127,7 +126,7 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
     assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([204]));
   });
 
-  it('every thread serves every kind of request', { skip: withoutListeningThreads }, async (t) => {
+  it('every thread serves every kind of request', async (t) => {
     const connections = (await Promise.all(cluster.brokers.map(connectionsTo))).flat();
     t.after(() => connections.map(({ socket }) => socket.destroy()));
     const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
@@ -153,9 +152,7 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
     }
   });
 
-  it('writes that the main thread takes over share an idempotency session', {
-    skip: withoutListeningThreads,
-  }, async (t) => {
+  it('writes that the main thread takes over share an idempotency session', async (t) => {
     const connections = await Promise.all(cluster.brokers.map(connectionsTo));
     t.after(() => connections.flat().map((connection) => connection.destroy()));
     await ask(connections[0][0], pushOf('paused'));

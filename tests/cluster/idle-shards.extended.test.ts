@@ -1,7 +1,6 @@
 /** Keepalives and compressed frames on real NATS. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import zlib from 'node:zlib';
 import { eventually, passed } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
@@ -39,7 +38,7 @@ describe('a cluster with two shards', { skip: withoutNats }, () => {
   }
 
   it('compresses large frames, and stores no heartbeats of an idle shard', async () => {
-    assert.equal(await isCompressed(), 'zstdCompressSync' in zlib);
+    assert.ok(await isCompressed());
     await eventually(isIdle, patienceMs, 'the second shard stores no heartbeats');
     for (const { operator } of cluster.brokers) assert.equal((await operator.request('GET', '/health')).status, 200);
   });

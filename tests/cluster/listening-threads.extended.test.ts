@@ -7,7 +7,6 @@ import type { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
-import { withoutListeningThreads } from '../support/node-version.ts';
 import { postText, type RawAnswer, type RawConnection } from '../support/raw-connection.ts';
 import { ask, threadConnections } from './thread-connections.ts';
 
@@ -20,7 +19,7 @@ const post = (path: string, body: object, token: string): string =>
 const push = (queue: string, token: string): string =>
   post('/api/v1/push', { items: [{ queue, partition: 'one', payload: 1 }] }, token);
 
-describe('listening threads in a cluster', { skip: withoutNats || withoutListeningThreads }, () => {
+describe('listening threads in a cluster', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
 
   async function tokenOf(tenant: string | null, name = tenant ?? 'operator'): Promise<string> {

@@ -142,7 +142,7 @@ async function runWithFaults(t: TestContext, server: BrokerProcess | BrokerClust
   const sender = setInterval(() => sending.push(workload.sendEvents(events, 15)), 200);
   try {
     for (let round = 0; round < rounds; round++) {
-      for (const left = [...faults]; left.length > 0; ) {
+      for (const left = [...faults]; left.length > 0;) {
         for (let n = 0; n < 2; n++) await workload.enqueue(randomPlan(plans, languages));
         await passed(random.between(0, 400));
         await left.splice(random.integer(left.length), 1)[0]();

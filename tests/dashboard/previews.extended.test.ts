@@ -458,7 +458,7 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
     await app.queue('crashes').declare({ name: 'crash' }).enqueue({});
     const crashes = stage.client.queue('crashes');
     await crashes.configure({ retryDelay: 0 });
-    for (let pops = 0; pops < 4; ) pops += (await crashes.leaseSeconds(1).pop()).length;
+    for (let pops = 0; pops < 4;) pops += (await crashes.leaseSeconds(1).pop()).length;
     assert.match(
       (await lanemq(['schedules', '-o', 'table', '--url', stage.broker.url])).stdout,
       /failed: .*no printer/,

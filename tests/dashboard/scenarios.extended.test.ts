@@ -160,7 +160,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
     const lanes = Array.from({ length: 8 }, (_, number) => `card-${number}`);
     await stage.client.queue('cards').pushMany(lanes.map((partition) => ({ partition, value: 1 })));
     const group = stage.client.queue('cards').group('pay').subscriptionMode('all').partitions(8).batch(8);
-    for (let failed = 0; failed < 3 * lanes.length; ) {
+    for (let failed = 0; failed < 3 * lanes.length;) {
       const messages = await group.pop();
       await stage.client.ack(messages, 'failed', { error: 'payment service is away' });
       failed += messages.length;
@@ -211,7 +211,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
     }));
     await stage.client.queue('hooks').pushMany(values);
     const calls = stage.client.queue('hooks').group('deploy').subscriptionMode('all').partitions(lanes).batch(5000);
-    for (let left = values.length; left > 0; ) {
+    for (let left = values.length; left > 0;) {
       const messages = await calls.pop();
       const refused = messages.filter(({ data }) => Number(data) % 10 !== 0);
       const broken = messages.filter(({ data }) => Number(data) % 10 === 0);

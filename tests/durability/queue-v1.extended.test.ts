@@ -79,7 +79,7 @@ class Load {
   }
 
   async #produce(producer: number): Promise<void> {
-    for (let number = 0; !this.#isOver; ) {
+    for (let number = 0; !this.#isOver;) {
       const values = Array.from({ length: this.#random.between(1, 20) }, () => `p${producer}-${number++}`);
       for (const value of values) this.ledger.sent.add(value);
       const messages = values.map((value) => ({
@@ -119,7 +119,7 @@ async function remaining(client: EdgeClient, queue: string): Promise<string[]> {
   const values: string[] = [];
   for (let partition = 0; partition < partitions; partition++) {
     let query = '';
-    for (let hasNext = true; hasNext; ) {
+    for (let hasNext = true; hasNext;) {
       const page = await client.get(`${queue}/partitions/${partition}/poll?limit=1000${query}`);
       values.push(...page.messages.map(({ value }: Message) => value.trim()));
       query = `&offset=${page.offset}`;

@@ -114,7 +114,7 @@ describe('the edges of a broker’s life', { concurrency: true }, () => {
 
       await serving({ dataFolder: broker.dataFolder }, async (again) => {
         const found: Message[] = [];
-        for (let batch = await again.client.pop(busy, { batch: 500, partitions: 64 }); batch.length > 0; ) {
+        for (let batch = await again.client.pop(busy, { batch: 500, partitions: 64 }); batch.length > 0;) {
           found.push(...batch);
           batch = await again.client.pop(busy, { batch: 500, partitions: 64 });
         }

@@ -106,7 +106,7 @@ async function pushed<T>(queue: QueueBuilder<T>, entries: readonly PushEntry<T>[
 async function trade(client: LaneClient, random: SeededRandom, isOver: () => boolean): Promise<void> {
   const orders = client.queue<Order>('orders');
   const payments = client.queue<Payment>('payments');
-  for (let number = 0; !isOver(); ) {
+  for (let number = 0; !isOver();) {
     const placed = Array.from({ length: random.between(1, 20) }, () => {
       const order = ++number;
       const value = { order, shop: `shop-${random.integer(7)}`, cents: random.integer(1000) };

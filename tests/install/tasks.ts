@@ -12,7 +12,7 @@ import { compile, whileRunning, withBroker } from '../support/install/checks.ts'
 import { install, quiet } from '../support/install/runtimes.ts';
 import { checkout, run } from '../support/sandbox.ts';
 
-const tools = { '@sentry/node': '11.27.0', jest: '30.5.2', tsx: '4.23.16', vitest: '4.1.12', zod: '4.6.7' };
+const tools = { '@sentry/node': '11.31.0', jest: '30.5.2', tsx: '4.23.18', vitest: '5.1.2', zod: '4.7.4' };
 const cache = join(homedir(), '.cache/lanemq-tasks');
 const toolPackage = (name: string): string => join(cache, 'node_modules', name);
 const tool = (name: string): string => toolPackage(`.bin/${name}`);

@@ -180,7 +180,7 @@ describe('edge tables', () => {
       }
       const paged: unknown[] = [];
       let offset = '';
-      for (let hasNext = true; hasNext; ) {
+      for (let hasNext = true; hasNext;) {
         const page = await client.get(`${path}&limit=2&ranges=seq:gt:1&offset=${offset}`);
         paged.push(...page.edges.map((edge: Edge) => edge.target));
         hasNext = page.hasNext;

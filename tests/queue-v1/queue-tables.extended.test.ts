@@ -73,7 +73,7 @@ it('a queue gives the responses of a plain table with its schema, also after res
     if (round === 3) await broker.killAndRestart();
     if (round === 5) await broker.restart();
     let position = `${lowest},${'0'.repeat(26)}`;
-    for (let offset = ''; offset !== null; ) {
+    for (let offset = ''; offset !== null;) {
       const page = await compare('GET', `limit=400&offset=${offset}`);
       const polled = await client.get(`${queue}/partitions/0/poll?limit=400&longs=string&after=${position}`);
       assert.deepEqual(

@@ -359,7 +359,7 @@ describe('what queue/v1 has beside its contract', () => {
     );
     const got: number[] = [];
     let after = `-9223372036854775808,${'0'.repeat(26)}`;
-    for (let hasNext = true; hasNext; ) {
+    for (let hasNext = true; hasNext;) {
       const page = await client.get(`${poll}?limit=3&after=${after}`);
       got.push(...page.messages.map((each: { value: number }) => each.value));
       after = `${page.offset},${page.lastId}`;

@@ -62,7 +62,7 @@ describe('dead letters', () => {
   }
 
   async function giveUp(queue: string, count: number, group?: string): Promise<DeadLetter[]> {
-    for (let filed = 0; filed < count; ) {
+    for (let filed = 0; filed < count;) {
       const messages = await broker.client.pop(queue, {
         batch: 1000,
         partitions: 64,

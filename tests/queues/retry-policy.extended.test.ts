@@ -84,7 +84,7 @@ describe('the retry policy backoff', () => {
     await broker.client.configure(queue, { retryDelay: 0 });
     await broker.client.pushAll(queue, 'p', names(4));
     const seen: unknown[] = [];
-    for (let failures = 0; seen.length < 6; ) {
+    for (let failures = 0; seen.length < 6;) {
       const messages = await pop(queue, { batch: 1 });
       seen.push(...deliveredOf(messages));
       await broker.client.ack(messages, failures++ < 2 ? 'failed' : 'completed');

@@ -30,7 +30,7 @@ describe('fairness in the field', () => {
       await pushInBlocks(
         Array.from({ length: existing }, (_, i) => ({ queue, partition: `quiet${i}`, payload: 'old' })),
       );
-      for (let left = existing; left > 0; ) {
+      for (let left = existing; left > 0;) {
         const messages = await broker.client.pop(queue, { partitions: 64, batch: 1000, autoAck: true });
         assert.ok(messages.length > 0);
         left -= messages.length;

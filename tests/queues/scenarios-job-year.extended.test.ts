@@ -36,7 +36,7 @@ it('a year of jobs leaves nothing behind', async (t) => {
   for (let round = 0; round < rounds; round++) {
     const images = Array.from({ length: jobsPerRound }, (_, i) => `customer-${round}-${i % 10}:${i}.jpg`);
     await jobs.pushMany(images.map((image) => ({ partition: image, value: { image } })));
-    for (let left = jobsPerRound; left > 0; ) {
+    for (let left = jobsPerRound; left > 0;) {
       const messages = await jobs.batch(64).partitions(64).pop();
       await client.ack(messages, 'completed', { result: 'done' });
       left -= messages.length;

@@ -40,7 +40,7 @@ async function changedPass(
   see: (name: string, lastOffset: number) => void,
 ): Promise<string> {
   let safeTime: string | null = null;
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const answer: Changed = await post<Changed>(broker, '/api/v1/partitions/changed', {
       entries: [{ queue, since, after, limit: 50 }],
     });
@@ -143,7 +143,7 @@ describe('reads by offset of a working broker', () => {
       { entry: 50_000, call: 100_000 },
     ]) {
       const next = new Map(names.map((name) => [name, 0]));
-      for (let open = names; open.length > 0; ) {
+      for (let open = names; open.length > 0;) {
         const { entries } = await post<Fetched>(broker, '/api/v1/fetch', {
           entries: open.map((partition) => ({ queue, partition, offset: next.get(partition), maxBytes: limits.entry })),
           ...(limits.call === undefined ? {} : { maxBytes: limits.call }),
@@ -227,7 +227,7 @@ describe('reads by offset of a working broker', () => {
     assert.ok((await turns()) - turnsBefore > 5, 'the walk yields to other requests');
     const names = new Set<string>();
     let listed = 0;
-    for (let after: string | null = null; ; ) {
+    for (let after: string | null = null; ;) {
       const { entries }: Changed = await post<Changed>(broker, '/api/v1/partitions/changed', {
         entries: [{ queue, after }],
       });

@@ -10,8 +10,7 @@ function membersOf(value: object | null | undefined): string[] {
   if (!value || [Object.prototype, Function.prototype, Error, Error.prototype].includes(value)) return [];
   const builtIn =
     typeof value === 'function' ? ['length', 'name', 'prototype', String(Symbol.toStringTag)] : ['constructor'];
-  // Node 20 calls the disposal symbols nodejs.*.
-  const own = Reflect.ownKeys(value).map((key) => String(key).replace('(nodejs.', '(Symbol.'));
+  const own = Reflect.ownKeys(value).map(String);
   return [...own.filter((key) => !builtIn.includes(key)), ...membersOf(Object.getPrototypeOf(value))];
 }
 

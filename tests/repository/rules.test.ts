@@ -12,12 +12,7 @@ import {
 } from '../support/tidy/document-rules.ts';
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from '../support/tidy/file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from '../support/tidy/import-rules.ts';
-import {
-  noMachineIsMentioned,
-  nothingIsLeftForLater,
-  pureFoldersStayPure,
-  timeoutSignalsAreKept,
-} from '../support/tidy/source-rules.ts';
+import { noMachineIsMentioned, nothingIsLeftForLater, pureFoldersStayPure } from '../support/tidy/source-rules.ts';
 import { importsOf, sourceText } from '../support/tidy/source-text.ts';
 import type { Rule } from '../support/tidy/tree.ts';
 
@@ -79,7 +74,7 @@ describe('the rule on imports', () => {
     [`${src}/core/queue.ts`]: '',
     [`${src}/runtime/shard.ts`]: "import { Q } from '../core/queue.ts';\n",
     [`${src}/codec/hasher.ts`]: "import xxhash from 'xxhash-wasm';\n",
-    [`${src}/http/http-server.ts`]: "import zstd from 'zstddec';\nimport { createServer } from 'node:http';\n",
+    [`${src}/http/http-server.ts`]: "import * as v from 'valibot';\nimport { createServer } from 'node:http';\n",
     [`${src}/app/server.ts`]: "import { Shard } from '../runtime/shard.ts';\n",
   };
 
@@ -129,8 +124,8 @@ describe('the rule on imports', () => {
   it('catches a package that is not declared', () => {
     const declared = {
       'package.json': '{"devDependencies":{"fast-check":"4.11.0"}}',
-      'packages/broker/package.json': '{"dependencies":{"zstddec":"0.3.4"}}',
-      [`${src}/http/http-server.ts`]: "import zstd from 'zstddec';\n",
+      'packages/broker/package.json': '{"dependencies":{"valibot":"0.3.4"}}',
+      [`${src}/http/http-server.ts`]: "import * as v from 'valibot';\n",
       'tests/a.test.ts': "import fc from 'fast-check';\nimport { LaneClient } from '@lanemq/client';\n",
     };
     assertNone(importsAreDeclared, declared);
@@ -175,13 +170,6 @@ describe('the rules on texts', () => {
     assertOne(nothingIsLeftForLater, { 'docs/a.md': `a\n${later}: write this\n` }, /docs\/a\.md:2 .*without a reason/);
     assertOne(nothingIsLeftForLater, { 'a.ts': `// ${'FIX'}${'ME'} soon\n` }, /mend it/);
     assertNone(nothingIsLeftForLater, { 'a.ts': `// ${later}(needs the replicated log): forward it to the owner\n` });
-  });
-
-  it('catches a timeout signal that may be garbage-collected', () => {
-    const [any, timeout] = ['any', 'timeout'].map((name) => `AbortSignal.${name}`);
-    assertOne(timeoutSignalsAreKept, { 'docs/a.md': `${any}([a, ${timeout}(1)])` }, /may lose a timeout/);
-    assertOne(timeoutSignalsAreKept, { 'packages/client/src/a.ts': `${any}([a, b])` }, /use anySignal/);
-    assertNone(timeoutSignalsAreKept, { 'examples/a.ts': `${any}([a, b])` });
   });
 
   it('catches paths of one machine', () => {
@@ -309,13 +297,13 @@ describe('the rules on documents', () => {
   it('catches dependencies without a section, sections without a dependency, and loose versions', () => {
     const files = {
       'package.json': '{"devDependencies":{"typescript":"7.0.2"}}',
-      'packages/broker/package.json': '{"dependencies":{"zstddec":"0.3.4","@lanemq/protocol":"0.1.0"}}',
-      'docs/dependencies.md': '### zstddec\n\n### typescript\n',
+      'packages/broker/package.json': '{"dependencies":{"valibot":"0.3.4","@lanemq/protocol":"0.1.0"}}',
+      'docs/dependencies.md': '### valibot\n\n### typescript\n',
     };
     assertNone(dependenciesAreExplained, files);
     const missing = { ...files, 'docs/dependencies.md': '### typescript\n' };
-    assertOne(dependenciesAreExplained, missing, /zstddec has no section/);
-    const surplus = { ...files, 'docs/dependencies.md': '### zstddec\n\n### typescript\n\n### left-pad\n' };
+    assertOne(dependenciesAreExplained, missing, /valibot has no section/);
+    const surplus = { ...files, 'docs/dependencies.md': '### valibot\n\n### typescript\n\n### left-pad\n' };
     assertOne(dependenciesAreExplained, surplus, /left-pad is in no package\.json/);
     const loose = { ...files, 'package.json': '{"devDependencies":{"typescript":"^7.0.2"}}' };
     assertOne(dependenciesAreExplained, loose, /name an exact one/);

@@ -18,7 +18,6 @@ import {
   noMachineIsMentioned,
   nothingIsLeftForLater,
   pureFoldersStayPure,
-  timeoutSignalsAreKept,
 } from '../support/tidy/source-rules.ts';
 import { findingText, type Rule, readTree } from '../support/tidy/tree.ts';
 
@@ -27,7 +26,6 @@ const rules: Readonly<Record<string, Rule>> = {
   'imports go one way': importsGoOneWay,
   'imported packages are declared': importsAreDeclared,
   'pure folders ask nobody for time, chance, timers or output': pureFoldersStayPure,
-  'no timeout signal can be garbage-collected': timeoutSignalsAreKept,
   'cursors are written in one place': cursorsAreWrittenInOnePlace,
   'nothing is left for later without a reason': nothingIsLeftForLater,
   'nothing mentions the machine it was written on': noMachineIsMentioned,

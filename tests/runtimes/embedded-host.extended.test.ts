@@ -39,9 +39,7 @@ describe('the host of an embedded broker', () => {
     it(`runs shards, large bodies and indexing with ${flags.join(' ') || JSON.stringify(env)}`, async () => {
       const program = `
         const lines = [];
-        const log = ({ text }) => {
-          if (!text.includes('needs Node 22')) lines.push(text);
-        };
+        const log = ({ text }) => lines.push(text);
         const broker = await startBroker({ shards: 2, log });
         const statuses = [];
         for (let i = 0; i < 3; i++) statuses.push(await push(broker.url, 'x'.repeat(900_000)));

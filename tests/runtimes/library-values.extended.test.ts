@@ -16,20 +16,20 @@ let project: string;
 
 before(async () => {
   await install(cache, {
-    '@ai-sdk/openai': '3.0.141',
+    '@ai-sdk/openai': '4.0.145',
     '@anthropic-ai/sdk': '1.25.0',
-    '@types/node': '20.19.43',
-    ai: '6.0.347',
+    '@types/node': '26.6.13',
+    ai: '7.1.25',
     axios: '1.23.0',
     'decimal.js': '10.6.0',
     'drizzle-orm': '0.45.4',
-    openai: '6.49.0',
+    openai: '7.83.0',
     pg: '8.23.1',
     sequelize: '6.37.8',
     stripe: '23.4.0',
     typeorm: '1.1.4',
-    typescript: '5.9.3',
-    zod: '4.6.7',
+    typescript: '7.1.2',
+    zod: '4.7.4',
   });
   project = await mkdtemp(join(cache, 'project-'));
   for (const name of [program, 'library-errors.mts', 'model-responses.json'])

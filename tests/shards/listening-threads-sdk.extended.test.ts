@@ -10,13 +10,12 @@ import { LaneClient } from '@lanemq/client';
 import { shardOfPartition } from '@lanemq/protocol';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { TestAuthority } from '../support/certificates.ts';
-import { withoutListeningThreads } from '../support/node-version.ts';
 
 const shards = 3;
 const shardOf = (name: string): number => shardOfPartition(Buffer.from(name), 0, name.length, shards);
 const partitions = [0, 1, 2].map((shard) => [...'abcdefghijklmnop'].find((name) => shardOf(name) === shard) as string);
 
-describe('the SDK and the threads of a broker', { skip: withoutListeningThreads }, () => {
+describe('the SDK and the threads of a broker', () => {
   let broker: BrokerProcess;
   /** For each response: its request's path, and the thread that got it. */
   const arrivals: { path: string; thread: number }[] = [];
@@ -73,10 +72,7 @@ describe('the SDK and the threads of a broker', { skip: withoutListeningThreads 
     await assertDirect(await clientOf(t, net.createServer(relay)));
   });
 
-  // biome-ignore lint/suspicious/noExplicitAny: the types are those of Node 20
-  const { setDefaultCACertificates } = tls as any;
-
-  it('also over TLS, whose certificate is checked', { skip: setDefaultCACertificates === undefined }, async (t) => {
+  it('also over TLS, whose certificate is checked', async (t) => {
     const authority = new TestAuthority();
     const issued = authority.issue('relay', 30);
     const [cert, key] = [readFileSync(issued.cert), readFileSync(issued.key)];
@@ -84,7 +80,7 @@ describe('the SDK and the threads of a broker', { skip: withoutListeningThreads 
     arrivals.length = 0;
     await assert.rejects(client.queue.push(1), { code: 'network', message: /certificate/ });
     assert.deepEqual(arrivals, []);
-    setDefaultCACertificates([authority.certificate]);
+    tls.setDefaultCACertificates([authority.certificate]);
     await assertDirect(client);
   });
 

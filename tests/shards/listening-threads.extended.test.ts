@@ -4,7 +4,6 @@ import { spawnSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
 import { passed, until } from '../support/clock.ts';
-import { withoutListeningThreads as skip } from '../support/node-version.ts';
 import { postText, type RawAnswer, RawConnection } from '../support/raw-connection.ts';
 
 /** So many connections that each of three threads has some of them: all but one time in a billion. */
@@ -12,7 +11,7 @@ const connectionsMax = 50;
 
 const tenant = '7e7a2700-0000-4000-8000-000000000001';
 
-describe('threads that listen', { skip }, () => {
+describe('threads that listen', () => {
   let broker: BrokerProcess;
   let connections: RawConnection[];
 
@@ -171,7 +170,7 @@ describe('threads that listen', { skip }, () => {
   });
 });
 
-describe('threads that listen, with tokens', { skip }, () => {
+describe('threads that listen, with tokens', () => {
   let broker: BrokerProcess;
 
   before(async () => {

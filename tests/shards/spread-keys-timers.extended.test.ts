@@ -155,7 +155,7 @@ describe('partition-scoped state', { timeout: 300_000 }, () => {
     const expected = ['a', 'ab'].flatMap((key) => names.map((name) => `${key} ${name}`));
     const paged = async (path: string, from = ''): Promise<string[]> => {
       const rows: TimerRow[] = [];
-      for (let after = from; after !== null; ) {
+      for (let after = from; after !== null;) {
         const page = await t.ok('GET', `${path}?limit=5&after=${encodeURIComponent(after)}`);
         rows.push(...page.rows);
         after = page.next ?? page.nextAfter ?? null;

@@ -46,7 +46,7 @@ describe('a spread queue with twenty lanes', () => {
     nextOf: (page: Page) => string | null | undefined,
   ): Promise<string[]> {
     const rows: string[] = [];
-    for (let next: string | null | undefined = ''; next != null; ) {
+    for (let next: string | null | undefined = ''; next != null;) {
       const page = await ask(next);
       assert.ok(rowsOf(page).length <= 3);
       rows.push(...rowsOf(page));

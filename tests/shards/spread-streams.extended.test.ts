@@ -153,7 +153,7 @@ describe('streams on spread queues', { timeout: 300_000 }, () => {
   it('lists the partitions with state, and claims them shard by shard', async () => {
     const { query_id, ids } = await queryWithState('claims');
     const listed: string[] = [];
-    for (let after = ''; after !== null; ) {
+    for (let after = ''; after !== null;) {
       const page = await ok('state/partitions', { query_id, limit: 5, after });
       for (const { partition_id } of page.partitions) listed.push(partition_id);
       after = page.next;

@@ -284,7 +284,7 @@ describe('streams', () => {
     const { query_id } = await register(freshName('race'));
     let conflicts = 0;
     const count = async (): Promise<void> => {
-      for (let counted = 0; counted < 20; ) {
+      for (let counted = 0; counted < 20;) {
         const { body } = await post<StreamState>('state/get', { query_id, keys: ['n'] });
         const [row = { value: 0, version: 0 }] = body.rows;
         const change = { type: 'upsert', key: 'n', value: Number(row.value) + 1, expect: row.version };

@@ -1,6 +1,6 @@
 /**
  * Python packages in virtual environments of their own, kept in the folder for temporary files between runs.
- * Needs Python 3.10 and a package index; a test that does not get it says so and is skipped.
+ * Needs Python and a package index; a test that does not get it says so and is skipped.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';

@@ -351,7 +351,7 @@ test('onFailure runs once for each dead letter, also for one that no worker made
   });
   await app.enqueueMany(Array.from({ length: 205 }, (_, n) => task.prepare({ at: new Date(n) })));
   const client = app.client.queue('docs').partitions(64).batch(64).wait(false);
-  for (let left = 205; left > 0; ) left -= (await app.client.ack(await client.pop(), 'dlq', { error: 'x' })).processed;
+  for (let left = 205; left > 0;) left -= (await app.client.ack(await client.pop(), 'dlq', { error: 'x' })).processed;
   const ref = await task.enqueue({ at: new Date(999) }, { account: 'acme' });
   const { errors, ...counts } = await broker.drain({ concurrency: 20 });
   assert.deepEqual(counts, { completed: 0, retried: 0, dead: 1 });

@@ -204,7 +204,7 @@ describe('timers', () => {
     const again = await timers.one(timer(queue, 'a', { delayMs: 2 * hour, txn: 'other', op: 'reschedule' }));
     assert.equal(again.status, 'rescheduled');
     const found: [string, string][] = [];
-    for (let after: string | null = ''; after !== null; ) {
+    for (let after: string | null = ''; after !== null;) {
       const page: TimerPage = await timers.get(`${path}/${queue}?limit=2&after=${encodeURIComponent(after)}`);
       assert.equal(page.truncated, page.nextAfter !== null);
       assert.ok(page.rows.length <= 2 && page.rows.every((row) => !('payload' in row)));
@@ -232,7 +232,7 @@ describe('timers', () => {
       timer(one, 'second', { delayMs: 49 * 24 * hour }),
     );
     const found: string[] = [];
-    for (let after: string | null = ''; after !== null; ) {
+    for (let after: string | null = ''; after !== null;) {
       const page: TimerAgenda = await timers.get(`${path}?limit=1&after=${after}`);
       assert.ok(page.rows.length <= 1);
       found.push(...page.rows.filter(({ queue }) => [one, other].includes(queue)).map(({ timerKey }) => timerKey));

@@ -40,7 +40,7 @@ spec:
                   matchLabels: { app.kubernetes.io/name: lanemq-nats }
       containers:
         - name: nats
-          image: nats:2.15.3
+          image: nats:2.15.4
           args:
             - --config
             - /etc/nats/nats.conf

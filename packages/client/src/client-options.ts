@@ -64,7 +64,7 @@ export interface LaneClientOptions {
   /** Headers sent with every request. */
   readonly headers?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | Headers;
   /**
-   * `Host` header; connections still go to the given addresses. Needs Node 20.16; not available in browsers. Default
+   * `Host` header; connections still go to the given addresses. Not available in browsers. Default
    * none.
    */
   readonly hostHeader?: string | null;

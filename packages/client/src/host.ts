@@ -40,7 +40,7 @@ interface BuiltinModules {
   readonly getBuiltinModule?: (name: string) => unknown;
 }
 
-/** Missing in browsers, and in Node before 20.16. */
+/** Missing in browsers. */
 export const builtinModule = (hostProcess as BuiltinModules | undefined)?.getBuiltinModule;
 
 /** The used part of Node's `Buffer`. */
@@ -169,7 +169,7 @@ class SignalHandlers {
     const finishers = [...this.#closers.values()];
     const finish = () => Promise.all(finishers.map((each) => each()));
     // A signal that has been raised but not yet received is lost if its listener is removed.
-    for (let count = -1; count !== handlerCount(signal); ) {
+    for (let count = -1; count !== handlerCount(signal);) {
       count = handlerCount(signal);
       await new Promise<void>((resolve) => afterTurn(() => afterTurn(resolve)));
     }

@@ -1,4 +1,4 @@
-/** `@lanemq/client`: push, pop, consume and settle messages of a LaneMQ broker, from Node 20 and from browsers. */
+/** `@lanemq/client`: push, pop, consume and settle messages of a LaneMQ broker, from Node and from browsers. */
 
 export type {
   Account,

@@ -46,7 +46,7 @@ function hasBrackets(field: string): boolean {
 /** A string is the reason why there is no path. */
 function bracketPath(field: string): FieldPath | string {
   const path = [field.split(/[.[]/, 1)[0]];
-  for (step.lastIndex = path[0].length; step.lastIndex < field.length; ) {
+  for (step.lastIndex = path[0].length; step.lastIndex < field.length;) {
     const [, bare, quoted]: (string | undefined)[] = step.exec(field) ?? [];
     if (bare === '') return emptyStep;
     if (quoted === undefined && bare === undefined) return keyFault;

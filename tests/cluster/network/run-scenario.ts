@@ -58,7 +58,7 @@ function step(text: string): void {
 }
 
 async function watch(host: HostName): Promise<void> {
-  for (let shown = ''; !load.signal.aborted; ) {
+  for (let shown = ''; !load.signal.aborted;) {
     const health = await site.health(host);
     const { leader = false, term = 0 } = health?.body.raft ?? {};
     if (leader) terms.set(term, host);

@@ -131,7 +131,7 @@ export function limitCases(create: Create): void {
       let held = 0;
       let most = 0;
       const work = async (path: string, times: number): Promise<void> => {
-        for (let done = 0; done < times; ) {
+        for (let done = 0; done < times;) {
           const messages = await tenant.pop(path, 'batch=1&wait=true');
           if (messages.length === 0) continue;
           most = Math.max(most, ++held);

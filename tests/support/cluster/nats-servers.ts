@@ -22,7 +22,7 @@ const startTimeoutMs = 60_000;
 export const withoutNats =
   spawnSync(program, ['--version']).status === 0
     ? false
-    : 'no nats-server: run `go install github.com/nats-io/nats-server/v2@v2.15.3` and put it into the PATH, or its path into NATS_SERVER';
+    : 'no nats-server: run `go install github.com/nats-io/nats-server/v2@v2.15.4` and put it into the PATH, or its path into NATS_SERVER';
 
 /** JetStream settings under which a busy disk does not time out appends. A single server still keeps what it confirmed when it is killed. */
 export const unsynced = 'max_file_store: 1TB';

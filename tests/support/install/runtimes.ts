@@ -7,14 +7,14 @@ import { build } from 'esbuild';
 import { checkout, environment, run } from '../sandbox.ts';
 
 const dependencies = {
-  '@nestjs/common': '11.2.14',
-  '@nestjs/core': '11.2.14',
+  '@nestjs/common': '12.9.0',
+  '@nestjs/core': '12.9.0',
   bun: '1.5.0',
-  deno: '2.9.6',
+  deno: '2.9.10',
   jest: '30.5.2',
-  next: '14.2.35',
-  react: '18.3.1',
-  'react-dom': '18.3.1',
+  next: '16.5.3',
+  react: '19.3.1',
+  'react-dom': '19.3.1',
   'reflect-metadata': '0.2.2',
   rxjs: '7.8.2',
 };

@@ -1,5 +1,5 @@
 /** Makes histories from seeds. Any step can be left out of a history, so that a failing one can be shortened. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Behaviour, EnqueueFields, Filter, JobOptions } from './events.ts';
 
 /** The name of a method of `World.steps`, and its arguments. */
@@ -16,8 +16,8 @@ const names = ['acme', 'org', 'org:42', '50%', 'Zoë & co/é', 'a b?c#d'];
 const behaviours: readonly Behaviour[] = ['work', 'hold', 'fail', 'failOnce', 'retryLater', 'sleep', 'wait', 'gather'];
 const branching: readonly Behaviour[] = ['fallback', 'detail', 'holdAfterDetail', 'loop', 'raceSteps', 'raceWaits'];
 
-export function generate(seed: number): History {
-  const numbers = fc.sample(fc.noBias(fc.nat(2 ** 30)), { seed, numRuns: 5000 });
+export async function generate(seed: number): Promise<History> {
+  const numbers = await fc.sample(fc.noBias(fc.nat(2 ** 30)), { seed, numRuns: 5000 });
   const below = (count: number): number => Number(numbers.pop()) % count;
   const pick = <const T extends readonly unknown[]>(...choices: T): T[number] => choices[below(choices.length)];
   const maybe = <const T extends object>(fields: T, oneIn = 3): Partial<T> => (below(oneIn) === 0 ? fields : {});

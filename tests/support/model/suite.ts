@@ -27,7 +27,7 @@ export function testSeeds(command: () => readonly string[], from: number, to: nu
   const [first, end] = MODEL_SEEDS?.split(':').map(Number) ?? [from, to].map((n) => n + Number(LANEMQ_TEST_SEED));
   for (let seed = first; seed < end; seed++) {
     it(`jobs keep their promises in the history of seed ${seed}`, async () => {
-      const history = generate(seed);
+      const history = await generate(seed);
       try {
         await play(history, { command: command(), timeoutMs: Number(MODEL_TIMEOUT_MS) });
       } catch (thrown) {

@@ -67,7 +67,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   transport: { parts: ['protocol', 'engine', 'routing'], packages: [], host: true },
   http: {
     parts: ['protocol', 'routing', 'transport', 'base', 'config', 'core', 'codec', 'engine', 'answers'],
-    packages: ['valibot', 'zstddec'],
+    packages: ['valibot'],
     host: true,
   },
   migration: {

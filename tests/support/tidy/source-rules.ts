@@ -92,20 +92,6 @@ export const noMachineIsMentioned: Rule = (tree) => {
   return findings;
 };
 
-/** On Node 20, garbage collection can drop a timeout signal that only a combined signal refers to. */
-export const timeoutSignalsAreKept: Rule = (tree) => {
-  const [combined, timeout] = ['any', 'timeout'].map((name) => `AbortSignal.${name}(`);
-  const findings: Finding[] = [];
-  for (const [path, text] of tree) {
-    if (!text.includes(combined) || path.endsWith('/any-signal.ts')) continue;
-    // The packages combine signals that callers pass in.
-    if (partOf(path) === undefined && !text.includes(timeout)) continue;
-    const message = 'AbortSignal.any may lose a timeout: use anySignal, or an AbortController with a timer';
-    findings.push({ path, line: lineAt(text, text.indexOf(combined)), message });
-  }
-  return findings;
-};
-
 /** A cursor that is written elsewhere could pass messages without a reason, and they would read as successes. */
 export const cursorsAreWrittenInOnePlace: Rule = (tree) =>
   [...tree]

@@ -56,7 +56,7 @@ export class Delivery {
       this.#deadlines.set(message, performance.now() + endpoint.timeoutMs);
       return deliver(message, context).finally(() => this.#deadlines.delete(message));
     };
-    for (let warnedAtMs = Number.NEGATIVE_INFINITY; !signal.aborted; ) {
+    for (let warnedAtMs = Number.NEGATIVE_INFINITY; !signal.aborted;) {
       try {
         await consumer.consume(handler, { signal });
         return;

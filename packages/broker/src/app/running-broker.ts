@@ -166,7 +166,7 @@ type Tls = NonNullable<HttpOptions['tls']> | null;
 
 const oneListenerWarning =
   'the main thread accepts all connections, so the shards share the work of storing messages but will not raise the ' +
-  'throughput: that needs Node 22.12 or newer, on Linux';
+  'throughput: that needs Linux';
 
 function serverOptions(config: BrokerConfig, storage: Storage, tls: Tls): HttpOptions {
   const { options, authentication, cluster, threads, further } = storage;

@@ -39,8 +39,7 @@ export interface OperandFacts {
 export type Values = ReadonlyMap<string, string>;
 
 export type ReadFlags =
-  | { readonly ok: true; readonly values: Values }
-  | { readonly ok: false; readonly errors: readonly string[] };
+  { readonly ok: true; readonly values: Values } | { readonly ok: false; readonly errors: readonly string[] };
 
 function flagFault(written: string, flags: readonly FlagFacts[]): string {
   const hint = closestName(

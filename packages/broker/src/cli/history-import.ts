@@ -69,7 +69,7 @@ export class HistoryImport {
     // Batches are stored in order, so no earlier run has got beyond one in which this run has stored something.
     const mayBeRepeat = this.stored === 0;
     // A duplicate among the items has their append refused. Halving them finds it. They then grow by doubling, since more may follow.
-    for (let itemsMax = Number.POSITIVE_INFINITY; pending.size > 0; ) {
+    for (let itemsMax = Number.POSITIVE_INFINITY; pending.size > 0;) {
       const ends = await this.#ends(pending);
       const sent: (readonly [IndexedRecord, number])[] = [];
       for (const [partition, { index, nextOffset, logStartOffset }] of ends) {

@@ -59,7 +59,7 @@ setFlagsFromString('--no-parallel-scavenge');
 // for a fifth of its processor time.
 setFlagsFromString('--heap-growing-percent=100');
 
-// Node 24 and 26 join V8's compiler threads at the exit, and hang if one of them is waiting for a collection. After this one, none needs to.
+// Node joins V8's compiler threads at the exit, and hangs if one of them is waiting for a collection. After this one, none needs to.
 // https://github.com/nodejs/node/issues/54918
 process.on('exit', () => {
   setFlagsFromString('--expose-gc');

@@ -134,7 +134,7 @@ export class EntryJoiner {
 
 function visitEntries(bytes: Uint8Array, visit: (entry: SentEntry) => void): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = view.getUint32(at + entryHeader.lengthAt, true);
     if (length < entryHeader.bytes || length > bytes.length - at)
       throw new Error(`a frame holds an entry of ${length} bytes`);

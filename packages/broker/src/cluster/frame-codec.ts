@@ -25,8 +25,7 @@ const compression = {
 } as const;
 
 export interface Zstd {
-  /** Undefined if this version of Node cannot compress. */
-  readonly compress: ((bytes: Uint8Array) => Uint8Array) | undefined;
+  compress(bytes: Uint8Array): Uint8Array;
   /** Undefined unless `bytes` decompress to exactly `length` bytes. */
   decompress(bytes: Uint8Array, length: number): Uint8Array | undefined;
 }
@@ -70,13 +69,12 @@ export class FrameCodec {
   }
 
   #compress(body: Uint8Array): Uint8Array | null {
-    const { compress } = this.#host.zstd;
-    if (compress === undefined || body.length < compression.bytesMin) return null;
+    if (body.length < compression.bytesMin) return null;
     if (this.#framesToSkip > 0) {
       this.#framesToSkip--;
       return null;
     }
-    const data = compress(body);
+    const data = this.#host.zstd.compress(body);
     if (data.length > body.length * compression.shareMax) {
       this.#framesToSkip = compression.skippedFrames;
       return null;

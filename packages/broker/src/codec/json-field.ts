@@ -47,7 +47,7 @@ const nearBytes = 16;
 
 /** Like `skipString`, but fast for long text; it does not set `hasEscape`. */
 function skipText(bytes: Uint8Array, at: number, end: number): number {
-  for (let p = at + 1; p < end; ) {
+  for (let p = at + 1; p < end;) {
     for (const near = Math.min(end, p + nearBytes); p < near; p++) {
       if (bytes[p] === ascii.quote) return p + 1;
       if (bytes[p] === ascii.backslash) p++;

@@ -108,7 +108,7 @@ export function compactText(scanner: JsonScanner, start: number, end: number, co
     }
     for (let i = from; i < to; i++) compacted[length++] = bytes[i];
   };
-  for (let p = start; p < end; ) {
+  for (let p = start; p < end;) {
     if (bytes[p] === ascii.quote) p = scanner.string(p + 1);
     else if (bytes[p] > ascii.space) p++;
     else {
@@ -402,8 +402,7 @@ export function scanTransactionKv(body: JsonScanner, at: number, end: number): S
 }
 
 export type ScannedKvWatch =
-  | { readonly ok: true; readonly command: KvWatchCommand; readonly waitMs: number }
-  | RefusedKv;
+  { readonly ok: true; readonly command: KvWatchCommand; readonly waitMs: number } | RefusedKv;
 
 /** Reads the body of `POST /api/v1/kv/watch`. */
 export function scanKvWatch(body: Uint8Array): ScannedKvWatch {
@@ -414,8 +413,7 @@ export function scanKvWatch(body: Uint8Array): ScannedKvWatch {
 }
 
 export type ScannedKvList =
-  | { readonly ok: true; readonly request: KvPrefixOperation & { readonly includesExpired: boolean } }
-  | RefusedKv;
+  { readonly ok: true; readonly request: KvPrefixOperation & { readonly includesExpired: boolean } } | RefusedKv;
 
 /** Reads the body of `POST /api/v1/resources/kv/list`. */
 export function scanKvList(body: Uint8Array): ScannedKvList {

@@ -68,7 +68,7 @@ export const readLogRun: ReadRecord<Partial<RecordHandlers>> = (_, view, at, len
 export function readLogEntries(bytes: Uint8Array): LogEntry[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const entries: LogEntry[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const flags = bytes[at + 12];
     const valueAt = at + logEntryHeaderBytes + bytes[at + 13];
     const end = valueAt + view.getUint32(at + 8, true);

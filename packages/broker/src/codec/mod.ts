@@ -67,5 +67,4 @@ export {
 } from './transaction-items.ts';
 export { textOf, utf8BytesMax, writeUtf8 } from './utf8.ts';
 export { uuidBytes } from './uuid.ts';
-export { explainWasmFailure } from './wasm-failure.ts';
 export { type ZstdSize, zstdSize } from './zstd-size.ts';

@@ -40,8 +40,7 @@ export interface StreamCycle {
 }
 
 export type ScannedCycle =
-  | { readonly ok: true; readonly items: StreamCycle }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly items: StreamCycle } | { readonly ok: false; readonly message: string };
 
 const encoder = new TextEncoder();
 /** Status words that settle the messages. */

@@ -79,7 +79,7 @@ export function zstdSize(packed: Uint8Array): ZstdSize | undefined {
     at += header.bytes;
     let known = 0;
     let unknown = 0;
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       if (at + 3 > end || ++blocks > blocksMax) return undefined;
       const block = view.getUint16(at, true) | (view.getUint8(at + 2) << 16);
       const size = block >>> 3;

@@ -32,9 +32,7 @@ export interface Replayed {
 }
 
 export type ReplayOutcome =
-  | Replayed
-  | { readonly result: 'gone' }
-  | { readonly result: 'refused'; readonly refusal: Refusal };
+  Replayed | { readonly result: 'gone' } | { readonly result: 'refused'; readonly refusal: Refusal };
 
 /** Which dead letters are meant, the same for lists, deletions and redrives. Null or missing = any. */
 export interface LetterFilter {

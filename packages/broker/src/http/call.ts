@@ -102,13 +102,7 @@ export interface Route {
  * A function gets the `SpreadRequest` of forwarding/spread-request.ts.
  */
 export type Target<Spread = never> =
-  | 'node'
-  | 'tenant'
-  | 'partition'
-  | 'id'
-  | 'body'
-  | 'all'
-  | ((spread: Spread) => Way);
+  'node' | 'tenant' | 'partition' | 'id' | 'body' | 'all' | ((spread: Spread) => Way);
 
 /** A shard that gets the request whole, a broker that runs the handler, or a function that responds. */
 export type Way = number | 'here' | 'coordinator' | (() => void);

@@ -106,7 +106,6 @@ function invoke<In, Out, Body, Row>(
     rows: (rows) => {
       for (const each of rows) request.rows.push(row?.(each, request) ?? '');
     },
-    // On Node 20, a leading spread would give each of these objects a hidden class of its own.
     ...replyWith<Out>(exchange, (output) => respond(output, input, request)),
   });
   if (admission !== 'waiting' || cancel === undefined) return;

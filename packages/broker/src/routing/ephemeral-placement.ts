@@ -54,8 +54,7 @@ export interface QueueChange extends QueuePlace {
 
 /** `dropped` is null if the queue was not in memory. */
 export type Changed =
-  | 'refused'
-  | { readonly dropped: number | null; readonly refusal?: Refusal; readonly isSplit?: boolean };
+  'refused' | { readonly dropped: number | null; readonly refusal?: Refusal; readonly isSplit?: boolean };
 
 export type Taken = 'refused' | { readonly copy: EphemeralCopy | null };
 

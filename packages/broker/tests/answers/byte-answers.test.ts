@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   FramedPopWriter,
   isoTime,
@@ -69,9 +69,9 @@ function written(write: (writer: ByteWriter) => void): string {
 }
 
 describe('the answer of a push', () => {
-  it('is what JSON.stringify makes of the outcome', () => {
+  it('is what JSON.stringify makes of the outcome', async () => {
     const outcome = fc.record({ item, status: fc.nat(2), pid, offset, stamp, index: fc.nat(1000) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(outcome, { minLength: 1, maxLength: 5 }), (rows) => {
         const items = itemsOf(rows.map((row) => row.item));
         const answer = written((writer) =>
@@ -105,7 +105,7 @@ describe('the answer of a push', () => {
 });
 
 describe('the answer of an ack', () => {
-  it('is what JSON.stringify makes of the outcome, with the texts of the contract', () => {
+  it('is what JSON.stringify makes of the outcome, with the texts of the contract', async () => {
     const texts = [
       null,
       'partitionId is not a partition id',
@@ -115,7 +115,7 @@ describe('the answer of an ack', () => {
     ];
     const flag = fc.nat(1);
     const outcome = fc.record({ transactionId: text, error: fc.nat(4), released: flag, dlq: flag, noop: flag });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(outcome, { minLength: 1, maxLength: 5 }), (rows) => {
         const acknowledgments = rows.map(({ transactionId }) => ({ transactionId, partitionId: '1' }));
         const scanned = scanAckBody(Buffer.from(JSON.stringify({ acknowledgments })), identity);
@@ -167,7 +167,7 @@ function popAnswer(
 }
 
 describe('the answer of a pop', () => {
-  it('is what JSON.stringify makes of the stored records, for any cut of the blocks', () => {
+  it('is what JSON.stringify makes of the stored records, for any cut of the blocks', async () => {
     const append = fc.record({
       items: fc.array(item, { minLength: 1, maxLength: 4 }),
       firstOffset: offset,
@@ -191,7 +191,7 @@ describe('the answer of a pop', () => {
       conflationConflict: fc.boolean(),
       autopilot: fc.option(fc.record({ partitions: fc.nat(64), batch: fc.nat(10_000) })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(pop, (made) => {
         const leaseId = made.leaseStamp === 0 ? '' : idText(identity, made.leaseStamp, 0, 0);
         const messages: object[] = [];

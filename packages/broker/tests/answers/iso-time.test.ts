@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isoTime, parseIsoTime } from '../../src/answers/mod.ts';
 
 const us = 1_000_000;
@@ -58,24 +58,24 @@ describe('an ISO time', () => {
     });
   }
 
-  it('is written with six digits, and read back the same', () => {
+  it('is written with six digits, and read back the same', async () => {
     assert.equal(isoTime(0), '1970-01-01T00:00:00.000000Z');
     assert.equal(isoTime(1_790_000_000_000_007), '2026-09-21T14:13:20.000007Z');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) * 1000 }), (stamp) => {
         assert.equal(parseIsoTime(isoTime(stamp)), stamp);
       }),
     );
   });
 
-  it('agrees with the host on every zone and millisecond', () => {
+  it('agrees with the host on every zone and millisecond', async () => {
     const times = fc.record({
       at: fc.integer({ min: 0, max: Date.UTC(2200, 0, 1) }),
       sign: fc.constantFrom('+', '-'),
       hours: fc.integer({ min: 0, max: 23 }),
       minutes: fc.integer({ min: 0, max: 59 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(times, ({ at, sign, hours, minutes }) => {
         const two = (value: number) => String(value).padStart(2, '0');
         const text = `${new Date(at).toISOString().slice(0, -1)}${sign}${two(hours)}:${two(minutes)}`;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { limits } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { hashAckItems, scanAckBody } from '../../src/codec/ack-items.ts';
 import { createHasher } from '../../src/codec/hasher.ts';
 import { findDoubledKey } from '../../src/codec/json-text.ts';
@@ -238,12 +238,12 @@ const body = fc.oneof(
 );
 
 describe('an ack body means what JSON.parse says it means', () => {
-  it('for arbitrary bodies', () => {
-    fc.assert(fc.property(body, assertAgrees), { numRuns: sized(500, 2000) });
+  it('for arbitrary bodies', async () => {
+    await fc.assert(fc.property(body, assertAgrees), { numRuns: sized(500, 2000) });
   });
 
-  it('for bodies with some characters changed', () => {
-    fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: sized(375, 1500) });
+  it('for bodies with some characters changed', async () => {
+    await fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: sized(375, 1500) });
   });
 
   it('for the examples of the contract', () => {
@@ -433,8 +433,8 @@ describe('results of one call', () => {
 describe('hashes', async () => {
   const hasher = await createHasher(5, 6);
 
-  it('are those of the transactionIds, and 0 where an item has none', () => {
-    fc.assert(
+  it('are those of the transactionIds, and 0 where an item has none', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.string({ unit: 'binary' }), { minLength: 1, maxLength: 8 }), (ids) => {
         const text = JSON.stringify({ acknowledgments: ids.map((transactionId) => ({ transactionId })) });
         const result = scanAckBody(utf8(text), identity);

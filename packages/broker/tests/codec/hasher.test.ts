@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import xxhash from 'xxhash-wasm';
 import { createHasher, Hasher } from '../../src/codec/hasher.ts';
 
@@ -99,8 +99,8 @@ describe('the hash', async () => {
   const seed = (BigInt(high) << 32n) | BigInt(low);
   const hasher = await createHasher(high, low);
 
-  it('agrees with the specification for arbitrary slices, also of a Buffer', () => {
-    fc.assert(
+  it('agrees with the specification for arbitrary slices, also of a Buffer', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), fc.nat(300), (bytes, a, b) => {
         const start = Math.min(a, b, bytes.length);
         const end = Math.min(Math.max(a, b), bytes.length);

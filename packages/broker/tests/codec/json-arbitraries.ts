@@ -1,5 +1,5 @@
 /** Random JSON texts, with spacing, escapes, odd numbers and repeated names, which JSON.stringify never writes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export const spacing = fc.constantFrom('', '', '', '', ' ', '\n', '\t', '\r\n', '  ');
 

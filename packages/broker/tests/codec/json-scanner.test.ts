@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isUtf8 } from 'node:buffer';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkJson, JsonError, JsonScanner, notPlain } from '../../src/codec/json-scanner.ts';
 import { jsonText, mutated, valueText } from './json-arbitraries.ts';
 
@@ -23,16 +23,16 @@ function assertAgrees(text: string): void {
 }
 
 describe('acceptance is that of JSON.parse', () => {
-  it('for arbitrary JSON', () => {
-    fc.assert(fc.property(jsonText, assertAgrees), { numRuns: 600 });
+  it('for arbitrary JSON', async () => {
+    await fc.assert(fc.property(jsonText, assertAgrees), { numRuns: 600 });
   });
 
-  it('for what JSON.stringify writes', () => {
-    fc.assert(fc.property(fc.json(), assertAgrees), { numRuns: 200 });
+  it('for what JSON.stringify writes', async () => {
+    await fc.assert(fc.property(fc.json(), assertAgrees), { numRuns: 200 });
   });
 
-  it('for texts that are almost JSON', () => {
-    fc.assert(fc.property(mutated(jsonText), assertAgrees), { numRuns: 1500 });
+  it('for texts that are almost JSON', async () => {
+    await fc.assert(fc.property(mutated(jsonText), assertAgrees), { numRuns: 1500 });
   });
 
   it('for every prefix of a text with all constructs', () => {
@@ -50,14 +50,14 @@ describe('acceptance is that of JSON.parse', () => {
     }
   });
 
-  it('for random bytes that are UTF-8', () => {
+  it('for random bytes that are UTF-8', async () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 12 }),
       fc
         .array(fc.constantFrom(...utf8('{}[]",:\\0123.eE+-tn \n')), { maxLength: 10 })
         .map((list) => Uint8Array.from(list)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (input) => {
         if (isUtf8(input)) assertAgrees(Buffer.from(input).toString('utf8'));
       }),
@@ -147,8 +147,8 @@ describe('acceptance is that of JSON.parse', () => {
 });
 
 describe('a value', () => {
-  it('ends behind its last byte, wherever it begins', () => {
-    fc.assert(
+  it('ends behind its last byte, wherever it begins', async () => {
+    await fc.assert(
       fc.property(valueText, fc.constantFrom(',', ' ', ']', '}', '\n'), fc.nat(9), (text, after, before) => {
         // A number continues while digits follow, so the character after it must not be a digit.
         const bytes = utf8(`${'#'.repeat(before)}${text}${after}`);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { JsonScanner } from '../../src/codec/json-scanner.ts';
 import {
   findDoubledKey,
@@ -16,8 +16,8 @@ import { literalOf, stringLiteral, valueText } from './json-arbitraries.ts';
 
 const utf8 = (text: string) => new TextEncoder().encode(text);
 
-it('resolved escapes are what JSON.parse reads, with U+FFFD for half of a surrogate pair', () => {
-  fc.assert(
+it('resolved escapes are what JSON.parse reads, with U+FFFD for half of a surrogate pair', async () => {
+  await fc.assert(
     fc.property(stringLiteral, (literal) => {
       const writer = new ByteWriter(4);
       const bytes = utf8(literal);
@@ -44,8 +44,8 @@ it('a high half followed by an escape that is no low half loses only itself', ()
   }
 });
 
-it('text is decoded as it is, a leading U+FEFF included', () => {
-  fc.assert(
+it('text is decoded as it is, a leading U+FEFF included', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary' }), fc.constantFrom('', '\ufeff'), (text, mark) => {
       const bytes = utf8(`xx${mark}${text}yy`);
       assert.equal(textOf(bytes, 2, bytes.length - 2), mark + text);
@@ -54,7 +54,7 @@ it('text is decoded as it is, a leading U+FEFF included', () => {
   );
 });
 
-it('property names are found in any order and however they are escaped', () => {
+it('property names are found in any order and however they are escaped', async () => {
   const words = ['queue', 'partition', 'payload', 'p', 'queueing'];
   const text = fc.oneof(
     fc.constantFrom(...words, '', 'q', 'queu', 'queues', 'Queue', 'payloaD', 'part', 'queue"', 'x'.repeat(300)),
@@ -62,7 +62,7 @@ it('property names are found in any order and however they are escaped', () => {
   );
   const names = new PropertyNames(words);
   const scanner = new JsonScanner(10);
-  fc.assert(
+  await fc.assert(
     fc.property(
       text.chain((name) => fc.tuple(fc.constant(name), literalOf(name))),
       ([name, literal]) => {
@@ -75,8 +75,8 @@ it('property names are found in any order and however they are escaped', () => {
   );
 });
 
-it('a text field points to the text, or says why there is none', () => {
-  fc.assert(
+it('a text field points to the text, or says why there is none', async () => {
+  await fc.assert(
     fc.property(fc.array(valueText, { minLength: 1, maxLength: 4 }), (values) => {
       const body = utf8(`[${values.join(',')}]`);
       const scanner = new JsonScanner(1000);
@@ -103,8 +103,8 @@ it('a text field points to the text, or says why there is none', () => {
   );
 });
 
-it('slices are the same exactly when their bytes are', () => {
-  fc.assert(
+it('slices are the same exactly when their bytes are', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ max: 2 }), fc.uint8Array({ max: 2 }), fc.nat(3), (a, b, skip) => {
       const padded = new Uint8Array(b.length + skip);
       padded.set(b, skip);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { asciiBytes, ByteWriter } from '../../src/codec/json-writer.ts';
 import { idText } from '../../src/core/ids.ts';
 import { valueText } from './json-arbitraries.ts';
@@ -22,8 +22,8 @@ const text = fc.oneof(
 );
 
 describe('strings', () => {
-  it('from UTF-8 are what JSON.stringify writes, wherever they lie', () => {
-    fc.assert(
+  it('from UTF-8 are what JSON.stringify writes, wherever they lie', async () => {
+    await fc.assert(
       fc.property(text, fc.nat(5), (value, skip) => {
         const bytes = utf8(`${'x'.repeat(skip)}${value}yy`);
         const expected = JSON.stringify(value);
@@ -40,10 +40,10 @@ describe('strings', () => {
     );
   });
 
-  it('from text are what JSON.stringify writes, halves of surrogate pairs included', () => {
+  it('from text are what JSON.stringify writes, halves of surrogate pairs included', async () => {
     const units = fc.array(fc.integer({ min: 0xd7f0, max: 0xe010 }), { maxLength: 8 });
     const odd = units.map((codes) => String.fromCharCode(...codes));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(text, odd), (value) => {
         assert.equal(
           written((writer) => writer.jsonText(value)),
@@ -65,7 +65,7 @@ describe('strings', () => {
 });
 
 describe('numbers', () => {
-  it('are decimal', () => {
+  it('are decimal', async () => {
     const powers = Array.from({ length: 16 }, (_, i) => 10 ** i);
     const edges = [
       0,
@@ -85,7 +85,7 @@ describe('numbers', () => {
         String(value),
       );
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeNat(), fc.nat(), (large, small) => {
         assert.equal(
           written((writer) => writer.integer(large)),
@@ -107,13 +107,13 @@ describe('timestamps', () => {
     return `${date}.${String(us - second * 1e6).padStart(6, '0')}Z`;
   };
 
-  it('are ISO-8601 in UTC with six digits, for one writer and many times', () => {
+  it('are ISO-8601 in UTC with six digits, for one writer and many times', async () => {
     const writer = new ByteWriter();
     const check = (us: number) => {
       writer.timestamp(us);
       assert.equal(Buffer.from(writer.take()).toString(), expected(us));
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeNat(), fc.nat(3_000_000), (us, later) => {
         check(us);
         if (us + later <= Number.MAX_SAFE_INTEGER) check(us + later);
@@ -149,8 +149,8 @@ it('ids are those of the core', () => {
   );
 });
 
-it('an answer put together from pieces is the JSON that JSON.stringify would write', () => {
-  fc.assert(
+it('an answer put together from pieces is the JSON that JSON.stringify would write', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(text, fc.maxSafeNat(), valueText), { maxLength: 20 }), (rows) => {
       const writer = new ByteWriter(16);
       writer.byte(91);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isAscii } from 'node:buffer';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import xxhash from 'xxhash-wasm';
 import { hashShort, JsonChecker, startKernel, verdict } from '../../src/codec/kernel.ts';
 import { jsonText, mutated } from './json-arbitraries.ts';
@@ -26,9 +26,9 @@ function assertVerdict(bytes: Buffer, following = '"}]'): void {
 }
 
 describe('the kernel', () => {
-  it('accepts what JSON.parse accepts', () => {
+  it('accepts what JSON.parse accepts', async () => {
     const texts = fc.oneof(jsonText, mutated(jsonText));
-    fc.assert(
+    await fc.assert(
       fc.property(texts, fc.constantFrom('"', '1', 'e', ']', '}', 'é'), (text, rest) =>
         assertVerdict(Buffer.from(text), rest),
       ),
@@ -66,7 +66,7 @@ describe('the kernel', () => {
     const api = await xxhash();
     const result = { high: 0, low: 0 };
     const whole = (high: number, low: number) => (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 128, size: 'max' }), fc.integer(), fc.integer(), (bytes, high, low) => {
         assert.ok(hashShort(bytes, 0, bytes.length, high, low, result));
         assert.equal(whole(result.high, result.low), api.h64Raw(bytes, whole(high, low)));

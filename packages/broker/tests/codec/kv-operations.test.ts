@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { limits } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { JsonScanner } from '../../src/codec/json-scanner.ts';
 import { scanKvBody, scanTransactionKv } from '../../src/codec/mod.ts';
 
@@ -12,8 +12,8 @@ function scan(text: string): ReturnType<typeof scanKvBody> {
 }
 
 describe('operations on keys', () => {
-  it('keep a value as it was sent, without the white space around its marks', () => {
-    fc.assert(
+  it('keep a value as it was sent, without the white space around its marks', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.constantFrom(0, 1, '\t', ' \n '), (value, space) => {
         const scanned = scan(JSON.stringify([{ ...put, value }], null, space));
         assert.ok(scanned.ok);

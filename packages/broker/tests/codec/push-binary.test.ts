@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isUtf8 } from 'node:buffer';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { BinaryTools } from '../../src/codec/binary-reader.ts';
 import { startKernel } from '../../src/codec/kernel.ts';
 import { isBinaryPush, scanBinaryPush, unpackedPushBytes } from '../../src/codec/push-binary.ts';
@@ -43,8 +43,8 @@ const groups = fc.array(
 const forms = fc.constantFrom(flag.ids, flag.ids | flag.packed, flag.framed, flag.framed | flag.counts);
 
 describe('a binary push', () => {
-  it('means the same as the JSON push of its items, in each of its forms', () => {
-    fc.assert(
+  it('means the same as the JSON push of its items, in each of its forms', async () => {
+    await fc.assert(
       fc.property(groups, forms, (some, form) => {
         const items = some.flatMap(({ queue, partition, items: own }) =>
           own.map(({ id, payload }) => ({ queue, partition, transactionId: id, payload })),
@@ -59,8 +59,8 @@ describe('a binary push', () => {
     );
   });
 
-  it('that is cut off or changed is refused or means something; nothing else happens', () => {
-    fc.assert(
+  it('that is cut off or changed is refused or means something; nothing else happens', async () => {
+    await fc.assert(
       fc.property(
         groups,
         forms,

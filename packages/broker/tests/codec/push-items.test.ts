@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { limits } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createHasher } from '../../src/codec/hasher.ts';
 import { findDoubledKey } from '../../src/codec/json-text.ts';
 import { hashPushItems, scanPushBody } from '../../src/codec/push-items.ts';
@@ -159,12 +159,12 @@ const body = fc.oneof(
 );
 
 describe('a push body means what JSON.parse says it means', () => {
-  it('for arbitrary bodies', () => {
-    fc.assert(fc.property(body, assertAgrees), { numRuns: sized(375, 1500) });
+  it('for arbitrary bodies', async () => {
+    await fc.assert(fc.property(body, assertAgrees), { numRuns: sized(375, 1500) });
   });
 
-  it('for bodies with some characters changed', () => {
-    fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: sized(375, 1500) });
+  it('for bodies with some characters changed', async () => {
+    await fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: sized(375, 1500) });
   });
 
   it('for every prefix of a body', () => {
@@ -173,8 +173,8 @@ describe('a push body means what JSON.parse says it means', () => {
     for (let length = 0; length <= text.length; length++) assertAgrees(text.slice(0, length));
   });
 
-  it('for arbitrary bodies that lie inside a larger array', () => {
-    fc.assert(
+  it('for arbitrary bodies that lie inside a larger array', async () => {
+    await fc.assert(
       fc.property(body, (text) => {
         const buffer = Buffer.from(`##${text}##`);
         const part = scanPushBody(buffer.subarray(2, buffer.length - 2));
@@ -348,10 +348,10 @@ describe('hashes', async () => {
     return [hasher.high, hasher.low];
   };
 
-  it('are those of the partition name and of the transactionId, and 0 where there is none', () => {
+  it('are those of the partition name and of the transactionId, and 0 where there is none', async () => {
     const name = fc.constantFrom('a', 'b', 'ab', 'customer-1', 'customer-2', 'x\ny', 'ü');
     const rows = fc.array(fc.tuple(fc.option(name), fc.option(name)), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(rows, (pairs) => {
         const list = pairs.map(([partition, transactionId]) => ({ queue: 'q', payload: 0, partition, transactionId }));
         const items = scanned(JSON.stringify({ items: list }));

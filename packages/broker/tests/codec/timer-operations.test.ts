@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { isUtf8 } from 'node:buffer';
 import { describe, it } from 'node:test';
 import { limits } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeBase64 } from '../../src/codec/base64.ts';
 import { scanTimerBody, type TimerTools } from '../../src/codec/mod.ts';
 
@@ -14,8 +14,8 @@ function decoded(text: string): Buffer | undefined {
 }
 
 describe('base64', () => {
-  it('gives the bytes back, with padding and without', () => {
-    fc.assert(
+  it('gives the bytes back, with padding and without', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
         const text = Buffer.from(bytes).toString('base64');
         assert.deepEqual(decoded(text), Buffer.from(bytes));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { statedZstdSize, zstdSize } from '../../src/codec/zstd-size.ts';
 import { unpackZstd } from '../../src/http/exchange/zstd.ts';
 import { zstdBomb, zstdFrame } from './binary-bodies.ts';
@@ -34,9 +34,9 @@ describe('the size of zstd data', () => {
     assert.equal(unpackZstd(frames, 1_301_000)?.length, 1_301_000);
   });
 
-  it('is that of the unpacked data, or the data is refused, whatever its bytes are', () => {
+  it('is that of the unpacked data, or the data is refused, whatever its bytes are', async () => {
     const frames = fc.constantFrom(packed.whole, packed.streamed, zstdFrame(Buffer.from(text)), zstdBomb(1000));
-    fc.assert(
+    await fc.assert(
       fc.property(
         frames,
         fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { resemblesId } from '../../src/core/ids.ts';
 import {
   type BrokerIdentity,
@@ -38,8 +38,8 @@ function leaseStamp(identity: BrokerIdentity, id: string): number {
 }
 
 describe('ids', () => {
-  it('are told apart from those of other numbers without being parsed', () => {
-    fc.assert(
+  it('are told apart from those of other numbers without being parsed', async () => {
+    await fc.assert(
       fc.property(broker, shard, local, stamp, index, (numbers, owner, count, stampUs, at) => {
         const identity = { ...numbers, shard: owner };
         const pid = firstNumber(owner) + count;
@@ -51,8 +51,8 @@ describe('ids', () => {
     );
   });
 
-  it('say in any shard of the broker which one to ask, and for what', () => {
-    fc.assert(
+  it('say in any shard of the broker which one to ask, and for what', async () => {
+    await fc.assert(
       fc.property(broker, shard, shard, local, stamp, index, (numbers, owner, reader, count, stampUs, at) => {
         const pid = firstNumber(owner) + count;
         const id = idText({ ...numbers, shard: owner }, stampUs, pid, at);
@@ -69,8 +69,8 @@ describe('ids', () => {
     );
   });
 
-  it('rise as text with the stamps of a partition, and with the places in one append', () => {
-    fc.assert(
+  it('rise as text with the stamps of a partition, and with the places in one append', async () => {
+    await fc.assert(
       fc.property(broker, shard, local, stamp, stamp, index, index, (numbers, owner, count, a, b, i, j) => {
         const identity = { ...numbers, shard: owner };
         const isBefore = a < b || (a === b && i < j);
@@ -79,8 +79,8 @@ describe('ids', () => {
     );
   });
 
-  it('of leases are known in their shard alone', () => {
-    fc.assert(
+  it('of leases are known in their shard alone', async () => {
+    await fc.assert(
       fc.property(broker, shard, shard, stamp, (numbers, owner, reader, stampUs) => {
         const id = idText({ ...numbers, shard: owner }, stampUs, 0, 0);
         assert.equal(leaseStamp({ ...numbers, shard: reader }, id), owner === reader ? stampUs : -1);

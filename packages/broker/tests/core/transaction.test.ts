@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type BrokerState, CursorRecord, defaultGroup, saveState } from '../../src/core/mod.ts';
 import { sized } from '../sized.ts';
 import { CoreBench } from '../transcripts/core-bench.ts';
@@ -222,8 +222,8 @@ function transact(bench: CoreBench, operations: readonly string[]): string[] {
 const manyNumbers = fc.array(fc.nat({ max: 840 }), { minLength: 300, maxLength: 300 });
 
 describe('an ack of several leases', () => {
-  it('does what a call for each of them does', () => {
-    fc.assert(
+  it('does what a call for each of them does', async () => {
+    await fc.assert(
       fc.property(manyNumbers, (numbers) => {
         const history = new History(new Choices(numbers));
         const [first, ...others] = Array.from({ length: 4 }, () => history.ack()).filter((line) =>
@@ -261,9 +261,9 @@ describe('a transaction', () => {
     });
   }
 
-  it('does what its operations do one after the other, or nothing', () => {
+  it('does what its operations do one after the other, or nothing', async () => {
     let commits = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(manyNumbers, (numbers) => {
         const choices = new Choices(numbers);
         const history = new History(choices);

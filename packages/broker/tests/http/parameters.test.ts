@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Times } from '../../src/answers/mod.ts';
 import { Timeline } from '../../src/core/mod.ts';
 import { BadParameter } from '../../src/http/exchange/bad-input.ts';
@@ -8,11 +8,11 @@ import { QueryParameters } from '../../src/http/exchange/query-parameters.ts';
 import { readPopRequest } from '../../src/http/messages/pop-parameters.ts';
 
 describe('query parameters', () => {
-  it('read what URLSearchParams writes', () => {
+  it('read what URLSearchParams writes', async () => {
     const pairs = fc.uniqueArray(fc.tuple(fc.string({ unit: 'grapheme' }), fc.string({ unit: 'grapheme' })), {
       selector: ([name]) => name,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(pairs, (written) => {
         const parameters = new QueryParameters(new URLSearchParams(written).toString());
         for (const [name, value] of written) {

@@ -1,7 +1,7 @@
 /** Pushes and acks that are taken apart for several shards: nothing is lost, mixed up or changed. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { scanPushBody } from '../../src/codec/push-items.ts';
 import { type AckItems, type PushItems, pushSlice } from '../../src/core/decisions/commands.ts';
 import type { PushOutcome } from '../../src/core/decisions/outcomes.ts';
@@ -33,8 +33,8 @@ const message = fc.record(
 const shard = fc.integer({ min: 0, max: 3 });
 
 describe('the portions of a push', () => {
-  it('have each item once, as it was sent', () => {
-    fc.assert(
+  it('have each item once, as it was sent', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(message, shard), { minLength: 1, maxLength: 150 }), (sent) => {
         const body = new TextEncoder().encode(JSON.stringify({ items: sent.map(([item]) => item) }));
         const scanned = scanPushBody(body);
@@ -60,7 +60,7 @@ describe('the portions of a push', () => {
     );
   });
 
-  it('have outcomes that are put together in the order of the items', () => {
+  it('have outcomes that are put together in the order of the items', async () => {
     const outcomeOf = (numbers: readonly number[]): PushOutcome => ({
       ok: true,
       count: numbers.length,
@@ -72,7 +72,7 @@ describe('the portions of a push', () => {
       messageIds: null,
       dues: null,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(shard, { minLength: 1, maxLength: 50 }), (shards) => {
         const all = shards.map((_, i) => i);
         const parts = [0, 1, 2, 3].map((each) => {

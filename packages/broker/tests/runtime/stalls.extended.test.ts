@@ -191,8 +191,7 @@ describe('work on very many rows', () => {
           shard.run(groups.deleteGroup, { group, queue: null, keepRegistration: false }, reply),
         );
         // The memory of the group's rows is freed in later turns.
-        for (const cursors = shard.metrics()['cursors']; cursors > 0 && shard.metrics()['cursors'] > 0; )
-          await delay(5);
+        for (const cursors = shard.metrics()['cursors']; cursors > 0 && shard.metrics()['cursors'] > 0;) await delay(5);
         return deleted;
       });
       assert.equal(partitions, partitionCount);

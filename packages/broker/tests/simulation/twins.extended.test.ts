@@ -87,7 +87,7 @@ async function readKept(store: Store, scheduler: SimulatedScheduler): Promise<Ma
   const found = new Map<string, Uint8Array>();
   for (let slot = 0; slot < partitions.count; slot++) {
     const pid = partitions.pid[slot];
-    for (let offset = partitions.logStart[slot]; offset < partitions.nextOffset[slot]; ) {
+    for (let offset = partitions.logStart[slot]; offset < partitions.nextOffset[slot];) {
       const block = await scheduler.runUntil(access.readBlock(slot, pid, offset));
       found.set(`${pid}/${offset}`, block.bytes.slice(block.at, block.at + block.length));
       offset = block.firstOffset + block.count;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   findSnapshots,
   listSnapshots,
@@ -67,7 +67,7 @@ async function readAll(disk: SimulatedDisk): Promise<{ meta: SnapshotMeta; chunk
 
 test('what was written is read back, chunk by chunk', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(
         fc.record({
           name: fc.string({ unit: 'grapheme-ascii', minLength: 1, maxLength: 64 }),

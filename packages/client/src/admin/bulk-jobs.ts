@@ -46,7 +46,7 @@ export class BulkJobs extends Diagnosis {
     if (first?.enqueuedAt === undefined) return { ...selection, to: selection.from ?? new Date(0).toISOString() };
     // The first job may not be the newest: a debounced job is listed by its first call, but filtered by its last.
     let to = first.enqueuedAt;
-    for (const later = this.#admin.list({ ...anyTask, from: to }); !later.isDone; )
+    for (const later = this.#admin.list({ ...anyTask, from: to }); !later.isDone;)
       for (const { enqueuedAt = to } of await later.next(pageJobs)) if (enqueuedAt > to) to = enqueuedAt;
     return { ...selection, to };
   }
@@ -100,7 +100,7 @@ export class BulkJobs extends Diagnosis {
       const isBounded = !dryRun && known !== undefined;
       const filters = isBounded ? known.map((counted) => ({ counted })) : phases.map((phase) => ({ phase }));
       for (const filter of filters) {
-        for (let after: string | null | undefined; after !== null; ) {
+        for (let after: string | null | undefined; after !== null;) {
           const body: object = { ...filterOf(selection), ...filter, dryRun, after };
           const part: JobChange = await this.send<JobChange>('POST', `${queuePath(queue)}/jobs/${route}`, body).catch(
             (error: Error) => ({ changed: 0, next: null, error }),

@@ -43,7 +43,7 @@ export async function findCustomerQueues(admin: Admin, customer: string, only?: 
 }
 
 async function rowsNamed(admin: Admin, name: string): Promise<QueueRow[]> {
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const { queues, queuesTruncated } = await admin.listQueues({ offset });
     const rows = queues.filter((queue) => queue.name === name);
     if (rows.length > 0 || !queuesTruncated) return rows;

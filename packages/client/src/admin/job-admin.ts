@@ -290,7 +290,7 @@ export class JobAdmin extends Diagnosis {
   /** The dead letters of one message, among those of its lane that `filter` selects. */
   async deadLettersAt(offset: number | null, filter: ListParameters): Promise<DeadLetter[]> {
     const found: DeadLetter[] = [];
-    for (let read = 0, isDone = offset === null; !isDone; ) {
+    for (let read = 0, isDone = offset === null; !isDone;) {
       const { messages, total } = await this.listDeadLetters({ ...filter, offset: read, limit: 1000 });
       found.push(...messages.filter((letter) => letter.offset === offset));
       read += messages.length;

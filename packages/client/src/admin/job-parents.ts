@@ -11,7 +11,7 @@ export async function parentsOf(
 ): Promise<string[]> {
   const links: unknown[] = [headers];
   let end = log?.events && headers?.['lanemq-parent-log'] === undefined ? log.length : 0;
-  for (let from = 0; from < end; ) {
+  for (let from = 0; from < end;) {
     const page = await readEvents(from);
     for (const { name, value } of page.entries) if (splitEntryName(name)[0] === 'lanemq:parent') links.push(value);
     [from, end] = [page.next, page.length];

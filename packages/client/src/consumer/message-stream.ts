@@ -3,7 +3,6 @@
  * the one before. A loop that is left before then fails the current message, unless it was told to stop.
  */
 
-import { anySignal } from '../any-signal.ts';
 import type { ClientContext } from '../context.ts';
 import { type ConsumerJob, type MessageHandler, runConsumer } from './consumer.ts';
 import { LoopEnd } from './delivery.ts';
@@ -64,7 +63,7 @@ class MessageStream<T> implements AsyncIterableIterator<HeldMessage<T>> {
     signal: AbortSignal | undefined,
   ) {
     this.#job = job;
-    this.#signal = signal === undefined ? this.#stop.signal : anySignal([signal, this.#stop.signal]);
+    this.#signal = signal === undefined ? this.#stop.signal : AbortSignal.any([signal, this.#stop.signal]);
   }
 
   [Symbol.asyncIterator](): this {

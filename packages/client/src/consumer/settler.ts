@@ -227,7 +227,7 @@ export class Settler {
  */
 function sentFor(batch: readonly Entry[]): readonly Entry[] {
   const sent = [...batch];
-  for (let end = batch.length; end > 0; ) {
+  for (let end = batch.length; end > 0;) {
     const last = sent[end - 1];
     let start = end - 1;
     while (start > 0 && areNeighbours(batch[start - 1], batch[start])) start--;

@@ -2,7 +2,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { KvOperationBody, LockAcquireResult, LockGrant, LockRenewResult } from '@lanemq/protocol';
-import { anySignal } from '../any-signal.ts';
 import { checkMethods } from '../arguments/check-methods.ts';
 import * as signatures from '../arguments/signatures.ts';
 import { durationMillis } from '../duration.ts';
@@ -391,7 +390,7 @@ export class Lock {
   async #acquireUnless(closing: AbortSignal, options: LockWaitOptions): Promise<boolean> {
     const { signal = closing } = options;
     try {
-      const isAcquired = await this.acquire({ ...options, signal: anySignal([closing, signal]) });
+      const isAcquired = await this.acquire({ ...options, signal: AbortSignal.any([closing, signal]) });
       if (!closing.aborted) return isAcquired;
     } catch (error) {
       if (!closing.aborted) throw error;

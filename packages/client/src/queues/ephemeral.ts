@@ -71,8 +71,7 @@ export interface EphemeralPopOptions {
 
 /** A message to ack: as it was popped, or its id. */
 export type EphemeralAckable =
-  | string
-  | { readonly id: string; readonly status?: EphemeralAckStatus | boolean; readonly error?: string };
+  string | { readonly id: string; readonly status?: EphemeralAckStatus | boolean; readonly error?: string };
 
 /** Options of an ack. */
 export interface EphemeralAckOptions {

@@ -95,7 +95,7 @@ export class PartitionCalls {
     const untilMs = performance.now() + (wait === true ? Number.POSITIVE_INFINITY : Number(wait));
     const stored = this.#context.order.earlier(this.#queue, this.#partition).then(() => this.#flush());
     await endOrAbort(stored, signal);
-    for (let seen = 0, pauseMillis = pollPauseMillis; ; ) {
+    for (let seen = 0, pauseMillis = pollPauseMillis; ;) {
       const askedAtMs = performance.now();
       const waitMillis = Math.min(limits.statusWaitMsMax, Math.max(0, Math.ceil(untilMs - askedAtMs)));
       const path = place + queryOf({ group, waitMs: waitMillis || null, progressAfter: onProgress ? seen : null });

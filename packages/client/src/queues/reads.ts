@@ -276,7 +276,7 @@ export async function changedSince(
   const partitions: ChangedPartition[] = [];
   let safeTime: string | undefined;
   let reset = false;
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const body: ChangedBody = {
       entries: [{ queue, limit: entriesPerCall, ...(from === undefined ? {} : { since: from }), after }],
     };

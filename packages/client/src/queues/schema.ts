@@ -13,8 +13,7 @@ export interface SchemaIssue {
 }
 
 type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** A validator. `Input` is the type of pushed values, `Output` the type that handlers get. */
 export interface StandardSchema<Input = unknown, Output = Input> {

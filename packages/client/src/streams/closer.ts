@@ -134,7 +134,7 @@ export class Closer {
     const busy = alarm.names.filter((name) => !held.has(name));
     let count = free.length;
     const failed = new Set<string>();
-    for (let tries = 0; tries < triesMax; ) {
+    for (let tries = 0; tries < triesMax;) {
       const names = new Set(free.slice(0, count));
       const cycle = await this.#store.open(names);
       const outputs = new Outputs(this.#plan);

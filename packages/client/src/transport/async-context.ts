@@ -8,7 +8,7 @@ export interface AsyncContext {
 const hooks = builtinModule?.('node:async_hooks') as { AsyncResource: new (type: string) => AsyncContext } | undefined;
 const none: AsyncContext = { runInAsyncScope: (work) => work() };
 
-/** Does nothing in a browser, or before Node 20.16. */
+/** Does nothing in a browser. */
 export function currentContext(): AsyncContext {
   return hooks === undefined ? none : new hooks.AsyncResource('LaneMQ');
 }

@@ -21,7 +21,6 @@ export async function sendInBestForm(
   onJsonOnly: () => void,
 ): Promise<Answer> {
   try {
-    // On Node 20, a leading spread would give each call a hidden class of its own, which slows all code that reads it.
     return await transport.send(Object.assign({}, call, binary ?? { bodyText: json() }));
   } catch (refusal) {
     if (binary === null || !(refusal instanceof LaneError) || !refusesForm(refusal)) throw refusal;

@@ -36,7 +36,7 @@ interface Diagnostics {
 
 /** All copies of undici in a process share it. Node sets it on the first use of a fetch class. */
 const dispatcherKey = Symbol.for('undici.globalDispatcher.1');
-/** From Node 26 on, the dispatcher of version 1 only wraps this one. */
+/** In Node, the dispatcher of version 1 only wraps this one. */
 const wrappedKey = Symbol.for('undici.globalDispatcher.2');
 const holder = globalThis as { [dispatcherKey]?: Dispatcher; [wrappedKey]?: Dispatcher };
 

@@ -40,10 +40,10 @@ export interface FetchInit {
   readonly shard?: number | undefined;
 }
 
-/** @throws LaneError `bad_argument` where there is no such HTTP client: in browsers, and in Node before 20.16. */
+/** @throws LaneError `bad_argument` where there is no such HTTP client, as in browsers. */
 export function hostFetch(): (url: string, init: FetchInit) => Promise<Response> {
   const getModule = builtinModule;
-  if (getModule === undefined) throw badArgument('hostHeader needs Node 20.16 or newer');
+  if (getModule === undefined) throw badArgument('hostHeader needs Node');
   return (url, init) => send(getModule(url.startsWith('https:') ? 'node:https' : 'node:http') as NodeHttp, url, init);
 }
 

@@ -20,7 +20,7 @@ export function textsIn(json: string, path: readonly (string | number)[], key: s
   const list = textAt(json, path) ?? '';
   const texts: string[] = [];
   if (!list.startsWith('[')) return texts;
-  for (let at = 1; read(list, at).text !== ']'; ) {
+  for (let at = 1; read(list, at).text !== ']';) {
     const end = endOf(list, at);
     texts.push(textAt(list.slice(at, end), [key]) ?? 'null');
     at = read(list, end).text === ',' ? read(list, end).end : end;

@@ -23,7 +23,7 @@ export class LongPolls {
   #lastReset = { atMs: 0, afterMillis: 0 };
 
   async send(call: Call, poll: LongPoll, send: (call: Call) => Promise<Answer>): Promise<Answer> {
-    for (let leftMillis = poll.waitMillis; ; ) {
+    for (let leftMillis = poll.waitMillis; ;) {
       const sentAtMs = performance.now();
       const waitMillis = sentAtMs < this.#limitEndsAtMs ? Math.min(leftMillis, this.#waitMillisMax) : leftMillis;
       try {

@@ -1,7 +1,4 @@
-/**
- * Follows redirects for every way of sending. `fetch` would turn a POST into a GET, which drops the call, and on Node 20
- * it cannot send a binary body twice.
- */
+/** Follows redirects for every way of sending. `fetch` would turn a POST into a GET, which drops the call. */
 import { LaneError } from '../errors.ts';
 import type { FetchInit } from './host-fetch.ts';
 import type { HttpResponse } from './node-dispatch.ts';

@@ -324,7 +324,7 @@ export class Transport {
     const { enableFailover } = this.#settings;
     const { key } = tries;
     let candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
-    for (let step: Step = firstStep; ; ) {
+    for (let step: Step = firstStep; ;) {
       const endpoint = candidates[0];
       let token: string | null = null;
       let sentAtMs = Number.POSITIVE_INFINITY;

@@ -5,15 +5,7 @@
 import type { LaneStanding, PeekState, WaitReasonKind } from '@lanemq/protocol';
 
 export type State =
-  | 'leased'
-  | 'retrying'
-  | 'due'
-  | 'paused'
-  | 'dead'
-  | 'unattended'
-  | 'ready'
-  | 'settled'
-  | 'cancelled';
+  'leased' | 'retrying' | 'due' | 'paused' | 'dead' | 'unattended' | 'ready' | 'settled' | 'cancelled';
 
 /** Paths in a square of 12. `cut` is drawn in the colour of the ground. */
 export const shapes: Readonly<

@@ -156,7 +156,7 @@ export async function readJob(
   { queue, lane, group, id }: LogFacts,
   known: Job | undefined,
 ): Promise<Job> {
-  for (let job = known; ; ) {
+  for (let job = known; ;) {
     const position = job?.logId ? { from: job.next, logId: job.logId } : {};
     const { entries, logId, next, length } = await admin.getMessageLog(queue, lane, id, { group, ...position });
     if (job?.logId !== logId) job = { logId, next: 0, isTask: false, rows: new Map(), gathers: new Map(), output: [] };

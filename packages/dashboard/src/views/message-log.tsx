@@ -24,7 +24,7 @@ async function readEntries(
   from: number,
 ): Promise<LogEntry[]> {
   const entries: LogEntry[] = [];
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const page = await admin.getMessageLog(queue, lane, id, { group, from: next });
     entries.push(...page.entries.filter(({ position }) => position < from + pageSize));
     next = page.next;

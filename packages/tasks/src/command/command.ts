@@ -173,9 +173,6 @@ export async function runWorker(command: readonly string[], values: Values): Pro
     app = await loadApp(module);
   } catch (cause) {
     process.stderr.write(`${command.join(' ')}: ${inspect(cause)}\n`);
-    if (Object(cause).code === 'ERR_UNKNOWN_FILE_EXTENSION') {
-      process.stderr.write('For TypeScript, use Node 22.18 or newer, or set NODE_OPTIONS="--import tsx".\n');
-    }
     return new Error(`${module} could not be loaded`, { cause });
   }
   return await new Worker(app, options).run().then(

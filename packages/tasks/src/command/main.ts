@@ -46,7 +46,7 @@ async function main(): Promise<number> {
   }
 }
 
-// Without a last collection, Node 24 and 26 can hang at the exit: https://github.com/nodejs/node/issues/54918
+// Without a last collection, Node can hang at the exit: https://github.com/nodejs/node/issues/54918
 process.on('exit', () => {
   setFlagsFromString('--expose-gc');
   runInNewContext('gc()');

@@ -138,7 +138,7 @@ export class Parents {
   async #fate(job: MessageName, headers: MessageHeaders, without: readonly string[], leaseId = ''): Promise<Fate> {
     const fates = [await this.#fateUnder(job, headers, without, leaseId)];
     if (fates[0] === 'wanted' || (fates[0] === 'abandoned' && headers[logHeader] !== undefined)) return fates[0];
-    for (let from = 0, end = (await this.#status(job)).log?.events ?? 0; from < end; ) {
+    for (let from = 0, end = (await this.#status(job)).log?.events ?? 0; from < end;) {
       const page = await this.#client.jobs.readLog(job, { kind: 'event', from });
       for (const { name, value } of page.entries)
         if (name.startsWith(claimPrefix)) fates.push(await this.#fateUnder(job, Object(value), without, leaseId));

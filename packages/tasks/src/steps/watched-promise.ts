@@ -31,7 +31,7 @@ export function watchWait(wait: Promise<unknown>, source: Promise<unknown>, onUs
   source.catch(() => wait.catch(() => {}));
   return Object.defineProperty(watched, 'constructor', {
     get() {
-      Object.assign(watched, { isTouched: true, mayBeAwaited: true });
+      void Object.assign(watched, { isTouched: true, mayBeAwaited: true });
       onUse();
       return Promise;
     },
@@ -55,7 +55,7 @@ export class WatchedPromise<T> extends Promise<T> {
 
   static {
     // `await` and `Promise.race` read this. Unless it is `Promise`, they hide behind a promise of their own.
-    Object.defineProperty(WatchedPromise.prototype, 'constructor', {
+    void Object.defineProperty(WatchedPromise.prototype, 'constructor', {
       get(this: object) {
         if (#awaits in this) {
           this.#awaits += 1;

@@ -16,7 +16,7 @@ export const variable = (name: string): string | undefined => host?.env?.[name] 
 /** The path is not quoted, in case it is the secret itself. */
 function readFile(name: string): string {
   const files = host?.getBuiltinModule?.('node:fs');
-  if (files === undefined) throw new TypeError(`${name} needs Node 20.16 or newer`);
+  if (files === undefined) throw new TypeError(`${name} needs Node`);
   try {
     return files.readFileSync(variable(name) ?? '', 'utf8');
   } catch (error) {

@@ -86,7 +86,7 @@ export async function changeJobs(
   given: readonly unknown[],
 ): Promise<number> {
   const fields = filterOf(`${action}()`, given, ['account', 'task', 'phase', 'dryRun']);
-  for (let total = 0; ; ) {
+  for (let total = 0; ;) {
     const { changed, next } = await askQueue<JobChange>(queue, 'POST', ['jobs', action], {}, fields);
     total += changed;
     if (next === null) return total;

@@ -196,7 +196,7 @@ export class JobRef<Result = unknown> {
     const { signal } = options;
     if (holdsLane(this.address)) await this.#refuseOwnLane();
     const output = new Output();
-    for (let from = 0, logId: string | null = null; ; ) {
+    for (let from = 0, logId: string | null = null; ;) {
       const query = {
         kind: 'output',
         from,

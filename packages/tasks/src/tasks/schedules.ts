@@ -82,7 +82,7 @@ export function headersOfRuns(given: MessageHeaders, timerKey: string, coalesce:
 
 /** In the order of their keys. */
 export async function* timersOf(client: LaneClient, queue: string, filter: TimerFilter): AsyncGenerator<TimerRow> {
-  for (const fields = { ...filter, limit: limits.timerPageDefault }; ; ) {
+  for (const fields = { ...filter, limit: limits.timerPageDefault }; ;) {
     const query = Object.entries(fields).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     const path = `/api/v1/timers/${encodeURIComponent(queue)}?${query.join('&')}`;
     const { rows, nextAfter } = await client.jobs.request<TimerPage>({ method: 'GET', path });

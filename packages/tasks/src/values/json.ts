@@ -3,13 +3,7 @@ import { LaneError, type StandardSchema } from '@lanemq/client';
 import { define, isObject, restored, type Stored } from './hints.ts';
 
 type PlainJson =
-  | string
-  | number
-  | boolean
-  | null
-  | undefined
-  | readonly PlainJson[]
-  | { readonly [key: string]: PlainJson };
+  string | number | boolean | null | undefined | readonly PlainJson[] | { readonly [key: string]: PlainJson };
 
 /** The first case and the array types end the recursion of a recursive type, which a mapped array would not. */
 export type JsonValue<T> = T extends PlainJson

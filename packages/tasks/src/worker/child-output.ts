@@ -18,10 +18,10 @@ export interface OutputReply {
 }
 
 function send(call: OutputCall): void {
-  // Newer versions of Node's readline also end a line at these two characters.
+  // Node's readline also ends a line at these two characters.
   const json = JSON.stringify(call).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
   const line = Buffer.from(`${json}\n`);
-  for (let sent = 0; sent < line.length; ) sent += writeSync(outputFd, line, sent);
+  for (let sent = 0; sent < line.length;) sent += writeSync(outputFd, line, sent);
 }
 
 /** The child's end of the pipe. */

@@ -44,7 +44,7 @@ export class ChildSweep {
       if ((await read({ limit: 1 })).rows.length === 0) return;
       if ((await write('putIfAbsent', turn))?.applied === false) return;
     }
-    for (let after: string | null = null; ; ) {
+    for (let after: string | null = null; ;) {
       const page: KvPage<Watch> = await read({ limit: pageRows, after });
       const { rows } = page;
       for (const parentQueue of new Set(rows.map(({ value }) => value.parent.queue))) {

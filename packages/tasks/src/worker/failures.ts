@@ -90,7 +90,7 @@ export class FailureSweep {
 
   /** From the newest to the oldest. Pages continue by time, since new dead letters would shift an offset. */
   async *#pages(selection: ReturnType<ReturnType<LaneClient['queue']>['dlq']>): AsyncGenerator<readonly DeadLetter[]> {
-    for (let page = selection, to = '', offset = 0; ; ) {
+    for (let page = selection, to = '', offset = 0; ;) {
       const { messages, total } = await page.get();
       if (messages.length === 0) return;
       yield messages;

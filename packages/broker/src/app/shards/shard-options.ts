@@ -162,12 +162,7 @@ export async function readCertificate(config: BrokerConfig, log: (line: LogLine)
   };
 }
 
-/** First versions of node that let several threads listen at one port, by their major numbers; every later one does, too. */
-const sharingVersions: Readonly<Record<number, number>> = { 22: 12, 23: 1 };
-
 /** True when the threads of all shards take connections. Otherwise the main thread does that for all of them. */
 export function threadsListen({ shards }: BrokerConfig): boolean {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  const canShare = minor >= (sharingVersions[major] ?? (major > 23 ? 0 : Number.POSITIVE_INFINITY));
-  return shards > 1 && process.platform === 'linux' && canShare;
+  return shards > 1 && process.platform === 'linux';
 }

@@ -72,7 +72,7 @@ export class ShardParts {
   async join(shared: SharedLog, beginsAs: BrokerIdentity | null): Promise<ClusterSide> {
     const { config, identity, scheduler, fatal, fail, say } = this.#setup;
     const { ClusterSide } = await import('../cluster/cluster-side.ts');
-    const { frameZstd } = await import('../cluster/frame-zstd.ts');
+    const { packZstd, unpackWholeZstd } = await import('../../http/exchange/zstd.ts');
     this.#cluster = new ClusterSide(config, {
       shard: identity?.shard ?? 0,
       beginsAs,
@@ -84,7 +84,7 @@ export class ShardParts {
       scheduler,
       random: this.#random,
       plain: await createHasher(0, 0),
-      zstd: frameZstd,
+      zstd: { compress: packZstd, decompress: unpackWholeZstd },
       fatal,
       fail,
       log: say,

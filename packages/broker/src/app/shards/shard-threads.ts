@@ -250,7 +250,7 @@ class ShardThread {
         }
       }
     });
-    worker.on('error', (error) => {
+    worker.on('error', (error: Error) => {
       cause = error;
       log({ level: 'error', text: `shard ${shard} has failed: ${error.stack ?? error.message}` });
     });
@@ -303,20 +303,11 @@ class ShardThread {
   }
 }
 
-interface Settled {
-  readonly promise: Promise<void>;
-  resolve(): void;
-  reject(error: Error): void;
-}
+type Settled = PromiseWithResolvers<void>;
 
 /** A promise that is settled from outside. Nobody has to look at it. */
 function settled(): Settled {
-  let resolve: Settled['resolve'] = () => undefined;
-  let reject: Settled['reject'] = () => undefined;
-  const promise = new Promise<void>((onResolve, onReject) => {
-    resolve = onResolve;
-    reject = onReject;
-  });
-  promise.catch(() => undefined);
-  return { promise, resolve, reject };
+  const resolvers = Promise.withResolvers<void>();
+  resolvers.promise.catch(() => undefined);
+  return resolvers;
 }

@@ -86,7 +86,7 @@ export function readPopped(body: Uint8Array): Popped {
   const { leaseId } = JSON.parse(bytes.toString('utf8', 8, at));
   const runs: Run[] = [];
   const last: Popped['last'][number][] = [];
-  for (at += 4; at < bytes.length; ) {
+  for (at += 4; at < bytes.length;) {
     const [partitionId, partition] = [String(bytes.readUIntLE(at, 6)), text(at + 8)];
     at += 10 + bytes.readUInt16LE(at + 8);
     let blocks = bytes.readUInt32LE(at + 5);

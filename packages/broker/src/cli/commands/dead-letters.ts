@@ -139,7 +139,7 @@ async function followRedrive({ client: { admin }, given, printer }: Call): Promi
 }
 
 async function includes(letters: DeadLetterQueue, id: string): Promise<boolean> {
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const { messages } = await letters.offset(offset).get();
     if (messages.some((letter) => letter.id === id)) return true;
     if (messages.length === 0) return false;

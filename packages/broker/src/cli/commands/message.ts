@@ -52,7 +52,7 @@ async function ifAllowed<Value>({ printer }: Call, what: string, read: Promise<V
 async function readLog({ client, given }: Call, parameters: { from: number; kind?: string }): Promise<LogEntry[]> {
   const [queue, lane, id] = [given.required('queue'), given.required('lane'), given.required('id')];
   const entries: LogEntry[] = [];
-  for (let { from } = parameters; ; ) {
+  for (let { from } = parameters; ;) {
     const page = await client.admin.getMessageLog(queue, lane, id, {
       ...parameters,
       from,

@@ -34,7 +34,7 @@ class Follower {
   /** All records of these lanes that there are at this moment; with `wait`, the next ones of a lane that has none. */
   async *read(lanes: readonly string[], wait: boolean): AsyncGenerator<Found> {
     await this.#begin(lanes.filter((lane) => !this.#next.has(lane)));
-    for (let behind = lanes; behind.length > 0; ) {
+    for (let behind = lanes; behind.length > 0;) {
       const offsets = Object.fromEntries(behind.map((lane) => [lane, this.#next.get(lane) ?? 0]));
       const after = Object.fromEntries(
         behind.flatMap((lane) => {

@@ -162,7 +162,7 @@ export class JetStreamLog implements SharedLog {
     const note = ({ cluster }: StreamInfo): void => {
       isElected ||= cluster?.leader === to;
     };
-    for (const endMs = performance.now() + electionMs; !isElected && performance.now() < endMs; ) {
+    for (const endMs = performance.now() + electionMs; !isElected && performance.now() < endMs;) {
       // Not awaited: a request sent during the election may get no response.
       this.#info().then(note, () => undefined);
       await pause(electionPollMs);

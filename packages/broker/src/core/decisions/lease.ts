@@ -39,7 +39,7 @@ export function decideExtend(
   const cancelled: { pid: number; offset: number }[] = [];
   const paused: number[] = [];
   let earliestUs = 0;
-  for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0; ) {
+  for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0;) {
     const next = cursors.nextOfLease[cursors.claim[row]];
     const subscription = state.subscriptionOf(row);
     if (subscription !== undefined && isReachable(context, subscription.queue) && cursors.hasLiveLease(row, nowUs)) {
@@ -127,7 +127,7 @@ function withinMax({ leaseMaxUs }: Queue, leaseStamp: number, untilUs: number): 
 export function isLiveLease(context: DecisionContext, leaseStamp: number): boolean {
   const { state, nowUs } = context;
   const { cursors } = state;
-  for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0; ) {
+  for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0;) {
     if (isReachable(context, state.subscriptionOf(row)?.queue) && cursors.hasLiveLease(row, nowUs)) return true;
     row = cursors.nextOfLease[cursors.claim[row]];
   }
@@ -141,7 +141,7 @@ export function isLiveLease(context: DecisionContext, leaseStamp: number): boole
 export function handBack(context: DecisionContext, leaseStamp: number): void {
   const { state } = context;
   const { cursors, partitions } = state;
-  for (let row = cursors.firstOfLease(leaseStamp); row >= 0; ) {
+  for (let row = cursors.firstOfLease(leaseStamp); row >= 0;) {
     const next = cursors.nextOfLease[cursors.claim[row]];
     const subscription = state.subscriptionOf(row);
     if (subscription !== undefined) {

@@ -121,7 +121,7 @@ function* rowPieces({ record, sources }: EdgeTable): Generator<StatePiece> {
 
 function* keyedPieces({ record, edges }: EdgeTable): Generator<StatePiece> {
   let from: Uint8Array = new Uint8Array(0);
-  for (let isLeft = edges.count > 0; isLeft; ) {
+  for (let isLeft = edges.count > 0; isLeft;) {
     const { rows, hasNext } = edges.page({ from, to: null }, pieceRows, Number.POSITIVE_INFINITY);
     yield { name: 'edge-keyed', bytes: keyedBytes(record.number, rows) };
     from = keyBehind(rows[rows.length - 1].key);
@@ -164,7 +164,7 @@ function loadRows(state: EdgeState, bytes: Uint8Array): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const words = new Uint32Array(edgeRow.words);
   const numbers = new Float64Array(edgeRow.numbers);
-  for (let p = 0; p < bytes.length; ) {
+  for (let p = 0; p < bytes.length;) {
     const table = tableOf(state, view.getUint32(p, true));
     const source = view.getUint32(p + 4, true);
     p += 8;
@@ -177,7 +177,7 @@ function loadRows(state: EdgeState, bytes: Uint8Array): void {
 
 function loadKeyed(state: EdgeState, bytes: Uint8Array): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  for (let p = 0; p < bytes.length; ) {
+  for (let p = 0; p < bytes.length;) {
     const keyEnd = p + keyedFixedBytes + view.getUint32(p + 4, true);
     const table = tableOf(state, view.getUint32(p, true));
     table.owner.bytes += view.getUint32(p + 8, true);

@@ -253,7 +253,7 @@ export class EdgeState implements EdgeRecordHandlers {
         } while (after !== null);
       }
       let from = noKey;
-      for (let isLeft = table.edges.count > 0; isLeft; ) {
+      for (let isLeft = table.edges.count > 0; isLeft;) {
         const { rows, hasNext } = table.edges.page({ from, to: null }, stepRows, Number.POSITIVE_INFINITY);
         for (const row of rows) {
           if (isWanted(row.address, row.length)) take(row);

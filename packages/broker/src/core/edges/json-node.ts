@@ -63,7 +63,7 @@ class NodeReader {
   /** The text of the array or object whose opening bracket was just read. */
   #containerText(): string {
     const start = this.#at - 1;
-    for (let depth = 1; depth > 0; ) {
+    for (let depth = 1; depth > 0;) {
       const character = this.#text[this.#at++];
       if (character === '"') this.#skipString();
       else if (character === '[' || character === '{') depth++;

@@ -14,7 +14,7 @@ export function unfinishedJob(context: Context, slot: number, key: number): numb
   const { options } = state.jobs;
   const pid = state.partitions.pid[slot];
   const groups = workingGroups(state.queueOfSlot(slot));
-  for (let row = skipCancelled(state, options.newestWithKey(pid, key)); row >= 0; ) {
+  for (let row = skipCancelled(state, options.newestWithKey(pid, key)); row >= 0;) {
     const hasEnded = progressOf(context, row) === 'ended';
     if (!hasEnded && !isOverdue(context, row)) return row;
     // A lane runs in order, so the jobs before one that has run have ended too, unless they were redriven.
@@ -45,7 +45,7 @@ export function offsetOfJob({ state, blocks }: DecisionContext, slot: number, of
   const key = uniqueKeyIn(state, block.bytes, block.headersStart, block.headersEnd);
   const { options } = jobs;
   const id = new Uint8Array(messageIdBytes);
-  for (let row = options.newestWithKey(pid, key, offset); row >= 0; ) {
+  for (let row = options.newestWithKey(pid, key, offset); row >= 0;) {
     writeIdBytes(id, 0, identity, options.firstUs[row], pid, options.firstIndex[row]);
     const hasId = block.messageIdStart >= 0 && id.every((byte, at) => byte === block.bytes[block.messageIdStart + at]);
     if (hasId || options.firstOffset[row] === offset) return options.offset[row];

@@ -62,7 +62,7 @@ function loadLogs({ jobs: { logs }, subscriptions }: BrokerState, bytes: Uint8Ar
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const f64 = (at: number): number => view.getFloat64(at, true);
   const u32 = (at: number): number => view.getUint32(at, true);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const message = { pid: f64(at), offset: f64(at + 8), subscription: u32(at + 32) };
     const queue = subscriptions.get(message.subscription)?.queue;
     assert(queue !== undefined, 'a log belongs to a known group');

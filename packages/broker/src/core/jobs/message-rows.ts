@@ -83,7 +83,7 @@ export abstract class MessageRows {
 
   /** The rows of all groups with offsets in [from, to). Rows may be removed meanwhile. */
   *within(pid: number, from: number, to: number): Generator<number> {
-    for (let subscription = 0, offset = from; this.size > 0; ) {
+    for (let subscription = 0, offset = from; this.size > 0;) {
       this.#seek(pid, subscription, offset);
       const row = this.#order.atOrAfter(probe);
       if (row < 0 || this.pid[row] !== pid) return;

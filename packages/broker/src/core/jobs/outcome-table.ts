@@ -49,7 +49,7 @@ export class OutcomeTable extends MessageRows {
   set(record: OutcomeRecord, logStart: number): void {
     let { from, to } = record;
     const rests: OutcomeRecord[] = [];
-    for (let row = this.next(record, from - 1); row >= 0 && this.from[row] <= to + 1; ) {
+    for (let row = this.next(record, from - 1); row >= 0 && this.from[row] <= to + 1;) {
       const old = this.recordOf(row);
       this.remove(row);
       if (old.outcome === record.outcome && Math.min(old.to, record.to) >= logStart) {

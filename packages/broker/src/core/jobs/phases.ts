@@ -103,7 +103,7 @@ export function claimedRange(state: BrokerState, slot: number, nowUs: number): [
 
 /** The offsets in [from, to) that can still be read, in order. Ranges without any are passed in one step. */
 export function* liveOffsets(state: BrokerState, pid: number, from: number, to: number): Generator<number> {
-  for (let offset = from, step = 1; offset < to; ) {
+  for (let offset = from, step = 1; offset < to;) {
     if (!isLive(state, pid, offset, step)) [offset, step] = [offset + step, step * 2];
     else if (step > 1) step = 1;
     else yield offset++;

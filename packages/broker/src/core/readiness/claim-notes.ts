@@ -35,7 +35,7 @@ export class ClaimNotes {
   /** Notes for each cursor under a new lease who has it. */
   leased(leaseStamp: number, worker: Worker | null): void {
     const cursors = this.#cursors;
-    for (let row = cursors.firstOfLease(leaseStamp); row >= 0; ) {
+    for (let row = cursors.firstOfLease(leaseStamp); row >= 0;) {
       const claim = cursors.claim[row];
       const isAgain = this.#isAgain(claim);
       if (!isAgain || !this.#isNoted(row, claim))

@@ -484,7 +484,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   }
 
   #removeSlot(slot: number): void {
-    for (let row = this.partitions.firstCursor[slot]; row >= 0; ) {
+    for (let row = this.partitions.firstCursor[slot]; row >= 0;) {
       const next = this.cursors.nextOfSlot[row];
       const subscription = this.subscriptions.get(this.cursors.subscription[row]);
       if (subscription !== undefined) this.#countCursorRow(subscription, -1);

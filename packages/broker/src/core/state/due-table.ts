@@ -135,7 +135,7 @@ export class DueTable {
   /** The records must not be cancelled. */
   withdraw({ pid, from, to, reason }: MessagesWithdrawnRecord): void {
     let [first, last] = [from, to];
-    for (let row = this.next(pid, from - 1); row >= 0 && this.firstOffsetOf(row) <= to + 1; ) {
+    for (let row = this.next(pid, from - 1); row >= 0 && this.firstOffsetOf(row) <= to + 1;) {
       const offset = this.#offset[row];
       const isNeighbour = this.#kind[row] === kind[reason];
       if (isNeighbour) [first, last] = [Math.min(first, this.firstOffsetOf(row)), Math.max(last, offset)];

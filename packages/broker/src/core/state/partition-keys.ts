@@ -54,7 +54,7 @@ export function forEachKeyIn(
   }
   const start = `${tenant}\0${namespaceStart}`;
   let goesOn = true;
-  for (let from = start; goesOn; ) {
+  for (let from = start; goesOn;) {
     let first = '';
     kv.forEachFrom(from, nowUs, (place) => {
       first = place;

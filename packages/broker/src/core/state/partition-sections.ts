@@ -58,7 +58,7 @@ function loadPartitions(state: BrokerState, bytes: Uint8Array): void {
   const { partitions, queueByNumber } = state;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let queue: Queue | undefined;
-  for (let p = 0; p < bytes.length; ) {
+  for (let p = 0; p < bytes.length;) {
     const queueNumber = view.getUint32(p, true);
     if (queue?.number !== queueNumber) queue = queueByNumber.get(queueNumber);
     assert(queue !== undefined, 'a partition belongs to a known queue');
@@ -149,7 +149,7 @@ function loadCursors(state: BrokerState, bytes: Uint8Array): void {
   const { partitions, cursors, subscriptions } = state;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const record = new CursorRecord();
-  for (let p = 0; p < bytes.length; ) {
+  for (let p = 0; p < bytes.length;) {
     const slot = partitions.findPid(view.getFloat64(p, true));
     assert(slot >= 0, 'a cursor belongs to a known partition');
     const subscription = subscriptions.get(view.getUint32(p + 8, true));

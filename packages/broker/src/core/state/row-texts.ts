@@ -95,7 +95,7 @@ export class RowTexts {
     const start = page * pageBytes;
     const end = start + this.#used[page];
     const { bytes: before } = this;
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const row = before[at] | (before[at + 1] << 8) | (before[at + 2] << 16) | (before[at + 3] << 24);
       const length = before[at + 4] | (before[at + 5] << 8);
       at += headerBytes;

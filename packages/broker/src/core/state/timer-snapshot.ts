@@ -63,7 +63,7 @@ function* saveTimers(timers: TimerTable): Generator<StatePiece> {
 
 function loadTimers(timers: TimerTable, bytes: Uint8Array): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  for (let p = 0; p < bytes.length; ) {
+  for (let p = 0; p < bytes.length;) {
     const queueStart = p + fixedBytes;
     const keyStart = queueStart + view.getUint16(p + 42, true);
     const partitionStart = keyStart + view.getUint16(p + 44, true);

@@ -73,7 +73,7 @@ export class TierCatalogue {
   /** The number of ranges that end at or before an address. */
   rangesBefore(address: number): number {
     let low = 0;
-    for (let high = this.ranges.length; low < high; ) {
+    for (let high = this.ranges.length; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.ranges[middle].end <= address) low = middle + 1;
       else high = middle;

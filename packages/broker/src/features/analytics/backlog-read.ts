@@ -40,7 +40,7 @@ export class BacklogRead extends SlicedOperation<BacklogView> {
   }
 
   protected slice(): BacklogView | NeedsLoad | Unfinished {
-    for (let rows = 0; rows < rowsPerSlice; ) {
+    for (let rows = 0; rows < rowsPerSlice;) {
       const step = this.#ranking.next();
       if (step.done) return this.#addAges();
       rows += step.value;

@@ -98,7 +98,7 @@ function* livenessOf(
   const hourUs = 60 * usPerMinute;
   const row = { live1h: 0, live24h: 0, live7d: 0, created24h: 0, oldestWriteUs: 0, newestWriteUs: 0 };
   let lastPid = 0;
-  for (let isLeft = true; isLeft; ) {
+  for (let isLeft = true; isLeft;) {
     const from = state.slotIndexAfter(queue, lastPid);
     const end = Math.min(queue.slotCount, from + comparedSlots);
     for (let index = from; index < end; index++) {

@@ -252,7 +252,7 @@ export async function findRecord(
   }
   let bytes = 0;
   const oldest = Math.max(address.logStart, address.end - limits.messagesScannedMax);
-  for (let offset = address.end - 1; offset >= oldest && bytes < limits.messagesScannedBytes; ) {
+  for (let offset = address.end - 1; offset >= oldest && bytes < limits.messagesScannedBytes;) {
     if (state.slotOf(pid) !== slot) return null;
     const block = await access.readBlockIfKept(state, slot, pid, offset);
     if (block === null) return null;
@@ -283,7 +283,7 @@ export async function readFrom(
   const { slot, pid } = address;
   let bytes = 0;
   let block: BlockReader | null;
-  for (let offset = from; offset < address.end && records.length < limit && bytes < limits.messagesPageBytes; ) {
+  for (let offset = from; offset < address.end && records.length < limit && bytes < limits.messagesPageBytes;) {
     if (state.slotOf(pid) !== slot) break;
     block = await access.readBlockIfKept(state, slot, pid, offset);
     if (block === null) break;

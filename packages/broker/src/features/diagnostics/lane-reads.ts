@@ -135,7 +135,7 @@ export class LaneReads {
     const begin = utf8(prefix);
     const lanes: RankedSlot[] = [];
     let pid = 0;
-    for (let isLeft = true; isLeft; ) {
+    for (let isLeft = true; isLeft;) {
       const from = this.#session.state.slotIndexAfter(queue, pid);
       const end = Math.min(queue.slotCount, from + walkStepRows);
       for (let index = from; index < end; index++) {

@@ -77,7 +77,7 @@ function* slotsOf({ state }: Session, subscription: Subscription): Generator<num
   const { queue } = subscription;
   if (subscription.pending() === 0 && subscription.isCountExact) return;
   // Partitions may be deleted between two steps, so the walk finds its place by pid.
-  for (let index = 0, pid = 0; index < queue.slotCount; ) {
+  for (let index = 0, pid = 0; index < queue.slotCount;) {
     pid = state.partitions.pid[queue.slots[index]];
     yield queue.slots[index];
     const isInPlace = index < queue.slotCount && state.partitions.pid[queue.slots[index]] === pid;

@@ -159,7 +159,7 @@ export class ListGroupsOperation extends GroupWalk<object> {
   }
 
   protected slice(): Slice<object> {
-    for (let rows = 0; this.#failing === null; ) {
+    for (let rows = 0; this.#failing === null;) {
       const step = this.#failures.next();
       if (step.done === true) this.#failing = step.value;
       else rows += step.value;
@@ -169,7 +169,7 @@ export class ListGroupsOperation extends GroupWalk<object> {
     this.#again = [];
     for (const pid of again) this.#look(this.session.state.slotOf(pid));
     this.mustLookAgain(false);
-    for (let cost = 0; cost < sliceLimits.pairs; ) {
+    for (let cost = 0; cost < sliceLimits.pairs;) {
       const queue = this.#left === 0 && this.#listed === null ? undefined : this.currentQueue();
       if (queue === undefined) return {};
       this.#listed ??= this.#select(queue);
@@ -283,7 +283,7 @@ export class DescribeOperation extends GroupWalk<GroupDetail | null> {
   }
 
   protected slice(): Slice<GroupDetail | null> {
-    for (let cost = 0; cost < sliceLimits.rows; ) {
+    for (let cost = 0; cost < sliceLimits.rows;) {
       const queue = this.#left > 0 ? this.currentQueue() : undefined;
       if (queue === undefined) return this.#found.length === 0 ? null : { queues: this.#found };
       const subscription =
@@ -364,7 +364,7 @@ export class LaggingOperation extends GroupWalk<object> {
   }
 
   protected slice(): Slice<object> {
-    for (let cost = 0; cost < sliceLimits.pairs; ) {
+    for (let cost = 0; cost < sliceLimits.pairs;) {
       const queue = this.#left > 0 && this.#lookups < sliceLimits.laggingLookups ? this.currentQueue() : undefined;
       if (queue === undefined) return {};
       const behind = queue.subscriptions.filter((each) => each.partitionsBehind() > 0 || !each.isCountExact);
@@ -455,7 +455,7 @@ export class PositionsOperation extends GroupWalk<{ readonly truncated: boolean 
   }
 
   #allQueues(rows: GroupPosition[]): boolean {
-    for (let cost = 0; cost < sliceLimits.pairs && this.#left > 0; ) {
+    for (let cost = 0; cost < sliceLimits.pairs && this.#left > 0;) {
       const queue = this.currentQueue();
       if (queue === undefined) return true;
       this.#ofQueue(queue, rows);

@@ -34,7 +34,7 @@ async function cutAt({ state, store, host }: Session, { slot, pid }: Partition, 
   const { logStart, nextOffset, retainedBytes } = state.partitions;
   if (before >= nextOffset[slot]) return { pid, before, bytes: retainedBytes[slot], keptSinceUs: 0 };
   const pace = new ReadPace(host.scheduler);
-  for (let offset = logStart[slot], bytes = 0; before > logStart[slot]; ) {
+  for (let offset = logStart[slot], bytes = 0; before > logStart[slot];) {
     const place = store.index.find(slot, pid, offset) ?? (await store.index.load(slot, pid, offset));
     if (place === undefined) throw new StoreDamage(`no block of pid ${pid} holds offset ${offset}`);
     offset = place.firstOffset + place.count;

@@ -217,7 +217,6 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const { state: messageState, outcome: known, ...rest } = view;
     const outcome = final ? (known ?? this.#outcome(view.state, logged)) : undefined;
     const message = view.offset === null ? null : this.#message;
-    // On Node 20, a leading spread would give each of these objects a hidden class of its own.
     const status = {
       state: messageState,
       ...rest,

@@ -93,7 +93,6 @@ export function runForTenant(call: Call, route: Route, known: Caller, name: stri
 function handle(call: Call, route: Route, known: Caller): void {
   const { audit } = route;
   const request = requestNoteOf(call, route);
-  // On Node 20, a leading spread would give each of these objects a hidden class of its own.
   const scoped = scopedCaller(call, known);
   const caller = request === null ? scoped : Object.assign({}, scoped, { request });
   if (audit !== 'traffic' && audit !== 'reading') {

@@ -68,7 +68,7 @@ export class TenantTurns {
 
   /** Begins a share of the requests that wait, those of all tenants in turn. */
   #beginWaiting(): void {
-    for (let left = shareBytes; left > 0; ) {
+    for (let left = shareBytes; left > 0;) {
       const next = this.#waiting.shift();
       if (next === null) return;
       const work = workOf(next.request);

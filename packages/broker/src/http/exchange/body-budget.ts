@@ -153,7 +153,7 @@ export class BodyBudget {
   #admitWaiting(): void {
     if (this.#passesDue++ > 0) return;
     try {
-      for (let begun = 0; begun < this.#passesDue; ) {
+      for (let begun = 0; begun < this.#passesDue;) {
         begun = this.#passesDue;
         this.#admitInOrder();
       }

@@ -53,7 +53,7 @@ export function readHead(bytes: Buffer, previous?: RequestHead): RequestHead | n
   let bodyBytes = -1;
   let hosts = 0;
   let longLine = '';
-  for (let at = first.length; at < lines.length; ) {
+  for (let at = first.length; at < lines.length;) {
     const end = lines.indexOf('\r', at);
     const isLong = end - at > shortLineMax;
     if (isLong) longLine = lines.slice(at, end + 2);

@@ -1,25 +1,37 @@
-/** Unpacks zstd data, which node 20 cannot (docs/dependencies.md). */
-import { ZSTDDecoder } from 'zstddec';
-import { explainWasmFailure } from '../../codec/mod.ts';
+/** Compresses and decompresses zstd data, into memory that the caller owns and may transfer. */
+import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 
-const decoder = new ZSTDDecoder();
-// Where `fetch` exists, `init` reads its WebAssembly with it, and so loads Node's whole HTTP client into each thread.
-const fetchProperty = Object.getOwnPropertyDescriptor(globalThis, 'fetch');
-Reflect.deleteProperty(globalThis, 'fetch');
-const ready = decoder.init();
-if (fetchProperty !== undefined) Object.defineProperty(globalThis, 'fetch', fetchProperty);
-await ready.catch(explainWasmFailure);
+const params = { [constants.ZSTD_c_compressionLevel]: 1 };
+
+/**
+ * zlib refers to its output buffer until the next full garbage collection, so a busy broker would need one for every few
+ * hundred frames. Transferring the memory to a new ArrayBuffer lets a minor collection free it.
+ */
+function takeOutput(output: Uint8Array<ArrayBuffer>, chunkSize: number): Uint8Array {
+  const { buffer, byteOffset, length } = output;
+  // A small output lies in Node's shared pool, which must not be transferred.
+  const isExclusive = buffer.byteLength === chunkSize && chunkSize >= Buffer.poolSize / 2;
+  return isExclusive ? new Uint8Array(buffer.transfer(), byteOffset, length) : new Uint8Array(output);
+}
+
+export function packZstd(bytes: Uint8Array): Uint8Array {
+  return takeOutput(zstdCompressSync(bytes, { chunkSize: bytes.length, params }), bytes.length);
+}
 
 /**
  * Unpacks all frames of `packed` into at most `bytesMax` bytes, which take memory whatever the result is. Undefined when the
  * data is damaged, or larger.
  */
 export function unpackZstd(packed: Uint8Array, bytesMax: number): Uint8Array | undefined {
-  // The decoder takes 0 for a size that it has to find out.
+  // zlib refuses this limit.
   if (bytesMax === 0) return new Uint8Array(0);
-  const unpacked = decoder.decode(packed, bytesMax);
-  // It answers errors with nothing.
-  return unpacked.length === 0 ? undefined : unpacked;
+  // With a spare byte, zlib neither allocates a second buffer nor joins two.
+  const chunkSize = Math.max(bytesMax + 1, constants.Z_MIN_CHUNK);
+  try {
+    return takeOutput(zstdDecompressSync(packed, { chunkSize, maxOutputLength: bytesMax }), chunkSize);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Like `unpackZstd`, for data whose size is known. */

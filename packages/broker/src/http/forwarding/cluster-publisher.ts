@@ -29,7 +29,7 @@ export function publishCluster(
   const busy = new Set<ShardTransport>();
   const send = async (thread: ShardTransport): Promise<void> => {
     busy.add(thread);
-    for (let sent: ClusterState | undefined; sent !== latest; ) {
+    for (let sent: ClusterState | undefined; sent !== latest;) {
       sent = latest;
       await callThread(thread, 'clusterChanged', sent);
     }

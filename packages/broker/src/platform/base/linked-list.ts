@@ -55,7 +55,7 @@ export class LinkedList<Node> {
 
   /** Nodes from the oldest to the newest. The node visited last may be removed. */
   *[Symbol.iterator](): Generator<Node & ListNode<Node>> {
-    for (let node = this.#oldest; node !== null; ) {
+    for (let node = this.#oldest; node !== null;) {
       const next = node.newer as (Node & ListNode<Node>) | null;
       yield node;
       node = next;

@@ -79,14 +79,7 @@ export interface KeyFacts extends CommonFacts {
 }
 
 export type OptionFacts =
-  | IntegerFacts
-  | ShareFacts
-  | TextFacts
-  | ChoiceFacts
-  | ListFacts
-  | FileFacts
-  | ContentFacts
-  | KeyFacts;
+  IntegerFacts | ShareFacts | TextFacts | ChoiceFacts | ListFacts | FileFacts | ContentFacts | KeyFacts;
 
 const kiB = 1024;
 const miB = 1024 * kiB;

@@ -19,8 +19,7 @@ export interface TierUrl {
 
 /** `message` follows the name of the option, and never repeats the URL, which may contain credentials. */
 export type ParsedTierUrl =
-  | { readonly ok: true; readonly url: TierUrl }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly url: TierUrl } | { readonly ok: false; readonly message: string };
 
 const example = 'such as https://s3.eu-west-1.amazonaws.com/bucket/prefix';
 /** Captures the bucket, if the host names it, and the labels from `s3` on. */

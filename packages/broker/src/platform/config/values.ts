@@ -7,8 +7,7 @@ import { redactCredentials } from './redact.ts';
 export type GivenValue = number | string | readonly string[] | Uint8Array;
 
 export type ParsedValue =
-  | { readonly ok: true; readonly value: GivenValue }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly value: GivenValue } | { readonly ok: false; readonly message: string };
 
 const byteUnits: readonly { readonly suffix: string; readonly bytes: number }[] = [
   { suffix: 'GiB', bytes: 1024 ** 3 },

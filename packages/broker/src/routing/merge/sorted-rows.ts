@@ -19,7 +19,7 @@ export async function shareOut(
 ): Promise<number[]> {
   const taken = new Array<number>(lists).fill(0);
   let shareMax = count;
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const share = Math.max(1, Math.min(shareMax, Math.floor(left / lists)));
     const ranks = await Promise.all(taken.map((place, list) => rankAt(list, place + share - 1)));
     const first = firstOf(ranks);

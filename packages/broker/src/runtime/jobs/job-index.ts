@@ -123,7 +123,7 @@ export class JobIndex {
       let left = sliceJobs + Math.min(this.#extraJobs, this.#changes.size + 4 * sliceJobs);
       this.#extraJobs = 0;
       this.#nowUs = Math.max(host.clock.nowUs(), state.lastStampUs);
-      for (let hasWaited = true; left > 0; ) {
+      for (let hasWaited = true; left > 0;) {
         if (turns.ended !== null) throw new Error(turns.ended.message);
         // Phases from other rules would stay if the rules changed back.
         if (hasWaited && !this.isValid) this.close();
@@ -139,7 +139,7 @@ export class JobIndex {
   *#catchUp(): Work {
     const { state } = this.#session;
     const { queue } = this;
-    for (let at = 0; !this.#isBuilt && !this.#isClosed && at < queue.slotCount; ) {
+    for (let at = 0; !this.#isBuilt && !this.#isClosed && at < queue.slotCount;) {
       const pid = state.partitions.pid[queue.slots[at]];
       yield* this.#refresh(pid, 0, Number.POSITIVE_INFINITY);
       const isUnmoved = at < queue.slotCount && state.partitions.pid[queue.slots[at]] === pid;

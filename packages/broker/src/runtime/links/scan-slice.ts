@@ -71,7 +71,7 @@ export class ScanSlice {
     };
     let steps = 0;
     for (const { pid, offset, stampUs } of positions) {
-      for (let next = offset; stampUs < this.untilUs && isWanted(); ) {
+      for (let next = offset; stampUs < this.untilUs && isWanted();) {
         if (++steps % 4096 === 0) await new Promise<void>((resolve) => host.scheduler.soon(resolve));
         const slot = state.slotOf(pid);
         if (slot < 0 || next >= state.partitions.nextOffset[slot]) break;

@@ -101,7 +101,7 @@ export class SourceScan {
   *#addPartitions(queue: Queue, fromUs: number): Generator<ScanStep, void> {
     const { state, access } = this.#session;
     const { partitions, nextPid } = state;
-    for (let pid = 0; pid < nextPid && state.queueByNumber.has(queue.number); ) {
+    for (let pid = 0; pid < nextPid && state.queueByNumber.has(queue.number);) {
       const index = state.slotIndexAfter(queue, pid);
       if (index === queue.slotCount) return;
       const slot = queue.slots[index];

@@ -83,7 +83,7 @@ export class UnackedLinks {
     // Links that are written during the walk have at least this stamp.
     const unreadSinceUs = holder.backfill?.nextUs ?? state.lastStampUs + 1;
     const walk: Walk = { readBeforeUs, known: new Map(), originsUs: new Map(), runs: 0, unreadSinceUs };
-    for (let pid = 0; state.queueByNumber.has(holder.number); ) {
+    for (let pid = 0; state.queueByNumber.has(holder.number);) {
       const index = state.slotIndexAfter(holder, pid);
       if (index === holder.slotCount) break;
       const slot = holder.slots[index];

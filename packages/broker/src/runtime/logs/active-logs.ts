@@ -69,7 +69,7 @@ export class ActiveLogs {
   async #load(active: ActiveLog, runs: readonly LogRun[]): Promise<void> {
     const names = new Set<string>();
     try {
-      for (let left = runs; left.length > 0; ) {
+      for (let left = runs; left.length > 0;) {
         const some = firstRuns(left, limits.logPageBytes);
         for (const entry of (await readRuns(this.#session, some)).flat()) names.add(keyOf(entry));
         left = left.slice(some.length);

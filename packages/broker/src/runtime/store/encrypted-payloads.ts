@@ -31,7 +31,7 @@ export async function* encryptedPayloads(store: Store, scheduler: Scheduler): As
       // Reading all of the other queues would download the bucket.
       const isSampled = state.tier.end > 0 && !queue.options.encryptionEnabled;
       const from = Math.max(partitions.logStart[slot], isSampled ? partitions.nextOffset[slot] - 1 : 0);
-      for (let offset = from; offset < partitions.nextOffset[slot]; ) {
+      for (let offset = from; offset < partitions.nextOffset[slot];) {
         const block = await access.readBlock(slot, partitions.pid[slot], offset).catch(skipDamage);
         const bytes = ciphertextAt(block, offset);
         if (bytes !== null) yield { kind: 'message', queue, bytes };

@@ -805,7 +805,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     const ordered = [...values].sort((a, b) => a.address - b.address);
     for (const { address, length, at } of valueRuns(ordered)) {
       // A migration may end a pack between two adjacent values.
-      for (let from = address, end = address + length; from < end; ) {
+      for (let from = address, end = address + length; from < end;) {
         const to = Math.min(end, this.#log.segmentEnd(from) ?? end);
         await this.#load(from, to - from);
         target.set(this.#loadedBytes(from, to - from), at + from - address);

@@ -12,7 +12,7 @@ export interface Stretch {
 
 export function* stretchesOf(sealed: readonly StoredSegment[], { ranges }: TierCatalogue): Generator<Stretch> {
   let [firstFile, firstRange] = [0, 0];
-  for (let file = 0, range = 0; file < sealed.length && range < ranges.length; ) {
+  for (let file = 0, range = 0; file < sealed.length && range < ranges.length;) {
     const order = sealed[file].end - ranges[range].end;
     if (order <= 0) file++;
     if (order >= 0) range++;

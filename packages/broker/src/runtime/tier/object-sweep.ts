@@ -131,7 +131,7 @@ export class ObjectSweep {
     const { host, rewriter, watcher } = this.#work;
     const { state, index } = host.store;
     for (const { pid, from, to } of pinned) {
-      for (let offset = from; offset < to; ) {
+      for (let offset = from; offset < to;) {
         const slot = state.slotOf(pid);
         const place = slot < 0 ? undefined : await watcher.until(index.load(slot, pid, offset));
         if (place === undefined || !isLive(state, pid, place.firstOffset, place.count)) return true;

@@ -198,7 +198,7 @@ export class Housekeeping {
   async #removeExpired(): Promise<void> {
     const { context } = this.#host;
     let beganUs = 0;
-    for (let isLeft = true; isLeft; ) {
+    for (let isLeft = true; isLeft;) {
       const partly: Due[] = [];
       await this.#decide(() => {
         if (beganUs === 0) beganUs = context.nowUs;

@@ -96,7 +96,7 @@ export class Remnants {
     let isFound = false;
     let blocks = 0;
     for (const { pid, from, to } of runs) {
-      for (let offset = from; offset < to; ) {
+      for (let offset = from; offset < to;) {
         if (++blocks % blocksPerStep === 0) await this.#pause();
         const slot = state.slotOf(pid);
         const place = slot < 0 ? undefined : await index.load(slot, pid, offset);

@@ -33,7 +33,7 @@ export class Replay {
       );
     }
     state.recordBase = header.address + entryHeader.bytes - from;
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       if (first !== null) readRecord(bytes, view, at, to, first);
       at = readRecord(bytes, view, at, to, state);
     }

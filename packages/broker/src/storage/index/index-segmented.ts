@@ -679,7 +679,7 @@ export class SegmentedIndex implements RecordIndex {
    * @param followsPacks also when it failed while a file that it may have read was replaced
    */
   private async repaired<Answer>(ask: () => Promise<Answer>, followsPacks = true): Promise<Answer> {
-    for (let repairs = 0; ; ) {
+    for (let repairs = 0; ;) {
       const { packs } = this;
       try {
         return await ask();

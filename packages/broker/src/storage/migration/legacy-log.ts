@@ -76,7 +76,7 @@ export class LegacyLog {
 
 function* entriesIn(bytes: Uint8Array, base: LogAddress, hasher: Hasher): Generator<LegacyEntry> {
   const view = viewOf(bytes);
-  for (let at = 0; at >= 0 && at + entryHeader.bytes <= bytes.length; ) {
+  for (let at = 0; at >= 0 && at + entryHeader.bytes <= bytes.length;) {
     const end = at + legacyEntryLength(view, at, base + at);
     if (end > at && end <= bytes.length && legacyChecksumHolds(bytes.subarray(at, end), hasher)) {
       yield parseEntry(bytes.subarray(at, end), base + at);

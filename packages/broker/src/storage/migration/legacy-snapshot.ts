@@ -59,7 +59,7 @@ const cursorRow = { bytes: 53, flagsAt: 12, claimFollows: 128, claimBytes: 49 } 
 function upgradeCursors(bytes: Uint8Array): Uint8Array {
   const result = new Uint8Array(2 * bytes.length);
   let end = 0;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const hasClaim = (bytes[at + cursorRow.flagsAt] & cursorRow.claimFollows) !== 0;
     const length = cursorRow.bytes + (hasClaim ? cursorRow.claimBytes : 0);
     result.set(bytes.subarray(at, at + length), end);

@@ -243,7 +243,7 @@ export class SortedPack {
     let queue = fence[packRow.queue];
     let pid = fence[packRow.pid];
     let chunkAt = Number.NEGATIVE_INFINITY;
-    for (let position = fence[packRow.position]; cells.length < rows * packRow.columns; ) {
+    for (let position = fence[packRow.position]; cells.length < rows * packRow.columns;) {
       if (position >= chunkAt + chunkBytes) {
         chunkAt = position - (position % chunkBytes);
         await this.read(chunk, chunkAt);

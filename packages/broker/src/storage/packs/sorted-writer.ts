@@ -46,7 +46,7 @@ export class SortedWriter {
     if (positionFor(length, this.#filled) > this.#filled) this.#endChunk();
     pushRow(this.#page, queue, view, at, (this.#chunks.length / extentRow.columns) * chunkBytes + this.#filled);
     this.#object?.runs.add(this.#page);
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const piece = Math.min(length - done, chunkBytes - this.#filled);
       this.#chunk.set(bytes.subarray(at + done, at + done + piece), this.#filled);
       this.#filled += piece;

@@ -118,7 +118,7 @@ function inBitmap(bits: Uint8Array, first: number, last: number): (pid: number) 
 function inList(pids: Float64Array): (pid: number) => boolean {
   return (pid) => {
     let low = 0;
-    for (let high = pids.length; low < high; ) {
+    for (let high = pids.length; low < high;) {
       const middle = (low + high) >>> 1;
       if (pids[middle] < pid) low = middle + 1;
       else high = middle;

@@ -141,7 +141,7 @@ async function mergeBlocks(
     const cursor = cursors.reduce((least, other) => (isBefore(other, least) ? other : least));
     const { cells, bytes, view } = cursor.batch;
     const pid = cell(cursor, packRow.pid);
-    for (; cursor.at < cells.length && cell(cursor, packRow.pid) === pid && copied < stepBytes; ) {
+    for (; cursor.at < cells.length && cell(cursor, packRow.pid) === pid && copied < stepBytes;) {
       writer.add(cell(cursor, packRow.queue), bytes, view, cell(cursor, packRow.position));
       copied += cell(cursor, packRow.length);
       cursor.at += packRow.columns;

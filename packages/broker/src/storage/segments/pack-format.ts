@@ -405,7 +405,7 @@ export class PackWriter {
   async add(address: LogAddress, bytes: Uint8Array, kind: RunKind): Promise<void> {
     if (kind === 'blocks') this.#blockBytes += bytes.length;
     this.#liveBytes += bytes.length;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.#filled === this.#chunk.length) await this.#writeChunk();
       const length = Math.min(bytes.length - at, this.#chunk.length - this.#filled);
       this.#chunk.set(bytes.subarray(at, at + length), this.#filled);

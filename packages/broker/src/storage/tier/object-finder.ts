@@ -39,7 +39,7 @@ export class ObjectFinder {
         endOffset ||= firstOffset + count;
       },
     };
-    for (let low = 0, high = objects.length; low < high; ) {
+    for (let low = 0, high = objects.length; low < high;) {
       const middle = (low + high) >>> 1;
       let at = middle;
       while (at < high && !objects[at].runs.mayHold(pid)) at++;

@@ -23,7 +23,7 @@ function tenantsWith(named: number): Tenants {
 /** What each tenant has of a bound of 1200 when all take one after the other until none gets more. */
 function taken(tenants: Tenants, takers: number): number[] {
   const own = new Array<number>(takers).fill(0);
-  for (let isFull = false; !isFull; ) {
+  for (let isFull = false; !isFull;) {
     isFull = true;
     for (let taker = 0; taker < takers; taker++) {
       const used = own.reduce((sum, count) => sum + count, 0);

@@ -1,7 +1,7 @@
 /** Keys of edge tables: their bytes follow the contract, and their order is that of the values. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   castEdgeValue,
   compareBytes,
@@ -47,7 +47,7 @@ describe('keys of edge tables', () => {
     assert.equal(hexOf(edgeKeyAfter(last)), '2D0000000000000000');
   });
 
-  it('sort as their values do, both ways', () => {
+  it('sort as their values do, both ways', async () => {
     const sign = (difference: number | bigint): number => (difference > 0 ? 1 : difference < 0 ? -1 : 0);
     const compareKeys = (type: EdgeType, a: string, b: string, order: 'ASC' | 'DESC'): number =>
       sign(compareBytes(edgeKeyBytes(type, a, order), edgeKeyBytes(type, b, order)));
@@ -57,15 +57,15 @@ describe('keys of edge tables', () => {
     };
     const long = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     const near = fc.constantFrom(0n, -1n, 1n, 2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n, -(2n ** 63n));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(long, near), fc.oneof(long, near), (a, b) => holds('LONG', `${a}`, `${b}`, sign(a - b))),
     );
     const double = fc.double({ noNaN: true, noDefaultInfinity: true });
-    fc.assert(fc.property(double, double, (a, b) => holds('DOUBLE', `${a}`, `${b}`, sign(a - b))));
+    await fc.assert(fc.property(double, double, (a, b) => holds('DOUBLE', `${a}`, `${b}`, sign(a - b))));
     const float = fc.float({ noNaN: true, noDefaultInfinity: true });
-    fc.assert(fc.property(float, float, (a, b) => holds('FLOAT', `${a}`, `${b}`, sign(a - b))));
+    await fc.assert(fc.property(float, float, (a, b) => holds('FLOAT', `${a}`, `${b}`, sign(a - b))));
     const text = fc.string({ unit: 'grapheme' }).filter((value) => !value.includes('\0'));
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, (a, b) => {
         // The order is by code points, not by the UTF-16 units that JavaScript compares.
         holds('STRING', JSON.stringify(a), JSON.stringify(b), sign(Buffer.compare(Buffer.from(a), Buffer.from(b))));
@@ -111,7 +111,7 @@ describe('keys of edge tables', () => {
 });
 
 describe('JSON with exact numbers', () => {
-  it('is read as JSON.parse reads it, but for the digits of numbers', () => {
+  it('is read as JSON.parse reads it, but for the digits of numbers', async () => {
     const plain = (node: ReturnType<typeof readJsonNode>): unknown => {
       switch (node.kind) {
         case 'null':
@@ -127,7 +127,7 @@ describe('JSON with exact numbers', () => {
           return node.text;
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), fc.nat(3), (text, indent) => {
         const spaced = JSON.stringify(JSON.parse(text), null, indent);
         assert.equal(JSON.stringify(plain(readJsonNode(spaced))), JSON.stringify(JSON.parse(text)));

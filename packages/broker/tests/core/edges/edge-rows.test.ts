@@ -1,7 +1,7 @@
 /** Compares sorted rows with a sorted array. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readSeq } from '../../../src/codec/mod.ts';
 import { type EdgeBound, type EdgePage, EdgeRows, edgeRow, seqText } from '../../../src/core/mod.ts';
 
@@ -29,7 +29,7 @@ function targetsOf(page: EdgePage): number[] {
   return Array.from({ length: page.count }, (_, i) => page.words[i * edgeRow.words + edgeRow.targetAt + 3]);
 }
 
-it('sorted rows give the pages and removals that a sorted array gives', () => {
+it('sorted rows give the pages and removals that a sorted array gives', async () => {
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ add: fc.array(fc.nat(40), { maxLength: 300 }) }) },
     { weight: 2, arbitrary: fc.record({ add: fc.constant(Array.from({ length: 600 }, (_, i) => i)) }) },
@@ -39,7 +39,7 @@ it('sorted rows give the pages and removals that a sorted array gives', () => {
     },
     { weight: 2, arbitrary: fc.record({ through: fc.nat(60), ago: fc.nat(200), marked: fc.boolean() }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const rows = new EdgeRows();
       let twin: Row[] = [];
@@ -120,8 +120,8 @@ const edges = [
 ];
 const seqs = fc.oneof(fc.constantFrom(...edges), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }));
 
-it('seq is exact over its whole range, and nothing outside of it is taken', () => {
-  fc.assert(
+it('seq is exact over its whole range, and nothing outside of it is taken', async () => {
+  await fc.assert(
     fc.property(seqs, (seq) => {
       const [high, low] = halvesOf(seq);
       assert.equal(seqText(high, low), `${seq}`);
@@ -131,7 +131,7 @@ it('seq is exact over its whole range, and nothing outside of it is taken', () =
     fc.bigInt({ min: 2n ** 63n, max: 2n ** 70n }),
     fc.bigInt({ min: -(2n ** 70n), max: -(2n ** 63n) - 1n }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(outside, (seq) => {
       const text = Buffer.from(`${seq}`);
       assert.ok(!readSeq(text, 0, text.length, new Uint32Array(2), 0));
@@ -139,7 +139,7 @@ it('seq is exact over its whole range, and nothing outside of it is taken', () =
   );
 });
 
-it('pages behind a row and removals up to one are those of a sorted array', () => {
+it('pages behind a row and removals up to one are those of a sorted array', async () => {
   const bound = fc.record({ seq: seqs, id: fc.option(fc.nat(300)) });
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ add: fc.array(seqs, { maxLength: 60 }) }) },
@@ -149,7 +149,7 @@ it('pages behind a row and removals up to one are those of a sorted array', () =
     },
     { weight: 1, arbitrary: fc.record({ through: bound }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       const rows = new EdgeRows();
       let twin: WideRow[] = [];
@@ -194,9 +194,9 @@ it('pages behind a row and removals up to one are those of a sorted array', () =
   );
 });
 
-it('following the offset of pages shows each row once, however long its run, and always ends', () => {
+it('following the offset of pages shows each row once, however long its run, and always ends', async () => {
   const few = fc.array(fc.bigInt({ min: -3n, max: 3n }), { maxLength: 80 });
-  fc.assert(
+  await fc.assert(
     fc.property(few, fc.integer({ min: 1, max: 10 }), (given, limit) => {
       const rows = new EdgeRows();
       given.forEach((seq, i) => {
@@ -207,7 +207,7 @@ it('following the offset of pages shows each row once, however long its run, and
       });
       const seen: number[] = [];
       let after: EdgeBound | null = null;
-      for (let hasNext = true; hasNext; ) {
+      for (let hasNext = true; hasNext;) {
         const page: EdgePage | null = rows.page({ after, until: null }, limit, 10_000, 1e9);
         assert.ok(page !== null && (page.count > 0 || !page.hasNext));
         const shown = wideRowsOf(page);

@@ -1,7 +1,7 @@
 /** Compares rows sorted by the bytes of their keys with a sorted array. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type KeyedRow, KeyedRows } from '../../../src/core/mod.ts';
 
 const keyOf = (number: number): Uint8Array => Buffer.from(number.toString(4), 'latin1');
@@ -9,7 +9,7 @@ const compare = (a: KeyedRow, b: KeyedRow): number => Buffer.compare(a.key, b.ke
 const isIn = (row: KeyedRow, from: Uint8Array, to: Uint8Array | null): boolean =>
   Buffer.compare(row.key, from) >= 0 && (to === null || Buffer.compare(row.key, to) < 0);
 
-it('rows by key give the pages and removals that a sorted array gives', () => {
+it('rows by key give the pages and removals that a sorted array gives', async () => {
   const number = fc.nat(2000);
   const step = fc.oneof(
     { weight: 5, arbitrary: fc.record({ put: fc.array(number, { maxLength: 400 }) }) },
@@ -23,7 +23,7 @@ it('rows by key give the pages and removals that a sorted array gives', () => {
       }),
     },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       const rows = new KeyedRows();
       let twin: KeyedRow[] = [];

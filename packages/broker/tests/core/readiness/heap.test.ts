@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Heap } from '../../../src/core/readiness/heap.ts';
 import { CursorTable } from '../../../src/core/state/cursor-table.ts';
 
@@ -12,8 +12,8 @@ const step = fc.oneof(
 );
 
 describe('deadlines', () => {
-  it('are taken earliest first, moved and cleared like those of a plain map', () => {
-    fc.assert(
+  it('are taken earliest first, moved and cleared like those of a plain map', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
         const cursors = new CursorTable(rows);
         for (let row = 0; row < rows; row++) cursors.add(row, 1, -1);

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type QueueOptions, queueOptionTable } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BrokerState, CursorRecord, cursorBit, Schedule, type Subscription } from '../../../src/core/mod.ts';
 import { demandOf } from '../../../src/core/readiness/demand.ts';
 import { taken } from '../../../src/core/readiness/ready-rows.ts';
@@ -324,8 +324,8 @@ function run(bench: Bench, action: Step): void {
 }
 
 describe('the schedule', () => {
-  it('gives out exactly the partitions that may be claimed, and tells whoever found none when there is one', () => {
-    fc.assert(
+  it('gives out exactly the partitions that may be claimed, and tells whoever found none when there is one', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 80, size: 'max' }), (steps) => {
         const bench = new Bench();
         for (const action of steps) {
@@ -350,8 +350,8 @@ describe('the schedule', () => {
     );
   });
 
-  it('built again from the state gives out the same partitions', () => {
-    fc.assert(
+  it('built again from the state gives out the same partitions', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 60, size: 'max' }), (steps) => {
         const bench = new Bench();
         for (const action of steps) {

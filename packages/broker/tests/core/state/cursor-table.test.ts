@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CursorRecord } from '../../../src/core/mod.ts';
 import { CursorTable } from '../../../src/core/state/cursor-table.ts';
 
@@ -63,8 +63,8 @@ function rests({ leaseStamp, retryCount, attemptCount, aloneThrough, heldUntilUs
 }
 
 describe('the cursor table', () => {
-  it('reads back what was written, and lists the cursors of each lease, whatever comes and goes', () => {
-    fc.assert(
+  it('reads back what was written, and lists the cursors of each lease, whatever comes and goes', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120, size: 'max' }), (steps) => {
         const table = new CursorTable(1);
         const first = new Map<number, number>();

@@ -1,7 +1,7 @@
 /** Compares dead letters with a plain list. Rows are added and removed, also during walks and between pages. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { DeadLetterRecord } from '../../../src/core/record-kinds.ts';
 import { DeadLetters, type LetterSelection } from '../../../src/core/state/dead-letters.ts';
 
@@ -81,7 +81,7 @@ const selections: readonly LetterSelection[] = [
 ];
 
 describe('dead letters', () => {
-  it('are what a plain list holds, whatever comes and goes', () => {
+  it('are what a plain list holds, whatever comes and goes', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('add' as const), count: fc.integer({ min: 1, max: 300 }) }),
       fc.record({ kind: fc.constant('remove' as const), count: fc.integer({ min: 1, max: 300 }), from: fc.nat() }),
@@ -89,7 +89,7 @@ describe('dead letters', () => {
       fc.record({ kind: fc.constant('queue' as const), queue: fc.integer({ min: 1, max: 2 }) }),
       fc.record({ kind: fc.constant('garbage' as const), count: fc.integer({ min: 1, max: 100 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
         const world = new World();
         const { letters } = world;

@@ -1,7 +1,7 @@
 /** Compares the table of due messages with a slow twin, before and after a snapshot. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DueTable } from '../../../src/core/state/due-table.ts';
 
 interface TwinRow {
@@ -175,8 +175,8 @@ class Pair {
 }
 
 describe('the table of due messages', () => {
-  it('agrees with a list that is searched', () => {
-    fc.assert(
+  it('agrees with a list that is searched', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const pair = new Pair();
         for (const each of steps) {
@@ -188,8 +188,8 @@ describe('the table of due messages', () => {
     );
   });
 
-  it('agrees with it also when chunks are cut, emptied and joined', () => {
-    fc.assert(
+  it('agrees with it also when chunks are cut, emptied and joined', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 3000, maxLength: 4000, size: 'max' }), (steps) => {
         const pair = new Pair();
         steps.forEach((each, i) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BrokerState, type KvWrittenRecord, StateLoader, saveState } from '../../../src/core/mod.ts';
 import { kvPlace, kvWeight, namesOfPlace } from '../../../src/core/state/kv-table.ts';
 import { sized } from '../../sized.ts';
@@ -33,8 +33,8 @@ const write = fc.record({
 });
 
 describe('keys', () => {
-  it('have the value written last, until they expire, and stand in the order of their bytes', () => {
-    fc.assert(
+  it('have the value written last, until they expire, and stand in the order of their bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(write, { maxLength: 200 }), (writes) => {
         const state = newState();
         const expected = new Map<string, KvWrittenRecord>();

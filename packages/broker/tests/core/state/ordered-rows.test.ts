@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { OrderedRows } from '../../../src/core/state/ordered-rows.ts';
 
 const rowCount = 5000;
@@ -29,7 +29,7 @@ function assertEqual(ordered: OrderedRows, expected: ReadonlySet<number>, from: 
 }
 
 describe('ordered rows', () => {
-  it('agree with a sorted list, whatever is added, looked up and removed in which order', () => {
+  it('agree with a sorted list, whatever is added, looked up and removed in which order', async () => {
     const run = fc.record({
       from: fc.nat({ max: rowCount - 1 }),
       count: fc.nat({ max: 3000 }),
@@ -37,7 +37,7 @@ describe('ordered rows', () => {
       adds: fc.boolean(),
       looks: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(run, { maxLength: 12 }), fc.boolean(), (runs, isRising) => {
         for (let row = 0; row < rowCount; row++) values[row] = isRising ? row : (row * 2741) % 997;
         const ordered = new OrderedRows(byValue);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PartitionTable } from '../../../src/core/state/partition-table.ts';
 
 /** The slow twin: a map for each queue. */
@@ -32,12 +32,12 @@ const queueNumber = fc.integer({ min: 1, max: 3 });
 const partitionName = fc.integer({ min: 0, max: 25 }).map((n) => 'x'.repeat(n % 5) + n);
 
 describe('the partition table', () => {
-  it('finds by name and by pid what a map finds, whatever was added and removed', () => {
+  it('finds by name and by pid what a map finds, whatever was added and removed', async () => {
     const step = fc.oneof(
       { weight: 3, arbitrary: fc.record({ add: queueNumber, name: partitionName }) },
       { weight: 2, arbitrary: fc.record({ remove: fc.nat(1000) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 150, size: 'max' }), (steps) => {
         const table = new PartitionTable(1);
         const twin = new Twin();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { limits } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   checkRequest,
   dueExpiry,
@@ -27,7 +27,7 @@ function offer(table: RequestTable, id: RequestId, moment: Moment, body = ''): b
   return true;
 }
 
-it('applies no request twice, although clocks jump and memory runs out', () => {
+it('applies no request twice, although clocks jump and memory runs out', async () => {
   const skew = fc.constantFrom(0, 0, 2000, -2000, hourMs, -hourMs, 30 * hourMs, 100 * hourMs);
   const event = fc.record({
     session: fc.nat(3),
@@ -39,7 +39,7 @@ it('applies no request twice, although clocks jump and memory runs out', () => {
     isLost: fc.boolean(),
   });
   const large = 'x'.repeat(limits.idempotentResponseBytesMax);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { minLength: 60, maxLength: 200 }), (events) => {
       const table = new RequestTable();
       const sent: RequestId[] = [];
@@ -107,14 +107,14 @@ it('names a time that is still accepted after further sessions with a fast clock
   assert.equal(table.pinned.sessions.total, 0);
 });
 
-it('applies no request twice when a late copy of an earlier one brings an evicted session back', () => {
+it('applies no request twice when a late copy of an earlier one brings an evicted session back', async () => {
   const event = fc.record({
     copyOf: fc.option(fc.nat(), { freq: 3 }),
     skewMs: fc.integer({ min: -3, max: 3 }),
     tenant: fc.nat(1),
     fate: fc.constantFrom('lost', 'kept', 'evicted'),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { minLength: 30 }), (events) => {
       const table = new RequestTable();
       const sent: { id: RequestId; tenant: number; isApplied: boolean }[] = [];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RevisitTable } from '../../../src/core/state/revisit-table.ts';
 
 interface Entry {
@@ -37,8 +37,8 @@ const step = fc.oneof(
 );
 
 describe('the table of revisits', () => {
-  it('agrees with plain lists', () => {
-    fc.assert(
+  it('agrees with plain lists', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const table = new RevisitTable();
         const twin = new Twin();

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { rowsAtFirst } from '../../../src/core/state/columns.ts';
 import { RowTexts } from '../../../src/core/state/row-texts.ts';
 
-it('texts of rows stay what they are while others come and go', () => {
+it('texts of rows stay what they are while others come and go', async () => {
   const step = fc.record({ row: fc.nat(rowsAtFirst - 1), length: fc.oneof(fc.nat(50), fc.nat(65_535)) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 50, maxLength: 400 }), (steps) => {
       const texts = new RowTexts(rowsAtFirst);
       const expected = new Map<number, Buffer>();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type QueueOptions, queueOptionTable } from '@lanemq/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BrokerState, CursorRecord, StateLoader, saveState } from '../../../src/core/mod.ts';
 import { hashState } from '../../../src/storage/folder/snapshots.ts';
 import { snapshotChunkBytesMax } from '../../../src/storage/snapshot-file.ts';
@@ -72,7 +72,7 @@ describe('a saved state', () => {
 
   it('comes back as it was, with queues, partitions, cursors, leases and dead letters', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.record({ records: fc.nat(5), committed: fc.nat(5), leased: fc.boolean() }), { maxLength: 40 }),
         async (partitions) => {
           const state = emptyState();

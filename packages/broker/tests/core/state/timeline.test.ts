@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Timeline } from '../../../src/core/mod.ts';
 
 const day = 86_400_000_000;
@@ -31,13 +31,13 @@ describe('the time of a stamp', () => {
     assert.equal(timeline.olderThan(11, morning + 10), morning - day - 1);
   });
 
-  it('and the first stamp of a time agree, whatever was corrected', () => {
+  it('and the first stamp of a time agree, whatever was corrected', async () => {
     const correction = fc.record({
       after: fc.nat(1000),
       ahead: fc.integer({ min: -500, max: 500 }),
       again: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(correction, { maxLength: 8 }), fc.integer({ min: -600, max: 6000 }), (corrections, time) => {
         const timeline = new Timeline();
         let since = 0;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BrokerState, StateLoader, type StoredTimer, saveState, type TimerNotes } from '../../../src/core/mod.ts';
 import { sized } from '../../sized.ts';
 
@@ -84,8 +84,8 @@ const step = fc.record({
 });
 
 describe('timers', () => {
-  it('are found by key and by time as in a list, before and after a snapshot', () => {
-    fc.assert(
+  it('are found by key and by time as in a list, before and after a snapshot', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
         const state = new BrokerState(4);
         state.genesis(genesis);

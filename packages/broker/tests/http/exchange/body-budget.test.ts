@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BodyBudget, type BudgetedBody, type BudgetPlace } from '../../../src/http/exchange/body-budget.ts';
 
 /** A body of `size` bytes that takes everything it is granted. */
@@ -128,10 +128,10 @@ describe('admission', () => {
     assert.deepEqual([whole.state, still.state, admission.bytesInUse], ['going on', 'refused', 50]);
   });
 
-  it('never exceeds its budget by more than one body, completes all, and ends empty', () => {
+  it('never exceeds its budget by more than one body, completes all, and ends empty', async () => {
     const sizes = fc.array(fc.integer({ min: 1, max: 150 }), { minLength: 1, maxLength: 12 });
-    fc.assert(
-      fc.property(sizes, fc.infiniteStream(fc.nat(1000)), (all, draws) => {
+    await fc.assert(
+      fc.property(sizes, fc.iterator(fc.nat(1000)), (all, draws) => {
         const admission = new BodyBudget({ bytesMax: 100, waitMs: longMs });
         const draw = (below: number): number => (draws.next().value as number) % below;
         let bodies = all.map((size) => new Body(admission, size).begin());

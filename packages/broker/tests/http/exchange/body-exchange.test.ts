@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { PushItems } from '../../../src/core/mod.ts';
 import {
   type BinaryGroup,
@@ -97,7 +97,7 @@ describe('packed bodies', () => {
     ] as const;
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom(...bodies), changes, async ([body, headers], some) => {
+      fc.property(fc.constantFrom(...bodies), changes, async ([body, headers], some) => {
         const bytes = Buffer.from(body);
         for (const [at, byte] of some) bytes[at % bytes.length] = byte;
         const answer = ask(server.port, 'POST', '/api/v1/push', bytes, headers);

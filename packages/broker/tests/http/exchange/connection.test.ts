@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pushSlice } from '../../../src/core/mod.ts';
 import { RawClient } from '../raw-client.ts';
 import { queued, startServer, type TestServer } from '../silent-engine.ts';
@@ -40,7 +40,7 @@ describe('a connection', () => {
       maxLength: 5,
     });
     await fc.assert(
-      fc.asyncProperty(sent, async (requests) => {
+      fc.property(sent, async (requests) => {
         const client = await RawClient.open(server.port);
         const found: string[] = [];
         const serving = (async () => {

@@ -50,7 +50,7 @@ describe('the memory for answers of several threads', () => {
     first.unsent(unread, 1001);
     assert.equal(second.hasRoomForAnswer(), false);
     // They have two seconds to read, and are looked at once a second.
-    for (const endMs = performance.now() + 10_000; !unread.isCut && performance.now() < endMs; )
+    for (const endMs = performance.now() + 10_000; !unread.isCut && performance.now() < endMs;)
       await new Promise((resolve) => {
         setTimeout(resolve, 100);
       });

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, before, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readHead, WholeRequest } from '../../../src/http/exchange/whole-request.ts';
 import { RawClient } from '../raw-client.ts';
 
@@ -97,7 +97,7 @@ describe('the head of a request', () => {
   it('is read as node reads it, or not at all', async () => {
     let [read, previous] = [0, undefined];
     await fc.assert(
-      fc.asyncProperty(request, async (bytes) => {
+      fc.property(request, async (bytes) => {
         const head = readHead(bytes);
         assert.deepEqual(readHead(bytes, previous), head, 'the previous head of the connection matters');
         if (head?.longLine) previous = head;

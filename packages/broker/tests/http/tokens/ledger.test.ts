@@ -3,7 +3,7 @@ import { cp, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { backUp, restoreBackup } from '../../../src/app/backups.ts';
 import { startBroker } from '../../../src/app/mod.ts';
 import { Ledger, type LedgerEntry } from '../../../src/http/tokens/ledger.ts';
@@ -35,7 +35,7 @@ async function directoryWithTokens(t: TestContext) {
   return { root, data, a: await create('a'), b: await create('b') };
 }
 
-test('the ledger does not depend on the order or repetition of its entries', () => {
+test('the ledger does not depend on the order or repetition of its entries', async () => {
   const issuer = { kind: 'issuer', name: 'old', keyDigest: '', sealedKey: '' } as const;
   const entries: LedgerEntry[] = [
     { kind: 'token', row: rowOf('early', 5), digest: '' },
@@ -47,7 +47,7 @@ test('the ledger does not depend on the order or repetition of its entries', () 
     { ...issuer, atMs: 20, ids: ['gossiped', 'withdrawn'] },
     { ...issuer, atMs: 30, ids: ['gossiped', 'revoked', 'early'] },
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.shuffledSubarray([...entries, ...entries], { minLength: entries.length * 2 }), (shuffled) => {
       assert.deepEqual(
         new Ledger(shuffled).list().map(({ id }) => id),

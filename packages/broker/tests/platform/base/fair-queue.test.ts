@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FairQueue } from '../../../src/platform/base/fair-queue.ts';
 
 interface Piece {
@@ -9,13 +9,13 @@ interface Piece {
 }
 
 describe('a fair queue', () => {
-  it('gives out everything once, that of each tenant in order', () => {
+  it('gives out everything once, that of each tenant in order', async () => {
     const step = fc.oneof(
       fc.record({ push: fc.nat(3) }),
       fc.record({ spend: fc.constantFrom(1, 5, 100, 10_000) }),
       fc.constant({ spend: 0 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
         const queue = new FairQueue<Piece>(10);
         const expected = new Map<number, number[]>();

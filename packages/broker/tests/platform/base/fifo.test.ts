@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Fifo } from '../../../src/platform/base/fifo.ts';
 
 describe('a fifo', () => {
-  it('gives back what was pushed, in order, over any number of refills', () => {
-    fc.assert(
+  it('gives back what was pushed, in order, over any number of refills', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(6000), fc.nat(6000)), { maxLength: 8 }), (steps) => {
         const fifo = new Fifo<{ number: number }>();
         let pushed = 0;

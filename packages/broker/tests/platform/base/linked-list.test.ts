@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LinkedList, ListNode } from '../../../src/platform/base/linked-list.ts';
 
 class Item extends ListNode<Item> {
@@ -13,8 +13,8 @@ class Item extends ListNode<Item> {
 }
 
 describe('a linked list', () => {
-  it('holds what an array would, whatever is added and removed', () => {
-    fc.assert(
+  it('holds what an array would, whatever is added and removed', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(20))), (steps) => {
         const list = new LinkedList<Item>();
         let twin: Item[] = [];

@@ -7,7 +7,7 @@ const calendar = new CronCalendar();
 /** The next `count` dates behind an ISO time. */
 function dates(cron: string, timeZone: string, after: string, count: number): string[] {
   const found: string[] = [];
-  for (let afterMs = Date.parse(after); found.length < count; ) {
+  for (let afterMs = Date.parse(after); found.length < count;) {
     const next = calendar.next(cron, timeZone, afterMs);
     assert.ok(next !== null && next > afterMs);
     found.push(new Date(next).toISOString().slice(0, 16));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { hostSources, type ShardTimes, SystemClock } from '../../../src/platform/system/system-clock.ts';
 
 const second = 1_000_000;
@@ -174,13 +174,13 @@ describe('stamps', () => {
     assert.ok(Math.abs(missingUs) < 0.1 * second, `${missingUs} µs are missing`);
   });
 
-  it('are integers and never run backwards, whatever the clocks do', () => {
+  it('are integers and never run backwards, whatever the clocks do', async () => {
     const step = fc.record({
       pass: fc.integer({ min: 0, max: 5 * second }),
       jump: fc.oneof(fc.constant(0), fc.integer({ min: -1e9, max: 1e9 })),
       restart: fc.constantFrom('no', 'no', 'no', 'process', 'machine'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const host = new Host();
         let last = host.clock.nowUs();
@@ -343,9 +343,9 @@ test('the clock of this host shows about the time of day, and knows its boot', (
   assert.match(clock.facts.boot, /^[0-9a-f-]{36}$/);
 });
 
-test('the shards of a broker give times in order, although they start and slew apart', () => {
+test('the shards of a broker give times in order, although they start and slew apart', async () => {
   const step = fc.record({ shard: fc.nat(2), passUs: fc.nat(300_000), setUs: fc.constantFrom(0, 0, 0, -4000, 4000) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20, maxLength: 200 }), (steps) => {
       const host = new Host();
       const timesUs = new Float64Array(3);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { EphemeralQueue } from '../../../src/runtime/ephemeral/ephemeral-queue.ts';
 import type { EphemeralGroup } from '../../../src/runtime/ephemeral/group.ts';
 import { MessageMemory } from '../../../src/runtime/ephemeral/message-memory.ts';
@@ -54,14 +54,14 @@ function payloads(count: number, last: number) {
   return { bytes, slices: Array.from({ length: count * 2 }, (_, i) => Math.ceil(i / 2)), count };
 }
 
-it('does what a queue does that keeps a note about every message for every group', () => {
+it('does what a queue does that keeps a note about every message for every group', async () => {
   const options = fc.record({
     maxLength: fc.integer({ min: 2, max: 8 }),
     policy: fc.constantFrom('reject' as const, 'dropOldest' as const),
     retryLimit: fc.integer({ min: 1, max: 2 }),
     ttlSeconds: fc.constantFrom(0, 3),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       options,
       fc.array(step, { maxLength: 100, size: 'max' }),

@@ -94,7 +94,7 @@ it('keeps only the dead letters of expired partitions, merges what is left, and 
   await machine.start();
   await machine.configure({ dlqAfterMaxRetries: true });
   await machine.fill(240);
-  for (let isLeft = true; isLeft; ) {
+  for (let isLeft = true; isLeft;) {
     const { leaseStamp, records } = await machine.pop('g', 1, 10);
     const status = ({ id }: { id: string }): string => (/^p[12]:\d*5$/.test(id) ? 'dlq' : 'completed');
     isLeft = records.length > 0;

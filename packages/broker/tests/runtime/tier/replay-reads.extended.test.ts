@@ -28,7 +28,7 @@ before(async () => {
 
 /** Consumes in order until nothing is left, or `isDone`. Resolves with the number of messages. */
 async function consume(group, batch, width, next = new Map(), isDone = async () => false): Promise<number> {
-  for (let count = 0; ; ) {
+  for (let count = 0; ;) {
     const { leaseStamp, records } = await machine.pop(group, batch, width);
     if (records.length === 0) return count;
     for (const { pid, offset } of records) {

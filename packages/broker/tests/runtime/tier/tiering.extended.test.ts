@@ -197,7 +197,7 @@ describe('a broker with a bucket', () => {
         const endMs = machine.scheduler.nowMs + 1500;
         const isDone = (): boolean => machine.files('.seg').length === 1 || machine.scheduler.nowMs > endMs;
         if (fault === 'fails') machine.disk.failOperation(number);
-        for (let seen = -1; !isDone() && (fault === 'fails' || machine.disk.operations < end); ) {
+        for (let seen = -1; !isDone() && (fault === 'fails' || machine.disk.operations < end);) {
           const isBusy = machine.disk.operations > seen && fault !== 'fails';
           seen = machine.disk.operations;
           await machine.scheduler.advance(isBusy ? 0.02 : 2);

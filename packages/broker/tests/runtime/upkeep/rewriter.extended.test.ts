@@ -221,7 +221,7 @@ describe('sorted packs', () => {
           await machine.pass(2.5);
         } else {
           // Small steps only while the disk is busy.
-          for (let seen = -1; machine.disk.operations < end && machine.scheduler.nowMs < 4_002_500; ) {
+          for (let seen = -1; machine.disk.operations < end && machine.scheduler.nowMs < 4_002_500;) {
             const isBusy = machine.disk.operations > seen;
             seen = machine.disk.operations;
             await machine.scheduler.advance(isBusy && seen + 300 > end ? 0.02 : 5);

@@ -640,7 +640,7 @@ class ClusterWorld {
   async #readAll(): Promise<void> {
     const kept = new Map<number, number[]>();
     const request = { ...popOf('audit'), commitOnDelivery: true, batch: 1000, partitions: 100 };
-    for (let empty = 0; empty < 3; ) {
+    for (let empty = 0; empty < 3;) {
       const found: Popped[] = [];
       let isDone = false;
       this.#pop(

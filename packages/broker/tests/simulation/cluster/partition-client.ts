@@ -49,7 +49,7 @@ export async function runPartitionRounds(call: Call, base: PopRequest, roundEnde
     const pop = () => until((shard, reply) => void shard.pop(request, reply as never), firstOf);
     let earliestUs = 0;
     let last: ReturnType<typeof firstOf> = null;
-    for (let isDeferred = false; last?.id !== 'c'; ) {
+    for (let isDeferred = false; last?.id !== 'c';) {
       const popped = await pop();
       if (popped === null) continue;
       last = popped;

@@ -106,7 +106,7 @@ function recordsPassed(
   if (partition.due.size === 0 && partition.queue.ttls.every(({ ttlUs }) => ttlUs === 0)) return found;
   // Expired records behind the removed ones are passed over, too.
   for (const { committed } of [...found]) {
-    for (let offset = committed + 1; offset <= partition.last; ) {
+    for (let offset = committed + 1; offset <= partition.last;) {
       if (walked.has(offset)) break;
       walked.add(offset);
       if (!isCancelled(partition, offset)) {

@@ -62,7 +62,7 @@ for (const [title, shards] of [
       assert.deepEqual(await machine.call('GET', 'consumer-groups'), []);
       await machine.restart();
       assert.equal(await machine.demand(), 5);
-      for (let left = 6; left > 0; ) {
+      for (let left = 6; left > 0;) {
         const jobs = await machine.pop('q', { consumerGroup: defaultGroup });
         await machine.ack(jobs);
         left -= jobs.length;

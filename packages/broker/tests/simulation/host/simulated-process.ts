@@ -9,6 +9,7 @@ import { ClusterMember } from '../../../src/cluster/member.ts';
 import { createHasher, type Hasher } from '../../../src/codec/mod.ts';
 import type { BrokerIdentity } from '../../../src/core/mod.ts';
 import { allMembersHave, awaitsMembers, type Siblings } from '../../../src/engine/mod.ts';
+import { packZstd, unpackWholeZstd } from '../../../src/http/exchange/zstd.ts';
 import type {
   Background,
   BuiltSnapshot,
@@ -192,8 +193,7 @@ export class SimulatedProcess {
       scheduler: this.#scheduler,
       random: host.random,
       beginsAs: null,
-      // Deflate stands in for zstd, which Node 20 cannot write.
-      zstd: { compress: compresses ? zlibCompression.deflate : undefined, decompress: zlibCompression.inflate },
+      zstd: { compress: compresses ? packZstd : (bytes) => bytes, decompress: unpackWholeZstd },
       fatal: (error: Error) => this.#fatal(error),
       log: (level: 'info' | 'warn' | 'error', text: string) => {
         if (this.isAlive) host.log(level, `${node}: ${text}`);

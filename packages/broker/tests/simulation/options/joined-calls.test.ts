@@ -72,7 +72,7 @@ it('pages keep their order while jobs of one push are debounced, also after a re
   const calls = [...'abcde'].map((key) => ({ headers: { ...call('debounce', 0).headers, [jobHeaders.unique]: key } }));
   const ids = (await machine.enqueue(...calls)).map(({ message_id }) => message_id);
   const listed: string[] = [];
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const page: JobPage = await machine.call('GET', `${jobsPath}?limit=1${after && `&after=${after}`}`);
     listed.unshift(...page.jobs.map(({ id }) => id));
     after = page.next;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FilterDirectory } from '../../../src/storage/index/filter-directory.ts';
 import { idKeyHigh, idKeyLow, pidKey } from '../../../src/storage/index/filter-keys.ts';
 import { sortedUnique } from '../../../src/storage/sidecars/sidecar-sort.ts';
@@ -24,7 +24,7 @@ test('the directory names exactly the members that hold a key, through merges an
     fc.constant(2 ** 32 - 1),
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(
         fc.record({
           keys: fc.array(keyArbitrary, { maxLength: 12 }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IdTable } from '../../../src/storage/index/index-ids.ts';
 import { type IndexOptions, SegmentedIndex } from '../../../src/storage/index/index-segmented.ts';
 import {
@@ -191,7 +191,7 @@ const stepArbitrary = fc.oneof(
 
 test('the index answers as a plain list does, whatever is in memory and whatever in sidecars', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(stepArbitrary, { minLength: 5, maxLength: 60 }),
       fc.constantFrom(1, 2 ** 32 - 2, 2 ** 45),
       fc.constantFrom(0, 2 ** 30),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LogDamage } from '../../../src/storage/segments/log-damage.ts';
 import { manifestPath } from '../../../src/storage/segments/log-manifest.ts';
 import { segmentPath } from '../../../src/storage/segments/segment-format.ts';
@@ -259,7 +259,7 @@ test('wherever one bit flips: every entry reads back as written, or the log is r
   });
   const paths = disk.paths().filter((path) => path.endsWith('.seg'));
   await fc.assert(
-    fc.asyncProperty(positions, async ({ segment, position, bit }) => {
+    fc.property(positions, async ({ segment, position, bit }) => {
       const copy = disk.copy();
       const isLast = segment === segments.length - 1;
       const { base, end, firstSequence } = segments[segment];

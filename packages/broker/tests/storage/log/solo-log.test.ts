@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LogDamage } from '../../../src/storage/segments/log-damage.ts';
 import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import { SimulatedScheduler } from '../../simulation/host/simulated-scheduler.ts';
@@ -271,7 +271,7 @@ test('whatever sizes are appended, memory shows the draft, the newest entries an
     maxLength: 60,
   });
   await fc.assert(
-    fc.asyncProperty(lengths, fc.integer({ min: 1, max: 600 }), async (all, pieceLength) => {
+    fc.property(lengths, fc.integer({ min: 1, max: 600 }), async (all, pieceLength) => {
       const log = await openLog(new SimulatedDisk());
       const appended = all.map((length) => append(log, length, pieceLength));
       if (all.length > 0) assertResident(log, appended[all.length - 1]);

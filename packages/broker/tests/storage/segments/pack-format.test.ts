@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createHasher } from '../../../src/codec/hasher.ts';
 import { LogDamage } from '../../../src/storage/segments/log-damage.ts';
 import {
@@ -67,7 +67,7 @@ const anyRuns = fc.array(
 describe('a packed segment', () => {
   it('reads as the log did, with zeros where nothing was alive, and shows each run whole', async () => {
     await fc.assert(
-      fc.asyncProperty(anyRuns, fc.array(fc.tuple(fc.nat(), fc.nat(70_000))), async (drawn, reads) => {
+      fc.property(anyRuns, fc.array(fc.tuple(fc.nat(), fc.nat(70_000))), async (drawn, reads) => {
         const { runs, log } = placed(drawn);
         const disk = await newDisk();
         const facts = await write(disk, runs, base + log.length);

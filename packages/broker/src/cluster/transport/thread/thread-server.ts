@@ -43,7 +43,7 @@ export function serveThread(port: MessagePort, shard: HttpTransport, memory: Res
   };
 
   port.on('message', (parts: readonly unknown[]) => {
-    for (let at = 0; at < parts.length; ) {
+    for (let at = 0; at < parts.length;) {
       const kind = parts[at];
       const number = parts[at + 1] as number;
       if (kind === told.cancel) running.get(number)?.cancel?.();

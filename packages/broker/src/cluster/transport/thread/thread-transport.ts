@@ -18,7 +18,7 @@ export class ThreadTransport<Line> implements HttpTransport {
     this.#log = log;
     this.#outbox = new Outbox(port);
     port.on('message', (parts: readonly unknown[]) => {
-      for (let at = 0; at < parts.length; ) at += this.#take(parts, at);
+      for (let at = 0; at < parts.length;) at += this.#take(parts, at);
     });
     port.unref();
   }

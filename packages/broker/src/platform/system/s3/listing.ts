@@ -34,7 +34,7 @@ export async function listObjects(
   wantsVersions: boolean,
 ): Promise<ListedVersion[]> {
   const found: ListedVersion[] = [];
-  for (let next: Query = {}; ; ) {
+  for (let next: Query = {}; ;) {
     const [xml, root] = await pageOf(url, get, prefix, {
       ...(wantsVersions ? { versions: '' } : { 'list-type': '2' }),
       ...next,

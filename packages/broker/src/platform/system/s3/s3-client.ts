@@ -104,7 +104,7 @@ export class S3Client {
     const { method, path, deadline } = call;
     const { attempts, backoffMs } = this.limits;
     const corrections = new Set<Correction>();
-    for (let attempt = 1; ; ) {
+    for (let attempt = 1; ;) {
       const credentials = await this.credentials.current();
       const failure = await this.#attempt(call, attempt, credentials);
       if (failure === null || (method === 'DELETE' && failure.fault === 'missing')) return;

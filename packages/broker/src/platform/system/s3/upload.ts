@@ -23,7 +23,7 @@ async function readChunk(file: ReadableFile, chunk: Uint8Array, position: number
 
 /** Each chunk is a new buffer, because the socket may still hold the previous one. */
 export async function* chunksOf(file: ReadableFile, size: number): AsyncGenerator<Uint8Array> {
-  for (let position = 0; position < size; ) {
+  for (let position = 0; position < size;) {
     const chunk = await readChunk(file, Buffer.allocUnsafe(Math.min(chunkBytes, size - position)), position);
     position += chunk.length;
     // A file in memory and a fast socket would otherwise never let the event loop run.

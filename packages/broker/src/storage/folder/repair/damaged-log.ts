@@ -135,7 +135,7 @@ export class DamagedLog {
     const pieces: Piece[] = [];
     let written = bytes.length;
     while (written > 0 && bytes[written - 1] === 0) written--;
-    for (let at = 0; at < written; ) {
+    for (let at = 0; at < written;) {
       const piece =
         this.#entryAt(bytes, base, at) ??
         this.#correctedAt(bytes, base, at) ??

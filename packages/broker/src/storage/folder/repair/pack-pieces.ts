@@ -27,7 +27,7 @@ export function packPieces(file: Uint8Array, { base, end }: PackName, isDamaged:
   const pieces: Piece[] = [];
   let filled = 0;
   let trusted = base;
-  for (let at: number = packHeader.bytes; at + packChunk.headBytes < file.length; ) {
+  for (let at: number = packHeader.bytes; at + packChunk.headBytes < file.length;) {
     const chunk = chunkAt(file, view, at, trusted, end);
     at += chunk?.bytes.length ?? 1;
     if (chunk === null) continue;

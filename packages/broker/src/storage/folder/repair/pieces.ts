@@ -45,7 +45,7 @@ export function* blocksOf(piece: Piece, hasher: Hasher): Generator<FoundBlock> {
   const view = viewOf(bytes);
   const isWhole = (at: number, { length, pid, firstOffset, stampUs }: FoundBlock): boolean =>
     at + length <= bytes.length && isWholeBlock(bytes, view, at, length, pid, firstOffset, stampUs, hasher);
-  for (let at = kind === 'entry' ? entryHeaderBytes : 0; at + block.headerBytes < bytes.length; ) {
+  for (let at = kind === 'entry' ? entryHeaderBytes : 0; at + block.headerBytes < bytes.length;) {
     const found = bytes[at + 4] === recordType.block ? blockAt(piece, view, at) : null;
     if (kind === 'suspect' && (found === null || !isWhole(at, found))) {
       at++;
@@ -59,7 +59,7 @@ export function* blocksOf(piece: Piece, hasher: Hasher): Generator<FoundBlock> {
 /** The bytes of an extent; undefined when no piece has all of them. The pieces are in address order. */
 export function bytesAt(pieces: readonly Piece[], extent: Extent): Uint8Array | undefined {
   let low = 0;
-  for (let high = pieces.length; low < high; ) {
+  for (let high = pieces.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (pieces[middle].address <= extent.address) low = middle + 1;
     else high = middle;

@@ -103,7 +103,7 @@ export function fillGaps(state: BrokerState, gaps: readonly Gap[], free: Extent[
       const placed: Omit<FoundBlock, 'stampUs'>[] = [];
       let { address } = from;
       for (const [first, count] of neededRuns(state, pid, from.firstOffset, to.firstOffset)) {
-        for (let done = 0; done < count; ) {
+        for (let done = 0; done < count;) {
           const place = allocate(free, address, to.address, Math.min(count - done, recordsPerBlockMax));
           placed.push({ ...place, pid, firstOffset: first + done });
           done += place.count;

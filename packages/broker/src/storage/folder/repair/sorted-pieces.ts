@@ -35,7 +35,7 @@ export function framesOf(file: Uint8Array, codec: FrameCodec): Uint8Array[] {
   const view = viewOf(file);
   let searches = 0;
   let expected: number = packHeader.bytes;
-  for (let at = expected; at + frameHead.bytes <= file.length; ) {
+  for (let at = expected; at + frameHead.bytes <= file.length;) {
     const isLikely = at === expected || view.getUint32(at, true) === frameHead.magic;
     let frame = isLikely ? frameAt(file.subarray(at), codec.checksum) : null;
     if (frame === null && isLikely && searches++ < searchesMax) frame = correctedFrame(file.subarray(at), codec);
