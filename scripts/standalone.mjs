@@ -38,12 +38,14 @@ function refuseRuntime(problem) {
 /** @returns {Map<string, string>} the paths of the libraries to bundle, by name */
 function librariesToBundle() {
   if (process.report.getReport().header.glibcVersionRuntime === undefined) refuseRuntime('it does not use glibc');
-  const libraries = [...output('ldd', runtime).matchAll(/([^\s/]+) => (.+) \(0x/g)]
-    .map(([, name, path]) => [name, path])
-    .filter(([name]) => !systemLibrary.test(name));
-  const others = libraries.map(([name]) => name).filter((name) => !bundledLicenses.has(name));
+  const loaded = new Map(
+    [...output('ldd', runtime).matchAll(/([^\s/]+) => (.+) \(0x/g)].map((match) => match.slice(1)),
+  );
+  const names = [...loaded.keys()].filter((name) => !systemLibrary.test(name));
+  const others = names.filter((name) => !bundledLicenses.has(name));
   if (others.length > 0) refuseRuntime(`it needs ${others.join(', ')}`);
-  return new Map(libraries);
+  // The loader may prefer the copy of another compiler. The licence notice names the system's, which lies beside glibc.
+  return new Map(names.map((name) => [name, join(dirname(loaded.get('libc.so.6')), name)]));
 }
 
 /** @type {(file: string) => number} the minor version of the oldest glibc that can load the file */
