@@ -8,11 +8,11 @@ const narrowingOneKey = ['account', 'action', 'after', 'before', 'cause', 'consu
 export const AccountChangesShape: Shape = { fields: { maxLeasedPartitions: 'number', maxPerSecond: 'number', maxSize: 'number', priority: 'number', weight: 'number' } };
 export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
 export const PartitionDeleteOptionsShape: Shape = { fields: { dryRun: 'boolean', force: 'boolean' } };
+export const QuotaBodyShape: Shape = { fields: { tenant: 'string', maxBytes: 'number', maxEphemeralBytes: 'number', maxEphemeralMessagesPerSecond: 'number', maxEphemeralQueues: 'number', maxGroups: 'number', maxKeyBytes: 'number', maxMessagesPerSecond: 'number', maxParkedPolls: 'number', maxPartitions: 'number', maxPositions: 'number', maxQueues: 'number', maxTimers: 'number' } };
+export const KeySelectionShape: Shape = { fields: { prefix: 'string', after: 'string', limit: 'number' } };
 export const LaneSelectionShape: Shape = { fields: { sort: { or: 'string', words: ['leased', 'name', 'stuck', 'waiting'] }, prefix: 'string', group: 'string', limit: 'number' } };
 export const DeadLetterShape: Shape = { fields: { id: 'string', queue: 'string', partition: 'string', partitionId: 'string', createdAt: 'string', consumerGroup: 'string', offset: 'number', messageId: 'string', headers: { fields: {}, values: 'string' }, transactionId: 'string', data: 'any', payload: 'any', errorMessage: 'string', retryCount: 'number', failedAt: 'string' }, isOpen: true };
 export const GiveUpBodyShape: Shape = { fields: { offset: 'number', reason: 'string' } };
-export const QuotaBodyShape: Shape = { fields: { tenant: 'string', maxBytes: 'number', maxEphemeralBytes: 'number', maxEphemeralMessagesPerSecond: 'number', maxEphemeralQueues: 'number', maxGroups: 'number', maxKeyBytes: 'number', maxMessagesPerSecond: 'number', maxParkedPolls: 'number', maxPartitions: 'number', maxPositions: 'number', maxQueues: 'number', maxTimers: 'number' } };
-export const KeySelectionShape: Shape = { fields: { prefix: 'string', after: 'string', limit: 'number' } };
 export const TokenBodyShape: Shape = { fields: { grants: { list: 'string' }, partition: 'string', ttlSeconds: 'number' } };
 export const AckableShape: Shape = { fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true };
 export const ReplayTargetShape: Shape = { fields: { queue: 'string', partition: 'string', toAllGroups: 'boolean' } };
@@ -58,8 +58,8 @@ export const PollOptionsShape: Shape = { fields: { offset: 'bigint number', afte
 export const CommitPositionShape: Shape = { fields: { offset: 'bigint number', watermark: 'string', id: 'string' }, isOpen: true };
 export const ConsumeV1OptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] }, share: { fields: { worker: 'number', of: 'number' } }, until: { or: 'bigint number string', words: ['now'] }, batch: 'number', waitMillis: 'number', retryDelayMillis: 'number', onTrouble: 'function' } };
 export const JoinOptionsShape: Shape = { fields: { within: 'number', idleFlushMs: 'number' } };
-export const RunOptionsShape: Shape = { fields: { queryId: 'string', batchSize: 'number', maxPartitions: 'number', maxWaitMillis: 'number', subscriptionMode: { or: 'string', words: ['all', 'new'] }, subscriptionFrom: 'string', conflation: 'boolean', reset: 'boolean', consumerGroup: 'string', onError: 'function', abortSignal: { has: ['addEventListener'] }, url: 'string', bearerToken: 'string' } };
 export const SinkOptionsShape: Shape = { fields: { partition: 'function string' } };
+export const RunOptionsShape: Shape = { fields: { queryId: 'string', batchSize: 'number', maxPartitions: 'number', maxWaitMillis: 'number', subscriptionMode: { or: 'string', words: ['all', 'new'] }, subscriptionFrom: 'string', conflation: 'boolean', reset: 'boolean', consumerGroup: 'string', onError: 'function', abortSignal: { has: ['addEventListener'] }, url: 'string', bearerToken: 'string' } };
 export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number', retryLimit: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', waitsFor: 'any', result: 'any', resultTtl: 'string' } };
 export const CommitOptionsShape: Shape = { fields: { onDuplicate: { or: 'string', words: ['ack', 'throw'] }, signal: { has: ['addEventListener'] } } };
 
@@ -72,31 +72,6 @@ export const AccountCalls = {
 } satisfies Signatures;
 
 export const Admin = {
-  why: [{ queue: 'string', partition: 'string', 'group?': 'string' }, 'Promise'],
-  rankLanes: [{ queue: 'string', 'selection?': LaneSelectionShape }, 'Promise'],
-  listConsumers: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  find: [{ text: 'string' }, 'Promise'],
-  getActivity: [{ 'after?': 'number', 'queue?': 'string' }, 'Promise'],
-  getSeries: [{ 'queue?': 'string', 'stepSeconds?': 'number' }, 'Promise'],
-  listDeadLetters: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  listDue: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  peekTexts: [{ queue: 'string', partition: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  getDeadLetterText: [{ options: DeadLetterShape }, 'Promise'],
-  getMessageLog: [{ queue: 'string', partition: 'string', id: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  getDeadLetterCauses: [{ queue: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  giveUp: [{ group: 'string', queue: 'string', partition: 'string', body: GiveUpBodyShape }, 'Promise'],
-  tryNow: [{ group: 'string', queue: 'string', partition: 'string' }, 'Promise', narrowing],
-  tryAllNow: [{ group: 'string', queue: 'string' }, 'Promise', narrowing],
-  countSeek: [{ group: 'string', queue: 'string', target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: { or: 'string', words: ['end', 'resume'] }, timestamp: 'Date string', offset: 'number' } }, 'partition?': 'string' }, 'Promise'],
-  countQueueDeletion: [{ queue: 'string' }, 'Promise'],
-  countGroupDeletion: [{ group: 'string', 'queue?': 'string' }, 'Promise'],
-  listLocks: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  listStreams: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  deleteStream: [{ name: 'string' }, 'Promise', narrowing],
-  getGroupProgress: [{ group: 'string', queue: 'string' }, 'Promise'],
-  listDatabasesV1: [{}, 'Promise'],
-  listQueuesV1: [{ namespace: 'string' }, 'Promise'],
-  peekV1: [{ namespace: 'string', queue: 'string', partition: 'number', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   whoAmI: [{}, 'Promise'],
   getOverview: [{}, 'Promise'],
   getNamespaces: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
@@ -149,6 +124,31 @@ export const Admin = {
   moveMessageToDLQ: [{}, 'Promise'],
   listKeyNamespaces: [{}, 'Promise'],
   listKeys: [{ namespace: { or: 'string', fields: { name: 'string', queue: 'string', partition: 'string' } }, 'selection?': KeySelectionShape }, 'Promise'],
+  listLocks: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  listStreams: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  deleteStream: [{ name: 'string' }, 'Promise', narrowing],
+  getGroupProgress: [{ group: 'string', queue: 'string' }, 'Promise'],
+  listDatabasesV1: [{}, 'Promise'],
+  listQueuesV1: [{ namespace: 'string' }, 'Promise'],
+  peekV1: [{ namespace: 'string', queue: 'string', partition: 'number', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  why: [{ queue: 'string', partition: 'string', 'group?': 'string' }, 'Promise'],
+  rankLanes: [{ queue: 'string', 'selection?': LaneSelectionShape }, 'Promise'],
+  listConsumers: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  find: [{ text: 'string' }, 'Promise'],
+  getActivity: [{ 'after?': 'number', 'queue?': 'string' }, 'Promise'],
+  getSeries: [{ 'queue?': 'string', 'stepSeconds?': 'number' }, 'Promise'],
+  listDeadLetters: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  listDue: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  peekTexts: [{ queue: 'string', partition: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  getDeadLetterText: [{ options: DeadLetterShape }, 'Promise'],
+  getMessageLog: [{ queue: 'string', partition: 'string', id: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  getDeadLetterCauses: [{ queue: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
+  giveUp: [{ group: 'string', queue: 'string', partition: 'string', body: GiveUpBodyShape }, 'Promise'],
+  tryNow: [{ group: 'string', queue: 'string', partition: 'string' }, 'Promise', narrowing],
+  tryAllNow: [{ group: 'string', queue: 'string' }, 'Promise', narrowing],
+  countSeek: [{ group: 'string', queue: 'string', target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: { or: 'string', words: ['end', 'resume'] }, timestamp: 'Date string', offset: 'number' } }, 'partition?': 'string' }, 'Promise'],
+  countQueueDeletion: [{ queue: 'string' }, 'Promise'],
+  countGroupDeletion: [{ group: 'string', 'queue?': 'string' }, 'Promise'],
 } satisfies Signatures;
 
 export const BrokerClient = {
@@ -381,9 +381,9 @@ export const Stream = {
   join: [{ other: { has: ['filter'] }, options: JoinOptionsShape, run: 'function' }],
   leftJoin: [{ other: { has: ['filter'] }, options: JoinOptionsShape, run: 'function' }],
   outerJoin: [{ other: { has: ['filter'] }, options: JoinOptionsShape, run: 'function' }],
-  run: [{ options: RunOptionsShape }, 'Promise'],
   to: [{ queue: { has: ['push'] }, 'options?': SinkOptionsShape }],
   foreach: [{ run: 'function' }],
+  run: [{ options: RunOptionsShape }, 'Promise'],
 } satisfies Signatures;
 
 export const TimerBuilder = {

@@ -131,7 +131,7 @@ describe('admission', () => {
   it('never exceeds its budget by more than one body, completes all, and ends empty', async () => {
     const sizes = fc.array(fc.integer({ min: 1, max: 150 }), { minLength: 1, maxLength: 12 });
     await fc.assert(
-      fc.property(sizes, fc.iterator(fc.nat(1000)), (all, draws) => {
+      fc.property(sizes, fc.iterator(fc.nat(1000), { minLength: Number.POSITIVE_INFINITY }), (all, draws) => {
         const admission = new BodyBudget({ bytesMax: 100, waitMs: longMs });
         const draw = (below: number): number => (draws.next().value as number) % below;
         let bodies = all.map((size) => new Body(admission, size).begin());

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { it } from 'node:test';
 import {
   type FrameHead,
@@ -28,7 +29,7 @@ async function written(): Promise<Buffer> {
   for (const { head, body } of sent) writer.write(head, [Buffer.from(body)]);
   // The last ones are written when the turn ends.
   await new Promise((resolve) => setImmediate(resolve));
-  return stream.read() as Buffer;
+  return await buffer(stream.end());
 }
 
 it('frames arrive as they were sent, in whatever pieces their bytes come', async () => {
