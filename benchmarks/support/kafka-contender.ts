@@ -91,9 +91,9 @@ export async function kafkaContender(
       const output = await java(
         'org.apache.kafka.tools.ProducerPerformance',
         ...['--topic', topic, '--num-records', count, '--payload-file', payloads, '--throughput', '-1'],
-        ...['--producer.config', client],
+        ...['--command-config', client],
         ...[
-          '--producer-props',
+          '--command-property',
           `bootstrap.servers=${address}`,
           'acks=all',
           `batch.size=${load.itemsPerPush * (load.payloadBytes + recordBytes)}`,
@@ -103,7 +103,7 @@ export async function kafkaContender(
       const perSecond = Number(/([\d.]+) records\/sec/.exec(output.trimEnd().split('\n').at(-1) ?? '')?.[1]);
       const report = await java(
         'org.apache.kafka.tools.ConsumerPerformance',
-        ...['--consumer.config', client],
+        ...['--command-config', client],
         ...[
           '--bootstrap-server',
           address,
@@ -111,7 +111,7 @@ export async function kafkaContender(
           topic,
           '--group',
           topic,
-          '--messages',
+          '--num-records',
           count,
           '--timeout',
           '60000',
