@@ -1,7 +1,7 @@
 /** A private image store for Podman and Buildah, which works without a container runtime and without an image registry. */
 import { existsSync } from 'node:fs';
 import { cp, mkdir, symlink, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { environment, run } from '../support/sandbox.ts';
 
 /** Resolves with the environment in which both programs use this directory. */
@@ -34,7 +34,10 @@ export async function importNodeImage(name: string, directory: string, env: Node
   for (const program of ['chown', 'env', 'gzip', 'ln', 'mkdir', 'node', 'rm', 'sh', 'tar']) {
     const path = await shell(`command -v ${program}`);
     await copy(path, `usr/bin/${program}`);
-    for (const library of (await run(directory, ['ldd', path])).match(/\/\S+/g) ?? []) await copy(library, library);
+    for (const library of (await run(directory, ['ldd', path])).match(/\/\S+/g) ?? []) {
+      // The image has no ld.so.conf, so its loader searches only the default directories.
+      await copy(library, library.includes('/ld-linux') ? library : `usr/lib/${basename(library)}`);
+    }
   }
   await copy(dirname(dirname(await shell('readlink -f "$(command -v npm)"'))), 'usr/lib/npm');
   await symlink('../lib/npm/bin/npm-cli.js', join(root, 'usr/bin/npm'));

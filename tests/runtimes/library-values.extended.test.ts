@@ -28,7 +28,7 @@ before(async () => {
     sequelize: '6.37.8',
     stripe: '23.4.0',
     typeorm: '1.1.4',
-    typescript: '7.1.2',
+    typescript: '5.9.3',
     zod: '4.7.4',
   });
   project = await mkdtemp(join(cache, 'project-'));

@@ -45,8 +45,10 @@ export interface Tree {
 }
 export const input = typed<{ messages: ModelMessage[]; shown: UIMessage[]; tree: Tree }>();
 export const chat = queue.task({ name: 'chat', input }, async (args, job) => {
-  const messages: ModelMessage[] = await job.step('load', () => args.messages);
-  const shown: UIMessage[] = await job.step('shown', () => args.shown);
+  const loaded: Json<ModelMessage>[] = await job.step('load', () => args.messages);
+  // @ts-expect-error The URL of a file arrives as a string.
+  const messages: ModelMessage[] = loaded;
+  const shown: Json<UIMessage>[] = await job.step('shown', () => args.shown);
   const tree = await job.step('tree', () => args.tree);
   tree.children[0].pair satisfies [string, number];
   // @ts-expect-error A date arrives as a string.
@@ -110,7 +112,7 @@ await test('ai', async () => {
         [result.text, result.steps[0].text, result.output, result.usage.totalTokens],
         [text, text, city, 8],
       );
-      return generateText({ model, messages: result.response.messages });
+      return generateText({ model, messages: result.response.messages as ModelMessage[] });
     },
   );
   const failing = tool({ inputSchema: schema, execute: (): Promise<string> => Promise.reject(new Error('closed')) });

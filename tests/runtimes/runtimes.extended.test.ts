@@ -126,7 +126,7 @@ test("consume runs and ends under Jest's fake timers", async () => {
 test('a route of Next.js gets each job once, in both runtimes, and enqueues a task at the edge', async (t) => {
   const runtimes = ['nodejs', 'edge'];
   for (const runtime of runtimes) await client.queue(runtime).pushMany([1, 2, 3].map((value) => ({ value })));
-  await run(project, [tool('next'), 'build', '--no-lint'], quiet);
+  await run(project, [tool('next'), 'build'], quiet);
   const { output } = await start(t, [tool('next'), 'start', '-H', '127.0.0.1', '-p', '0'], /Ready/);
   for (const runtime of runtimes) {
     const url = `${/http:\/\/127\.0\.0\.1:\d+/.exec(output)?.[0]}/${runtime}`;

@@ -15,15 +15,15 @@ const installTimeoutMs = 600_000;
 
 export type PythonClient = { readonly python: string } | { readonly missing: string };
 
-/** Queen MQ's client. Its framed pop needs `zstandard`. */
-export const pythonClient = () => pythonWith(['queen-mq==2.6.0', 'zstandard'], 'queen, zstandard');
+/** Queen MQ's client. Its framed pop needs `zstandard`, and it imports `typing_extensions` without declaring that. */
+export const pythonClient = () => pythonWith(['queen-mq==2.6.0', 'zstandard', 'typing-extensions'], 'queen, zstandard');
 
 /** Hypothesis is pinned too, because the requests of a deterministic run depend on its version. */
-export const schemathesis = () => pythonWith(['schemathesis==4.32.5', 'hypothesis==6.177.3'], 'schemathesis');
+export const schemathesis = () => pythonWith(['schemathesis==4.32.5', 'hypothesis==6.179.0'], 'schemathesis');
 
 /** For the guides of the outbox and of delivery. */
 export const pythonForGuides = () =>
-  pythonWith(['standardwebhooks==1.1.0', 'psycopg[binary]==3.3.9'], 'standardwebhooks, psycopg');
+  pythonWith(['standardwebhooks==1.4.2', 'psycopg[binary]==3.3.11'], 'standardwebhooks, psycopg');
 
 /** The dependencies of the Python SDK, for a test that runs it from its sources. */
 export const pythonForSdk = () => pythonWith(['pydantic~=2.11', 'httptools'], 'pydantic, httptools');
