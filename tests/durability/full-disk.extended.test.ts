@@ -9,6 +9,7 @@ import { open, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { BackgroundWork } from '../support/background-work.ts';
 import type { ErrorBody, PushResult } from '../support/broker-client.ts';
 import { BrokerProcess, sized } from '../support/broker-process.ts';
 import { eventually, passed } from '../support/clock.ts';
@@ -20,6 +21,9 @@ const ballastBytes = 16 * mib;
 const text = 'x'.repeat(100_000);
 const giveUpMs = 60_000;
 
+/** Packing would compress the backlog, and so free the disk that a test is filling. */
+const withoutPacking = () => new BackgroundWork('packing');
+
 function mountSmallDisk(): string | null {
   const folder = mkdtempSync(join(tmpdir(), 'lanemq-small-'));
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${diskBytes}`, 'tmpfs', folder]);
@@ -28,7 +32,11 @@ function mountSmallDisk(): string | null {
   return null;
 }
 
-async function onSmallDisk(args: readonly string[], use: (disk: SmallDisk) => Promise<void>): Promise<boolean> {
+async function onSmallDisk(
+  args: readonly string[],
+  use: (disk: SmallDisk) => Promise<void>,
+  background?: BackgroundWork,
+): Promise<boolean> {
   const folder = mountSmallDisk();
   if (folder === null) return false;
   const ballast = join(folder, 'ballast');
@@ -36,6 +44,7 @@ async function onSmallDisk(args: readonly string[], use: (disk: SmallDisk) => Pr
   const broker = await BrokerProcess.start({
     dataFolder: join(folder, 'data'),
     args: ['--segment-bytes', '1MiB', '--snapshot-log-bytes', '4MiB', ...args],
+    ...(background && { background }),
   });
   try {
     await use(new SmallDisk(broker, ballast));
@@ -154,44 +163,54 @@ class SmallDisk {
 // S-061
 describe('a disk that fills up and gets room again', { concurrency: true }, () => {
   it('refuses pushes at the watermark, delivers and takes acks, and takes pushes again without a restart', async (context) => {
-    const ran = await onSmallDisk([], async (disk) => {
-      const { client } = disk.broker;
-      const refused = await disk.pushUntilRefused();
-      assert.deepEqual([refused.status, refused.code], [507, 'storage_full']);
-      assert.equal(disk.unknown.size, 0);
-      const metrics = await client.request<{ diskFull: number }>('GET', '/metrics');
-      assert.equal(metrics.body.diskFull, 1);
-      const health = await client.request<{ status: string; detail: string }>('GET', '/health');
-      assert.deepEqual([health.status, health.body.status], [200, 'healthy']);
-      assert.match(health.body.detail, /disk is full: pushes are refused/);
-      assert.equal(health.body.concerns[0].code, 'disk_full');
-      const [first] = await client.pop<{ n: number }>('q', { batch: 1 });
-      assert.equal(first.data.n, 0);
-      const [acked] = await client.ack([first]);
-      assert.equal(acked.success, true);
-      await disk.freeSpace();
-      await disk.pushesAgain();
-      await disk.audit(1);
-    });
+    using background = withoutPacking();
+    const ran = await onSmallDisk(
+      [],
+      async (disk) => {
+        const { client } = disk.broker;
+        const refused = await disk.pushUntilRefused();
+        assert.deepEqual([refused.status, refused.code], [507, 'storage_full']);
+        assert.equal(disk.unknown.size, 0);
+        const metrics = await client.request<{ diskFull: number }>('GET', '/metrics');
+        assert.equal(metrics.body.diskFull, 1);
+        const health = await client.request<{ status: string; detail: string }>('GET', '/health');
+        assert.deepEqual([health.status, health.body.status], [200, 'healthy']);
+        assert.match(health.body.detail, /disk is full: pushes are refused/);
+        assert.equal(health.body.concerns[0].code, 'disk_full');
+        const [first] = await client.pop<{ n: number }>('q', { batch: 1 });
+        assert.equal(first.data.n, 0);
+        const [acked] = await client.ack([first]);
+        assert.equal(acked.success, true);
+        await disk.freeSpace();
+        await disk.pushesAgain();
+        await disk.audit(1);
+      },
+      background,
+    );
     if (!ran) context.skip('no right to mount a file system');
   });
 
   it('to its last byte refuses pushes, comes back by itself, and has lost and doubled nothing', async (context) => {
-    const ran = await onSmallDisk(['--disk-full-share', '1', '--disk-free-share', '0.999'], async (disk) => {
-      const refused = await disk.pushUntilRefused();
-      assert.ok(refused.status === 503 || refused.status === 507, `refused with ${refused.status} ${refused.code}`);
-      await disk.freeSpace();
-      await disk.pushesAgain();
-      await disk.audit(0);
-      await disk.broker.kill();
-      await disk.broker.launch();
-      assert.equal((await disk.push()).status, 201);
-      assert.equal(
-        (await disk.broker.client.pop('q', { batch: 10 })).length,
-        1,
-        'only what came after the audit is left',
-      );
-    });
+    using background = withoutPacking();
+    const ran = await onSmallDisk(
+      ['--disk-full-share', '1', '--disk-free-share', '0.999'],
+      async (disk) => {
+        const refused = await disk.pushUntilRefused();
+        assert.ok(refused.status === 503 || refused.status === 507, `refused with ${refused.status} ${refused.code}`);
+        await disk.freeSpace();
+        await disk.pushesAgain();
+        await disk.audit(0);
+        await disk.broker.kill();
+        await disk.broker.launch();
+        assert.equal((await disk.push()).status, 201);
+        assert.equal(
+          (await disk.broker.client.pop('q', { batch: 10 })).length,
+          1,
+          'only what came after the audit is left',
+        );
+      },
+      background,
+    );
     if (!ran) context.skip('no right to mount a file system');
   });
 
