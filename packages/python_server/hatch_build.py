@@ -15,7 +15,7 @@ class RuntimeHook(BuildHookInterface[BuilderConfig]):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         node = shutil.which("node")
         if node is None:
-            raise RuntimeError("Building lanemq-server needs Node 20 or newer on the PATH. Its wheel does not.")
+            raise RuntimeError("Building lanemq-server needs Node 26 or newer on the PATH. Its wheel does not.")
         if version == "editable":
             raise RuntimeError("lanemq-server has no editable install: install it without -e.")
         self.runtime = tempfile.TemporaryDirectory(prefix="lanemq-server-")
