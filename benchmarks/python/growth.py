@@ -13,7 +13,7 @@ from typing import Any
 import lanemq
 from lanemq import App, Every, Job, JobRef, Push, Worker
 
-Steps = AsyncGenerator[None, None]
+Steps = AsyncGenerator[None]
 
 REASONS = {
     "it sends no request": """App.autodiscover_tasks App.hook App.job App.on_enqueue App.queue Client.transaction
@@ -26,10 +26,10 @@ REASONS = {
         SyncSteps.gather SyncSteps.sleep SyncSteps.step SyncSteps.wait_for Transaction.ack Transaction.delete
         Transaction.incr Transaction.put""",
 }
-WORKLOADS: list[tuple[dict[str, Any], Callable[["Data"], Steps]]] = []
+WORKLOADS: list[tuple[dict[str, Any], Callable[[Data], Steps]]] = []
 
 
-def workload(calls: str, what: str, size: int, growth: str = "linear") -> Callable[[Callable[["Data"], Steps]], None]:
+def workload(calls: str, what: str, size: int, growth: str = "linear") -> Callable[[Callable[[Data], Steps]], None]:
     return lambda steps: WORKLOADS.append(({"calls": calls, "what": what, "size": size, "growth": growth}, steps))
 
 

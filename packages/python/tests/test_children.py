@@ -1,10 +1,10 @@
 """`job.gather`."""
 
 import asyncio
+from typing import TypedDict
 
 import pytest
 from servers import Broker, beside, until
-from typing_extensions import TypedDict
 
 from lanemq import App, ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker
 from lanemq._steps.job_log import log_route

@@ -93,7 +93,7 @@ def test_a_step_survives_the_crash_of_its_process(lanemq, real_children):
 
 
 def test_values_follow_the_annotation_of_any_callable(lanemq, app):
-    def day(n: int) -> "date":
+    def day(n: int) -> date:
         return date(2030, 1, n)
 
     class Calendar:

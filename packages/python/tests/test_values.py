@@ -14,7 +14,7 @@ from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import PurePosixPath
 from types import SimpleNamespace
-from typing import Annotated, Any, Literal, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -25,7 +25,6 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PlainSerializ
 from pydantic.alias_generators import to_pascal
 from releases import RELEASES
 from servers import IS_SOAK, PROGRAMS, ROOT
-from typing_extensions import TypedDict
 
 from lanemq import App, DeadLetter, Job, JobFailed, Push
 from lanemq._values.zones import with_zones
@@ -428,7 +427,7 @@ def test_iterables_take_what_they_declare():
     for kind, value, read in [
         (Iterable[str], {"a": 1}, list.pop),
         (Iterable[str], "a", list.pop),
-        (Generator[str, None, None], iter("a"), next),
+        (Generator[str], iter("a"), next),
     ]:
         task = echo_task(App(), kind)
         assert read(task._signature.decode_arguments(json.loads(task.prepare(value)._payload))["value"]) == "a"
@@ -554,7 +553,7 @@ def typo(price: Decimel): ...
 """
 
 
-@pytest.mark.parametrize("is_future", [True, False] if sys.version_info >= (3, 14) else [True])
+@pytest.mark.parametrize("is_future", [True, False])
 def test_annotations_may_exist_only_for_type_checkers(lanemq, tmp_path, monkeypatch, is_future):
     name = f"type_checked_{is_future}"
     (tmp_path / f"{name}.py").write_text("from __future__ import annotations\n" * is_future + TYPE_CHECKED)

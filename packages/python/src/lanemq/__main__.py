@@ -124,7 +124,7 @@ def main() -> None:
         worker = _load_worker(parser, options)
     try:
         worker._run(exit_now)
-    except (LaneError, OSError, ValueError):
+    except LaneError, OSError, ValueError:
         # The worker has logged it.
         sys.exit(1)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Self, TypeAlias
+from typing import Self
 
 from ._base.errors import LaneError
 from ._client.client import Client
@@ -13,7 +13,7 @@ from ._values.encoding import path
 _LIFTED = 1_000_000_000
 _OPTIONS = ("maxPerSecond", "maxPerSecondPerAccount")
 
-_Key: TypeAlias = tuple[str | None, str]
+type _Key = tuple[str | None, str]
 """The account, or None for the queue itself, and the option."""
 
 

@@ -56,7 +56,6 @@ from ._tasks.schedules import Cron, Every, schedule_key
 from ._tasks.signature import parameters_of
 from ._tasks.task import (
     Enqueuer,
-    FailureHandler,
     PreparedJob,
     RetryOn,
     RunOptions,
@@ -202,7 +201,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     def find(self, key: Key, *, account: Key | None = None, lane: Key | None = None) -> JobRef[Any] | None:
         return run_blocking(self.afind(key, account=account, lane=lane))
 
-    def on_failure(self, function: FailureHandler, /) -> FailureHandler:
+    def on_failure[F: Callable[[Failure], object]](self, function: F, /) -> F:
         """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
         check_failure_handler(function)
         _failure_handlers[self.module_path] = function

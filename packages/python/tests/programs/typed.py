@@ -2,7 +2,7 @@
 
 from typing import assert_type
 
-from lanemq import App, ChildOutcome, Failure, Job, JobRef, Status
+from lanemq import App, ChildOutcome, Failure, Job, JobRef, PreparedJob, Status
 
 app = App()
 docs = app.queue("docs")
@@ -72,3 +72,8 @@ async def use() -> None:
     ocr.handler(count.enqueue)  # type: ignore[arg-type]
     docs.task(retry=5)  # type: ignore[call-overload]
     app.client.push("docs")  # type: ignore[call-arg]
+
+
+def results_are_covariant(ref: JobRef[bool], outcome: ChildOutcome[bool], prepared: PreparedJob[bool]) -> None:
+    wider: tuple[JobRef[int], ChildOutcome[int], PreparedJob[int]] = (ref, outcome, prepared)
+    print(wider)

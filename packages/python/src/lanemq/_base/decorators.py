@@ -17,7 +17,7 @@ def supplied_positions(function: Callable[..., Any]) -> tuple[int, ...] | None:
         return ()
     try:
         outer = _inserted_by(function)
-    except (AttributeError, OSError, SyntaxError, TypeError, ValueError):
+    except AttributeError, OSError, SyntaxError, TypeError, ValueError:
         return None
     inner = supplied_positions(function.__wrapped__)
     return None if outer is None or inner is None else outer + inner

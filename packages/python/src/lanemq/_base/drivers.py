@@ -23,14 +23,10 @@ import threading
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from .clock import is_frozen, monotonic
 from .runtime import Mailbox, in_daemon_thread, on_io_thread, refuse_on_io_thread, wait_for
-
-P = ParamSpec("P")
-S = TypeVar("S")
-T = TypeVar("T")
 
 _POLL_SECONDS_MAX = 86_400
 # A waiter that is woken may have timed out, and so leave its permit to the others unannounced.
@@ -61,11 +57,11 @@ class AsyncDriver:
     async def sleep(self, seconds: float) -> None:
         await (on_io_thread(asyncio.sleep(seconds)) if is_frozen() else asyncio.sleep(seconds))
 
-    async def call(self, function: Callable[[], T]) -> T:
+    async def call[T](self, function: Callable[[], T]) -> T:
         """Calls a function that may block."""
         return await asyncio.wrap_future(in_daemon_thread(contextvars.copy_context().run, function))
 
-    async def on_io_thread(self, work: Coroutine[Any, Any, T]) -> T:
+    async def on_io_thread[T](self, work: Coroutine[Any, Any, T]) -> T:
         """For work that uses asyncio itself, or the state of a worker."""
         return await on_io_thread(work)
 
@@ -148,10 +144,10 @@ class BlockingDriver:
         time.sleep(self._capped(seconds))
         self._capped(0)
 
-    async def call(self, function: Callable[[], T]) -> T:
+    async def call[T](self, function: Callable[[], T]) -> T:
         return _outside_call(function)
 
-    async def on_io_thread(self, work: Coroutine[Any, Any, T]) -> T:
+    async def on_io_thread[T](self, work: Coroutine[Any, Any, T]) -> T:
         async def in_time() -> T:
             async with _ASYNC.timeout(self._deadline - monotonic()):
                 return await work
@@ -233,7 +229,7 @@ def driver() -> AsyncDriver | BlockingDriver:
     return current if current is not None and current.is_active else _ASYNC
 
 
-def _outside_call(function: Callable[[], T]) -> T:
+def _outside_call[T](function: Callable[[], T]) -> T:
     token = _blocking.set(None)
     try:
         return function()
@@ -241,7 +237,7 @@ def _outside_call(function: Callable[[], T]) -> T:
         _blocking.reset(token)
 
 
-def run_blocking(work: Coroutine[Any, Any, T]) -> T:
+def run_blocking[T](work: Coroutine[Any, Any, T]) -> T:
     """Runs a call to its end on this thread."""
     current = BlockingDriver()
     token = _blocking.set(current)
@@ -258,7 +254,7 @@ def run_blocking(work: Coroutine[Any, Any, T]) -> T:
         _blocking.reset(token)
 
 
-def blocking(method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[S, P], T]:
+def blocking[S, **P, T](method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[S, P], T]:
     """Makes the synchronous form of an asynchronous method."""
 
     @functools.wraps(method)

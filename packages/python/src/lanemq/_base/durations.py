@@ -6,9 +6,8 @@ import math
 import re
 import time
 from datetime import datetime, timedelta
-from typing import TypeAlias
 
-Duration: TypeAlias = float | str | timedelta
+Duration = float | str | timedelta
 """Seconds, a `timedelta`, or a string such as `250ms`, `1h30m` or `2 hours`."""
 _UNITS = {
     "ms|milliseconds?": 0.001,

@@ -12,11 +12,9 @@ import sys
 from collections.abc import Callable, Iterator
 from contextvars import Context, ContextVar
 from types import FrameType
-from typing import Any, ParamSpec, cast
+from typing import Any, cast
 
 from .runtime import log
-
-P = ParamSpec("P")
 
 _GATHER_CALLBACK = "gather.<locals>._done_callback"
 _SHIELD_CALLBACK = "shield.<locals>._inner_done_callback"
@@ -26,7 +24,7 @@ _PRIMITIVES = ("asyncio.locks", "asyncio.queues")
 _ANYIO = "anyio._backends._asyncio"
 
 
-def _false_on_error(check: Callable[P, bool]) -> Callable[P, bool]:
+def _false_on_error[**P](check: Callable[P, bool]) -> Callable[P, bool]:
     has_warned = False
 
     def guarded(*args: P.args, **kwargs: P.kwargs) -> bool:

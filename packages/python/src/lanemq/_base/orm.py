@@ -9,13 +9,12 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from .errors import DeadLetter
 from .runtime import executor_class, executor_with, log
 
-T = TypeVar("T")
-Scope: TypeAlias = Callable[[], AbstractContextManager[object]]
+type Scope = Callable[[], AbstractContextManager[object]]
 
 _WRITE = re.compile(r"\s*(insert|update|delete|select lanemq\.push)\b", re.IGNORECASE)
 
@@ -82,7 +81,7 @@ class _JobThread:
         self._scope = test_scope.get()
         self._is_used = False
 
-    def submit(self, call: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+    def submit[T](self, call: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         def run() -> T:
             with (self._scope or contextlib.nullcontext)():
                 return call(*args, **kwargs)

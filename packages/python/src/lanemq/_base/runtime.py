@@ -14,14 +14,11 @@ import threading
 from collections import deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from .clock import EventLoop
 
 log = logging.getLogger("lanemq")
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class Runtime:
@@ -43,13 +40,13 @@ class Runtime:
     def is_current(self) -> bool:
         return threading.get_ident() == self._thread.ident
 
-    def submit(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+    def submit[T](self, work: Coroutine[Any, Any, T]) -> Future[T]:
         if sys.is_finalizing():
             work.close()
             raise RuntimeError("the interpreter is shutting down, and LaneMQ's I/O thread has stopped")
         return asyncio.run_coroutine_threadsafe(work, self.loop)
 
-    def spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Starts a background task from the I/O thread. The loop itself keeps only weak references to tasks."""
         task = self.loop.create_task(work)
         self._tasks.add(task)
@@ -77,7 +74,7 @@ def executor_with(submit: Callable[..., Future[Any]]) -> ThreadPoolExecutor:
     return executor
 
 
-def in_daemon_thread(call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+def in_daemon_thread[**P, T](call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
     """Resolves host names and reads tokens. The standard pool refuses work once the main thread has ended."""
     future: Future[T] = new_future()
     future.set_running_or_notify_cancel()
@@ -137,7 +134,7 @@ def runtime() -> Runtime:
     return _runtime
 
 
-async def on_io_thread(work: Coroutine[Any, Any, T]) -> T:
+async def on_io_thread[T](work: Coroutine[Any, Any, T]) -> T:
     io = runtime()
     return await (work if io.is_current else asyncio.wrap_future(io.submit(work)))
 
@@ -147,7 +144,7 @@ def refuse_on_io_thread() -> None:
         raise RuntimeError("a blocking LaneMQ call cannot run on LaneMQ's I/O thread")
 
 
-def wait_for(work: Coroutine[Any, Any, T]) -> T:
+def wait_for[T](work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine on the I/O thread, and blocks until it ends."""
     refuse_on_io_thread()
     future = runtime().submit(work)

@@ -83,7 +83,7 @@ class Consumer(Scheduler):
             while not main.done():
                 try:
                     loop.run_until_complete(asyncio.wait([main]))
-                except (SystemExit, KeyboardInterrupt):
+                except SystemExit, KeyboardInterrupt:
                     log.exception("a background task tried to exit the worker")
             main.result()
 

@@ -10,14 +10,14 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from .._base.leftovers import track_tasks
 from .._base.runtime import Mailbox, log, runtime
 from .._base.thread_calls import track_thread_calls
 from .message import THREAD_POLL_SECONDS, Ack, Handler, Message
 
-OnDone: TypeAlias = Callable[[Message, Ack], None]
+type OnDone = Callable[[Message, Ack], None]
 
 _BLOCKED_SECONDS = 1.0
 

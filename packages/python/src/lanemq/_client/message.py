@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Literal, Protocol, TypeAlias
+from typing import Any, Literal, Protocol
 
 from .._base import orm
 from .._base.clock import EventLoop, is_frozen, monotonic
@@ -25,8 +25,8 @@ from .._base.thread_calls import ThreadCalls, current_calls, track_thread_calls
 from .._values.encoding import to_json, with_field
 from .._values.zones import WithZones
 
-RunIn: TypeAlias = Literal["loop", "thread", "process"]
-StopReason: TypeAlias = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
+type RunIn = Literal["loop", "thread", "process"]
+type StopReason = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
 
 DEFAULT_GROUP = "__QUEUE_MODE__"
 RESULT_ERROR = "lanemq-result-error"
@@ -328,7 +328,7 @@ def _describe(error: BaseException) -> str:
     return (head + stack[len(head) - _ERROR_BYTES_MAX :]).decode(errors="ignore")
 
 
-Hook: TypeAlias = Callable[[Any], AbstractContextManager[object]]
+type Hook = Callable[[Any], AbstractContextManager[object]]
 
 
 class Handler:
@@ -488,7 +488,7 @@ async def _tracked(work: Coroutine[Any, Any, Any], message: Message) -> Any:
     with orm.coroutine_scope():
         try:
             return await work
-        except (Exception, asyncio.CancelledError, Suspended):
+        except Exception, asyncio.CancelledError, Suspended:
             await end_leftovers(tasks)
             raise
 

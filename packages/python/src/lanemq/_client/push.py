@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, TypeAlias
+from typing import Any
 
 from .._base.durations import Duration, timing
 from .._base.errors import LaneError, Pushed
@@ -102,7 +102,7 @@ class EncodedJson:
     text: bytes
 
 
-SendSpan: TypeAlias = Callable[[Sequence[Push]], AbstractContextManager[Mapping[str, str]]]
+type SendSpan = Callable[[Sequence[Push]], AbstractContextManager[Mapping[str, str]]]
 """Traces a push, and yields the headers that carry the trace context."""
 
 

@@ -9,7 +9,7 @@ import json
 import secrets
 from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import pydantic_core
 from pydantic import BaseModel, RootModel
@@ -53,8 +53,6 @@ from .parents import (
 from .waits import Over
 from .watches import Child, JobName, batches, delete_watches, put_watches, unless_refused
 
-R_co = TypeVar("R_co", covariant=True)
-
 _LISTED_CHILDREN = 50
 _PUSHES_MAX = 1024
 _OUTCOMES_BYTES = 500_000
@@ -64,13 +62,13 @@ _POLL_SECONDS_MAX = 300.0
 
 
 @dataclass(frozen=True, slots=True)
-class ChildOutcome(Generic[R_co]):
+class ChildOutcome[R]:
     id: str
     """The child's job ID."""
     succeeded: bool
     outcome: str
     """That of the child's status, or `timed_out`."""
-    result: R_co | None = None
+    result: R | None = None
     error: str | None = None
 
 
@@ -82,10 +80,10 @@ class ChildrenFailed(DeadLetter):
         self.outcomes = outcomes
 
 
-class ChildJob(Push, Generic[R_co]):
+class ChildJob[R](Push):
     """What `gather` needs of a `PreparedJob`."""
 
-    _decode_result: Callable[[Any], R_co]
+    _decode_result: Callable[[Any], R]
     _arguments: dict[str, Any]
     _converter: Converter
     _random_key: str | None
@@ -95,12 +93,12 @@ class ChildJob(Push, Generic[R_co]):
     _plain_place: tuple[str, str] | None = None
     """Those with the plain key, if its key is escaped."""
 
-    def _in_place(self, place: tuple[str, str] | None) -> ChildJob[R_co]:
+    def _in_place(self, place: tuple[str, str] | None) -> ChildJob[R]:
         job = copy.copy(self)
         job.partition, job.key = place or (self.partition, self.key)
         return job
 
-    def _in_account(self, account: str) -> ChildJob[R_co]:
+    def _in_account(self, account: str) -> ChildJob[R]:
         """A child that names no account has its parent's, so that erasing or pausing the customer reaches it."""
         if account_of(self.partition) is not None:
             return self

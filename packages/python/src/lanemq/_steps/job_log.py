@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Literal, NamedTuple
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
@@ -22,8 +22,7 @@ from .._transport.transport import Request
 from .._values.encoding import from_json, path
 from .log_cache import CachedLog, LogCache
 
-T = TypeVar("T")
-Kind: TypeAlias = Literal["checkpoint", "event", "output"]
+type Kind = Literal["checkpoint", "event", "output"]
 
 ENTRIES_MAX = 100_000
 VALUE_BYTES_MAX = 1024 * 1024
@@ -306,7 +305,7 @@ class JobLog:
             ) from outcome
         raise outcome
 
-    async def through_outage(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def through_outage[T](self, call: Callable[[], Awaitable[T]]) -> T:
         def end_if_stopped(error: LaneError) -> None:
             log.debug("%s waits for the broker: %s", self._job, error)
             self._job._raise_if_stopped()

@@ -9,7 +9,7 @@ import secrets
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from .._base.clock import monotonic
 from .._base.drivers import driver
@@ -26,7 +26,7 @@ _UNSENT_BYTES_MAX = 16 * 1024 * 1024
 _INTERVAL_SECONDS = 0.06
 _DOUBLING_ENTRIES = 10_000
 
-_Write: TypeAlias = tuple[str | None, bytes | None]
+type _Write = tuple[str | None, bytes | None]
 """A step and its chunk. Without a chunk, it voids the earlier ones that this run has not repeated."""
 
 

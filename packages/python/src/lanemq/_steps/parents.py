@@ -9,7 +9,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Mapping
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from .._base.entry_names import Prefix
 from .._base.errors import LaneError
@@ -39,7 +39,7 @@ _STATUS_CACHE_SECONDS = 0.1
 _EVENTS_SECONDS = 2.0
 _CONCURRENT_REQUESTS_MAX = 32
 
-_Fate: TypeAlias = Literal["wanted", "abandoned", "unknown"]
+type _Fate = Literal["wanted", "abandoned", "unknown"]
 """`unknown`: a parent has been forgotten, and nothing tells how it ended."""
 _ORPHAN_ERRORS = {
     "abandoned": "its parent has ended without success",
@@ -173,7 +173,7 @@ class Parents:
 
         for batch in batches(list(children), _CONCURRENT_REQUESTS_MAX):
             statuses = await read_statuses(self._client, [child.name for child in batch])
-            await asyncio.gather(*map(cancel, batch, statuses))
+            await asyncio.gather(*map(cancel, batch, statuses, strict=True))
         return counts
 
     async def _fate(self, job: JobName, headers: Mapping[str, str], without: tuple[str, ...], lease: str = "") -> _Fate:

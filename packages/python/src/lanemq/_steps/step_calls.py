@@ -8,7 +8,7 @@ import math
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from datetime import datetime
-from typing import Any, Literal, ParamSpec, TypeAlias, TypeVar, overload
+from typing import Any, Literal, overload
 
 from .._base.drivers import is_in_event_loop, run_blocking
 from .._base.durations import Duration, seconds, timing
@@ -22,9 +22,7 @@ from .output_writer import OutputWriter, Writer
 from .step_runner import Rules, Steps, check_name
 from .waits import Over, check_event, check_sleep
 
-P = ParamSpec("P")
-T = TypeVar("T")
-Async: TypeAlias = Coroutine[Any, Any, T]
+type Async[T] = Coroutine[Any, Any, T]
 
 # Two parents can wait behind each other, so even a gather has a timeout.
 _GATHER_TIMEOUT = "30d"
@@ -50,11 +48,11 @@ class StepCalls(Message):
     _main_task: asyncio.Task[Any] | None = None
 
     @overload
-    def step(
+    def step[**P, T](
         self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
     ) -> Async[T]: ...
     @overload
-    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Async[T]: ...
+    def step[**P, T](self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Async[T]: ...
 
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Async[Any]:
         """Calls the function and stores its value, by its return annotation. Later runs get the stored value.
@@ -76,7 +74,7 @@ class StepCalls(Message):
         return self._steps.expecting(name, self._sleep(name, duration, until))
 
     @overload
-    def wait_for(self, name: str, type: type[T], *, timeout: Duration) -> Async[T]: ...
+    def wait_for[T](self, name: str, type: type[T], *, timeout: Duration) -> Async[T]: ...
     @overload
     def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Async[Any]: ...
 
@@ -86,7 +84,7 @@ class StepCalls(Message):
         return self._steps.expecting(name, self._wait_for(name, type, timeout))
 
     @overload
-    def gather(
+    def gather[T](
         self,
         name: str,
         jobs: Iterable[ChildJob[T]],
@@ -95,7 +93,7 @@ class StepCalls(Message):
         return_outcomes: Literal[False] = ...,
     ) -> Async[list[T]]: ...
     @overload
-    def gather(
+    def gather[T](
         self, name: str, jobs: Iterable[ChildJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
     ) -> Async[list[ChildOutcome[T]]]: ...
 
@@ -221,7 +219,7 @@ class StepCalls(Message):
         run_blocking(self._end(None))
         return value
 
-    async def _await_to_end(self, work: Awaitable[T]) -> T:
+    async def _await_to_end[T](self, work: Awaitable[T]) -> T:
         self._has_begun, self._main_task = True, asyncio.current_task()
         try:
             value = await work
@@ -266,9 +264,11 @@ class SyncSteps:
         self._job = job
 
     @overload
-    def step(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    def step[**P, T](
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
     @overload
-    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    def step[**P, T](self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
 
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         self._job._check_form("step", is_async=False)
@@ -279,7 +279,7 @@ class SyncSteps:
         run_blocking(self._job._sleep(name, duration, until))
 
     @overload
-    def wait_for(self, name: str, type: type[T], *, timeout: Duration) -> T: ...
+    def wait_for[T](self, name: str, type: type[T], *, timeout: Duration) -> T: ...
     @overload
     def wait_for(self, name: str, type: Any = Any, *, timeout: Duration) -> Any: ...
 
@@ -288,7 +288,7 @@ class SyncSteps:
         return run_blocking(self._job._wait_for(name, type, timeout))
 
     @overload
-    def gather(
+    def gather[T](
         self,
         name: str,
         jobs: Iterable[ChildJob[T]],
@@ -297,7 +297,7 @@ class SyncSteps:
         return_outcomes: Literal[False] = ...,
     ) -> list[T]: ...
     @overload
-    def gather(
+    def gather[T](
         self, name: str, jobs: Iterable[ChildJob[T]], *, timeout: Duration = ..., return_outcomes: Literal[True]
     ) -> list[ChildOutcome[T]]: ...
 

@@ -35,7 +35,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from pydantic import ValidationError
 
@@ -60,8 +60,6 @@ from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
 from .output_writer import CHUNK_BYTES_MAX, Writer
 from .step_output import StepOutput
 from .waits import Over
-
-T = TypeVar("T")
 
 _NAME_BYTES_MAX = 200
 _THREADS_MAX = 256
@@ -497,7 +495,7 @@ class Steps:
 
     # The calls in progress
 
-    def expecting(self, name: str, call: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+    def expecting[T](self, name: str, call: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
         """A coroutine does nothing until it is awaited, so the end of the run looks for those that were not."""
         # The loser of a race may go on to further calls after the task has returned.
         if self._state is _State.RUNNING:
@@ -524,7 +522,7 @@ class Steps:
                 self._branches.add(call.branch)
             return call
 
-    async def _in_turn(self, call: Call, run: Callable[[Call], Awaitable[T]]) -> T:
+    async def _in_turn[T](self, call: Call, run: Callable[[Call], Awaitable[T]]) -> T:
         """Ends the call as an earlier run did, or else as `run` does, and in the same order in every run."""
         is_loaded, began_at = False, monotonic()
         try:
@@ -714,11 +712,11 @@ def _loaded_in_thread(name: str, value: Any) -> Any:
         raise DeadLetter(f"the value of step {name!r} cannot be stored: {without_values(error)}") from None
 
 
-async def _awaited(work: Awaitable[T]) -> T:
+async def _awaited[T](work: Awaitable[T]) -> T:
     return await work
 
 
-def _in_thread(call: Callable[[], T]) -> Awaitable[T]:
+def _in_thread[T](call: Callable[[], T]) -> Awaitable[T]:
     if orm.test_scope.get() is not None:
         from asgiref.sync import sync_to_async
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from .._base.clock import monotonic
 from .._base.entry_names import Prefix
@@ -14,7 +14,7 @@ from .._values.encoding import to_json
 from .job_log import JobLog
 from .logged_zones import with_event_zones
 
-Length: TypeAlias = Callable[[], dict[str, int]]
+type Length = Callable[[], dict[str, int]]
 
 
 class Over(NamedTuple):

@@ -7,15 +7,13 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from .._base.errors import LaneError
 from .._client.client import Client
 from .._transport.resend import in_parts
 from .._transport.transport import Request
 from .._values.encoding import to_json
-
-T = TypeVar("T")
 
 WATCH_PREFIX = "parent:"
 _ROWS_MAX = 200
@@ -33,7 +31,7 @@ class Child(NamedTuple):
     """It has a key of its own, so others may wait for it too."""
 
 
-def batches(items: list[T], size: int) -> Iterable[list[T]]:
+def batches[T](items: list[T], size: int) -> Iterable[list[T]]:
     return (items[start : start + size] for start in range(0, len(items), size))
 
 

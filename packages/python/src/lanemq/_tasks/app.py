@@ -6,7 +6,7 @@ import contextlib
 import inspect
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar, Unpack
+from typing import Any, Unpack
 
 from .._base.drivers import blocking, run_blocking
 from .._base.durations import Duration, whole_seconds
@@ -20,8 +20,6 @@ from .job import Job
 from .job_ref import JobRef
 from .queue import Limits, Queue
 from .task import EnqueueHook, PreparedJob, push_jobs
-
-R = TypeVar("R")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -162,11 +160,11 @@ class App:
 
     workers = blocking(aworkers)
 
-    async def aenqueue_many(self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:
+    async def aenqueue_many[R](self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:
         """Enqueues the jobs from `task.prepare(...)` in as few requests as possible."""
         jobs = list(jobs)
         await push_jobs(self.client, jobs)
         return [job.ref for job in jobs]
 
-    def enqueue_many(self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:
+    def enqueue_many[R](self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:
         return run_blocking(self.aenqueue_many(jobs))

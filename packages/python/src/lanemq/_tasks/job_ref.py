@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, cast
 
 from .._base.clock import monotonic
 from .._base.drivers import blocking, driver, run_blocking
@@ -33,8 +33,6 @@ from .outbox import dropped_keys
 from .output import Output
 from .result_waits import result_waits
 
-R_co = TypeVar("R_co", covariant=True)
-
 _RESULT_POLL_SECONDS = 20.0
 # After each poll, `result()` checks whether the job has a worker, so the first one is short.
 _FIRST_POLL_SECONDS = 5.0
@@ -43,7 +41,7 @@ _UPDATE_POLL_SECONDS = 1.0
 _RELAY_SECONDS = 10.0
 
 
-class JobRef(Generic[R_co]):
+class JobRef[R]:
     """Refers to an enqueued job. Store `id`, and get the reference back with `app.job(id)` or `task.job(id)`."""
 
     is_new: bool | None = None
@@ -52,7 +50,7 @@ class JobRef(Generic[R_co]):
     """A later job may have the same key, so the ID should have the message ID, unless it has been read already."""
 
     def __init__(
-        self, client: Client, address: JobAddress, decode: Callable[[Any], R_co], task: str | None = None
+        self, client: Client, address: JobAddress, decode: Callable[[Any], R], task: str | None = None
     ) -> None:
         self._client = client
         self._address = address
@@ -107,7 +105,7 @@ class JobRef(Generic[R_co]):
     def _log_outage(self, error: LaneError) -> None:
         log.warning("still waiting for job %s: %s", self.id, error)
 
-    async def aresult(self, timeout: Duration | None = None) -> R_co:
+    async def aresult(self, timeout: Duration | None = None) -> R:
         """Waits for the result. Raises JobFailed if there will be none, and TimeoutError after `timeout`."""
         limit = math.inf if timeout is None else seconds(timeout, clamp=True)
         deadline = monotonic() + limit
@@ -138,7 +136,7 @@ class JobRef(Generic[R_co]):
         except ValueError as error:
             reason = "was not stored or has expired" if status.result is None else f"has another type: {error}"
             raise self._failure(f"the job completed, but its result {reason}", status) from error
-        return cast(R_co, await with_result_zones(self._client, self._address, status, value))
+        return cast(R, await with_result_zones(self._client, self._address, status, value))
 
     def _failure(self, message: str, status: Status) -> JobFailed:
         return JobFailed(f"{message}\nJob ID: {self.id}", status)
@@ -234,7 +232,7 @@ class JobRef(Generic[R_co]):
             self._note_outbox(error)
             raise
 
-    def result(self, timeout: Duration | None = None) -> R_co:
+    def result(self, timeout: Duration | None = None) -> R:
         """The blocking form of `aresult`."""
         return run_blocking(self.aresult(timeout))
 

@@ -139,7 +139,7 @@ async def _peek(transport: Transport, message: Message) -> dict[str, Any]:
         async with asyncio.timeout(_READ_SECONDS_MAX), _reads.of_loop(asyncio.get_running_loop()):
             response = await through_outage(lambda: transport.send(request), raise_unless_busy)
         state: dict[str, Any] = response["groups"][0]
-    except (LaneError, LookupError, TimeoutError):
+    except LaneError, LookupError, TimeoutError:
         return {}
     # Otherwise another worker has taken over the lane.
     return state if state["retryCount"] < message.attempt else {}

@@ -7,7 +7,7 @@ import json
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass
 from datetime import datetime, timedelta, tzinfo
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import quote, unquote, urlencode
 
 from .._base.drivers import run_blocking
@@ -22,7 +22,7 @@ from .._values.job_options import MAX_WAIT_HEADER, MODE_HEADER, UNIQUE_HEADER, K
 
 SCHEDULE_PREFIX = f"schedule{SEPARATOR}"
 
-TimerRow: TypeAlias = dict[str, Any]
+type TimerRow = dict[str, Any]
 
 
 @dataclass(frozen=True)

@@ -6,11 +6,10 @@ import inspect
 import json
 from collections.abc import Callable, Generator
 from functools import cached_property
-from typing import Annotated, Any, NotRequired, get_origin
+from typing import Annotated, Any, NotRequired, TypedDict, get_origin
 
 from pydantic import PydanticSchemaGenerationError, ValidationError, with_config
 from pydantic.fields import FieldInfo
-from typing_extensions import TypedDict
 
 from .._values import unset as _unset
 from .._values.annotations import real_date_classes, signature_of, type_hints

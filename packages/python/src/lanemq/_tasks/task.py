@@ -13,11 +13,8 @@ from enum import Enum
 from typing import (
     TYPE_CHECKING,
     Any,
-    Generic,
     Literal,
-    ParamSpec,
     Self,
-    TypeAlias,
     TypedDict,
     TypeVar,
     Unpack,
@@ -78,11 +75,7 @@ from .templates import format_template, refuse_constants, refuse_placeholders, t
 if TYPE_CHECKING:
     from .queue import Queue
 
-P = ParamSpec("P")
-R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
-FailureHandler = TypeVar("FailureHandler", bound=Callable[[Failure], object])
-RetryOn: TypeAlias = type[BaseException] | Sequence[type[BaseException]] | Callable[[BaseException], bool]
+type RetryOn = type[BaseException] | Sequence[type[BaseException]] | Callable[[BaseException], bool]
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +88,7 @@ class NewJob:
     args: Mapping[str, Any]
 
 
-EnqueueHook: TypeAlias = Callable[[NewJob], Headers | None]
+type EnqueueHook = Callable[[NewJob], Headers | None]
 
 
 class RunOptions(TypedDict, total=False):
@@ -129,7 +122,7 @@ class TaskOptions(RunOptions, JobDefaults, total=False):
     """Likewise. The jobs of one account and lane run one at a time, in order, whatever their task."""
 
 
-class Task(Generic[P, R]):
+class Task[**P, R]:
     """A function with `@queue.task`. Calling it runs the function directly."""
 
     def __init__(self, queue: Queue, function: Callable[..., Any], **options: Unpack[TaskOptions]) -> None:
@@ -175,7 +168,7 @@ class Task(Generic[P, R]):
         self._has_handler = True
         return self
 
-    def on_failure(self, function: FailureHandler, /) -> FailureHandler:
+    def on_failure[F: Callable[[Failure], object]](self, function: F, /) -> F:
         """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
         if self._on_failure is not None and not _is_redefinition(function, self._on_failure):
             raise ValueError(f"task {self.name!r} already has an on_failure handler")
@@ -320,6 +313,10 @@ class Task(Generic[P, R]):
         return None if template is None else format_template(template, self._signature.defaults | named)
 
 
+# A type parameter would be inferred as invariant, because `ref` is assignable.
+R_co = TypeVar("R_co", covariant=True)
+
+
 class PreparedJob(ChildJob[R_co]):
     ref: JobRef[R_co]
 
@@ -383,7 +380,7 @@ async def _name_as_original(client: Client, job: PreparedJob[Any], offset: int) 
 
 
 @dataclass(frozen=True, slots=True)
-class Enqueuer(Generic[P, R]):
+class Enqueuer[**P, R]:
     """A task with the options of `using`."""
 
     _task: Task[P, R]

@@ -10,14 +10,13 @@ import ssl
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeAlias
 
 from .._base.clock import monotonic
 from .._base.drivers import Limit, driver
 from .._base.errors import LaneError
 from .._base.runtime import log
 
-TokenSource: TypeAlias = str | os.PathLike[str] | Callable[[], str | Awaitable[str]]
+type TokenSource = str | os.PathLike[str] | Callable[[], str | Awaitable[str]]
 """A token, the `Path` of a file with one, or a function. The last two are read again when the broker refuses it."""
 
 _STALE_SECONDS_MAX = 60

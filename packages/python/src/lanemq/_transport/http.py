@@ -327,7 +327,7 @@ def _send_some(sock: socket.socket, data: memoryview) -> memoryview:
     """Returns the rest. After a reset, the next read finds the response or the end of the connection."""
     try:
         return data[sock.send(data) :]
-    except (BlockingIOError, ConnectionError):
+    except BlockingIOError, ConnectionError:
         return data
 
 

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from .._base.drivers import driver
 from .._base.errors import DeadLetter, LaneError
-
-T = TypeVar("T")
 
 
 def is_too_large(error: BaseException | None) -> bool:
@@ -17,7 +14,7 @@ def is_too_large(error: BaseException | None) -> bool:
     return isinstance(error, LaneError) and (error.code in ("body_too_large", "items_refused") or error.status == 413)
 
 
-async def in_parts(
+async def in_parts[T](
     items: list[T],
     send: Callable[[list[T]], Awaitable[object]],
     should_split: Callable[[Exception], bool] = is_too_large,
@@ -33,7 +30,7 @@ async def in_parts(
     await in_parts(items[len(items) // 2 :], send, should_split)
 
 
-async def through_outage(
+async def through_outage[T](
     call: Callable[[], Awaitable[T]], on_error: Callable[[LaneError], None] | None = None, *, pause: float = 0.25
 ) -> T:
     """Repeats `call` after each retriable error. `on_error` sees the error first, and can raise to end the wait."""

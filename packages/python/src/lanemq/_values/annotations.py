@@ -9,6 +9,7 @@ import functools
 import inspect
 import sys
 import threading
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
 from typing import Any, get_args, get_origin, get_type_hints
@@ -18,12 +19,7 @@ _unfreezing = threading.RLock()
 
 def signature_of(function: Callable[..., Any]) -> inspect.Signature:
     """Does not evaluate annotations, which may name classes that are defined later."""
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        return inspect.signature(function, annotation_format=Format.STRING)
-    else:
-        return inspect.signature(function)
+    return inspect.signature(function, annotation_format=Format.STRING)
 
 
 def type_hints(function: Callable[..., Any]) -> dict[str, Any]:
@@ -71,12 +67,7 @@ def _globals_of(function: Callable[..., Any] | None) -> dict[str, Any]:
 
 
 def _annotations_of(owner: Any) -> dict[str, Any]:
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format, get_annotations
-
-        return get_annotations(owner, format=Format.FORWARDREF)
-    else:
-        return inspect.get_annotations(owner)
+    return get_annotations(owner, format=Format.FORWARDREF)
 
 
 def _evaluate(annotation: Any, namespace: dict[str, Any]) -> Any:
@@ -105,7 +96,7 @@ def _definitions(name: str | None, namespace: dict[str, Any]) -> list[ast.stmt]:
     """The statements under the module's `if TYPE_CHECKING` that define a name."""
     try:
         module = ast.parse(inspect.getsource(sys.modules[namespace["__name__"]]))
-    except (KeyError, OSError, TypeError):
+    except KeyError, OSError, TypeError:
         return []
     found: list[ast.stmt] = []
     for block in module.body:

@@ -11,7 +11,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import PurePath
-from typing import Any, TypeAlias
+from typing import Any
 from uuid import UUID
 
 from pydantic import AnyUrl, ValidationError
@@ -24,9 +24,9 @@ _TEXT_TYPES = (UUID, int, Decimal, PurePath, date, AnyUrl, IPv4Address, IPv6Addr
 _ITERABLES = (set, frozenset, range, KeysView, ValuesView)
 _BOUND_ERRORS = ("greater_than", "less_than", "multiple_of")
 
-_Errors: TypeAlias = list[tuple[tuple[Any, ...], ErrorDetails]]
+type _Errors = list[tuple[tuple[Any, ...], ErrorDetails]]
 """Each with its location relative to a value."""
-_ToText: TypeAlias = Callable[[Any], str | bytes]
+type _ToText = Callable[[Any], str | bytes]
 
 
 def with_texts(value: Any, error: ValidationError, to_text: _ToText = str) -> Any:

@@ -12,8 +12,8 @@ import inspect
 import json
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass, field
-from types import FunctionType, NoneType, UnionType
-from typing import Any, Literal, TypeAlias, TypeVar, Union, get_args, get_origin
+from types import FunctionType, NoneType
+from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 import pydantic_core
 from pydantic import BaseModel, ConfigDict, PydanticUserError, ValidationError
@@ -36,7 +36,7 @@ _SCALARS = (NoneType, bool, int, str)
 _CONVERTERS_MAX = 1024
 _ERRORS_MAX = 20
 
-Use: TypeAlias = Literal["input", "step", "result"]
+type Use = Literal["input", "step", "result"]
 """Arguments and events are input, which costs nothing to refuse. The others are work that is already done."""
 
 
@@ -175,7 +175,7 @@ class Converter:
                 raise
             try:
                 value = hints.restore(json.loads(text), data, hint, classes, is_trusted=use != "input")
-            except (AttributeError, LookupError, TypeError):
+            except AttributeError, LookupError, TypeError:
                 raise error from None  # Another program has written the hint.
             return self.validate(value)
         if classes:
@@ -325,7 +325,7 @@ def _converter_with_classes(kind: Any, function: Callable[..., Any] | None) -> C
         return Converter(kind, function)
     except PydanticUserError:
         config: ConfigDict = {**JSON_CONFIG, "arbitrary_types_allowed": True}
-        for member in get_args(kind) if get_origin(kind) in (Union, UnionType) else [kind]:
+        for member in get_args(kind) if get_origin(kind) is Union else [kind]:
             found = nodes(adapter_for(member, function, config).core_schema)
             classes = [node["cls"] for node in found if node["type"] == "is-instance"]
             if member is not NoneType and (not classes or any(map(is_row, classes))):

@@ -145,7 +145,7 @@ def _is_equal(sent: Any, received: Any) -> bool:
     try:
         # A class without `__eq__` cannot be compared.
         return bool(sent == received) or sent.__eq__(received) is NotImplemented
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return True  # An array compares by element.
 
 

@@ -128,7 +128,7 @@ def from_json(text: bytes) -> Any:
     """One payload that the parser refuses must not make the other messages of a response unreadable."""
     try:
         return json.loads(text.decode())
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         pass
     parts, copied, depth = [], 0, 0
     for token in _TOKEN.finditer(text):

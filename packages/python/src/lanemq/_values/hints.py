@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -29,7 +29,7 @@ from .libraries import as_builtin, build_row, database_of, is_api_model, is_row,
 from .parts import SCALARS, field_keys, has_fields, loaded, located, parts, with_parts
 from .schemas import adapter_of_class, decode_json
 
-Hint: TypeAlias = dict[str, Any]
+type Hint = dict[str, Any]
 
 _STANDARD: tuple[type, ...] = (
     *SCALARS,
@@ -128,7 +128,7 @@ def _build(kind: Any, data: Any, hint: Hint) -> tuple[Any, bool]:
         data = data["base64"]
     try:
         return loaded(decode_json(adapter_of_class(kind), pydantic_core.to_json(data))), True
-    except (ValueError, PydanticUserError):
+    except ValueError, PydanticUserError:
         data = copy.deepcopy(data)
     if issubclass(kind, RootModel):
         return kind.model_construct(data), False
@@ -184,7 +184,7 @@ def _in_zone(value: datetime, name: Any) -> datetime:
     """Keeps the instant and the wall time, also in an hour that a change of the clocks repeats or skips."""
     try:
         candidates = [value.replace(tzinfo=ZoneInfo(name), fold=fold) for fold in (0, 1)]
-    except (KeyError, OSError, TypeError, ValueError):
+    except KeyError, OSError, TypeError, ValueError:
         raise UnfitValue("the time zone of a datetime is unknown here: install tzdata") from None
     return next((each for each in candidates if each.utcoffset() == value.utcoffset()), value)
 

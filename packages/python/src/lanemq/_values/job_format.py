@@ -63,7 +63,7 @@ class JobAddress(NamedTuple):
             match json.loads(base64.urlsafe_b64decode(job_id + "==")):
                 case [str(queue), str(partition), str(key), int(until)] if queue and partition and key:
                     return JobAddress(queue, partition, key, until)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             pass
         raise ValueError(f"{job_id[:100]!r} is not a job ID")
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
-from typing import Any, Literal, TypeAlias, TypedDict
+from typing import Any, Literal, TypedDict
 from uuid import UUID
 
 from .._base.durations import Duration, seconds, timing
@@ -29,8 +29,8 @@ TIMEOUT_HEADER = "lanemq-timeout"
 RETRIES_MAX = 1_000_000
 _PRIORITY_MAX = 10
 
-Key: TypeAlias = str | int | UUID | Enum
-Headers: TypeAlias = Mapping[str, str | None]
+type Key = str | int | UUID | Enum
+type Headers = Mapping[str, str | None]
 
 
 def unique_key_of(task: str, key: str) -> str:

@@ -6,11 +6,10 @@ import functools
 import json
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, TypeAliasType
 
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 from pydantic_core import SchemaSerializer, SchemaValidator, core_schema
-from typing_extensions import TypeAliasType
 
 from .annotations import names_for_fields, real_date_classes
 from .encoding import JSON_CONFIG

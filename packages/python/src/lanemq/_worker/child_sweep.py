@@ -5,15 +5,13 @@ from __future__ import annotations
 import asyncio
 import functools
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._client.client import Client
 from .._steps.parents import Parents, has_given_up, read_statuses
 from .._steps.watches import WATCH_PREFIX, JobName, call_keys, children_of, unless_refused
-
-T = TypeVar("T")
 
 _PAGE_ROWS = 500
 _PAGE_PAUSE_SECONDS = 0.1
@@ -93,7 +91,7 @@ class ChildSweep:
         self._has_cancelled |= bool(counts and counts["cancelled"])
         return counts is not None and not counts["shared"]
 
-    async def _unless_denied(self, action: str, request: Callable[[], Awaitable[T]]) -> T | None:
+    async def _unless_denied[T](self, action: str, request: Callable[[], Awaitable[T]]) -> T | None:
         with unless_refused():
             try:
                 return await request() if monotonic() >= self._denied_until.get(action, 0) else None

@@ -10,7 +10,7 @@ import contextlib
 import functools
 import json
 from collections.abc import Awaitable, Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from .._base.errors import LaneError
 from .._base.runtime import log
@@ -21,8 +21,6 @@ from .._transport.resend import through_outage
 from .._values.encoding import path
 from .._values.job_format import SEPARATOR
 from .crons import Crons
-
-T = TypeVar("T")
 
 _DEDUP_SECONDS_DEFAULT = 3600
 _RETENTION_OPTIONS = {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}
@@ -67,14 +65,14 @@ async def declare_crons(queue: Queue, crons: Crons) -> None:
     await _when_available(lambda: crons.schedule(queue))
 
 
-async def _when_available(apply: Callable[[], Awaitable[T]]) -> T:
+async def _when_available[T](apply: Callable[[], Awaitable[T]]) -> T:
     def log_outage(error: LaneError) -> None:
         log.warning("the broker is unavailable, and the worker keeps trying: %s", error)
 
     return await through_outage(apply, log_outage, pause=1)
 
 
-async def _attempt(what: str, apply: Callable[[], Awaitable[T]]) -> T | None:
+async def _attempt[T](what: str, apply: Callable[[], Awaitable[T]]) -> T | None:
     """For what the code does not declare. Returns None if the broker refuses it."""
     try:
         return await _when_available(apply)

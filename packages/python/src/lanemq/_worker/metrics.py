@@ -6,9 +6,9 @@ import bisect
 import itertools
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
-TaskKey: TypeAlias = tuple[str, str]
+type TaskKey = tuple[str, str]
 """The names of the queue and the task."""
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"

@@ -309,7 +309,7 @@ class ProcessExecutor:
         request["startBy"] = message._start_by()
         try:
             line = json.dumps(request).encode()
-        except (TypeError, RecursionError):
+        except TypeError, RecursionError:
             return DeadLetter("invalid arguments: they are nested too deeply, or hold too long a number")
         child.has_received = False
         child.writer.write(line + b"\n")
