@@ -12,7 +12,6 @@ import traceback
 from collections.abc import Callable
 from typing import Protocol
 
-from .._base.leftovers import track_tasks
 from .._base.runtime import Mailbox, log, runtime
 from .._base.thread_calls import track_thread_calls
 from .message import THREAD_POLL_SECONDS, Ack, Handler, Message
@@ -38,7 +37,6 @@ class LoopExecutor:
     def __init__(self, on_done: OnDone) -> None:
         self._loop = asyncio.get_running_loop()
         track_thread_calls(self._loop)
-        track_tasks(self._loop)
         self._thread_id = threading.get_ident()
         self._context = contextvars.copy_context()
         self._inbox = Mailbox(self._loop)

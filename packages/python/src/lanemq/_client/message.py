@@ -19,7 +19,7 @@ from .._base import orm
 from .._base.clock import EventLoop, is_frozen, monotonic
 from .._base.drivers import run_blocking
 from .._base.errors import DeadLetter, Retry, RetryLater, Suspended, Wait, strongest
-from .._base.leftovers import current_tasks, end_leftovers, track_tasks
+from .._base.leftovers import end_leftovers
 from .._base.runtime import log, on_io_thread, runtime
 from .._base.thread_calls import ThreadCalls, current_calls, track_thread_calls
 from .._values.encoding import to_json, with_field
@@ -483,13 +483,11 @@ def _exit_without_suppressing(manager: AbstractContextManager[object], *exceptio
 async def _tracked(work: Coroutine[Any, Any, Any], message: Message) -> Any:
     message._thread_calls = ThreadCalls()
     current_calls.set(message._thread_calls)
-    tasks: set[asyncio.Task[Any]] = set()
-    current_tasks.set(tasks)
     with orm.coroutine_scope():
         try:
             return await work
         except Exception, asyncio.CancelledError, Suspended:
-            await end_leftovers(tasks)
+            await end_leftovers()
             raise
 
 
@@ -498,7 +496,6 @@ def _run_coroutine(work: Coroutine[Any, Any, Any], message: Message, runner: asy
     with asyncio.Runner(loop_factory=loop_factory) if runner is None else nullcontext(runner) as runner:
         loop = runner.get_loop()
         track_thread_calls(loop)
-        track_tasks(loop)
         main = loop.create_task(_until_cancelled(_tracked(work, message), message))
         while not main.done():
             # These two leave the loop from any task. If that was the job's own, `main` raises it too.
