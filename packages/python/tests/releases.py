@@ -19,7 +19,6 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-import django
 from servers import PROGRAMS, ROOT, Process, until
 
 from lanemq import App, Client
@@ -28,7 +27,6 @@ FIXTURES = ROOT / "tests/releases"
 # The latest last.
 RELEASES = ["cc8aaaff", "82522daf", "1781b5f4", "9517bc47"]
 LATEST = RELEASES[-1]
-HAS_DJANGO_TASKS = django.VERSION >= (6, 1)
 _PUBLIC = re.compile(r"[^_].*|__(init|call|a?enter|a?exit|a?iter|a?next)__")
 
 
@@ -63,7 +61,7 @@ def _members(name: str, kind: type) -> Iterator[str]:
 def public_names() -> list[str]:
     help_text = subprocess.check_output([sys.executable, "-m", "lanemq", "worker", "--help"], text=True)
     lines = {f"flag worker {flag}" for flag in re.findall(r"--[\w-]+", help_text)}
-    for module_name in ["lanemq", "lanemq.testing", *["lanemq.django"] * HAS_DJANGO_TASKS]:
+    for module_name in ["lanemq", "lanemq.testing", "lanemq.django"]:
         module = importlib.import_module(module_name)
         for export in module.__all__:
             name, value = f"{module_name}.{export}", getattr(module, export)
@@ -81,7 +79,7 @@ def run_frozen_jobs(*job_ids: str) -> list:
 
 def stored_messages(client: Client) -> list[dict]:
     """As items of a push, in the order in which frozen_jobs.py enqueues them."""
-    queues = ["frozen", *["default"] * HAS_DJANGO_TASKS]
+    queues = ["frozen", "default"]
     listed = [row for queue in queues for row in client.request("GET", f"/api/v1/messages?queue={queue}")["messages"]]
     items = []
     for row in sorted(listed, key=lambda row: row["createdAt"]):

@@ -5,7 +5,6 @@ import json
 import subprocess
 import sys
 
-import django
 import pytest
 from servers import PROGRAMS, Process, cli
 
@@ -42,7 +41,6 @@ def test_a_corrected_job_does_not_run_in_the_account_or_lane_of_its_old_argument
     assert rerun(ref).result() == "kim"
 
 
-@pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
 def test_a_django_job_that_was_moved_to_another_backend_can_be_corrected(lanemq, app):
     program = [sys.executable, PROGRAMS / "moved_backend.py"]
     app.queue("bulk")

@@ -13,8 +13,6 @@ from servers import PROGRAMS, Process, beside, cli, until
 
 from lanemq import Worker
 
-needs_tasks = pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
-
 
 @pytest.fixture
 def shop(database, lanemq, monkeypatch):
@@ -43,7 +41,6 @@ def test_a_job_belongs_to_the_atomic_block(shop, lanemq, app):
     assert [job.result() for job in kept] == ["100%", "alias"]
 
 
-@needs_tasks
 def test_a_corrected_job_does_not_run_in_the_account_of_its_old_arguments(shop, lanemq):
     from shop import tasks
 
@@ -63,7 +60,6 @@ def test_a_corrected_job_does_not_run_in_the_account_of_its_old_arguments(shop, 
     assert counts == [(0, True), (1, False)]
 
 
-@needs_tasks
 def test_the_backend_runs_tasks_and_reports_their_results(shop, lanemq):
     from django.db import transaction
     from django.tasks import TaskResultStatus, default_task_backend
@@ -103,7 +99,6 @@ def test_the_backend_runs_tasks_and_reports_their_results(shop, lanemq):
             default_task_backend.get_result(unknown)
 
 
-@needs_tasks
 @pytest.mark.parametrize(
     ("options", "retried"),
     # A worker of 0.7 sets the last limit for the task that has 25 retries.
@@ -124,7 +119,6 @@ def test_a_task_without_retries_is_retried_only_by_the_policy_of_its_queue(shop,
     assert (drained.retried, drained.dead) == (retried, 1)
 
 
-@needs_tasks
 def test_the_worker_command_finds_the_tasks_of_installed_apps(shop, own):
     from shop import tasks
 
@@ -134,7 +128,6 @@ def test_the_worker_command_finds_the_tasks_of_installed_apps(shop, own):
     assert result.return_value == 42
 
 
-@needs_tasks
 def test_a_process_that_has_not_imported_a_task_finds_its_result(shop, own):
     from shop import tasks
 
@@ -144,7 +137,6 @@ def test_a_process_that_has_not_imported_a_task_finds_its_result(shop, own):
     assert (reader.wait(), reader.output()) == (0, "READY\n")
 
 
-@needs_tasks
 def test_return_values_follow_the_rules_of_django(shop, lanemq):
     from shop import tasks
 
@@ -160,7 +152,6 @@ def test_return_values_follow_the_rules_of_django(shop, lanemq):
     assert "a key that is no string" in tasks.encode.get_result(keyed.id).errors[0].traceback
 
 
-@needs_tasks
 @pytest.mark.parametrize("engine", ["postgresql", "sqlite"])
 def test_ordinary_tests_of_pytest_django_work_with_the_outbox(engine, _postgres, own, monkeypatch):
     monkeypatch.delenv("DATABASE_URL", raising=False)
@@ -170,7 +161,6 @@ def test_ordinary_tests_of_pytest_django_work_with_the_outbox(engine, _postgres,
     assert tests.wait(900) == 0, tests.output()
 
 
-@needs_tasks
 def test_tasks_have_hard_time_limits_and_cron(lanemq, own):
     program = """if True:
         import sys, threading, time, lanemq, lanemq.django
@@ -226,7 +216,6 @@ def test_every_kind_of_task_outlasts_the_loss_of_its_database_connection(shop, l
     beside([Worker(app, concurrency=1)], test)
 
 
-@needs_tasks
 def test_a_task_takes_the_id_of_a_listed_job(shop, lanemq):
     from shop import tasks
 

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 from uuid import UUID, uuid4
 
-import django
 import pytest
 from django.utils.datastructures import MultiValueDict
 from django.utils.functional import lazystr
@@ -319,7 +318,6 @@ def test_a_worker_finds_the_tasks_of_installed_apps(app, own, tmp_path):
     assert app.queue("blog").declare(name="model")(lambda: None).enqueue().result(60) == "ContentType"
 
 
-@pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
 def test_the_django_backend_reads_the_same_inputs(lanemq):
     program = """if True:
         import django.conf, lanemq, lanemq.django, pytest, uuid

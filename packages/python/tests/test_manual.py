@@ -9,7 +9,6 @@ import sys
 import threading
 import urllib.request
 
-import django
 import psycopg
 import pytest
 from releases import LATEST, built
@@ -77,7 +76,6 @@ def test_the_guide_on_the_outbox(lanemq, app, database, root):
     assert indexed == [7]
 
 
-@pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
 @variants("docs/guides/django.md")
 def test_the_guide_on_django(own, tmp_path, root):
     settings, tasks, test = blocks("guides/django", root=root)

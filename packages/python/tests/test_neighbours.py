@@ -23,15 +23,13 @@ NEIGHBOURS = {
     "logging": "import logging.config; logging.config.dictConfig({'version': 1})",
 }
 # They get a directory of their own, since pytest would load ddtrace by itself, and Uvicorn uvloop.
-PACKAGES = {"ddtrace": "ddtrace~=4.16", "uvloop": "uvloop~=0.24.0"}
+PACKAGES = {"ddtrace": "ddtrace~=4.18", "uvloop": "uvloop~=0.24.0"}
 DATADOG_OFF = ("INSTRUMENTATION_TELEMETRY", "REMOTE_CONFIGURATION", "CRASHTRACKING", "RUNTIME_METRICS")
 
 
 @pytest.mark.parametrize("name", NEIGHBOURS)
 def test_jobs_run_beside(app: App, name: str, tmp_path: Path) -> None:
     if name in PACKAGES:
-        if sys.version_info >= (3, 15):
-            pytest.skip("it may have no wheel for this Python")
         install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--target", tmp_path]
         subprocess.run([*install, PACKAGES[name]], check=True)
 

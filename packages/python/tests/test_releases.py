@@ -12,7 +12,6 @@ import tarfile
 import pytest
 from releases import (
     FIXTURES,
-    HAS_DJANGO_TASKS,
     LATEST,
     RELEASES,
     broker_at,
@@ -30,8 +29,7 @@ from lanemq._values.job_format import JobAddress
 
 
 def frozen_lines(file):
-    lines = (FIXTURES / file).read_text().splitlines()
-    return [line for line in lines if HAS_DJANGO_TASKS or '"django:' not in line]
+    return (FIXTURES / file).read_text().splitlines()
 
 
 # Documented names that were removed on purpose. The changelog must name each.

@@ -13,11 +13,12 @@ from uuid import UUID
 
 import django
 from django.conf import settings
+from django.tasks import task
 from pydantic import BaseModel, Field
 
 from lanemq import App, Job, Worker
+from lanemq.django import worker_app
 
-HAS_DJANGO_TASKS = django.VERSION >= (6, 1)
 app = App()
 queue = app.queue("frozen")
 
@@ -46,16 +47,13 @@ def ping() -> None:
     pass
 
 
-if HAS_DJANGO_TASKS:
-    settings.configure(TASKS={"default": {"BACKEND": "lanemq.django.Backend"}})
-    django.setup()
-    from django.tasks import task
+settings.configure(TASKS={"default": {"BACKEND": "lanemq.django.Backend"}})
+django.setup()
 
-    from lanemq.django import worker_app
 
-    @task(account="{customer}")
-    def add(customer, a, b):
-        return a + b
+@task(account="{customer}")
+def add(customer, a, b):
+    return a + b
 
 
 def enqueue() -> list[str]:
@@ -65,9 +63,7 @@ def enqueue() -> list[str]:
         *(charge.using(key="b").enqueue(customer, Plan.PRO, 7) for customer in ("zürich", "a:b%", "_")),
         ping.using(key="long" * 20).enqueue(),
     ]
-    if HAS_DJANGO_TASKS:
-        return [*(job.id for job in jobs), "django:" + add.enqueue("acme", 2, b=3).id]
-    return [job.id for job in jobs]
+    return [*(job.id for job in jobs), "django:" + add.enqueue("acme", 2, b=3).id]
 
 
 async def result_of(job_id: str) -> object:

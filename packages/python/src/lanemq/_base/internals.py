@@ -6,7 +6,6 @@ Each check then returns False. So nothing is cancelled or waited for by mistake,
 from __future__ import annotations
 
 import asyncio
-import functools
 import inspect
 import sys
 from collections.abc import Callable, Iterator
@@ -45,7 +44,7 @@ def _false_on_error[**P](check: Callable[P, bool]) -> Callable[P, bool]:
 def is_left_over(task: asyncio.Task[Any]) -> bool:
     """Its `gather` has ended, and nothing else waits for it, as another job may for a shared download.
 
-    asyncio has no public link from a task to those that wait for it. Their callbacks are the only one.
+    asyncio's call graph does not show whether a `gather` has ended. Only the task's callbacks do.
     """
     has_outlived_gather = False
     for callback, _ in cast(Any, task)._callbacks or ():
@@ -67,8 +66,6 @@ def _waiters(future: asyncio.Future[Any]) -> Iterator[asyncio.Future[Any] | None
         if name in (_GATHER_CALLBACK, _SHIELD_CALLBACK, _WAIT_CALLBACK):
             cells = dict(zip(callback.__code__.co_freevars, callback.__closure__, strict=True))
             yield cells["waiter" if name == _WAIT_CALLBACK else "outer"].cell_contents
-        elif isinstance(callback, functools.partial) and getattr(callback.func, "__name__", "") == "_release_waiter":
-            yield callback.args[0]  # `asyncio.wait_for` in Python 3.11.
         elif isinstance(owner, asyncio.TaskGroup):
             if cast(Any, owner)._exiting:
                 yield cast(Any, owner)._parent_task

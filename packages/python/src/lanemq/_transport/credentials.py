@@ -123,7 +123,7 @@ class TLSContext:
         try:
             context = ssl.create_default_context(cafile=ca)
             if ca:
-                # From Python 3.13 the default refuses a CA without a key usage, which `openssl req -x509` omits.
+                # The default refuses a CA without a key usage, which `openssl req -x509` omits.
                 context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             if cert:
                 context.load_cert_chain(cert, key, password="")

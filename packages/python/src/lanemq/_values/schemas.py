@@ -43,7 +43,7 @@ def _compile(kind: Any, schema: Any) -> Any:
     try:
         return kind(schema, JSON_CONFIG, _use_prebuilt=False)
     except TypeError:
-        # An older Pydantic ignores changes inside a model. Its iterators become lists after the validation.
+        # `_use_prebuilt` is private. Without it, Pydantic ignores changes inside a model.
         return kind(schema, JSON_CONFIG)
 
 

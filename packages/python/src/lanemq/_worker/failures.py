@@ -137,9 +137,7 @@ class Sweeper:
                 has_failed = True
             await asyncio.sleep(_SWEEP_SECONDS_MIN)
             with contextlib.suppress(TimeoutError):
-                # On Python 3.11, `wait_for` can lose the cancellation of a stop.
-                async with asyncio.timeout(_SWEEP_SECONDS - _SWEEP_SECONDS_MIN):
-                    await self._wanted.wait()
+                await asyncio.wait_for(self._wanted.wait(), _SWEEP_SECONDS - _SWEEP_SECONDS_MIN)
 
     async def sweep(self) -> bool:
         """False if there was nothing to do."""

@@ -120,7 +120,7 @@ class _Child:
         _starting.acquire()
         try:
             settings = {"socket": theirs.fileno(), "lifeline": watched, "log": log_end}
-            # Before Python 3.14, asyncio's processes need the child watcher of the loop policy, which uvloop's lacks.
+            # Unlike asyncio's subprocesses, `Popen` starts without an await, so `_starting` is held only briefly.
             process = subprocess.Popen(
                 [
                     sys.executable,
