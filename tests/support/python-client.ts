@@ -26,7 +26,7 @@ export const pythonForGuides = () =>
   pythonWith(['standardwebhooks==1.4.2', 'psycopg[binary]==3.3.11'], 'standardwebhooks, psycopg');
 
 /** The dependencies of the Python SDK, for a test that runs it from its sources. */
-export const pythonForSdk = () => pythonWith(['pydantic~=2.11', 'httptools'], 'pydantic, httptools');
+export const pythonForSdk = () => pythonWith(['pydantic~=2.14', 'httptools'], 'pydantic, httptools');
 
 /** The interpreter that has the packages, or why there is none. */
 async function pythonWith(packages: readonly string[], modules: string): Promise<PythonClient> {
