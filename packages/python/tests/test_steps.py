@@ -24,6 +24,7 @@ from lanemq import (
 )
 from lanemq._steps.job_log import log_route
 from lanemq._transport.transport import Transport
+from lanemq.testing import LaneMQ
 
 each_way = pytest.mark.parametrize("way", stepping.WAYS)
 
@@ -719,3 +720,22 @@ def test_a_step_in_a_hook_after_the_task_is_not_retried(lanemq, app):
     drained = lanemq.drain(app)
     assert (drained.retried, drained.dead) == (0, 1)
     assert "after the task has ended" in drained.errors[0]
+
+
+def test_a_step_may_be_a_method_of_a_job_ref(lanemq: LaneMQ, app: App) -> None:
+    """Its return annotation is a type parameter of the class."""
+
+    @app.queue("jobs").task
+    def count() -> int:
+        return 7
+
+    counted = count.enqueue()
+    lanemq.drain(app)
+
+    @app.queue("jobs").task
+    async def double(job: Job) -> int:
+        return 2 * await job.step("count", counted.aresult)
+
+    doubled = double.enqueue()
+    lanemq.drain(app)
+    assert doubled.result(10) == 14

@@ -1,7 +1,6 @@
 """A job as the code that enqueued it sees it."""
 
-from __future__ import annotations
-
+# No `from __future__ import annotations`: a method could not be a step if its return type were the string "R".
 import contextlib
 import math
 import time

@@ -1,7 +1,6 @@
 """A task: how its jobs are enqueued, and how a worker runs and retries them."""
 
-from __future__ import annotations
-
+# No `from __future__ import annotations`: a method could not be a step if its return type were the string "R".
 import functools
 import inspect
 import os
@@ -125,7 +124,8 @@ class TaskOptions(RunOptions, JobDefaults, total=False):
 class Task[**P, R]:
     """A function with `@queue.task`. Calling it runs the function directly."""
 
-    def __init__(self, queue: Queue, function: Callable[..., Any], **options: Unpack[TaskOptions]) -> None:
+    # Without the quotes, `inspect.signature(Task)` would raise a NameError.
+    def __init__(self, queue: "Queue", function: Callable[..., Any], **options: Unpack[TaskOptions]) -> None:  # noqa: UP037
         check_options(options, TaskOptions.__annotations__)
         functools.update_wrapper(self, function, updated=())
         self.queue = queue
