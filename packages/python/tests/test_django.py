@@ -9,7 +9,7 @@ import django
 import psycopg
 import pytest
 from asgiref.sync import sync_to_async
-from servers import PROGRAMS, Process, beside, cli, until
+from servers import IS_SOAK, PROGRAMS, Process, beside, cli, until
 
 from lanemq import Worker
 
@@ -152,7 +152,7 @@ def test_return_values_follow_the_rules_of_django(shop, lanemq):
     assert "a key that is no string" in tasks.encode.get_result(keyed.id).errors[0].traceback
 
 
-@pytest.mark.parametrize("engine", ["postgresql", "sqlite"])
+@pytest.mark.parametrize("engine", ["postgresql", "sqlite"] if IS_SOAK else ["postgresql"])
 def test_ordinary_tests_of_pytest_django_work_with_the_outbox(engine, _postgres, own, monkeypatch):
     monkeypatch.delenv("DATABASE_URL", raising=False)
     env = {"DJANGO_SETTINGS_MODULE": "library.settings"} | ({"DATABASE_URL": _postgres} if engine != "sqlite" else {})

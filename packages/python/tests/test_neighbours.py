@@ -11,7 +11,7 @@ from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
-from servers import PROGRAMS, Process, responding, until
+from servers import IS_SOAK, PROGRAMS, Process, responding, until
 
 from lanemq import App, Job
 from lanemq.testing import LaneMQ
@@ -27,7 +27,7 @@ PACKAGES = {"ddtrace": "ddtrace~=4.18", "uvloop": "uvloop~=0.24.0"}
 DATADOG_OFF = ("INSTRUMENTATION_TELEMETRY", "REMOTE_CONFIGURATION", "CRASHTRACKING", "RUNTIME_METRICS")
 
 
-@pytest.mark.parametrize("name", NEIGHBOURS)
+@pytest.mark.parametrize("name", NEIGHBOURS if IS_SOAK else ["uvloop", "logging"])
 def test_jobs_run_beside(app: App, name: str, tmp_path: Path) -> None:
     if name in PACKAGES:
         install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--target", tmp_path]

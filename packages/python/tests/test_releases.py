@@ -22,7 +22,7 @@ from releases import (
     stored_messages,
     write_tasks,
 )
-from servers import ROOT, Process, WorkerProgram, beside, until
+from servers import IS_SOAK, ROOT, Process, WorkerProgram, beside, until
 
 from lanemq import App, Client, Job, Push, Unique, Worker
 from lanemq._values.job_format import JobAddress
@@ -151,7 +151,7 @@ def finish_tasks(root, folder):
                 assert app.job(again[mode]).status().enqueued_at == ref.status().enqueued_at is not None
 
 
-@pytest.mark.parametrize("release", RELEASES[1:])
+@pytest.mark.parametrize("release", RELEASES[1:] if IS_SOAK else [LATEST])
 def test_new_workers_finish_the_suspended_jobs_and_cron_jobs_of_a_release(release, tmp_path):
     with tarfile.open(FIXTURES / f"{release}-tasks.tar.xz") as archive:
         archive.extractall(tmp_path, filter="data")

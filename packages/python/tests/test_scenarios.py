@@ -7,12 +7,16 @@ import time
 
 import pytest
 from opentelemetry.sdk.trace import TracerProvider
-from servers import PROGRAMS, Broker, Process, WorkerProgram, cli, free_port
+from servers import IS_SOAK, PROGRAMS, Broker, Process, WorkerProgram, cli, free_port
 
 from lanemq import App, Client, JobFailed, Push
 
+LANGUAGES = ["python", "typescript", "tasks"]
+# `lanemq worker` is built on the TypeScript consumer.
+once_per_sdk = pytest.mark.parametrize("language", LANGUAGES if IS_SOAK else ["python", "tasks"])
 
-@pytest.fixture(params=["python", "typescript", "tasks"])
+
+@pytest.fixture(params=LANGUAGES)
 def language(request):
     return request.param
 
@@ -69,6 +73,7 @@ def test_a_blocked_event_loop(lanemq, start_worker, language, gate):
         assert (jobs.status(1).result, worker.jobs("start")) == (2, [1])
 
 
+@once_per_sdk
 def test_a_broker_restart_repeats_no_job(tmp_path, own, start_worker, gate):
     broker = own(Broker(tmp_path / "data", port=(port := free_port())))
     jobs = Jobs(Client(broker.url), leaseTime=60)
@@ -85,6 +90,7 @@ def test_a_broker_restart_repeats_no_job(tmp_path, own, start_worker, gate):
     assert sorted(worker.jobs("start")) == [1, 2, 3]
 
 
+@once_per_sdk
 def test_a_failover_repeats_no_job(tmp_path, own, start_worker, gate):
     nats = own(Process(["nats-server", "-js", "-sd", tmp_path / "nats", "-a", "127.0.0.1", "-p", "-1"]))
     cluster = ["--cluster", "nats://" + nats.wait_for(r"client connections on (\S+)\n")[1]]
