@@ -170,9 +170,7 @@ describe('command-line input', { skip: isOverTls }, () => {
     }
   });
 
-  it('loads a setting of node --env-file or names its line, whatever precedes it', {
-    skip: withoutEnvFile,
-  }, async () => {
+  it('loads a setting of node --env-file or names its line, whatever precedes it', async () => {
     const path = join(home, 'env');
     const loaded = /LANEMQ_AUTH is "typo"/;
     const named = /LANEMQ_AUTH is "typo"|line \d: (--env-file did not load LANEMQ_AUTH|LANEMQ_AUTH is set twice)/;
