@@ -31,6 +31,9 @@ const { version } = JSON.parse(readSource('package.json'));
 const lockFile: Record<string, { version: string }> = JSON.parse(readSource('package-lock.json')).packages;
 const skip = ['buildah', 'curl', 'git', 'patchelf', 'podman', 'python3'].map(without).find(Boolean);
 const given = process.env['LANEMQ_RELEASE'];
+/** The build from nodejs.org. An installed Node may lack the licence file that the release needs. */
+const runtimePackage = `node-linux-${process.arch}`;
+const runtimeVersion = '26.15.1';
 const untracked = [
   'examples/saas/.env',
   'examples/saas/node_modules/a/a.js',
@@ -85,7 +88,8 @@ describe('the release', { skip }, () => {
     await importNodeImage(`docker.io/library/${base}`, await sandbox.directory(), builder);
     await mkdir(release);
     await writeFile(artifact('lanemq-0.0.1.tgz'), 'of an earlier release');
-    await run(sandbox.source, ['npm', 'run', 'release'], builder);
+    const runtime = join(await sandbox.project(`${runtimePackage}@${runtimeVersion}`), 'node_modules', runtimePackage);
+    await run(sandbox.source, ['npm', 'run', 'release'], { ...builder, PATH: `${runtime}/bin:${builder['PATH']}` });
   });
   after(() => sandbox.remove());
 
