@@ -261,8 +261,12 @@ def test_a_queue_of_slow_jobs_leaves_slots_to_another_queue(lanemq, app):
 
 
 def test_a_signal_during_the_import_ends_the_worker(tmp_path, own):
-    """It starts with SIGTERM ignored, like the first process of a container."""
-    (tmp_path / "slow.py").write_text("import time; print('importing', flush=True); time.sleep(600)")
+    """It starts with SIGTERM ignored, like the first process of a container, and the import stays in native code."""
+    (tmp_path / "slow.py").write_text(
+        "import hashlib, threading\n"
+        "threading.Timer(0.2, print, ['importing'], {'flush': True}).start()\n"
+        "hashlib.pbkdf2_hmac('sha512', b'', b'', 2**31 - 1)"
+    )
     command = ["sh", "-c", 'trap "" TERM; exec "$0" -m lanemq worker slow:app', sys.executable]
     worker = own(Process(command, cwd=tmp_path))
     worker.wait_for("importing")

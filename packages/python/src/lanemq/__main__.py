@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 
 from ._base.errors import LaneError
 from ._base.runtime import log
-from ._client.consumer import exit_now, handling_signals
+from ._client.consumer import exit_now, handling_signals, reading_signals
 from ._tasks.app import App
 from ._worker.reload import Reloader
 from ._worker.worker import LOG_FORMAT, Worker
@@ -118,7 +118,7 @@ def main() -> None:
         )
     options = vars(parser.parse_args())
     # The first process of a container ignores a signal that it has no handler for, and would go on to take jobs.
-    with handling_signals(lambda *_: os._exit(0)):
+    with handling_signals(lambda *_: os._exit(0)), reading_signals(lambda _: os._exit(0)):
         if options.pop("reload", False):
             _run_reloading(parser, options)
         worker = _load_worker(parser, options)

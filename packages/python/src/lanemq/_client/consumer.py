@@ -75,7 +75,7 @@ class Consumer(Scheduler):
         self._exit = exit_process
         with (
             handling_signals(lambda number, _: self._on_signal("handler", number)),
-            _reading_signals(functools.partial(self._on_signal, "thread")),
+            reading_signals(functools.partial(self._on_signal, "thread")),
             asyncio.Runner() as runner,
         ):
             loop = runner.get_loop()
@@ -235,7 +235,7 @@ def handling_signals(handle: Callable[[int, object], None]) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _reading_signals(handle: Callable[[int], None]) -> Iterator[None]:
+def reading_signals(handle: Callable[[int], None]) -> Iterator[None]:
     """Reports SIGTERM and SIGINT in a thread. Python runs no signal handler while its main thread is in native code."""
     if threading.current_thread() is not threading.main_thread():
         yield
