@@ -76,6 +76,8 @@ function sourceNotice(path) {
   return `lib/${name} is an unmodified copy from the package ${version} of ${system}, whose archive has its source.\n`;
 }
 
+// The release command has already installed the broker.
+const installed = process.env.LANEMQ_INSTALLED_BROKER;
 const target = resolve(process.argv[2]);
 const libraries = librariesToBundle();
 if (libraries.size > 0 && spawnSync('patchelf', ['--version']).status !== 0) {
@@ -85,7 +87,12 @@ if (libraries.size > 0 && spawnSync('patchelf', ['--version']).status !== 0) {
 const glibc = `2.${Math.max(...[runtime, ...libraries.values()].map(requiredGlibc))}`;
 const nodeLicenses = ['../LICENSE', '../share/doc/nodejs/LICENSE'].map((path) => join(dirname(runtime), path));
 mkdirSync(target, { recursive: true });
-writeFileSync(join(target, 'LICENSE.node'), readLicense('node', nodeLicenses));
+// Some installers of Node leave its licence out. A release must have the text, but a user's own installation is not distributed.
+const nodeLicense =
+  installed || nodeLicenses.some(existsSync)
+    ? readLicense('node', nodeLicenses)
+    : `Before you distribute this Node, add https://github.com/nodejs/node/blob/${process.version}/LICENSE\n`;
+writeFileSync(join(target, 'LICENSE.node'), nodeLicense);
 cpSync(runtime, join(target, 'node'));
 for (const [name, path] of libraries) {
   const parts = bundledLicenses.get(name).map((candidates) => readLicense(name, candidates));
@@ -93,8 +100,6 @@ for (const [name, path] of libraries) {
   cpSync(path, join(target, 'lib', name), { dereference: true });
 }
 if (libraries.size > 0) output('patchelf', '--set-rpath', '$ORIGIN/lib', join(target, 'node'));
-// The release command has already installed the broker.
-const installed = process.env.LANEMQ_INSTALLED_BROKER;
 if (installed) cpSync(installed, target, { recursive: true });
 else output(process.execPath, 'scripts/install-broker.mjs', target);
 process.stdout.write(`${glibc}\n`);

@@ -167,8 +167,8 @@ export async function checkTasks(project: string): Promise<void> {
 
   assert.match(await run(cwd, [process.execPath, 'node.test.mjs']), /pass 1$/m);
   assert.match(await run(cwd, [tool('jest'), '--json', '--transform={}', 'jest.test'], quiet), /"numPassedTests":1/);
-  const vitest = [tool('vitest'), 'run', '--globals', '--reporter=json', 'vitest.test'];
-  assert.match(await run(cwd, vitest, quiet), /"numPassedTests":1/);
+  const vitest = [tool('vitest'), 'run', '--globals', '--reporter=tap-flat', 'vitest.test'];
+  assert.match(await run(cwd, vitest, quiet), /^1\.\.1\nok 1 (?!.*# SKIP)/m);
 
   await checkSentry(cwd);
 
