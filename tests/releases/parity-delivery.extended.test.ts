@@ -35,6 +35,8 @@ const steadyHost = [
   replacing(/simulated-channel\.ts$/, 'random.chance(busyShare)', 'false'),
   // The order of ready partitions depends on which blocks are in memory, and on where the last snapshot is. Builds write logs of different sizes.
   replacing(/sharded-broker\.ts$/, 'tailBytes: 65_536', 'tailBytes: 2 ** 22'),
+  // After a restart, a read also brings in the blocks that happen to lie near it.
+  replacing(/loop\/loader\.js$/, 'await access.gather(placed, facts)', 'new Map()'),
   replacing(/http-machine\.ts$/, '16_384, snapshotLogBytes: 32_768', '2 ** 21, snapshotLogBytes: 2 ** 22'),
 ];
 
@@ -93,7 +95,7 @@ it(`delivers as ${latestRelease} does`, async (t) => {
     /"success":false/,
     /replay 200/,
     /seek 200/,
-    /^DELETE.* 200/,
+    /^DELETE resources.* 200/,
   ].map((pattern) => lines.filter((line) => pattern.test(line)).length);
   t.diagnostic(`${lines.length} requests: ${counts}`);
   assert.ok(!counts.includes(0), `the sequences reach every kind of outcome: ${counts}`);

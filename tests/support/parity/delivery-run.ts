@@ -65,12 +65,7 @@ export class DeliveryRun {
     };
     await machine.configure('q', { ...accounts, ...this.#options(), leaseTime: leaseSecondsMax });
     for (let step = 0; step < steps; step++) await this.#step();
-    for (const group of Object.keys(groups)) {
-      const { body } = await this.#send<Json.DeadLetterList>('GET', `dlq?queue=q&consumerGroup=${group}&limit=1000`);
-      this.#note(
-        body.messages.map(({ transactionId, errorMessage, retryCount }) => [transactionId, errorMessage, retryCount]),
-      );
-    }
+    for (const group of Object.keys(groups)) await this.#listDeadLetters(group);
     machine.cutPower();
     return this;
   }
@@ -183,6 +178,13 @@ export class DeliveryRun {
     this.#note(body.map((result) => (isNack(result) ? { dlq: result.dlq } : result)));
   }
 
+  async #listDeadLetters(group: string): Promise<void> {
+    const { body } = await this.#send<Json.DeadLetterList>('GET', `dlq?queue=q&consumerGroup=${group}&limit=1000`);
+    this.#note(
+      body.messages.map(({ transactionId, errorMessage, retryCount }) => [transactionId, errorMessage, retryCount]),
+    );
+  }
+
   async #redrive(): Promise<void> {
     const group = this.#pick(Object.keys(groups));
     const { body } = await this.#send<Json.DeadLetterList>('GET', `dlq?queue=q&consumerGroup=${group}&limit=1`);
@@ -223,7 +225,12 @@ export class DeliveryRun {
           .then(() => this.#pop())
           .then(() => this.#send('POST', `${scope}/resume`)),
       () => this.#send('DELETE', `${queue}/partitions/${message?.partition}/messages/${message?.transactionId}`),
-      () => this.#send('POST', `${ofGroup}/partitions/${partition}/seek`, { offset: this.#random.integer(5) }),
+      async () => {
+        // Release 0.9 keeps the dead letter of a message that succeeds after a seek, so none may be left.
+        await this.#listDeadLetters(group);
+        await this.#send('DELETE', `dlq?queue=q&consumerGroup=${group}`);
+        await this.#send('POST', `${ofGroup}/partitions/${partition}/seek`, { offset: this.#random.integer(5) });
+      },
     ])();
   }
 }
