@@ -250,6 +250,15 @@ describe('an ack of several leases', () => {
 });
 
 describe('a transaction', () => {
+  it('refuses a nack after its own ack of a redriven message', () => {
+    const bench = new CoreBench();
+    const pop = 'pop a/p group=__QUEUE_MODE__ batch=1 partitions=1';
+    const ack = (item: string): string => `ack 1/${item} group=__QUEUE_MODE__`;
+    for (const line of ['push a/p m1', pop, ack('L1:m1=dlq'), 'replay 1 0 group=__QUEUE_MODE__', pop]) bench.run(line);
+    assert.notEqual(transact(bench, [ack('L2:m1=completed'), ack('L2:m1=failed')])[0], 'committed');
+    assert.equal(transact(bench, [ack('L2:m1=completed')])[0], 'committed');
+  });
+
   for (const hasLetters of [true, false]) {
     it(`takes a second nack of a message for a repeat, ${hasLetters ? 'with' : 'without'} dead letters`, () => {
       const bench = new CoreBench();

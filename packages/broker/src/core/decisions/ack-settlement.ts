@@ -43,8 +43,6 @@ export class Settlement {
   readonly cursor = new CursorRecord();
   /** Dead letters to file, by offset, ascending. */
   readonly letters = new Map<number, PlannedLetter>();
-  /** The offsets that it gives up without a dead letter. */
-  readonly dropped: number[] = [];
   #context!: DecisionContext;
   #subscription!: Subscription;
   /** The lease that the ack found; 0 = none. */
@@ -53,7 +51,7 @@ export class Settlement {
   #nack: MessageStatus | null = null;
   /** The message of that nack, the number of its delivery, and its origin if it is a link. */
   #nacked: { offset: number; attempt: number; origin?: RecordFacts['origin'] } = { offset: 0, attempt: 0 };
-  readonly #move = new Move();
+  readonly move = new Move();
   /** A message failed and comes again. */
   #isCharged = false;
   /** The lease is returned whole, before a handler began. */
@@ -90,8 +88,7 @@ export class Settlement {
     this.#isCharged = false;
     this.#isUnused = false;
     if (this.letters.size > 0) this.letters.clear();
-    if (this.dropped.length > 0) this.dropped.length = 0;
-    this.#move.begin(this.cursor.committed);
+    this.move.begin(this.cursor.committed);
   }
 
   // The three kinds of ack
@@ -245,7 +242,6 @@ export class Settlement {
     const isKept = isRedriven || offset >= state.partitions.logStart[state.slotOf(pid)];
     const reason = !isKept || this.#isCancelled(offset) ? 'removed' : isWanted ? 'failed' : 'dropped';
     if (reason === 'failed') this.letters.set(offset, letter);
-    if (reason === 'dropped') this.dropped.push(offset);
     // Completing a later message has completed those that the ack does not name.
     this.#commit(offset - 1, 'succeeded');
     this.#commit(offset, reason);
@@ -320,7 +316,7 @@ export class Settlement {
   #commit(offset: number, reason: PassReason): void {
     const { cursor } = this;
     if (offset <= cursor.committed) return;
-    this.#move.pass(offset, reason);
+    this.move.pass(offset, reason);
     cursor.consumed += offset - cursor.committed;
     cursor.committed = offset;
     if (cursor.aloneThrough <= offset) cursor.aloneThrough = -1;
@@ -369,7 +365,7 @@ export class Settlement {
     if (this.letters.size > 0) this.#emitLetters(filed);
     if (this.#nack !== null) this.#logNack(this.#nack);
     if (this.#isUnused) refundRates(this.#context, this.#subscription, this.cursor, this.#leaseStamp);
-    writeCursor(context, this.cursor, this.#move);
+    writeCursor(context, this.cursor, this.move);
     if (this.#nack !== null) this.#noteNack(this.#nack);
     if (this.#leaseStamp !== 0 && context.nowUs - this.#leaseStamp > assumedRunUs) this.#markEnd();
     return filed + this.letters.size;

@@ -146,10 +146,7 @@ export class AckDecider {
     if (plan === 'planned' && overlay !== null) {
       overlay.writeCursor(state, row, settlement.cursor, nowUs);
       overlay.deadLetters += settlement.letters.size;
-      for (const offset of settlement.letters.keys())
-        overlay.givenUp.set(`${pid} ${subscription.number} ${offset}`, 'failed');
-      for (const offset of settlement.dropped)
-        overlay.givenUp.set(`${pid} ${subscription.number} ${offset}`, 'dropped');
+      overlay.notePassed(row, settlement.move);
     }
     return plan;
   }
@@ -306,17 +303,21 @@ export class AckDecider {
   }
 
   /** A nack moves the cursor only by dead-lettering or dropping its message. Otherwise this nack is no repeat: it has come too late. */
-  #isLateNack({ number, group, queue: { options } }: Subscription, item: number, offset: number): boolean {
+  #isLateNack(subscription: Subscription, item: number, offset: number): boolean {
     const status = this.#items.statuses[item];
     if (status === ackStatus.completed) return false;
     const { deadLetters, due, partitions } = this.#context.state;
     const { pid, slot } = this.#span;
-    const planned = this.#overlay?.givenUp.get(`${pid} ${number} ${offset}`);
-    if (planned === 'failed' || deadLetters.rowsIn(pid, group, offset, offset + 1).length > 0) return false;
+    const { number, group, queue } = subscription;
+    const { options } = queue;
+    const planned = this.#overlay?.reasonOf(this.#context.schedule.rowOf(subscription, slot), offset);
+    // A success removes the dead letter of an earlier run.
+    const keepsLetter = planned !== 'succeeded' && deadLetters.rowsIn(pid, group, offset, offset + 1).length > 0;
+    if (planned === 'failed' || keepsLetter) return false;
     if (status === ackStatus.dlq || options.deadLetterQueue || options.dlqAfterMaxRetries) return true;
     // No outcome is recorded for these.
     if (offset < partitions.logStart[slot] || due.isCancelledAt(pid, offset)) return false;
-    return planned === undefined && outcomeOf(this.#context, { pid, subscription: number, offset }) === 'succeeded';
+    return (planned ?? outcomeOf(this.#context, { pid, subscription: number, offset })) === 'succeeded';
   }
 }
 

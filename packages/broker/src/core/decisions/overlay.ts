@@ -9,6 +9,7 @@ import { asStored } from '../state/cursor-table.ts';
 import { defaultGroup, type PendingChange, type Subscription } from '../state/queue.ts';
 import { PlannedKeys } from './kv.ts';
 import { leaveRevisit } from './revisit.ts';
+import type { Move, PassReason } from './write-cursor.ts';
 
 /** A cursor after the planned operations. */
 export interface PlannedCursor {
@@ -30,8 +31,8 @@ export class Overlay {
   ackCalls = 0;
   /** Number of dead letters that planned operations file; also the index of the next one. */
   deadLetters = 0;
-  /** The messages that planned acks give up, by `PID SUBSCRIPTION OFFSET`. */
-  readonly givenUp = new Map<string, 'failed' | 'dropped'>();
+  /** The ranges that planned acks pass, by cursor row. The offsets are inclusive. */
+  readonly #passed = new Map<number, { from: number; to: number; reason: PassReason }[]>();
   readonly keys = new PlannedKeys();
   /** An ack that is repeated after it released its lease is a success, as it is outside of a transaction. */
   acceptsRepeats = false;
@@ -54,6 +55,18 @@ export class Overlay {
   /** The planned state of a cursor row; undefined when no planned operation changes it. */
   cursor(row: number): PlannedCursor | undefined {
     return this.cursors.get(row);
+  }
+
+  notePassed(row: number, { start, count, lasts, reasons }: Move): void {
+    const ranges = this.#passed.get(row) ?? [];
+    this.#passed.set(row, ranges);
+    for (let i = 0; i < count; i++)
+      ranges.push({ from: (i === 0 ? start : lasts[i - 1]) + 1, to: lasts[i], reason: reasons[i] });
+  }
+
+  /** Why planned acks pass the message; undefined when they do not. */
+  reasonOf(row: number, offset: number): PassReason | undefined {
+    return this.#passed.get(row)?.findLast(({ from, to }) => from <= offset && offset <= to)?.reason;
   }
 
   /** True when a planned ack of the default group ends the unfinished job at this offset. */
