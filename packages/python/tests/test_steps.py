@@ -94,7 +94,7 @@ def test_a_step_survives_the_crash_of_its_process(lanemq, real_children):
 
 
 def test_values_follow_the_annotation_of_any_callable(lanemq, app):
-    def day(n: int) -> date:
+    def day(n: int) -> "date":  # noqa: UP037
         return date(2030, 1, n)
 
     class Calendar:
@@ -739,3 +739,31 @@ def test_a_step_may_be_a_method_of_a_job_ref(lanemq: LaneMQ, app: App) -> None:
     doubled = double.enqueue()
     lanemq.drain(app)
     assert doubled.result(10) == 14
+
+
+class Box[T]:
+    @staticmethod
+    def same(value) -> "T":  # noqa: UP037
+        return value
+
+
+def test_a_step_may_be_a_method_of_a_generic_class_with_string_annotations(lanemq, app):
+    class Local[U]:
+        def get(self) -> "list[U]":  # noqa: UP037
+            return [1]
+
+        @classmethod
+        def make(cls) -> "U":  # noqa: UP037
+            return 2
+
+    class Derived(Local[int]):
+        pass
+
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job) -> list:
+        calls = [(Derived().get,), (Derived.make,), (Box.same, 3)]
+        return [await job.step(str(index), *call) for index, call in enumerate(calls)]
+
+    ref = work.enqueue()
+    assert lanemq.drain(app).errors == []
+    assert ref.result(10) == [[1], 2, 3]

@@ -1,6 +1,7 @@
 """A job as the code that enqueued it sees it."""
 
-# No `from __future__ import annotations`: a method could not be a step if its return type were the string "R".
+from __future__ import annotations
+
 import contextlib
 import math
 import time

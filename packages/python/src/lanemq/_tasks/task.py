@@ -1,6 +1,7 @@
 """A task: how its jobs are enqueued, and how a worker runs and retries them."""
 
-# No `from __future__ import annotations`: a method could not be a step if its return type were the string "R".
+from __future__ import annotations
+
 import functools
 import inspect
 import os
@@ -124,8 +125,7 @@ class TaskOptions(RunOptions, JobDefaults, total=False):
 class Task[**P, R]:
     """A function with `@queue.task`. Calling it runs the function directly."""
 
-    # Without the quotes, `inspect.signature(Task)` would raise a NameError.
-    def __init__(self, queue: "Queue", function: Callable[..., Any], **options: Unpack[TaskOptions]) -> None:  # noqa: UP037
+    def __init__(self, queue: Queue, function: Callable[..., Any], **options: Unpack[TaskOptions]) -> None:
         check_options(options, TaskOptions.__annotations__)
         functools.update_wrapper(self, function, updated=())
         self.queue = queue

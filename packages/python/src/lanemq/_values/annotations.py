@@ -36,7 +36,7 @@ def return_annotation(function: Callable[..., Any]) -> Any:
 
 def evaluate_in(function: Callable[..., Any] | None, annotation: Any) -> Any:
     namespace = dict(_globals_of(function))
-    namespace |= {each.__name__: each for each in getattr(function, "__type_params__", ())}
+    namespace |= {each.__name__: each for each in _type_params(function)}
     return _evaluate(annotation, namespace)
 
 
@@ -64,6 +64,16 @@ def names_for_fields(kind: Any) -> dict[str, Any]:
 
 def _globals_of(function: Callable[..., Any] | None) -> dict[str, Any]:
     return {} if function is None else getattr(inspect.unwrap(function), "__globals__", {})
+
+
+def _type_params(function: Callable[..., Any] | None) -> tuple[Any, ...]:
+    """Those of the class that defines a method, and then its own. A string annotation has lost that scope."""
+    name = getattr(function, "__qualname__", "").rpartition(".")[0]
+    receiver = getattr(function, "__self__", None)
+    classes = (receiver if isinstance(receiver, type) else type(receiver)).__mro__
+    # A static method has no receiver.
+    owner = next((each for each in classes if each.__qualname__ == name), _globals_of(function).get(name))
+    return (*getattr(owner, "__type_params__", ()), *getattr(function, "__type_params__", ()))
 
 
 def _annotations_of(owner: Any) -> dict[str, Any]:
