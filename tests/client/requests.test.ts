@@ -82,7 +82,7 @@ test('a pop waits by default, also when only its timeout is set', async () => {
 test('a pop says which program it comes from', async () => {
   await client.queue('q').wait(false).pop();
   const consumer = new URLSearchParams(lastSeen().path.split('?')[1]).get('consumer');
-  assert.match(consumer ?? '', new RegExp(`^.+:${process.pid}$`));
+  assert.match(consumer ?? '', new RegExp(`^.+:${process.pid}:[0-9a-f]{8}$`));
 });
 
 test('a pop says how its failures are to be retried, unless it commits on delivery', async () => {

@@ -133,7 +133,7 @@ async function runScenario(t: TestContext, scenario): Promise<void> {
     async recorded(label) {
       const { enqueuedAt, startedAt, finishedAt, worker } = await refs[label].status();
       assert.ok([enqueuedAt, startedAt, finishedAt].every((time) => time.getTime() > 0));
-      check(worker, `/:${process.pid}$/`);
+      check(worker, `/:${process.pid}:[0-9a-f]{8}$/`);
     },
     async workers(expected) {
       const running = (workers) => workers.map((each) => each.running).join();

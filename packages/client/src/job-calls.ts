@@ -14,6 +14,7 @@ import {
 } from '@lanemq/protocol';
 import { checkMethods } from './arguments/check-methods.ts';
 import * as signatures from './arguments/signatures.ts';
+import { consumerName } from './consumer/consumer-name.ts';
 import { beginDelay, type Delay, type Delayed, type DelayNack } from './consumer/retry-later.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
@@ -186,6 +187,11 @@ export class JobCalls {
   /** @internal Makes the client's `close` wait for `work`, and ends as that does. */
   async beforeClose<Result>(work: Promise<Result>): Promise<Result> {
     return await this.#context.transport.calls.add(work);
+  }
+
+  /** @internal The `consumer` of this process's pops, which a worker's heartbeat has to repeat. */
+  get consumerName(): string {
+    return consumerName();
   }
 
   /** @internal For the routes that only `lanemq/tasks` uses. */

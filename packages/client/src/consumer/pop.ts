@@ -4,7 +4,7 @@ import { refuseMistake } from '../arguments/mistakes.ts';
 import type { ClientContext } from '../context.ts';
 import type { RetryPolicy } from '../conventions.ts';
 import { isLaneError, LaneError } from '../errors.ts';
-import { isProcess, programName } from '../host.ts';
+import { isProcess } from '../host.ts';
 import { filterParameter } from '../queues/filters.ts';
 import { type StandardSchema, validated } from '../queues/schema.ts';
 import { arrayIn, badArgument, objectIn, pathSegment } from '../transport/answers.ts';
@@ -13,6 +13,7 @@ import { hasNoMessages, waitInQuery } from '../transport/long-poll.ts';
 import type { BinaryForm, Call } from '../transport/transport.ts';
 import { sendAcks } from './ack.ts';
 import { readPopped } from './binary-pop.ts';
+import { consumerName } from './consumer-name.ts';
 import { Message } from './message.ts';
 import type { PopStop } from './pop-stop.ts';
 import { confirmHeaders } from './start-window.ts';
@@ -103,9 +104,6 @@ export interface PopAnswer {
 const popGraceMillis = 5000;
 const popped: BinaryForm = { type: binaryForms.popped, read: readPopped };
 const poppedWithTexts: BinaryForm = { ...popped, read: (bytes, parse) => readPopped(bytes, parse, true) };
-
-/** Name that pops say; null: none, in a browser. */
-const consumer = isProcess ? programName() : null;
 
 export function affinityKeyOf(target: PopTarget): string {
   const group = target.group ?? '__QUEUE_MODE__';
@@ -308,7 +306,7 @@ function popQuery(
   query.set('wait', String(settings.wait));
   query.set('timeout', String(settings.timeoutMillis));
   if (target.group !== null) query.set('consumerGroup', target.group);
-  if (namesItself && consumer !== null) query.set('consumer', consumer);
+  if (namesItself && isProcess) query.set('consumer', consumerName());
   const bothSet = batch > 0 && partitions !== null;
   // A consumer states a width of 1 too: for a conflating group, the broker's default is the batch size.
   if (partitions !== null && (partitions > 1 || (autopilot && (tellsLease || !bothSet))))

@@ -1,6 +1,5 @@
 /** Keeps the worker in the broker's list. The responses tell it of changes to its queues. */
 import { randomUUID } from 'node:crypto';
-import { hostname } from 'node:os';
 import type { LaneError } from '@lanemq/client';
 import type { HeartbeatBody, HeartbeatResult, TaskRuns } from '@lanemq/protocol';
 import type { QueueRunner, RunnerContext } from './queue-runner.ts';
@@ -61,7 +60,8 @@ export class Heartbeat {
   }
 
   #worker(): Pick<HeartbeatBody, 'id' | 'name' | 'slots'> {
-    return { id: this.#id, name: `${hostname()}:${process.pid}`, slots: this.#context.slots };
+    const { control, slots } = this.#context;
+    return { id: this.#id, name: control.jobs.consumerName, slots };
   }
 
   #queues(): HeartbeatBody['queues'] {

@@ -10,7 +10,7 @@
  *
  * A lease that arrives during a block never reaches the table. So the thread's heartbeats end the worker's long polls, and the
  * broker responds with the leases that it has given the worker since its oldest open pop. The thread renews those too.
- * An older lease that is not in the table has to expire: its response was lost, or it went to an earlier process of the same name.
+ * An older lease that is not in the table has to expire, because its response was lost.
  *
  * Without a lease in the table, no job is the cause of the block and no timeout would end it. The process then counts as hung,
  * and its leases expire so that other workers get their jobs.

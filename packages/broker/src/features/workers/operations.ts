@@ -57,7 +57,7 @@ function pollsEndOf({ name, ttlSeconds, knownLeases, unreadMs, queues }: Heartbe
 
 /**
  * A blocked worker has not read the responses to the polls that ended before, so it cannot renew their leases. They are extended
- * rather than released: the worker may read them at any moment, and two workers can have the same name.
+ * rather than released, because the worker may read them at any moment.
  * Returns their IDs, with which the worker renews them from then on, since a new leader would not know their holder.
  */
 function endPolls({ context, parkedPops }: Session, request: PollsEnd): string[] {
