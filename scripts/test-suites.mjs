@@ -83,6 +83,7 @@ const longest = [
 
 /** Tests that are not run with several shards, by the beginning of their paths, and why. */
 const oneShardFiles = {
+  'cluster/crossed-pop': 'sets its own shards',
   'cluster/dead-leader': 'sets its own shards',
   'cluster/demand': 'sets its own shards',
   'cluster/direct-routing': 'sets its own shards and tenants',

@@ -1,7 +1,7 @@
 /** Relays a request to the shard that serves it, and the response back, both unchanged. */
 
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
-import { type Refusal, stalePlacement } from '../../core/mod.ts';
+import { defaultTenantName, type Refusal, stalePlacement } from '../../core/mod.ts';
 import type { Receiver } from '../../routing/delivery.ts';
 import type { Cancel } from '../../routing/transport.ts';
 import { refuseAccess } from '../access/challenge.ts';
@@ -14,7 +14,7 @@ import { errorsOfPath } from '../exchange/error-format.ts';
 import { EventStream } from '../exchange/event-stream.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Destination } from '../gates.ts';
-import { Forward, type ForwardedRoute, mainThread, noBody } from './forward.ts';
+import { coordinator, Forward, type ForwardedRoute, mainThread, noBody } from './forward.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 
 export type RelayedRoute = ForwardedRoute & Pick<Route, 'takesBody' | 'isEndless'>;
@@ -73,12 +73,17 @@ export class Relay extends BodyExchange {
   protected received(body: Uint8Array): void {
     const { call } = this;
     const isReferred = this.#to === mainThread;
-    const isSpreadPop =
-      this.#to.isPinned === true && !isReferred && headerOf(call.request, askForLease[0]) !== undefined;
-    const options = isSpreadPop ? { headers: askForLease } : { body, isRaw: true };
+    // The coordinator may pass the request on to any shard, and a lease's stamp is unique only within one.
+    const knowsShard = !isReferred && (this.#to !== coordinator || this.services.options.shards === 1);
+    const isPop = knowsShard && this.#route.path.startsWith('/api/v1/pop');
+    const options = isPop ? { headers: askForLease } : { body, isRaw: true };
     const finish = (response: ForwardedResponse | Refusal): void => {
       this.releaseBody();
-      if (isSpreadPop && this.answered && 'status' in response) this.#release(takeLease(response.headers));
+      if (isPop && 'status' in response) {
+        if (this.answered) this.#release(takeLease(response.headers));
+        // The header is for brokers that have asked for it, and not for clients.
+        else if (headerOf(call.request, askForLease[0]) === undefined) takeLease(response.headers);
+      }
       if (!this.answered) respond(this, response);
     };
     const cancel = new Forward(call, this.#route, this.#to, options).send({ answered: finish, refused: finish });
@@ -94,9 +99,11 @@ export class Relay extends BodyExchange {
     else this.response.once('close', abandon);
   }
 
-  /** A delivery has crossed the cancellation of its pop, so the other broker never learns of the lease. */
+  /** A delivery has crossed the cancellation of its pop, so nobody else learns of the lease. */
   #release(leaseStamp: number): void {
-    const { shard, tenant, epoch } = this.#to;
+    const { shard, epoch } = this.#to;
+    // The stamp alone identifies the lease, so a relay that does not know the tenant can name any.
+    const tenant = this.#to.tenant || defaultTenantName;
     if (leaseStamp > 0) void this.services.router.call(shard, 'handBack', leaseStamp, { tenant, epoch });
   }
 }
