@@ -97,6 +97,9 @@ test('the broker ends the polls of a worker that stops, and no others', async (t
   const stopped = worker.stop();
   // The worker itself cuts off no poll of a queue while its job runs.
   await parked(1);
+  // A poll that the first request has overtaken is ended too.
+  const own = encodeURIComponent(app.client.jobs.consumerName);
+  assert.equal((await send(`${broker.url}/api/v1/pop/queue/q1?wait=true&consumer=${own}`, other)).status, 204);
   hold.abort();
   await stopped;
 });

@@ -14,6 +14,7 @@ import pytest
 
 from lanemq import App, JobFailed, LaneError, Worker
 from lanemq._base.runtime import until
+from lanemq._client.start_window import CONFIRM_HEADERS
 from lanemq._transport.transport import Request, Transport
 from lanemq._values.encoding import path
 
@@ -80,13 +81,19 @@ def test_the_broker_ends_the_polls_of_a_worker_that_stops(app: App, monkeypatch:
 
     async def main() -> None:
         async with Worker(app, grace=600) as worker:
-            await hold.aenqueue()
+            ref = await hold.aenqueue()
             await running.wait()
             await parked(app, 1)
             worker.stop()
             # The worker itself cuts off no poll while a job runs.
             await parked(app, 0)
-            release.set()
+            # A poll that the first request has overtaken is ended too.
+            route = f"/api/v1/pop/queue/q?wait=true&timeout=60000&consumer={(await ref.astatus()).worker}"
+            late = Request("GET", route, timeout=50, headers=CONFIRM_HEADERS)
+            try:
+                assert not await app.client._transport.send(late)
+            finally:
+                release.set()
 
     monkeypatch.setattr("lanemq._client.fetcher.Fetcher.long_poll_seconds", 3600)
     asyncio.run(main())

@@ -188,7 +188,8 @@ export class Fetcher<T> {
   }
 
   async #poll(asked: PopSettings, isMain: boolean, tasks: number): Promise<void> {
-    const poll = new PopStop(asked.wait);
+    // The broker ends the long polls of a task worker that stops.
+    const poll = new PopStop(asked.wait && this.#job.options.confirmsStarts !== true);
     this.polls.add(poll);
     this.expected += tasks;
     this.#credits = Math.max(0, this.#credits - 1);

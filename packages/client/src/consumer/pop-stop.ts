@@ -11,7 +11,7 @@
 const turnMillis = 25;
 /** Turns for a pop that waits at the broker: an answer already on its way arrives. */
 const waitingTurns = 10;
-/** Turns for a pop that does not wait, and is answered at once by a broker that works. */
+/** Turns for a pop that a working broker answers at once. */
 const promptTurns = 80;
 
 export class PopStop {
@@ -20,7 +20,7 @@ export class PopStop {
   readonly #turns: number;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  /** `waits`: the pop waits at the broker for messages. */
+  /** `waits`: the pop waits at the broker for messages, even after the stop. */
   constructor(waits: boolean) {
     this.#turns = waits ? waitingTurns : promptTurns;
   }

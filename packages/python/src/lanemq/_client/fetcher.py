@@ -310,10 +310,15 @@ class Fetcher:
             log.warning("the broker is unavailable, and the worker keeps trying: %s", error)
         self.outage = error
 
-    async def close(self) -> None:
-        """A response that is on its way holds leases, so it gets a moment to arrive."""
-        sources = self._sources.values()
-        await until(lambda: not self._prompt_pops and not any(each.overdue_pops for each in sources), 2)
+    async def close(self, *, broker_ends_polls: bool) -> None:
+        """A response that is on its way holds leases, so it gets time to arrive."""
+
+        def expects_response() -> bool:
+            if broker_ends_polls:
+                return bool(self._pops)
+            return self._prompt_pops > 0 or any(each.overdue_pops for each in self._sources.values())
+
+        await until(lambda: not expects_response(), 2)
         await until(lambda: not self._pops, 0.25)
         for pop in self._pops:
             pop.cancel()
