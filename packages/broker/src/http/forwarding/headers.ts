@@ -82,6 +82,14 @@ export function isStale(answer: ForwardedResponse | Refusal): boolean {
 export const deliveryName = 'LaneMQ-Delivery';
 export const askForLease = [deliveryName.toLowerCase(), 'tell'] as const;
 
+/** The coordinator may pass a pop on to any shard, and a stamp is unique only within one. So only shard 0 replies to this. */
+export const askCoordinatorForLease = [askForLease[0], '0'] as const;
+
+export function asksForLease(request: ClientRequest, servingShard: number): boolean {
+  const value = headerOf(request, askForLease[0]);
+  return value === askForLease[1] || (value === askCoordinatorForLease[1] && servingShard === 0);
+}
+
 /** Removes that header from a response, and returns the stamp: 0 = committed on delivery, −1 = no messages. */
 export function takeLease(headers: string[]): number {
   const at = headers.indexOf(deliveryName);

@@ -9,13 +9,12 @@ import { anonymous } from '../access/identity.ts';
 import type { Call, Route } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
-import { headerOf } from '../exchange/client-request.ts';
 import { errorsOfPath } from '../exchange/error-format.ts';
 import { EventStream } from '../exchange/event-stream.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Destination } from '../gates.ts';
 import { coordinator, Forward, type ForwardedRoute, mainThread, noBody } from './forward.ts';
-import { askForLease, isStale, takeLease } from './headers.ts';
+import { askCoordinatorForLease, askForLease, asksForLease, isStale, takeLease } from './headers.ts';
 
 export type RelayedRoute = ForwardedRoute & Pick<Route, 'takesBody' | 'isEndless'>;
 
@@ -73,16 +72,15 @@ export class Relay extends BodyExchange {
   protected received(body: Uint8Array): void {
     const { call } = this;
     const isReferred = this.#to === mainThread;
-    // The coordinator may pass the request on to any shard, and a lease's stamp is unique only within one.
-    const knowsShard = !isReferred && (this.#to !== coordinator || this.services.options.shards === 1);
-    const isPop = knowsShard && this.#route.path.startsWith('/api/v1/pop');
-    const options = isPop ? { headers: askForLease } : { body, isRaw: true };
+    const isPop = !isReferred && this.#route.path.startsWith('/api/v1/pop');
+    const question = this.#to === coordinator ? askCoordinatorForLease : askForLease;
+    const options = isPop ? { headers: question } : { body, isRaw: true };
     const finish = (response: ForwardedResponse | Refusal): void => {
       this.releaseBody();
       if (isPop && 'status' in response) {
         if (this.answered) this.#release(takeLease(response.headers));
         // The header is for brokers that have asked for it, and not for clients.
-        else if (headerOf(call.request, askForLease[0]) === undefined) takeLease(response.headers);
+        else if (!asksForLease(call.request, this.#to.shard)) takeLease(response.headers);
       }
       if (!this.answered) respond(this, response);
     };

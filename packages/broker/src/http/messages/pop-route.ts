@@ -14,7 +14,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { headerOf, prefers } from '../exchange/client-request.ts';
 import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
-import { askForLease, confirmName, deliveryName, needsGroupName } from '../forwarding/headers.ts';
+import { asksForLease, confirmName, deliveryName, needsGroupName } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
 import { badQueueList, listedQueues, popAny } from './pop-any.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
@@ -192,7 +192,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   }
 
   get #tellsDelivery(): boolean {
-    return this.#leaseStamp >= 0 && headerOf(this.call.request, askForLease[0]) !== undefined;
+    return this.#leaseStamp >= 0 && asksForLease(this.call.request, this.services.router.own);
   }
 
   #takeAnswer(): Uint8Array | null {
