@@ -290,8 +290,7 @@ export class Worker {
   #holdDeclarations(served: readonly Queue[]): void {
     const serves = (name: string, isHandler: boolean): boolean =>
       (isHandler && this.#options.queues === undefined) || served.some((queue) => queue.name === name);
-    // A global command may be newer than the application's package.
-    const { serving = new Set() } = this.#app;
+    const { serving } = this.#app;
     serving.add(serves);
     this.#stopping.signal.addEventListener('abort', () => serving.delete(serves));
   }
