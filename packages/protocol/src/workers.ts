@@ -23,7 +23,7 @@ export interface WorkerQueue {
 
 /** A live worker. */
 export interface WorkerRow {
-  /** As in the `consumer` of its pops. In the SDKs, it starts with `HOST:PID`. */
+  /** As in the `consumer` of its pops. The SDKs use `HOST:PID:RANDOM`. */
   readonly name: string;
   /** How many jobs it can run at a time. */
   readonly slots: number;

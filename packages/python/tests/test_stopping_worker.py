@@ -1,6 +1,8 @@
 """A worker that stops gracefully must leave no lease behind, or that lane stands still until the lease expires."""
 
 import asyncio
+import subprocess
+import sys
 from urllib.parse import urlsplit
 
 from servers import Broker, free_port
@@ -50,3 +52,34 @@ def test_a_stop_leaves_no_lease_behind_if_a_response_is_late(own, tmp_path):
         return (await ref.astatus()).state
 
     assert asyncio.run(main()) != "leased"
+
+
+def test_a_worker_that_was_created_before_a_fork_pops_under_its_listed_name(own, tmp_path):
+    """The broker finds the long polls of a worker that stops by the name in its heartbeat."""
+    program = """
+import asyncio, os, sys
+from lanemq import App, Worker
+app = App(sys.argv[1])
+has_started, may_end = asyncio.Event(), asyncio.Event()
+
+@app.queue("mail").task(name="send")
+async def send() -> None:
+    has_started.set()
+    await may_end.wait()
+
+worker = Worker(app)
+if pid := os.fork():
+    sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+
+async def main():
+    async with asyncio.timeout(50), worker:
+        ref = await send.aenqueue()
+        await has_started.wait()
+        print((await ref.astatus()).worker, (await asyncio.to_thread(app.workers))[0].name)
+        may_end.set()
+
+asyncio.run(main())
+"""
+    url = own(Broker(tmp_path / "data", port=free_port())).url
+    holder, listed = subprocess.check_output([sys.executable, "-c", program, url], text=True, timeout=60).split()
+    assert holder == listed

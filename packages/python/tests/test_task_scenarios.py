@@ -210,7 +210,7 @@ class Scenario:
             case ["recorded", label]:
                 status = refs[label].status()
                 assert all(each.tzinfo for each in (status.enqueued_at, status.started_at, status.finished_at))
-                assert status.worker.endswith(f":{os.getpid()}")
+                assert re.search(f":{os.getpid()}:[0-9a-f]{{8}}$", status.worker)
             case ["workers", expected]:
                 until(lambda: [each.running for each in self.app.workers()] == [each["running"] for each in expected])
                 check(self.app.workers(), expected)

@@ -8,9 +8,7 @@ import hashlib
 import importlib
 import inspect
 import json
-import os
 import re
-import socket
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -43,6 +41,7 @@ from ._base.decorators import supplied_positions
 from ._base.drivers import run_blocking
 from ._base.durations import Duration
 from ._base.errors import DeadLetter, LaneError, RetryLater, Suspended
+from ._base.process_name import process_name
 from ._base.runtime import log
 from ._client.client import ClientOptions
 from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
@@ -603,7 +602,7 @@ class _Run:
         result = backend._result(task, _result_address(job), TaskResultStatus.RUNNING, args, kwargs, enqueued_at)
         self._result = replace(result, started_at=now, last_attempted_at=now)
         self._started_at = now
-        result.worker_ids.extend(["unknown"] * (job.attempt - 1) + [f"{socket.gethostname()}:{os.getpid()}"])
+        result.worker_ids.extend(["unknown"] * (job.attempt - 1) + [process_name()])
         self.context = [Context(task_result=self._result, job=job)] if task.takes_context else []
 
     def start(self) -> None:

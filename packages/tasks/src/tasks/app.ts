@@ -34,7 +34,7 @@ const warningsMax = 1000;
 
 /** A live worker, as of its latest heartbeat. */
 export interface WorkerInfo {
-  /** It starts with `HOST:PID`, and is also in the status of its jobs. */
+  /** `HOST:PID:RANDOM`, as in the status of its jobs. */
   readonly name: string;
   readonly queues: readonly string[];
   readonly tasks: readonly string[];

@@ -12,6 +12,7 @@ from urllib.parse import quote, urlencode
 
 from .._base.clock import monotonic
 from .._base.errors import LaneError
+from .._base.process_name import process_name
 from .._base.runtime import log, runtime, until
 from .._transport.transport import Request, Transport
 from .._values.encoding import path, to_json
@@ -244,6 +245,7 @@ class Fetcher:
         source, is_shared = sources[0], len(sources) > 1
         batch = min(width * per_lane, BATCH_MAX if self._batch else _AHEAD_MESSAGES_MAX)
         query = f"{self._query}&partitions={width}&perPartition={per_lane}&batch={batch}"
+        query += f"&consumer={quote(process_name(), safe='')}"
         if wait:
             query += "&wait=true&timeout={wait}"
         route = f"{path('pop/queue/{}', source.queue)}?{query}"

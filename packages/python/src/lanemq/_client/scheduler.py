@@ -7,8 +7,6 @@ import contextlib
 import functools
 import logging
 import math
-import os
-import socket
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import islice
@@ -82,11 +80,10 @@ class Scheduler:
         self._error: Exception | None = None
 
     def _create_pool(self, slots: Slots, group: str) -> Pool:
-        consumer = f"{socket.gethostname()}:{os.getpid()}"
         fetcher = Fetcher(
             self._transport,
             slots.queues,
-            {"consumerGroup": group, "subscriptionMode": self._subscription_mode, "consumer": consumer},
+            {"consumerGroup": group, "subscriptionMode": self._subscription_mode},
             where=self._where,
             batch=self._batch,
             headers=CONFIRM_HEADERS if self._confirms_starts else None,

@@ -27,7 +27,7 @@ class WorkerInfo:
     """A live worker, as of its latest heartbeat."""
 
     name: str
-    """`HOST:PID`, as in the status of its jobs."""
+    """`HOST:PID:RANDOM`, as in the status of its jobs."""
     queues: list[str]
     tasks: list[str]
     slots: int

@@ -6,12 +6,12 @@ import asyncio
 import contextlib
 import os
 import secrets
-import socket
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 from .._base.errors import LaneError
+from .._base.process_name import process_name
 from .._base.runtime import log, runtime
 from .._transport.transport import Request, Transport
 from .._values.encoding import to_json
@@ -99,9 +99,8 @@ class Heartbeat:
                     await self.on_recreated(name)
 
     def _worker(self) -> dict[str, Any]:
-        name = f"{socket.gethostname()}:{os.getpid()}"
         # A worker may have been created before a fork.
-        return {"id": f"2:{self._id}:{os.getpid()}", "name": name, "slots": self.slots}
+        return {"id": f"2:{self._id}:{os.getpid()}", "name": process_name(), "slots": self.slots}
 
     async def _post(self, body: dict[str, Any]) -> Any:
         route = "/api/v1/workers/heartbeat"
