@@ -1,5 +1,6 @@
 /** Requests that the client sends. */
 import assert from 'node:assert/strict';
+import os from 'node:os';
 import { after, before, test } from 'node:test';
 import { LaneClient, LaneError, newTransactionId, QUEUE_DEFAULTS, Queen, type QueenQueue } from '@lanemq/client';
 import { answer, ScriptedServer } from '../support/scripted-server.ts';
@@ -83,6 +84,11 @@ test('a pop says which program it comes from', async () => {
   await client.queue('q').wait(false).pop();
   const consumer = new URLSearchParams(lastSeen().path.split('?')[1]).get('consumer');
   assert.match(consumer ?? '', new RegExp(`^.+:${process.pid}:[0-9a-f]{8}$`));
+});
+
+test("a long host name leaves the program's name within the limit of a consumer's", (t) => {
+  t.mock.method(os, 'hostname', () => '機'.repeat(40));
+  assert.ok(client.lock('report', { ttl: '1m' }).owner.startsWith(`${'機'.repeat(33)}:${process.pid}:`));
 });
 
 test('a pop says how its failures are to be retried, unless it commits on delivery', async () => {

@@ -62,7 +62,9 @@ export const buffers = (builtinModule?.('node:buffer') as { Buffer: NodeBuffers 
 export function programName(): string {
   const os = isGranted({ name: 'sys', kind: 'hostname' }) ? builtinModule?.('node:os') : undefined;
   const name = (os as { hostname(): string } | undefined)?.hostname() ?? environmentVariable('HOSTNAME') ?? 'unknown';
-  return `${name.slice(0, 100)}:${hostProcess?.pid ?? 0}`;
+  // The broker accepts 128 bytes for a consumer's name.
+  const { read } = new TextEncoder().encodeInto(name, new Uint8Array(100));
+  return `${name.slice(0, read)}:${hostProcess?.pid ?? 0}`;
 }
 
 /** Runs `work` after the I/O callbacks of this event-loop turn; in a browser, in a microtask. */

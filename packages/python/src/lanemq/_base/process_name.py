@@ -16,4 +16,6 @@ def process_name() -> str:
 
 @functools.cache
 def _name_of(pid: int) -> str:
-    return f"{socket.gethostname()[:100]}:{pid}:{secrets.token_hex(4)}"
+    # The broker accepts 128 bytes of UTF-8.
+    host = socket.gethostname().encode(errors="replace")[:100].decode(errors="ignore")
+    return f"{host}:{pid}:{secrets.token_hex(4)}"
