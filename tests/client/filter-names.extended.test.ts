@@ -11,6 +11,7 @@ import {
   filterText,
   parseFilter,
   pathOf,
+  stringifyJson,
 } from '@lanemq/protocol';
 import * as fc from 'fast-check';
 import { BrokerProcess, brokerMain, sized } from '../support/broker-process.ts';
@@ -155,7 +156,9 @@ test('groups and reading queues get the matches, also after a restart', async ()
     const keyed = await queueOf(`${name}-keyed`).pop();
     const keys = expected.flatMap((i) => {
       const key = found(messages[i], each.path);
-      return typeof key === 'number' || (typeof key === 'string' && /^\P{Cs}+$/u.test(key)) ? [`${i} ${key}`] : [];
+      // A number names the partition as the SDK has written it.
+      if (typeof key === 'number') return [`${i} ${stringifyJson(key)}`];
+      return typeof key === 'string' && /^\P{Cs}+$/u.test(key) ? [`${i} ${key}`] : [];
     });
     assert.deepEqual(keyed.map((got) => `${got.transactionId} ${got.partition}`).sort(), keys.sort(), text);
     const { route } = await queueOf(`${name}-keyed`).configure({});
