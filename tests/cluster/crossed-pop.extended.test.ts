@@ -1,48 +1,76 @@
 /** A follower that gets a delivery for a client that has gone. */
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { App } from 'lanemq/tasks';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
-import { untilParked } from '../support/long-polls.ts';
 
 const settings = { skip: withoutNats, timeout: 300_000 };
+const mail = 'queue/mail';
 
-for (const shards of [1, 2]) {
+const cases = [
+  { name: 'one shard', shards: 1, path: mail },
+  { name: 'a tenant that it knows', shards: 2, path: mail, isKnown: true },
+  { name: 'a tenant that it does not know', shards: 2, path: mail },
+  { name: 'a spread queue of a tenant that it does not know', shards: 2, path: mail, spread: true },
+  { name: 'a spread queue that it does not know', shards: 2, path: mail, isKnown: true, spread: true },
+  { name: 'a partition of such a queue', shards: 2, path: `${mail}/partition/ann`, isKnown: true, spread: true },
+];
+
+for (const { name, shards, path, isKnown = false, spread = false } of cases) {
   test(
-    `a follower hands back a delivery that has crossed the cancellation of its pop (${shards} shards)`,
+    `a follower hands back a delivery that has crossed the cancellation of its pop: ${name}`,
     settings,
     async (t) => {
-      const cluster = await BrokerCluster.start({ brokers: 2, shards, hasProxies: true });
+      const args = ['--trust-tenant-header', 'true'];
+      const cluster = await BrokerCluster.start({ brokers: 2, shards, hasProxies: true, args });
+      t.after(() => cluster.dispose());
       const leader = await cluster.owner(cluster.brokers, 0);
       const follower = cluster.brokers.find((broker) => broker !== leader);
-      const app = new App({ url: leader.url, logger: null });
-      t.after(async () => {
-        await app.close();
-        await cluster.dispose();
-      });
+      if (shards > 1) await cluster.handOver(follower);
+      await until(async () => (await cluster.owner()) === leader, 'one broker leads all shards');
+      const tenant = randomUUID();
+      const call = async (broker, route, json) => {
+        const headers = { 'x-queen-tenant': tenant, 'content-type': 'application/json' };
+        const method = json === undefined ? 'GET' : 'POST';
+        const response = await fetch(`${broker.url}/api/v1/${route}`, { method, headers, body: JSON.stringify(json) });
+        assert.ok(response.ok, `${route}: ${response.status}`);
+        assert.doesNotMatch([...response.headers.keys()].join(), /lanemq-delivery/);
+        return response.status === 204 ? null : response.json();
+      };
+      if (isKnown) {
+        await call(leader, 'configure', { queue: 'other' });
+        const routesItself = async () => {
+          const sent = cluster.networksOf(leader).fromBrokers.record();
+          await call(follower, 'pop/queue/other');
+          return sent().includes('lanemq-shard');
+        };
+        await until(routesItself, 'the follower knows the tenant');
+      }
+      // From here on, the follower's view is stale.
+      for (const network of cluster.networksOf(follower).toLog) network.hold();
+      await call(leader, 'configure', { queue: 'mail', options: { spread } });
+
       const client = connect(follower.client.port, '127.0.0.1').resume();
-      client.write(
-        'GET /api/v1/pop/queue/mail?wait=true&timeout=60000&leaseSeconds=3600 HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n',
-      );
-      await untilParked(leader);
+      const target = `/api/v1/pop/${path}?wait=true&timeout=60000&leaseSeconds=3600`;
+      client.write(`GET ${target} HTTP/1.1\r\nHost: 127.0.0.1\r\nx-queen-tenant: ${tenant}\r\n\r\n`);
+      await until(async () => (await call(leader, 'resources/tenant')).use.parkedPolls > 0, 'the long poll is parked');
       const { fromBrokers } = cluster.networksOf(leader);
       fromBrokers.hold('from server');
-      const ref = await app.queue('mail').declare({ name: 'send' }).enqueue();
-      const isLeased = async () => (await ref.status()).state === 'leased';
-      await until(isLeased, 'the long poll has got the job');
+      await call(leader, 'push', { items: [{ queue: 'mail', partition: 'ann', payload: 1 }] });
+      const isLeased = async () => (await call(leader, 'messages?queue=mail')).messages[0].status === 'processing';
+      await until(isLeased, 'the long poll has got the message');
       // The follower sees its client go before it gets the delivery.
       await once(client.resetAndDestroy(), 'close');
       await sleep(200);
       fromBrokers.release();
       await until(async () => !(await isLeased()), 'the lease is handed back');
-      const response = await fetch(`${follower.url}/api/v1/pop/queue/mail`);
-      assert.equal((await response.json()).messages[0].deliveryAttempt, 1);
-      assert.equal(response.headers.get('lanemq-delivery'), null);
+      assert.equal((await call(follower, `pop/${path}`)).messages[0].deliveryAttempt, 1);
+      for (const network of cluster.networksOf(follower).toLog) network.release();
     },
   );
 }

@@ -10,7 +10,7 @@ import type { Call, Route } from '../call.ts';
 import { smallBytes } from '../exchange/body-exchange.ts';
 import { keyTextOf } from '../exchange/idempotency-key.ts';
 import type { Destination } from '../gates.ts';
-import { forwardedHeaders } from './headers.ts';
+import { askForLease, forwardedHeaders } from './headers.ts';
 import { isIdempotent, isWrite } from './idempotent-requests.ts';
 import { isStrict } from './key-issuer.ts';
 import { senderText, unknownClient } from './sender.ts';
@@ -93,6 +93,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     const scope = isIdentified ? 'content' : sinceMs === null ? 'all' : 'credentials';
     const headers = forwardedHeaders(request, scope, body.length, isRaw, this.#key);
     if (added !== undefined) headers.push(...added);
+    if (this.#route.path.startsWith('/api/v1/pop')) headers.push(...askForLease);
     const isLastUse = isRaw && sinceMs === null && transport.kind === 'thread';
     const isOfClient = to === mainThread && request.forwardedFor === null;
     const forwarded = {

@@ -82,18 +82,24 @@ export function isStale(answer: ForwardedResponse | Refusal): boolean {
 export const deliveryName = 'LaneMQ-Delivery';
 export const askForLease = [deliveryName.toLowerCase(), 'tell'] as const;
 
-/** The coordinator may pass a pop on to any shard, and a stamp is unique only within one. So only shard 0 replies to this. */
-export const askCoordinatorForLease = [askForLease[0], '0'] as const;
+/** Comes with the stamp, which is unique only within a shard: a pop may have been routed again on its way. */
+export const deliveryShardName = 'LaneMQ-Delivery-Shard';
 
-export function asksForLease(request: ClientRequest, servingShard: number): boolean {
-  const value = headerOf(request, askForLease[0]);
-  return value === askForLease[1] || (value === askCoordinatorForLease[1] && servingShard === 0);
+export function asksForLease(request: ClientRequest): boolean {
+  return headerOf(request, askForLease[0]) !== undefined;
 }
 
-/** Removes that header from a response, and returns the stamp: 0 = committed on delivery, −1 = no messages. */
-export function takeLease(headers: string[]): number {
-  const at = headers.indexOf(deliveryName);
-  return at < 0 ? -1 : Number(headers.splice(at, 2)[1]);
+/** The number in a header of a response; −1 = there is no such header. */
+export function numberIn({ headers }: ForwardedResponse, name: string): number {
+  const at = headers.indexOf(name);
+  return at < 0 ? -1 : Number(headers[at + 1]);
+}
+
+export function dropLease({ headers }: ForwardedResponse): void {
+  for (const name of [deliveryName, deliveryShardName]) {
+    const at = headers.indexOf(name);
+    if (at >= 0) headers.splice(at, 2);
+  }
 }
 
 /** Who sent a request: a client, a broker of this cluster, or somebody who only says so. */

@@ -13,8 +13,8 @@ import { errorsOfPath } from '../exchange/error-format.ts';
 import { EventStream } from '../exchange/event-stream.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Destination } from '../gates.ts';
-import { coordinator, Forward, type ForwardedRoute, mainThread, noBody } from './forward.ts';
-import { askCoordinatorForLease, askForLease, asksForLease, isStale, takeLease } from './headers.ts';
+import { Forward, type ForwardedRoute, mainThread, noBody } from './forward.ts';
+import { asksForLease, deliveryName, deliveryShardName, dropLease, isStale, numberIn } from './headers.ts';
 
 export type RelayedRoute = ForwardedRoute & Pick<Route, 'takesBody' | 'isEndless'>;
 
@@ -24,11 +24,22 @@ export function relay(call: Call, route: RelayedRoute, to: Destination): void {
 }
 
 export function respond(exchange: Exchange, response: ForwardedResponse | Refusal): void {
+  if ('status' in response) settleLease(exchange, response);
   if ('code' in response && response.code === 'auth_required') refuseAccess(exchange, response);
   else if ('code' in response) exchange.refuse(response);
   else if (isStale(response) && exchange.call.routed !== undefined) exchange.refuse(stalePlacement);
   else if (lacksRoute(response)) exchange.fail('retry', 'this route needs every broker of the cluster to be upgraded');
   else exchange.relay(response.status, response.headers, response.body, response.isOwnBody);
+}
+
+/** Whoever gets a delivery that has crossed the cancellation of its pop is the last to learn of the lease, and hands it back. */
+function settleLease(exchange: Exchange, response: ForwardedResponse): void {
+  if (exchange.answered || exchange.response.destroyed) {
+    const [stamp, shard] = [numberIn(response, deliveryName), numberIn(response, deliveryShardName)];
+    // The stamp alone identifies the lease. The pop's tenant may be unknown here, whereas every shard has the default one.
+    const context = { tenant: defaultTenantName, epoch: 0 };
+    if (stamp > 0 && shard >= 0) void exchange.services.router.call(shard, 'handBack', stamp, context);
+  } else if (!asksForLease(exchange.request)) dropLease(response);
 }
 
 const unknownRoute = '{"code":"no_such_route"';
@@ -71,22 +82,15 @@ export class Relay extends BodyExchange {
 
   protected received(body: Uint8Array): void {
     const { call } = this;
-    const isReferred = this.#to === mainThread;
-    const isPop = !isReferred && this.#route.path.startsWith('/api/v1/pop');
-    const question = this.#to === coordinator ? askCoordinatorForLease : askForLease;
-    const options = isPop ? { headers: question } : { body, isRaw: true };
     const finish = (response: ForwardedResponse | Refusal): void => {
       this.releaseBody();
-      if (isPop && 'status' in response) {
-        if (this.answered) this.#release(takeLease(response.headers));
-        // The header is for brokers that have asked for it, and not for clients.
-        else if (!asksForLease(call.request, this.#to.shard)) takeLease(response.headers);
-      }
       if (!this.answered) respond(this, response);
+      else if ('status' in response) settleLease(this, response);
     };
-    const cancel = new Forward(call, this.#route, this.#to, options).send({ answered: finish, refused: finish });
+    const forward = new Forward(call, this.#route, this.#to, { body, isRaw: true });
+    const cancel = forward.send({ answered: finish, refused: finish });
     // The shard's thread may have delivered ephemeral messages already.
-    if (this.#to.path !== undefined || isReferred) this.response.once('cancel', cancel);
+    if (this.#to.path !== undefined || this.#to === mainThread) this.response.once('cancel', cancel);
     const abandon = (): void => {
       this.answered = true;
       cancel();
@@ -95,14 +99,6 @@ export class Relay extends BodyExchange {
     const mayWait = this.#route.method === 'GET' || this.#route.access === 'read-only';
     if (mayWait && call.identity !== anonymous) this.cancelWith(abandon);
     else this.response.once('close', abandon);
-  }
-
-  /** A delivery has crossed the cancellation of its pop, so nobody else learns of the lease. */
-  #release(leaseStamp: number): void {
-    const { shard, epoch } = this.#to;
-    // The stamp alone identifies the lease, so a relay that does not know the tenant can name any.
-    const tenant = this.#to.tenant || defaultTenantName;
-    if (leaseStamp > 0) void this.services.router.call(shard, 'handBack', leaseStamp, { tenant, epoch });
   }
 }
 

@@ -14,7 +14,7 @@ import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { listedQueues } from '../messages/pop-any.ts';
 import { readStart } from '../messages/pop-parameters.ts';
-import { askForLease, isStale, needsGroupName, takeLease } from './headers.ts';
+import { deliveryName, isStale, needsGroupName, numberIn } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { describeQueue } from './shard-hints.ts';
 import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
@@ -160,10 +160,10 @@ function attempt(
   const isKept = how.continues === '0' && /(^|&)continues=/.test(spread.call.query);
   const continues = how.continues === undefined || isKept ? {} : { continues: how.continues };
   const query = changed(spread.call.query, how.isProbe ? { ...probe, ...wait, ...continues } : wait);
-  const headers = how.needsGroup ? [...askForLease, needsGroupName, '1'] : askForLease;
+  const headers = how.needsGroup ? [needsGroupName, '1'] : [];
   const { answer, withdraw } = spread.ask(shard, { query, headers, failsFast: how.failsFast });
   const classify = (response: ShardAnswer): Popped<ShardAnswer> => {
-    const leaseStamp = 'code' in response ? -1 : takeLease(response.headers);
+    const leaseStamp = 'code' in response ? -1 : numberIn(response, deliveryName);
     const at = how.continues === undefined || 'code' in response ? -1 : response.headers.indexOf('LaneMQ-Pop');
     const popped = {
       shard,

@@ -14,7 +14,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { headerOf, prefers } from '../exchange/client-request.ts';
 import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
-import { asksForLease, confirmName, deliveryName, needsGroupName } from '../forwarding/headers.ts';
+import { asksForLease, confirmName, deliveryName, deliveryShardName, needsGroupName } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
 import { badQueueList, listedQueues, popAny } from './pop-any.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
@@ -177,7 +177,10 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     if (failure === null) {
       if (answer === null) this.answerEmpty(this.#name === null ? [] : ['LaneMQ-Pop', this.#name]);
       else {
-        if (this.#tellsDelivery) this.response.setHeader(deliveryName, String(this.#leaseStamp));
+        if (this.#leaseStamp >= 0 && asksForLease(this.request)) {
+          this.response.setHeader(deliveryName, String(this.#leaseStamp));
+          this.response.setHeader(deliveryShardName, String(this.services.router.own));
+        }
         if (this.#name !== null) this.response.setHeader('LaneMQ-Pop', this.#name);
         if (this.#accountSeparator) this.response.setHeader('LaneMQ-Account-Separator', this.#accountSeparator);
         if (this.#waitedMs > 0) this.response.setHeader('LaneMQ-Waited', String(this.#waitedMs));
@@ -189,10 +192,6 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     } else {
       this.refuse(failure);
     }
-  }
-
-  get #tellsDelivery(): boolean {
-    return this.#leaseStamp >= 0 && asksForLease(this.call.request, this.services.router.own);
   }
 
   #takeAnswer(): Uint8Array | null {
