@@ -80,13 +80,13 @@ export function isStale(answer: ForwardedResponse | Refusal): boolean {
 
 /** A pop with this header gets the stamp of its lease in the same header of the response. */
 export const deliveryName = 'LaneMQ-Delivery';
-export const askForLease = [deliveryName.toLowerCase(), 'tell'] as const;
-
-/** Comes with the stamp, which is unique only within a shard: a pop may have been routed again on its way. */
+/** Likewise for the lease's shard. A stamp is unique only within one, and a pop may be routed again on its way. */
 export const deliveryShardName = 'LaneMQ-Delivery-Shard';
+const leaseNames = [deliveryName, deliveryShardName];
+export const askForLease: readonly string[] = leaseNames.flatMap((name) => [name.toLowerCase(), 'tell']);
 
-export function asksForLease(request: ClientRequest): boolean {
-  return headerOf(request, askForLease[0]) !== undefined;
+export function asksFor(request: ClientRequest, name: string): boolean {
+  return headerOf(request, name.toLowerCase()) !== undefined;
 }
 
 /** The number in a header of a response; −1 = there is no such header. */
@@ -95,10 +95,11 @@ export function numberIn({ headers }: ForwardedResponse, name: string): number {
   return at < 0 ? -1 : Number(headers[at + 1]);
 }
 
-export function dropLease({ headers }: ForwardedResponse): void {
-  for (const name of [deliveryName, deliveryShardName]) {
+/** Removes those headers of a lease that the request has not asked for, as a client's does not. */
+export function dropUnasked(request: ClientRequest, { headers }: ForwardedResponse): void {
+  for (const name of leaseNames) {
     const at = headers.indexOf(name);
-    if (at >= 0) headers.splice(at, 2);
+    if (at >= 0 && !asksFor(request, name)) headers.splice(at, 2);
   }
 }
 

@@ -14,7 +14,7 @@ import { EventStream } from '../exchange/event-stream.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Destination } from '../gates.ts';
 import { Forward, type ForwardedRoute, mainThread, noBody } from './forward.ts';
-import { asksForLease, deliveryName, deliveryShardName, dropLease, isStale, numberIn } from './headers.ts';
+import { deliveryName, deliveryShardName, dropUnasked, isStale, numberIn } from './headers.ts';
 
 export type RelayedRoute = ForwardedRoute & Pick<Route, 'takesBody' | 'isEndless'>;
 
@@ -39,7 +39,7 @@ function settleLease(exchange: Exchange, response: ForwardedResponse): void {
     // The stamp alone identifies the lease. The pop's tenant may be unknown here, whereas every shard has the default one.
     const context = { tenant: defaultTenantName, epoch: 0 };
     if (stamp > 0 && shard >= 0) void exchange.services.router.call(shard, 'handBack', stamp, context);
-  } else if (!asksForLease(exchange.request)) dropLease(response);
+  } else dropUnasked(exchange.request, response);
 }
 
 const unknownRoute = '{"code":"no_such_route"';

@@ -14,7 +14,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { headerOf, prefers } from '../exchange/client-request.ts';
 import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
-import { asksForLease, confirmName, deliveryName, deliveryShardName, needsGroupName } from '../forwarding/headers.ts';
+import { asksFor, confirmName, deliveryName, deliveryShardName, needsGroupName } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
 import { badQueueList, listedQueues, popAny } from './pop-any.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
@@ -177,10 +177,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     if (failure === null) {
       if (answer === null) this.answerEmpty(this.#name === null ? [] : ['LaneMQ-Pop', this.#name]);
       else {
-        if (this.#leaseStamp >= 0 && asksForLease(this.request)) {
-          this.response.setHeader(deliveryName, String(this.#leaseStamp));
-          this.response.setHeader(deliveryShardName, String(this.services.router.own));
-        }
+        this.#tell(deliveryName, this.#leaseStamp);
+        this.#tell(deliveryShardName, this.services.router.own);
         if (this.#name !== null) this.response.setHeader('LaneMQ-Pop', this.#name);
         if (this.#accountSeparator) this.response.setHeader('LaneMQ-Account-Separator', this.#accountSeparator);
         if (this.#waitedMs > 0) this.response.setHeader('LaneMQ-Waited', String(this.#waitedMs));
@@ -192,6 +190,10 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     } else {
       this.refuse(failure);
     }
+  }
+
+  #tell(name: string, value: number): void {
+    if (this.#leaseStamp >= 0 && asksFor(this.request, name)) this.response.setHeader(name, String(value));
   }
 
   #takeAnswer(): Uint8Array | null {
