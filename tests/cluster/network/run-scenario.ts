@@ -14,7 +14,7 @@ import { auditEphemeral, startEphemeralLoad } from './ephemeral-load.ts';
 import { startKeyLoad } from './key-load.ts';
 import { Load } from './load.ts';
 import { type HostName, hostNames, Network } from './network.ts';
-import { longestPause, type Pause } from './pauses.ts';
+import { electionsIn, longestPause, type Pause } from './pauses.ts';
 import type { Histories } from './porcupine.ts';
 import { QueueLoad } from './queue-load.ts';
 import { type Scenario, scenarios } from './scenarios.ts';
@@ -158,10 +158,10 @@ await queues.audit();
 await auditEphemeral(load, urls, ephemeralQueues);
 await eventually(async () => (await site.statusFailure('a')) === null, stepTimeoutMs, 'cluster status succeeds');
 
-const electedAtMs = await site.loggedAtMs(/this broker is the leader from|the shared log is responding again/);
+const elections = electionsIn(await site.brokerLogs(), performance.timeOrigin);
 const pauseOf = (isEphemeral: boolean): Pause => {
   const loops = load.loops.filter((loop) => loop.name.startsWith('ephemeral') === isEphemeral);
-  return longestPause(loops, faultAtMs, electedAtMs);
+  return longestPause(loops, faultAtMs, elections);
 };
 const result: Result = {
   histories,

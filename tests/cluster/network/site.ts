@@ -132,10 +132,13 @@ export class Site {
     for (const host of hostNames) await until(() => isHealthy(host), `${host} is healthy`);
   }
 
+  brokerLogs(): Promise<string[]> {
+    return Promise.all(hostNames.map((host) => readFile(join(this.#folder, `broker-${host}.log`), 'utf8')));
+  }
+
   /** When any broker has logged such a line, by `performance.now()`. */
   async loggedAtMs(pattern: RegExp): Promise<number[]> {
-    const logs = await Promise.all(hostNames.map((host) => readFile(join(this.#folder, `broker-${host}.log`), 'utf8')));
-    const lines = logs.flatMap((log) => log.split('\n')).filter((line) => pattern.test(line));
+    const lines = (await this.brokerLogs()).flatMap((log) => log.split('\n')).filter((line) => pattern.test(line));
     return lines.map((line) => Date.parse(line.split(' ')[0]) - performance.timeOrigin);
   }
 
