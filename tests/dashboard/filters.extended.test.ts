@@ -38,7 +38,8 @@ describe('filters in the dashboard', { skip: withoutBrowser }, () => {
       const field = page.getByRole('dialog').getByRole('textbox');
       await field.fill('data.total ~ 1');
       await field.press('Enter');
-      await page.getByText('invalid filter at position 11').first().waitFor();
+      // The notice has the same text earlier, while the dialog is still busy and ignores Enter.
+      await page.getByRole('dialog').getByText('invalid filter at position 11').waitFor();
       await field.fill('data.total>800');
       await field.press('Enter');
       await page.getByText('Receives only messages where data.total > 800.').waitFor();
