@@ -11,9 +11,11 @@ import { withoutNats } from '../support/cluster/nats-servers.ts';
 
 const settings = { skip: withoutNats, timeout: 300_000 };
 const mail = 'queue/mail';
+const defaultTenant = '00000000-0000-0000-0000-000000000001';
 
 const cases = [
   { name: 'one shard', shards: 1, path: mail },
+  { name: 'shard 0 of two', shards: 2, path: mail, tenant: defaultTenant },
   { name: 'a tenant that it knows', shards: 2, path: mail, isKnown: true },
   { name: 'a tenant that it does not know', shards: 2, path: mail },
   { name: 'a spread queue of a tenant that it does not know', shards: 2, path: mail, spread: true },
@@ -21,7 +23,7 @@ const cases = [
   { name: 'a partition of such a queue', shards: 2, path: `${mail}/partition/ann`, isKnown: true, spread: true },
 ];
 
-for (const { name, shards, path, isKnown = false, spread = false } of cases) {
+for (const { name, shards, path, tenant = randomUUID(), isKnown = false, spread = false } of cases) {
   test(
     `a follower hands back a delivery that has crossed the cancellation of its pop: ${name}`,
     settings,
@@ -33,7 +35,6 @@ for (const { name, shards, path, isKnown = false, spread = false } of cases) {
       const follower = cluster.brokers.find((broker) => broker !== leader);
       if (shards > 1) await cluster.handOver(follower);
       await until(async () => (await cluster.owner()) === leader, 'one broker leads all shards');
-      const tenant = randomUUID();
       const call = async (broker, route, json) => {
         const headers = { 'x-queen-tenant': tenant, 'content-type': 'application/json' };
         const method = json === undefined ? 'GET' : 'POST';
