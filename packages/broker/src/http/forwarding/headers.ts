@@ -78,7 +78,7 @@ export function isStale(answer: ForwardedResponse | Refusal): boolean {
   return 'code' in answer ? answer.isStale === true : answer.status === 503 && answer.headers.includes(staleName);
 }
 
-/** A pop with this header gets the stamp of its lease in the same header of the response. */
+/** A pop with this header gets the stamp of its lease in the same header of the response; 0 = committed on delivery. */
 export const deliveryName = 'LaneMQ-Delivery';
 /** Likewise for the lease's shard. A stamp is unique only within one, and a pop may be routed again on its way. */
 export const deliveryShardName = 'LaneMQ-Delivery-Shard';
@@ -95,7 +95,7 @@ export function numberIn({ headers }: ForwardedResponse, name: string): number {
   return at < 0 ? -1 : Number(headers[at + 1]);
 }
 
-/** Removes those headers of a lease that the request has not asked for, as a client's does not. */
+/** Removes the lease headers that the request has not asked for, so that clients get none. */
 export function dropUnasked(request: ClientRequest, { headers }: ForwardedResponse): void {
   for (const name of leaseNames) {
     const at = headers.indexOf(name);
