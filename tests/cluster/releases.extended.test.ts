@@ -19,6 +19,7 @@ for (const [name, shards] of [
   ['82522daf-member', 1],
   ['1781b5f4-member', 1],
   ['9517bc47-member', 1],
+  ['113214ea-member', 1],
 ] as const) {
   (name.startsWith(latestRelease) ? test : soakTest)(
     `a new member serves the data of ${name} after a failover`,

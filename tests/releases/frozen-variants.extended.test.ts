@@ -2,10 +2,20 @@
 import { soakTest } from '../support/broker-process.ts';
 import { opensWhole } from './opens-whole.ts';
 
-for (const release of ['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b', 'cf95fe0d', 'cc8aaaff', '82522daf', '1781b5f4'])
+for (const release of [
+  '942754bc',
+  '63253c20',
+  '1a8a4eaa',
+  'dfd9ba6b',
+  'cf95fe0d',
+  'cc8aaaff',
+  '82522daf',
+  '1781b5f4',
+  '9517bc47',
+])
   opensWhole(`${release}-compacted`, 1);
-for (const name of ['942754bc-log', '9517bc47-tiered', '9517bc47-member']) opensWhole(name, 1);
-opensWhole('9517bc47-backup', 3);
+for (const name of ['942754bc-log', '113214ea-tiered', '113214ea-member']) opensWhole(name, 1);
+opensWhole('113214ea-backup', 3);
 
 // Each format and each kind of directory above, in the other combinations.
 for (const name of [
@@ -21,6 +31,8 @@ for (const name of [
   '82522daf-tiered',
   '1781b5f4-member',
   '1781b5f4-tiered',
+  '9517bc47-member',
+  '9517bc47-tiered',
 ])
   opensWhole(name, 1, soakTest);
 for (const name of [
@@ -40,6 +52,8 @@ for (const name of [
   '1781b5f4-shards',
   '1781b5f4-backup',
   '9517bc47-shards',
+  '9517bc47-backup',
+  '113214ea-shards',
 ]) {
   opensWhole(name, 3, soakTest);
 }

@@ -10,7 +10,6 @@ import { checkout } from '../support/sandbox.ts';
 
 const roots = [await buildRelease(latestRelease), checkout];
 const rowsAtFirst = 64;
-const { isKnownFormat } = await import(pathToFileURL(join(roots[0], 'packages/broker/dist/src/core/mod.js')).href);
 
 /** Builds a snapshot at the end of each shard's log with the build at `root`, and reads it back. */
 async function snapshotsOf(t: TestContext, root: string, fixture: string) {
@@ -32,11 +31,7 @@ async function snapshotsOf(t: TestContext, root: string, fixture: string) {
     assert.equal(meta.sequence, lastSequence);
     const pieces = [];
     for await (const { name, bytes } of chunks()) pieces.push({ name, bytes: Buffer.from(bytes).toString('latin1') });
-    // The times of deletions are new, and 0.9 ignores them.
-    pieces[0].bytes = JSON.stringify({ ...JSON.parse(pieces[0].bytes), resets: undefined });
-    // Release 0.9 wrote the lowest version that could express the state, and reads this build's.
-    assert.ok(isKnownFormat(meta.format));
-    snapshots.push({ meta: { ...meta, format: undefined }, pieces });
+    snapshots.push({ meta, pieces });
   }
   return snapshots;
 }

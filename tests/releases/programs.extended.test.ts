@@ -55,8 +55,7 @@ describe(`the examples of ${latestRelease}`, () => {
     await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(config));
     // The compiler fails on a type error, too.
     await run(folder, [join(checkout, 'node_modules/.bin/tsc')]);
-    // The upgrade step for groups that name no start.
-    broker = await BrokerProcess.start({ args: ['--default-subscription-mode', 'new'] });
+    broker = await BrokerProcess.start();
   });
   after(() => Promise.all([broker?.dispose(), rm(folder, { recursive: true })]));
 

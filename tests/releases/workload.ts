@@ -5,6 +5,14 @@ import { type Probe, send } from '../support/fixtures/fixture.ts';
 
 const api = '/api/v1';
 const dayMs = 86_400_000;
+const edgeSchema = {
+  type: 'IMMUTABLE_EDGE',
+  source: { type: 'LONG' },
+  target: { type: 'STRING' },
+  properties: [{ name: 'seq', type: 'LONG', nullable: false }],
+  direction: 'OUT',
+  indexes: [{ index: 'by_seq', fields: [{ field: 'seq', order: 'ASC' }] }],
+};
 
 export class Workload {
   readonly reads: Probe[] = [];
@@ -266,6 +274,83 @@ export class Workload {
     this.reads.push([scan], [`${queues}/rows/partitions/0/poll`]);
   }
 
+  /** Conditional appends, in partitions that are truncated inside a block, at a block's end, and wholly. */
+  async histories(tag: string, options: object): Promise<void> {
+    const queue = `histories-${tag}`;
+    const ends = { inside: 2, between: 3, emptied: 6, whole: 0 };
+    const append = (partition: string, expectedOffset: number): Probe => {
+      const [first, ...rest] = [0, 1, 2].map((n) => {
+        return { queue, partition, transactionId: `e${expectedOffset + n}`, payload: { cents: expectedOffset + n } };
+      });
+      return [`${api}/push`, { appends: [{ ...first, expectedOffset }, ...rest] }];
+    };
+    await this.#configure(queue, { encryptionEnabled: tag === 'late', ...options });
+    for (const [partition, before] of Object.entries(ends)) {
+      for (const offset of [0, 3]) await this.#send(...append(partition, offset));
+      if (before > 0) await this.#send(`${api}/resources/queues/${queue}/partitions/${partition}/truncate`, { before });
+      this.reads.push([`${api}/fetch`, { entries: [{ queue, partition, offset: before }] }]);
+      this.writes.push([pop(queue, partition, 9)]);
+      this.newWrites.push(append(partition, 6));
+    }
+    this.reads.push([`${api}/resources/queues/${queue}`], [`${api}/messages?queue=${queue}`]);
+    this.writes.push(append('whole', 3));
+  }
+
+  /** A queue that reads two sources, of which one has been truncated since; and a filtered group that was deleted. */
+  async readers(tag: string): Promise<void> {
+    const [orders, payments, ledger] = ['placed', 'paid', 'ledger'].map((name) => `${name}-${tag}`);
+    for (const queue of [orders, payments]) await this.#configure(queue, {});
+    await this.#configure(ledger, { from: [orders, payments], start: 'all', leaseTime: 3000 });
+    for (const n of [1, 2, 3]) {
+      for (const queue of [orders, payments])
+        await this.#push([{ queue, partition: 'a', transactionId: `${queue}-${n}`, payload: { n } }]);
+    }
+    while ((await this.#send(`${api}/messages?queue=${ledger}`)).messages.length < 6) await setTimeout(50);
+    for (const message of (await this.#send(pop(ledger, 'a', 3))).messages)
+      await this.#send(...ack(message, 'completed'));
+    await this.#send(`${api}/resources/queues/${orders}/partitions/a/truncate`, { before: 1, force: true });
+    await this.#send(`${api}/pop/queue/${payments}?consumerGroup=large&where=${encodeURIComponent('data.n > 2')}`);
+    await this.#send(`DELETE ${api}/consumer-groups/large/queues/${payments}`);
+    this.#probeQueue(payments, ['a']);
+    this.reads.push([`${api}/fetch`, { entries: [{ queue: ledger, partition: 'a', offset: 3 }] }]);
+    this.writes.push([pop(ledger, 'a', 9)]);
+  }
+
+  /** A rescheduled job, an account that its consumer has paused, and a group that pops by namespace. */
+  async movesAndPools(tag: string, options: object): Promise<void> {
+    const queue = `moved-${tag}`;
+    const path = `${api}/resources/queues/${queue}`;
+    const partitions = ['acme:moved', 'acme:ready', 'limited:1'];
+    const settings = { forgetAfterSeconds: 86_400, accountSeparator: ':', leaseTime: 3000 };
+    await this.#send(`${api}/configure`, { queue, namespace: queue, options: { ...settings, ...options } });
+    await this.#send(`${api}/pop?namespace=${queue}&consumerGroup=pool&subscriptionMode=all`);
+    await this.#push(partitions.map((partition) => ({ queue, partition, transactionId: 'job', payload: 1 })));
+    await this.#send(`${path}/partitions/acme:moved/messages/job/reschedule`, { delayMs: dayMs });
+    await this.#send(`${path}/consumers/pause`, { delayMs: 3_600_000, partition: 'limited:1', reason: 'quota' });
+    this.#probeQueue(queue, partitions);
+    this.reads.push(...partitions.map((name): Probe => [`${path}/partitions/${name}/messages/job/status`]));
+    this.writes.push(...partitions.map((name): Probe => [`${api}/pop/queue/${queue}/partition/${name}?batch=9`]));
+  }
+
+  /** Edges whose property is a JSON object. */
+  async objectEdges(database: string): Promise<void> {
+    const tables = `/graph/v3/databases/${database}/tables`;
+    const properties = [
+      { name: 'seq', type: 'LONG', nullable: false },
+      { name: 'cart', type: 'OBJECT', nullable: true },
+    ];
+    await this.#send(tables, { table: 'carts', storage: 'datastore://a/carts', schema: { ...edgeSchema, properties } });
+    const edge = { version: 1, source: 1, target: 'm', properties: { seq: 1, cart: { items: ['ü', 2] } } };
+    await this.#send(`${tables}/carts/edges`, { mutations: [{ type: 'INSERT', edge }] });
+    this.reads.push([`${tables}/carts/edges/scan/by_seq?start=1&direction=OUT`]);
+  }
+
+  /** Leaves so little live data in the first segment that it is compacted. */
+  async deletedQueue(): Promise<void> {
+    for (let n = 0; n < 4; n++) await this.#push([{ queue: 'filler', payload: 'x'.repeat(14_000) }]);
+    await this.#send(`DELETE ${api}/resources/queues/filler`);
+  }
+
   /** Fills the disk until the oldest messages are uploaded, and deletes what filled it. */
   async ballast(isUploaded: () => boolean): Promise<void> {
     while (!isUploaded()) {
@@ -405,15 +490,8 @@ export class Workload {
 
   async #edges(database: string): Promise<void> {
     const tables = `/graph/v3/databases/${database}/tables`;
-    const schema = {
-      type: 'IMMUTABLE_EDGE',
-      source: { type: 'LONG' },
-      target: { type: 'STRING' },
-      properties: [{ name: 'seq', type: 'LONG', nullable: false }],
-      direction: 'OUT',
-      indexes: [{ index: 'by_seq', fields: [{ field: 'seq', order: 'ASC' }] }],
-    };
-    for (const table of ['log', 'deleted']) await this.#send(tables, { table, storage: 'datastore://a/log', schema });
+    for (const table of ['log', 'deleted'])
+      await this.#send(tables, { table, storage: 'datastore://a/log', schema: edgeSchema });
     await this.#send('/graph/v3/databases', { database: 'deleted' });
     for (const path of [`${tables}/deleted`, '/graph/v3/databases/deleted']) {
       await this.#send(`PUT ${path}`, { active: false });

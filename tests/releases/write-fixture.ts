@@ -77,6 +77,7 @@ let end = await serve();
 const workload = new Workload(url);
 for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
   const options = isSharded ? { spread: true } : {};
+  if (isCompacted && tag === 'early') await workload.deletedQueue();
   await workload.basics(tag, options);
   await workload.keysAndTimers(tag);
   await workload.links(tag, options);
@@ -88,6 +89,10 @@ for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
   await workload.logsAndOutcomes(tag, options);
   await workload.attemptsAndOptions(tag, options);
   await workload.queueRows(tag);
+  await workload.histories(tag, options);
+  await workload.readers(tag);
+  await workload.movesAndPools(tag, options);
+  await workload.objectEdges(tag);
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);

@@ -5,11 +5,13 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { checkout, run } from './sandbox.ts';
 
-/** Release 0.9. */
-export const latestRelease = '9517bc47';
-/** Shows that an older member is refused, and stores what later releases refuse. */
+/** Release 0.10. */
+export const latestRelease = '113214ea';
+/** Shows that an older member is refused, and leaves the kinds of its queues open. */
+export const release09 = '9517bc47';
+/** Stores what later releases refuse. */
 export const release08 = '1781b5f4';
-export const builtReleases = [latestRelease, release08];
+export const builtReleases = [latestRelease, release09, release08];
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lanemq-releases');
 

@@ -25,7 +25,7 @@ from lanemq import App, Client
 
 FIXTURES = ROOT / "tests/releases"
 # The latest last.
-RELEASES = ["cc8aaaff", "82522daf", "1781b5f4", "9517bc47"]
+RELEASES = ["cc8aaaff", "82522daf", "1781b5f4", "9517bc47", "113214ea"]
 LATEST = RELEASES[-1]
 _PUBLIC = re.compile(r"[^_].*|__(init|call|a?enter|a?exit|a?iter|a?next)__")
 

@@ -22,7 +22,7 @@ from releases import (
     stored_messages,
     write_tasks,
 )
-from servers import IS_SOAK, ROOT, Process, WorkerProgram, beside, until
+from servers import IS_SOAK, ROOT, WorkerProgram, beside, until
 
 from lanemq import App, Client, Job, Push, Unique, Worker
 from lanemq._values.job_format import JobAddress
@@ -33,7 +33,7 @@ def frozen_lines(file):
 
 
 # Documented names that were removed on purpose. The changelog must name each.
-REMOVED: list[str] = ["ConversionWarning"]
+REMOVED: list[str] = []
 
 
 def test_every_documented_export_argument_and_flag_of_the_latest_release_stays():
@@ -161,37 +161,6 @@ def test_new_workers_finish_the_suspended_jobs_and_cron_jobs_of_a_release(releas
 def test_workers_of_the_latest_release_finish_the_jobs_that_new_ones_suspended(tmp_path):
     write_tasks(ROOT, tmp_path)
     finish_tasks(built(LATEST), tmp_path)
-
-
-def test_workers_of_the_latest_release_resume_a_gather_that_a_new_one_began_beside_them(lanemq, app, tmp_path, own):
-    (tmp_path / "family.py").write_text(
-        "from lanemq import App, Job\n"
-        "app = App()\n"
-        "@app.queue('children').declare\n"
-        "def child() -> int: ...\n"
-        "@app.queue('parents').task\n"
-        "async def parent(job: Job) -> list[int]:\n"
-        "    return await job.gather('all', [child.prepare(), child.using(key='k').prepare()])\n"
-    )
-    child = app.queue("children").task(name="child")(lambda: 5)
-
-    @app.queue("parents").task
-    async def parent(job: Job) -> list[int]:
-        return await job.gather("all", [child.prepare(), child.using(key="k").prepare()])
-
-    def suspend():
-        ref = parent.using(account="acme").enqueue()
-        until(lambda: ref.status().phase == "waiting")
-        refs.append(ref)
-
-    # The old worker is listed before it takes a job.
-    queues, refs = [{"queue": "parents", "tasks": ["parent"], "running": 0}], []
-    heartbeat = {"id": "old", "name": "old", "slots": 1, "ttlSeconds": 60, "queues": queues}
-    app.client.request("POST", "/api/v1/workers/heartbeat", heartbeat)
-    beside([Worker(app, queues=["parents"])], suspend)
-    env = {"PYTHONPATH": str(built(LATEST) / "packages/python/src")}
-    own(Process([sys.executable, "-m", "lanemq", "worker", "family:app"], env, cwd=tmp_path))
-    assert beside([Worker(app, queues=["children"])], lambda: refs[0].result(60)) == [5, 5]
 
 
 def test_a_broker_of_the_latest_release_finds_a_job_whose_id_was_made_before_the_push(tmp_path, caplog):

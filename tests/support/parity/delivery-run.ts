@@ -173,9 +173,7 @@ export class DeliveryRun {
         ...(this.#random.chance(nackShare) ? this.#pick(nacks) : { status: 'completed' }),
       }));
     const { body } = await this.#send<Json.AckResult[]>('POST', 'ack/batch', { consumerGroup: group, acknowledgments });
-    // Release 0.9 reports success for a nack that comes too late. The later deliveries show what a nack has done.
-    const isNack = ({ index }: Json.AckResult): boolean => acknowledgments[index].status !== 'completed';
-    this.#note(body.map((result) => (isNack(result) ? { dlq: result.dlq } : result)));
+    this.#note(body);
   }
 
   async #listDeadLetters(group: string): Promise<void> {
@@ -226,9 +224,7 @@ export class DeliveryRun {
           .then(() => this.#send('POST', `${scope}/resume`)),
       () => this.#send('DELETE', `${queue}/partitions/${message?.partition}/messages/${message?.transactionId}`),
       async () => {
-        // Release 0.9 keeps the dead letter of a message that succeeds after a seek, so none may be left.
         await this.#listDeadLetters(group);
-        await this.#send('DELETE', `dlq?queue=q&consumerGroup=${group}`);
         await this.#send('POST', `${ofGroup}/partitions/${partition}/seek`, { offset: this.#random.integer(5) });
       },
     ])();

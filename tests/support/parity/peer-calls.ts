@@ -1,12 +1,12 @@
 const names = (list: string): string[] => list.trim().split(/\s+/);
 
-/** The calls between brokers that a release makes or serves, by retry rule. Names are added, never changed. */
+/** The calls between brokers that a release makes or serves, by retry rule. */
 export const peerCalls = {
   read: names(`
-    account accountMessages accounts accountUse activity appliedRequests audit awaitFinal backlogs causes changed
+    account accounts accountUse activity appliedRequests audit awaitFinal backlogs causes changed
     checkDelete contents countJobs countLetters depth due fetch find findStream group groupNames groups inventory
     knownTenants lagging leases letters listJobs listTenants liveness message messages offsets placements positions
-    progress queue queues queueSeries rank redrives registrations searchLetters searchMessages series showTenant
+    progress queue queues queueSeries rank redrives registrations series showTenant
     sizes spreadOf status statuses streams sweepHints tenant timerAgenda timerCount timers traceNames tracesNamed
     watchReady why workers`),
   once: names(`
