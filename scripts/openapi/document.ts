@@ -64,9 +64,6 @@ export function documentText(operations: readonly Operation[], named: Schemas, v
     }
   }
   addGoHints([paths, named]);
-  // The Go overlay that the manual of 0.9 tells users to copy fails unless some property has this extension.
-  const { properties: redrive = {} } = named['Redrive'];
-  redrive['perSecond'] = { ...redrive['perSecond'], 'x-go-type': 'float64' };
   return `${print({
     openapi: '3.1.0',
     info: { title: 'LaneMQ', version, description, license: { name: 'Apache-2.0', identifier: 'Apache-2.0' } },

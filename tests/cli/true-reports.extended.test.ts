@@ -13,7 +13,6 @@ import { brokerModule } from '../support/broker-module.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { EdgeClient } from '../support/edge-client.ts';
 import { clock } from '../support/manual-clock.ts';
-import { buildRelease, latestRelease, mainOf } from '../support/release-build.ts';
 
 const { run } = await brokerModule<typeof cli>('cli/run.js');
 const minute = 60_000;
@@ -60,24 +59,6 @@ describe('reports', () => {
     assert.deepEqual(lines, ['1 job would be cancelled in asked', '1 job cancelled in asked']);
     assert.equal((await queue.partition('b').dlq().get()).total, 0);
     await queue.delete();
-  });
-
-  it('jobs cancel changes nothing after its question if the broker cannot keep to the count', async (t) => {
-    const old = await BrokerProcess.prepare({});
-    t.after(() => old.dispose());
-    old.main = mainOf(await buildRelease(latestRelease));
-    await old.launch();
-    await old.client.push([{ queue: 'old', payload: { task: 'index' } }]);
-    const lines: string[] = [];
-    const print = (line: string) => void lines.push(line);
-    const terminal = { out: print, err: print, columns: 200, ask: async () => 'yes', lines: null };
-    const cancel = async (...flags: string[]) => {
-      const args = ['jobs', 'cancel', '--queue', 'old', '--task', 'index', ...flags];
-      await run(args, { LANEMQ_URL: old.url }, terminal, { version: '0.0.0' } as Tools);
-      return lines.splice(0).join();
-    };
-    assert.match(await cancel(), /nothing was cancelled.*--yes/);
-    assert.match(await cancel('--yes'), /1 job cancelled in old/);
   });
 
   async function metric(start: string): Promise<number> {

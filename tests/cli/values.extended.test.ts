@@ -56,14 +56,6 @@ describe('awkward values', { skip: isOverTls }, () => {
     assert.match((await lanemq('push ids p 1 --id a#item-1')).err, /--id must not end in #item-N/);
   });
 
-  it('an import that began with the keys ID, ID-1, ID-2 goes on with them', async () => {
-    const queue = freshName('ids');
-    const items = ['old', 'old-1', 'old-2'].map((transactionId, payload) => ({ transactionId, payload }));
-    await broker.client.push(items.map((item) => ({ queue, partition: 'p', ...item })));
-    for (let round = 0; round < 2; round++) await lanemq(`push ${queue} p --id old`, '0\n1\n2\n3\n4');
-    assert.deepEqual(await stored(queue), [0, 1, 2, 3, 4]);
-  });
-
   it('objects and arrays are one message each, however they are separated', async () => {
     const values = [{ a: '}{' }, [[1], { b: '\\' }], {}, { c: '"][' }];
     for (const indent of [0, 2]) {

@@ -289,8 +289,7 @@ test('what of a request did nothing, once', async (t) => {
   const page = { messages: [], total: 0 };
   const server = await ScriptedServer.start((_seen, response) => answer(response, 200, page, warning));
   t.after(() => server[Symbol.asyncDispose]());
-  const program = `await client.jobs.request({ method: 'GET', path: '/quiet', ignoresWarning: true });
-    for (let i = 0; i < 3; i++) await client.queue('q').dlq().from('2026-01-31T12:00:00Z').get();`;
+  const program = `for (let i = 0; i < 3; i++) await client.queue('q').dlq().from('2026-01-31T12:00:00Z').get();`;
   assertLines(await heard(program, server.url), [
     /^lanemq: broker warning for GET \/api\/v1\/dlq: the parameter from does nothing here$/,
   ]);

@@ -31,7 +31,7 @@ const alsoExpected: readonly Correction[] = [
     accepts: /^\/headers\/idempotent-replayed: was absent, now "false"/,
   },
   {
-    reason: 'The member of the release holds all ephemeral queues',
+    reason: 'Another member may hold an ephemeral queue',
     request: /\/ephemeral\//,
     accepts: /^\/headers\/lanemq-relayed: was absent, now "1"/,
   },
@@ -45,19 +45,15 @@ const alsoExpected: readonly Correction[] = [
 
 /**
  * The calls of recovery, membership changes and background work, which the scenario does not reliably cause. A worker's
- * heartbeat is forwarded to its tenant's shard as a request. Only the release uses the three names of searches. It holds all
- * ephemeral queues, so it asks for their definitions only when this build leads.
+ * heartbeat is forwarded to its tenant's shard as a request.
  */
 const unreached = [
-  'accountMessages',
   'ephemeralDefinition',
   'handOver',
   'inventory',
   'knownTenants',
   'noteRefused',
   'remove',
-  'searchLetters',
-  'searchMessages',
   'shareLimits',
   'watchReady',
   'workerHeartbeat',
@@ -104,49 +100,6 @@ async function searchSpreadQueue(client: BrokerClient): Promise<void> {
     assert.equal((await client.request('GET', `/api/v1/${path}&queue=spread`)).status, 200, path);
 }
 
-/** The release would ignore a condition, so it must get none, whether a request reaches it whole or in parts. */
-async function appendTooEarly(client: BrokerClient): Promise<void> {
-  await client.configure('entities', { spread: true });
-  const partitions = Array.from({ length: 12 }, (_, n) => `order-${n}`);
-  const items = partitions.map((partition) => ({ queue: 'entities', partition, payload: 1, expectedOffset: 5 }));
-  for (const appends of [items, ...items.map((item) => [item])]) {
-    assert.ok((await client.request('POST', '/api/v1/push', { json: { appends } })).status >= 400);
-    const json = { operations: [{ type: 'append', items: appends.slice(0, 1) }] };
-    assert.notEqual((await client.request('POST', '/api/v1/transaction', { json })).body.success, true);
-  }
-  const entries = partitions.map((partition) => ({ queue: 'entities', partition }));
-  const { body } = await client.request('POST', '/api/v1/fetch', { json: { entries } });
-  assert.deepEqual(
-    body.entries.map(({ highWatermark }) => highWatermark),
-    partitions.map(() => 0),
-  );
-}
-
-/** The release would ignore the cause, and delete every dead letter of its shards. */
-async function purgeCauseTooEarly(client: BrokerClient): Promise<void> {
-  const { status, body } = await client.request('DELETE', '/api/v1/dlq?queue=histories&cause=timeout');
-  assert.match(`${status} ${body.error}`, /^(503 .*needs every broker|400 .*cause)/);
-}
-
-/** The release could not read the record of a truncation. Where it leads, it does not know the route either. */
-async function truncateTooEarly(client: BrokerClient): Promise<string[]> {
-  await client.configure('histories', { spread: true });
-  const entries = Array.from({ length: 12 }, (_, n) => ({ queue: 'histories', partition: `order-${n}` }));
-  await client.push(entries.map((entry) => ({ ...entry, payload: 1 })));
-  const codes = new Set<string>();
-  for (const { partition } of entries) {
-    const path = `/api/v1/resources/queues/histories/partitions/${partition}/truncate`;
-    const { status, body } = await client.request('POST', path, { json: { before: 1, force: true } });
-    codes.add(`${status} ${body.code}`);
-  }
-  const { body } = await client.request('POST', '/api/v1/fetch', { json: { entries } });
-  assert.deepEqual(
-    body.entries.map(({ logStartOffset }) => logStartOffset),
-    entries.map(() => 0),
-  );
-  return [...codes].sort();
-}
-
 for (const [name, mains, declare] of [
   ['the release', [releaseMain, brokerMain], test],
   ['this build', [brokerMain, releaseMain], soakTest],
@@ -189,9 +142,6 @@ for (const [name, mains, declare] of [
     });
     await pushWhilePlacementsChange(admins, () => isCalled('placements'));
     for (const client of admins) await searchSpreadQueue(client);
-    for (const client of admins) await appendTooEarly(client);
-    assert.deepEqual(await truncateTooEarly(admins[mains.indexOf(brokerMain)]), ['503 retry']);
-    for (const client of admins) await purgeCauseTooEarly(client);
     const uncalled = Object.values(peerCalls)
       .flat()
       .filter((call) => !isCalled(call));

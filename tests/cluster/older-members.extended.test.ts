@@ -1,4 +1,4 @@
-/** A member from before release 0.9 cannot share a cluster with this build. Whichever comes second is refused. */
+/** A member from before release 0.10 cannot share a cluster with this build. Whichever comes second is refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterMembers } from '@lanemq/protocol';
@@ -6,12 +6,12 @@ import { brokerMain } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
-import { buildRelease, mainOf, release08 } from '../support/release-build.ts';
+import { buildRelease, mainOf, release09 } from '../support/release-build.ts';
 
-const oldMain = mainOf(await buildRelease(release08));
+const oldMain = mainOf(await buildRelease(release09));
 const settings = { skip: withoutNats };
 
-test('this build stops when it joins a cluster of 0.8, which goes on', settings, async (t) => {
+test('this build stops when it joins a cluster of 0.9, which goes on', settings, async (t) => {
   const cluster = await BrokerCluster.start({ main: oldMain, nats: 1, brokers: 2, shards: 1 });
   t.after(() => cluster.dispose());
   const leader = await cluster.owner();
@@ -20,18 +20,18 @@ test('this build stops when it joins a cluster of 0.8, which goes on', settings,
   upgraded.main = brokerMain;
   const { code, output } = await upgraded.launchToExit();
   assert.ok(code > 0, output);
-  assert.match(output, /stopping because the cluster member b\d runs release 0\.8\.0, .* go through 0\.9/);
+  assert.match(output, /stopping because the cluster member b\d runs release 0\.9\.0, .* go through 0\.10/);
   const [{ status }] = await leader.operator.push([{ queue: 'q', payload: 1 }]);
   assert.equal(status, 'queued');
 });
 
-test('a member of 0.8 that joins this build is removed, and gets no ephemeral queue', settings, async (t) => {
+test('a member of 0.9 that joins this build is removed, and gets no ephemeral queue', settings, async (t) => {
   const cluster = await BrokerCluster.start({ nats: 1, brokers: 2, shards: 1 });
   t.after(() => cluster.dispose());
   const leader = await cluster.owner();
   const follower = cluster.brokers.find((broker) => broker !== leader);
   const old = await cluster.addBroker(undefined, undefined, oldMain);
-  await until(() => /b3 runs release 0\.8\.0, .* go through 0\.9/.test(leader.output), 'the leader names it');
+  await until(() => /b3 runs release 0\.9\.0, .* go through 0\.10/.test(leader.output), 'the leader names it');
   await until(() => /this broker was removed/.test(old.output), 'it learns that');
   const { members } = (await leader.operator.request<ClusterMembers>('GET', '/api/v1/raft/members')).body;
   assert.deepEqual(members.map(({ mayLead }) => mayLead).sort(), [false, true, true]);

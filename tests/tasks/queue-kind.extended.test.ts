@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { LaneClient } from '@lanemq/client';
 import { App } from 'lanemq/tasks';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
-import { buildRelease, latestRelease, mainOf } from '../support/release-build.ts';
+import { buildRelease, mainOf, release09 } from '../support/release-build.ts';
 
 const job = { task: 'work', args: {} };
 
@@ -59,8 +59,8 @@ test('every way to enqueue declares the queue, and no payload or option does', a
   assert.deepEqual(await taskQueues(t, broker), declared);
 });
 
-test('the upgrade marks the queues of the latest release once, and its SDK declares new ones', async (t) => {
-  const root = await buildRelease(latestRelease);
+test('the upgrade marks the queues of 0.9 once', async (t) => {
+  const root = await buildRelease(release09);
   const load = (file: string) => import(pathToFileURL(join(root, 'packages/tasks/dist/bundle', file)).href);
   const [{ App: OldApp }, { Worker: OldWorker }] = await Promise.all(['mod.js', 'worker.js'].map(load));
   const broker = await BrokerProcess.prepare({});
@@ -119,7 +119,6 @@ test('the upgrade marks the queues of the latest release once, and its SDK decla
   client = clientOf(t, broker);
   await client.queue('empty').partition('a:1').push(job);
   await client.queue('old-waiting').partition('a:1').push({ order: 1 });
-  await useOldSdk('new');
   await broker.restart();
-  assert.deepEqual(await taskQueues(t, broker), ['new-scheduled', 'new-served', ...marked]);
+  assert.deepEqual(await taskQueues(t, broker), marked);
 });

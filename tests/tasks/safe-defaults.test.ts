@@ -152,24 +152,6 @@ test('erasing a customer reaches the children of its jobs, except those that nam
   );
 });
 
-test('a child gets no account from its parent while a worker of release 0.9 may resume the parent', async (t) => {
-  const { app, start } = open(t);
-  const queue = app.queue(randomUUID());
-  const child = queue.task({ name: 'child' }, (_, job) => job.account);
-  const parent = queue.task({ name: 'parent' }, (_, job) => job.gather('all', [child.prepare()]));
-  for (const [task, account] of [
-    ['parent', null],
-    ['other', 'acme'],
-  ]) {
-    const queues = [{ queue: queue.name, tasks: [task], running: 0 }];
-    const body = { id: 'old', name: 'old', slots: 1, ttlSeconds: 60, queues };
-    await app.client.jobs.request({ method: 'POST', path: '/api/v1/workers/heartbeat', body });
-    const worker = await start();
-    assert.deepEqual(await (await parent.enqueue(undefined, { account: 'acme' })).result(), [account]);
-    await worker.stop();
-  }
-});
-
 test('a worker without the manage grant starts only if the queue has its options', async (t) => {
   const name = randomUUID();
   const start = (options?: object, grants = [`consume:${name}`], cron = false) => {

@@ -57,7 +57,7 @@ export interface TaskStats extends TaskRuns {
 
 /** Replaces the worker's previous heartbeat. */
 export interface HeartbeatBody extends WorkerRow {
-  /** A random string that identifies the worker. It is never shown. The SDKs after release 0.9 begin it with `2:`. */
+  /** A random string that identifies the worker. It is never shown. Begin it with `2:`, or the workers beside it on a broker of 0.10 give children no account. */
   readonly id: string;
   /** How long the worker is listed, from 1 to 60. Default: 10. */
   readonly ttlSeconds?: number;
@@ -85,8 +85,6 @@ export interface HeartbeatResult {
     readonly resultBytesMax: number;
     /** The retries of a job that has no limit of its own. */
     readonly retryLimit: number;
-    /** Those of the worker's tasks that a live worker of release 0.9 or earlier runs too. Missing if there are none. */
-    readonly tasksOfOlderWorkers?: readonly string[];
   }[];
   /** What there is to sweep in `queues` and `otherQueues`. A queue is left out if the broker cannot tell. */
   readonly sweeps?: readonly {

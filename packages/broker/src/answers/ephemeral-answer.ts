@@ -25,8 +25,7 @@ const lineFeed = 10;
 const carriageReturn = 13;
 const space = 32;
 
-/** Only an event ID from a member of 0.9 may have a fraction. */
-const idForm = /^e:([0-9a-z]{1,16}):((?:[1-9]\d{0,15}|0)(?:\.\d{1,17})?)$/;
+const idForm = /^e:([0-9a-z]{1,16}):([1-9]\d{0,15}|0)$/;
 /** A further place in an event ID: incarnation, part, and sequence within the part's range. */
 const furtherForm = /^([0-9a-z]{1,16})\.(\d)\.(\d{1,15})$/;
 

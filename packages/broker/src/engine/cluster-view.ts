@@ -49,9 +49,7 @@ export interface NodeFacts extends ClusterNode {
   readonly lostReplicas?: string | undefined;
   /** A follower receives keepalives, or a leader sends them instead of stored heartbeats. */
   readonly isIdle?: boolean;
-  /** Members of 0.9 send positions in event streams only if all members say so. */
-  readonly readsPositions?: true;
-  /** See `allMembersHave`. Release 0.2 does not send it. */
+  /** See `allMembersHave`. */
   readonly features?: readonly string[];
   /** It has known a leader for long enough that every running member has reported. */
   readonly knowsMembers?: boolean;
@@ -65,8 +63,6 @@ export interface NodeFacts extends ClusterNode {
   readonly tier?: TierReport;
   /** Changes of built-in tokens that it asks the leader to log. */
   readonly tokenProposal?: object;
-  /** Members of 0.9 require this field. */
-  readonly tokens: null;
 }
 
 /** A broker of the cluster, as this one has heard of it. */

@@ -2,18 +2,6 @@
 import type { EphemeralDrops, EphemeralQueueRow } from '@lanemq/protocol';
 import type { Refusal, RequestId } from '../core/mod.ts';
 
-type Place = { readonly incarnation: string; readonly sequence: number };
-
-/** How a home of 0.9 had numbered its copies of the other parts' messages: see runtime/ephemeral/copy-order.ts. */
-export interface CopyOrder {
-  readonly incarnation: string;
-  readonly last: number;
-  /** How far it had copied each part. */
-  readonly ends: readonly Place[];
-  /** Ascending by the sequence of the copy. */
-  readonly origins: readonly (readonly [copy: number, original: Place])[];
-}
-
 /** Times are relative to the moment of the snapshot, since members have different clocks. */
 export interface EphemeralSnapshot {
   readonly incarnation: string;
@@ -28,10 +16,6 @@ export interface EphemeralSnapshot {
   /** Sequences of the messages that are kept only for followers, in eviction order. */
   readonly spare: Float64Array;
   readonly groups: readonly EphemeralGroupSnapshot[];
-  readonly copyOrder?: CopyOrder | undefined;
-  /** A member of 0.9 sends these two instead. */
-  readonly copied?: readonly (readonly [part: number, Place])[];
-  readonly origins?: { readonly places: CopyOrder['origins'] } | null;
   /** Of a part, the time of day. Its messages must age on the way, to keep their order among those of other parts. */
   readonly takenAtMs?: number | undefined;
 }

@@ -1,35 +1,20 @@
 /** Gates log records and peer calls that an older member of a cluster cannot read. */
 import type { NodeFacts } from './cluster-view.ts';
 
-/** Every member of a cluster has these. Members of 0.9 refuse requests unless the others announce them. */
-const featuresOf09 = `
-  features tokens kv-extended position-removed routing partition-scope placements links bracket-paths
-  partition-controls sorted-packs tier cancelled-groups accounts results forwarded-batches ephemeral-members
-  idempotency forget-after request-callers jobs ready-watches compressed-frames attempts job-options queue-edges
-  encrypted-errors shared-waits account-names job-periods ephemeral-parts`
-  .trim()
-  .split(/\s+/);
+/** Every member of a cluster has these. Members of 0.10 refuse requests unless the others announce them. */
+const releasedFeatures = ['ephemeral-parts', 'edge-objects', 'truncation', 'letter-causes', 'job-moves'];
 
-/** Added since 0.9, each with a comment that says what a member with it reads or serves. */
-const newFeatures = [
-  // Stores the OBJECT properties of edges.
-  'edge-objects',
-  // The record `truncated`, and partitions that start inside a block.
-  'truncation',
-  // Selects dead letters by `cause` in calls from other members.
-  'letter-causes',
-  // The record `dueChanged` for a message that does not wait, and `where` in lists and changes of jobs.
-  'job-moves',
-] as const;
+/** Added since 0.10, each with a comment that says what a member with it reads or serves. */
+const newFeatures = [] as const;
 
-/** What this release announces in `NodeFacts`. Names are never reused or removed. */
-export const features: readonly string[] = [...featuresOf09, ...newFeatures];
+/** What this release announces in `NodeFacts`. Names are never reused. */
+export const features: readonly string[] = [...releasedFeatures, ...newFeatures];
 
 export type Feature = (typeof newFeatures)[number];
 
 /** Such a member cannot be in one cluster with this broker. */
-export function isBefore09({ features }: Pick<NodeFacts, 'features'>): boolean {
-  return !features?.includes('ephemeral-parts');
+export function isTooOld({ features }: Pick<NodeFacts, 'features'>): boolean {
+  return !features?.includes('job-moves');
 }
 
 type Members = { nodes(): readonly Pick<NodeFacts, 'features' | 'knowsMembers'>[] };

@@ -43,7 +43,6 @@ export type {
   SentPayloads,
 } from './ephemeral-engine.ts';
 export type {
-  CopyOrder,
   EphemeralClearing,
   EphemeralCopy,
   EphemeralDefinition,
@@ -72,7 +71,7 @@ export {
   awaitsMembers,
   type Feature,
   features,
-  isBefore09,
+  isTooOld,
 } from './features.ts';
 export { givenUpText } from './given-up-text.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';

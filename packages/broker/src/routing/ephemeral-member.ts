@@ -141,8 +141,6 @@ export class EphemeralMember implements HeartbeatListener {
     const owner = new QueueOwner(owners[0], this, () => argument);
     const path = { owner, time, here: this.members.self.url, peer: ({ url }: ClusterNode) => url };
     const attempt = (url: string, { answered, failed }: Sink<never>): Cancel | Refusal => {
-      // Of the calls between parts, a member of 0.9 has to serve only the one that the leader makes.
-      if ('name' in argument && argument.name !== 'count' && this.members.hasReady09) return ownerMoved;
       const check = (result: unknown): void =>
         result === 'refused' ? failed('not executed', 'it does not hold the queue') : answered(result as never);
       return this.call(url, { name, argument }, { answered: check, failed });
@@ -189,8 +187,7 @@ export class EphemeralMember implements HeartbeatListener {
     const { members } = this;
     if (!this.#isHashing || !this.#mustBeExcluded) {
       if (this.isExcluded) members.state = 'standby';
-      // The parts of a queue cannot be divided between the two releases, so those of 0.9 hold all queues until the last one leaves.
-      members.state = this.#isHashing && this.#isFit() && !members.hasReady09 ? 'ready' : 'standby';
+      members.state = this.#isHashing && this.#isFit() ? 'ready' : 'standby';
     } else if (!this.isExcluded) {
       members.state = 'excluded';
       this.#host.log('warn', 'this broker is cut off from another member, and holds no ephemeral queues meanwhile');
@@ -201,8 +198,7 @@ export class EphemeralMember implements HeartbeatListener {
 
   heard(url: string, use: Use | null): void {
     // A member that stops needs to know at once whether this one takes its queues.
-    const { state, hasReady09 } = this.members;
-    if (state === 'standby' || hasReady09 || this.#mustBeExcluded !== this.isExcluded) this.#refresh();
+    if (this.members.state === 'standby' || this.#mustBeExcluded !== this.isExcluded) this.#refresh();
     if (use !== null) this.#useOf.set(url, addUse([use, onlyPushed(this.#useOf.get(url) ?? [])]));
   }
 

@@ -27,8 +27,7 @@ export interface QueuePlace {
 }
 
 type Numbered = QueuePlace & EphemeralName;
-/** Members of 0.9 refuse a claim without `isSplitting`. */
-type Claim = Numbered & { readonly to: string; readonly isSplitting?: true };
+type Claim = Numbered & { readonly to: string };
 
 export interface PlacementHost {
   readonly shards: number;
@@ -132,7 +131,7 @@ export class EphemeralPlacement {
   /** Takes the queue from all other members. Resolves with whether they all agreed. */
   async #gather(key: string, place: Numbered): Promise<boolean> {
     if (!this.#isOwner(key)) return false;
-    const asked: Claim = { ...place, isSplitting: true, to: this.#members.self.url };
+    const asked: Claim = { ...place, to: this.#members.self.url };
     const answers = await Promise.all(this.#members.live.map((url) => this.#host.take(url, asked)));
     const given = answers.filter((answer) => answer !== null && answer !== 'refused');
     const copies = given.flatMap(({ copy }) => copy ?? []);

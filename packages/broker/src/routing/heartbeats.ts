@@ -2,7 +2,7 @@
  * The heartbeats between all members of a cluster. They are the only source of the failure detector (members.ts), of each
  * shard's member list, and of readiness (readiness.ts).
  */
-import { type ClusterNode, type ClusterReport, type EphemeralUse, isBefore09, type NodeFacts } from '../engine/mod.ts';
+import { type ClusterNode, type ClusterReport, type EphemeralUse, isTooOld, type NodeFacts } from '../engine/mod.ts';
 import { type Heartbeat, Members } from './members.ts';
 import { type PeerFailures, Readiness } from './readiness.ts';
 import type { ShardOwner } from './shard-owner.ts';
@@ -69,7 +69,7 @@ export interface HeartbeatListener {
 
 /** A member that is too old counts as excluded, so that it gets no ephemeral queue. */
 function admitted(heartbeat: Heartbeat, [facts]: readonly (NodeFacts | null)[]): Heartbeat {
-  return facts && isBefore09(facts) ? { ...heartbeat, state: 'gone', isExcluded: true } : heartbeat;
+  return facts && isTooOld(facts) ? { ...heartbeat, state: 'gone', isExcluded: true } : heartbeat;
 }
 
 export class Heartbeats {

@@ -18,7 +18,7 @@ export interface Heartbeat extends ClusterNode {
   /** An excluded member says `gone`. */
   readonly state: Exclude<MemberState, 'excluded'>;
   readonly isExcluded?: boolean;
-  /** Of the calls between the parts of an ephemeral queue. Members of 0.9 send none. */
+  /** Of the calls between the parts of an ephemeral queue. Members of 0.10 take no queues beside a ready member without it. */
   readonly partProtocol?: number;
 }
 
@@ -94,11 +94,6 @@ export class Members {
   /** Another member may become ready. */
   get hasStandby(): boolean {
     return [...this.#peers.values()].some((peer) => stateOf(peer) === 'standby');
-  }
-
-  /** A member of 0.9 takes ephemeral queues. */
-  get hasReady09(): boolean {
-    return [...this.#peers.values()].some((peer) => stateOf(peer) === 'ready' && peer.last.partProtocol === undefined);
   }
 
   /** A member has failed without handing over, and may return with its queues. */

@@ -73,17 +73,6 @@ it('takes no queues after a long pause until every live member has answered agai
   assert.equal(await tick(), 'ready');
 });
 
-it('takes no queues while a member of 0.9 does, and takes them as soon as that one leaves', async () => {
-  const { member, tick } = await startMember();
-  const hear = async (state: string) => {
-    const from = { node: 'z', url: 'z', run: 1, number: 1, state };
-    return ((await member.serve({ name: 'heartbeat', argument: { from, use: null } })) as Heartbeat).state;
-  };
-  assert.deepEqual([await hear('ready'), await tick()], ['standby', 'standby']);
-  member.members.hearAnswer({ node: 'z', url: 'z', run: 1, number: 1, state: 'ready' });
-  assert.equal(await hear('leaving'), 'ready');
-});
-
 it('tells members that seem gone that it is leaving', async () => {
   const { member, network } = await startMember();
   member.members.hear({ node: 'z', url: 'z', run: 1, number: 1, state: 'gone' });

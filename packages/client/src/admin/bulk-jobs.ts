@@ -1,6 +1,5 @@
 /** Retries, runs or cancels all jobs of a selection, for the CLI and the dashboard. */
 import { counted, type JobChange, type JobPage, type JobRetry, type ListedJob } from '@lanemq/protocol';
-import { LaneError } from '../errors.ts';
 import { Diagnosis } from './diagnosis.ts';
 import {
   filterOf,
@@ -17,11 +16,6 @@ import { type FailedJob, retryOrder } from './retry-order.ts';
 
 const pageJobs = 1000;
 const retriesAtOnce = 32;
-const notUpgraded = {
-  code: 'conflict',
-  message:
-    'nothing was cancelled: keeping to the preview needs every broker to be upgraded. Until then, `lanemq jobs cancel --yes` cancels without one',
-} as const;
 
 interface Part {
   readonly queue: string;
@@ -51,11 +45,6 @@ export class BulkJobs extends Diagnosis {
     return { ...selection, to };
   }
 
-  /** False after the dry run of a cancellation whose jobs an older broker has not named. */
-  get canKeepToCount(): boolean {
-    return ![...this.#counted.values()].flat().includes(undefined);
-  }
-
   /** How many jobs the action would change. */
   async count(action: JobAction, selection: JobSelection): Promise<number> {
     let total = 0;
@@ -73,7 +62,6 @@ export class BulkJobs extends Diagnosis {
     dryRun: boolean,
     changed = new Set<string>(),
   ): AsyncGenerator<number> {
-    if (action === 'cancel' && !dryRun && !this.canKeepToCount) throw new LaneError(notUpgraded);
     const retriesFailed = action === 'retry' && !dryRun && (selection.phase ?? 'failed') === 'failed';
     let total = 0;
     for await (const parts of retriesFailed ? this.#retry(selection) : this.#inQueues(action, selection, dryRun)) {

@@ -104,8 +104,6 @@ export interface Call {
   readonly repeatable?: boolean;
   /** False: it needs no idempotency key, because it names a lease. By default, every call but a GET has one. */
   readonly hasKey?: boolean;
-  /** The broker's warning is not logged, since the application could not act on it. */
-  readonly ignoresWarning?: boolean;
   /** Makes each attempt in place of the transport, for example as a part of a shared request. */
   readonly attempt?: (hop: Hop) => Promise<Answer>;
 }
@@ -570,7 +568,7 @@ export class Transport {
         call.isStream === true && response.ok && isEventStream.test(response.headers.get('content-type') ?? '');
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
       cut?.removeEventListener('abort', onAbort);
-      if (!call.ignoresWarning) this.#passOnWarning(call, response.headers.get('lanemq-warning'));
+      this.#passOnWarning(call, response.headers.get('lanemq-warning'));
       const reading = readAnswer(response, call.parse ?? this.parse, call);
       if (hasBrokerHeader(response.headers)) {
         this.#expectsHeader = true;

@@ -153,15 +153,14 @@ export class Gather {
    */
   static async start(
     log: JobLog,
-    { message: parent, hasOlderWorkers }: JobRun,
+    { message: parent }: JobRun,
     name: string,
     given: readonly PreparedJob[],
     timeoutMs: number,
     caught?: readonly Ending[],
   ): Promise<Gather> {
     const stored = log.get(entryName('gather', name))?.value as Plan | undefined;
-    // A worker of release 0.9 that resumes the parent would not find the children in its account.
-    const inherited = !hasOlderWorkers && parent.partition.includes(separator) && accountOf(parent.partition);
+    const inherited = parent.partition.includes(separator) && accountOf(parent.partition);
     const account = stored ? stored.account : inherited || undefined;
     const jobs = given.map((job) => inAccount(job, account));
     const held = stored === undefined ? heldLanes(parent) : [];

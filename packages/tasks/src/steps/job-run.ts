@@ -16,8 +16,6 @@ export interface JobRun extends RunningIn {
   readonly deadlineMs: number;
   readonly isInHooks: boolean;
   readonly hasRunInChild: boolean;
-  /** Whether a live worker of release 0.9 runs the job's task too. */
-  readonly hasOlderWorkers: boolean;
   readonly mayHaveStopped: boolean;
   /** By the local clock. */
   readonly leaseLeftMs: number;

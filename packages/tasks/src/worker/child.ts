@@ -55,7 +55,6 @@ async function serve(request: ChildRequest): Promise<void> {
     },
   });
   job.resultBytesMax = request.resultBytesMax;
-  job.hasOlderWorkers = request.hasOlderWorkers;
   job.failures = request.failures;
   job.retriesLeft = request.retriesLeft;
   const { tracing } = app.options;

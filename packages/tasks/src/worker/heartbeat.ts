@@ -92,8 +92,6 @@ export class Heartbeat {
       body,
       hasKey: false,
       attempts: 1,
-      // An older broker warns of the fields that it does not know.
-      ignoresWarning: true,
       timeoutMillis,
     });
   }
@@ -104,11 +102,10 @@ export class Heartbeat {
     if (rows.length > 0) onArrived();
     for (const [index, runner] of runners.entries()) {
       if (rows[index] === undefined) return;
-      const { queueId, resultBytesMax, retryLimit, tasksOfOlderWorkers = [] } = rows[index];
+      const { queueId, resultBytesMax, retryLimit } = rows[index];
       const earlier = this.#queueIds.get(runner.name);
       this.#queueIds.set(runner.name, queueId);
       runner.resultBytesMax = resultBytesMax;
-      runner.tasksOfOlderWorkers = tasksOfOlderWorkers;
       runner.retryPolicy.queueLimit = retryLimit;
       if (earlier !== undefined && queueId !== null && queueId !== earlier) await onRecreated(runner.name);
     }

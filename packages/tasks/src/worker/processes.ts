@@ -33,7 +33,6 @@ export type ChildRequest =
       /** By `machineMs`. */
       readonly leaseEndMs: number;
       readonly resultBytesMax: number;
-      readonly hasOlderWorkers: boolean;
       readonly failures: number;
       readonly retriesLeft: number;
       readonly traceHeaders: Record<string, string>;
@@ -228,7 +227,6 @@ export class ProcessPool {
         message,
         leaseEndMs: machineMs() + job.leaseLeftMs,
         resultBytesMax: job.resultBytesMax,
-        hasOlderWorkers: job.hasOlderWorkers,
         failures: job.failures,
         retriesLeft: job.retriesLeft,
         traceHeaders: this.#app.traceHeaders(),

@@ -89,7 +89,6 @@ export class QueueRunner {
   resultSeconds = forgetSecondsDefault;
   /** What every broker stores, until a heartbeat tells the queue's limit. */
   resultBytesMax: number = limits.resultBytesMax;
-  tasksOfOlderWorkers: readonly string[] = [];
   /** Whether the queue has `maxDeliveries`. If so, a delivery that a stop interrupts must not count towards it. */
   hasMaxDeliveries = false;
   readonly #context: RunnerContext;
@@ -175,7 +174,6 @@ export class QueueRunner {
     }
     const job = new RunningJob(app, task.name, message, lease);
     job.resultBytesMax = this.resultBytesMax;
-    job.hasOlderWorkers = this.tasksOfOlderWorkers.includes(task.name);
     job.failures = failures;
     job.retriesLeft = Math.max(0, this.retryPolicy.limitOf(task) - failures);
     const timer = task.timeoutMs === null ? undefined : this.#limit(job, task.timeoutMs, metrics);

@@ -48,7 +48,6 @@ export class RunningJob implements Job {
   /** A child process may have written to the log since the delivery. */
   hasRunInChild = false;
   resultBytesMax: number = limits.resultBytesMax;
-  hasOlderWorkers = false;
   /** The longest pause of each scope that a step has asked for. The worker begins them if the run fails. */
   pauses: readonly Pause[] = noPauses;
   readonly #app: App;

@@ -19,7 +19,7 @@ import type {
   KnownNode,
   NodeFacts,
 } from '../../engine/mod.ts';
-import { features, isBefore09 } from '../../engine/mod.ts';
+import { features, isTooOld } from '../../engine/mod.ts';
 import type { Peers } from '../../http/mod.ts';
 import type { TokenReplication } from '../../http/tokens/mod.ts';
 import type { BrokerConfig } from '../../platform/config/mod.ts';
@@ -75,7 +75,7 @@ export function nodeName({ node }: BrokerConfig): string {
 }
 
 function tooOld({ node, version }: NodeFacts): string {
-  return `the cluster member ${node} runs release ${version}, and a rolling upgrade must go through 0.9: upgrade that member to 0.9 first`;
+  return `the cluster member ${node} runs release ${version}, and a rolling upgrade must go through 0.10: upgrade that member to 0.10 first`;
 }
 
 export interface ClusterParts
@@ -308,7 +308,7 @@ export class ClusterSide implements ClusterView {
     const { tokenProposal: _, ...relayed } = facts;
     this.#nodes.hear(relayed, heardMs);
     this.#tokens?.hear(facts);
-    if (!isBefore09(facts) || !this.decidesHere || this.#nodes.isRemoved(facts)) return;
+    if (!isTooOld(facts) || !this.decidesHere || this.#nodes.isRemoved(facts)) return;
     this.#nodes.remove(facts);
     if (this.#parts.shard === 0)
       this.#parts.log('error', `${tooOld(facts)}. Until then, it is removed from the cluster`);
@@ -451,7 +451,6 @@ export class ClusterSide implements ClusterView {
       diskUsedShare: folder.diskUsedShare(),
       isDiskFull: folder.isDiskFull(),
       mayDecide: this.#mayDecide,
-      tokens: null,
       ...this.#tokens?.facts(),
       problem: this.#problem,
       replication: refusal !== '' ? 'refused' : isCutOff || store === null ? 'stalled' : 'ok',
@@ -460,7 +459,6 @@ export class ClusterSide implements ClusterView {
         ? this.#parts.shared.lostReplicas?.(replicasMs[isIdle ? 'idle' : 'busy'])
         : undefined,
       isIdle,
-      readsPositions: true,
       features,
       knowsMembers: this.#joinedMs !== null && performance.now() - this.#joinedMs >= reportMs,
       shards: this.#shards,
@@ -481,7 +479,7 @@ export class ClusterSide implements ClusterView {
 
   learn({ nodes, removed }: ClusterReport): void {
     // Whichever comes second is refused: this broker here, or an older one that joins later in `note`.
-    const older = nodes.find((node) => isBefore09(node) && !removed.includes(node.url));
+    const older = nodes.find((node) => isTooOld(node) && !removed.includes(node.url));
     if (older !== undefined && this.#joinedMs === null) this.#parts.fail?.(new Error(tooOld(older)));
     for (const { heardMs, ...facts } of nodes) this.note(facts, heardMs);
     this.#joinedMs ??= performance.now();

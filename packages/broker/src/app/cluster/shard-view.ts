@@ -202,7 +202,6 @@ export class ShardView implements ClusterView {
       diskUsedShare: 0,
       isDiskFull: false,
       mayDecide: false,
-      tokens: null,
       problem: 'the shard is not open yet',
       heardMs: 0,
     };

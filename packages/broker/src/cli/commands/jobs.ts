@@ -249,9 +249,7 @@ async function changeAll(call: Call, admin: JobAdmin, action: JobAction, selecti
   if (matchesNow > matches && !(await confirm(matchesNow))) return;
   const queues = new Set<string>();
   let changed = 0;
-  // With --yes nobody has seen the count, so an older broker need not keep to it.
-  const changes = call.given.has('--yes') && !bulk.canKeepToCount ? new BulkJobs(admin) : bulk;
-  if (matches > 0) for await (const total of changes.change(action, previewed, false, queues)) changed = total;
+  if (matches > 0) for await (const total of bulk.change(action, previewed, false, queues)) changed = total;
   call.printer.result(
     { changed },
     `${count(changed, 'job')} ${done[action]}${changed === 0 ? '' : ` in ${[...queues].join(', ')}`}`,

@@ -3,7 +3,7 @@
 import { LaneError, type PushResult } from '@lanemq/client';
 import { isTooLarge, type MessageHeaders, type NewMessage, sendInParts } from '@lanemq/protocol';
 import { type Call, callCommand, laneOperand, queueOperand } from '../call.ts';
-import { type ImportIds, importIds, resumedImportIds } from '../import-ids.ts';
+import { importIds } from '../import-ids.ts';
 import { checkDepth, jsonRecords, parseJson, payloadDepthMax, textRecords } from '../json-input.ts';
 import { count } from '../printer.ts';
 import { UsageError } from '../values.ts';
@@ -29,19 +29,11 @@ function parseHeaders(text: string): MessageHeaders {
   }
 }
 
-async function idsOf({ client, given, terminal }: Call): Promise<ImportIds | undefined> {
-  const id = given.text('--id');
-  if (id === undefined) return undefined;
-  if (given.has('payload')) return importIds(id);
-  const ids = await resumedImportIds(client, given.required('queue'), given.required('lane'), id);
-  if (ids(1) === `${id}-1`)
-    terminal.err('lanemq push: resuming the import with the keys ID, ID-1, …; new messages need another --id');
-  return ids;
-}
-
 async function* batches(call: Call, fromLine: number): AsyncGenerator<Batch> {
   const { given, terminal } = call;
-  const [ids, delayMs, isText] = [await idsOf(call), given.duration('--delay'), given.has('--text')];
+  const id = given.text('--id');
+  const ids = id === undefined ? undefined : importIds(id);
+  const [delayMs, isText] = [given.duration('--delay'), given.has('--text')];
   const headers = given.has('--headers') ? { headers: parseHeaders(given.required('--headers')) } : {};
   const message = (text: string, index: number, line?: number): NewMessage => ({
     queue: given.required('queue'),

@@ -125,7 +125,6 @@ assert(
 
 const loaders = new Map(sections.flatMap(({ load }) => Object.entries(load)));
 
-/** Release 0.9 reads the versions from 3 to 16. */
 const oldestFormat = 3;
 const formats = [{ 16: () => true }, ...sections.map((section) => section.formats ?? {})].flatMap((each) =>
   Object.entries<(state: BrokerState) => boolean>(each),

@@ -53,9 +53,7 @@ export function accountEndpoint<
   const resolving: Operation<Named<In>, Out> = {
     run(session, { request, name }, reply) {
       const [{ tenant }, { queue }] = [reply.caller, request];
-      // A request about a spread queue gets here unresolved only from a member of 0.9 that has just started.
-      if (name === null || (session.state.queues.get(tenant, queue)?.spread ?? 0) > 1)
-        return operation.run(session, request, reply);
+      if (name === null) return operation.run(session, request, reply);
       const uses = [name, escapeAccount(name)].map((account) => useOf(session, tenant, { queue, account }));
       const resolved = withStoredName(request, name, uses);
       if (!('ok' in resolved)) return operation.run(session, resolved, reply);

@@ -28,8 +28,6 @@ export function useOf(session: Session, tenant: number, { queue: name, account }
     hasData,
     hasOverrides: record !== undefined,
     isPaused: Boolean(record?.pausedAtUs),
-    isTaskQueue: true,
-    hasTaskWorker: true,
   };
 }
 

@@ -14,9 +14,6 @@ export interface AccountUse {
   /** Settings or a pause. */
   readonly hasOverrides: boolean;
   readonly isPaused: boolean;
-  /** Only members of 0.9 read these two. */
-  readonly isTaskQueue: true;
-  readonly hasTaskWorker: true;
 }
 
 export interface AccountRequest extends AccountName {

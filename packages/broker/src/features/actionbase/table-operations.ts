@@ -20,16 +20,13 @@ import {
   type JsonNode,
   listTables,
   type Refusal,
-  readEdgeSchema,
   type ScanCommand,
   type ScanOutcome,
   type ScanPageCommand,
   type TableChange,
 } from '../../core/mod.ts';
 import type { ReadReply } from '../../engine/mod.ts';
-import { requireFeature } from '../../runtime/loop/feature-gate.ts';
 import { isRefusal } from '../../runtime/loop/operations.ts';
-import type { Session } from '../../runtime/loop/session.ts';
 import { ValueReadOperation } from '../../runtime/reads/value-read.ts';
 import type { Operation } from '../operation.ts';
 import { edgeDiskFull, edgeOperation } from './edge-operation.ts';
@@ -43,14 +40,6 @@ interface TableName {
 interface Listed {
   /** The values of `active` to list. */
   readonly states: readonly boolean[];
-}
-
-/** A member of 0.9 that becomes the leader would store null for each OBJECT. */
-function refuseObjects(session: Session, sent: unknown): Refusal | null {
-  const schema = readEdgeSchema(sent);
-  const hasObject = !isRefusal(schema) && schema.properties.some(({ type }) => type === 'OBJECT');
-  if (!hasObject || requireFeature(session, 'edge-objects')) return null;
-  return { ok: false, code: 'conflict', message: 'the type OBJECT needs every member of the cluster to be upgraded' };
 }
 
 export const createDatabase = edgeOperation<{ readonly name: string; readonly comment: string }, EdgeDatabaseRecord>(
@@ -72,9 +61,7 @@ export const deleteDatabase = edgeOperation<string, EdgeDatabaseRecord>((context
   decideDeleteDatabase(context, name),
 );
 
-export const createTable = edgeOperation<CreateTableCommand, EdgeTableRecord>(
-  (context, command, session) => refuseObjects(session, command.schema) ?? decideCreateTable(context, command),
-);
+export const createTable = edgeOperation<CreateTableCommand, EdgeTableRecord>(decideCreateTable);
 
 export const tables = edgeOperation<Listed & { readonly database: string }, readonly EdgeTableRecord[]>(
   (context, { database, states }) => {
@@ -90,7 +77,7 @@ export const getTable = edgeOperation<TableName, EdgeTableRecord>((context, { da
 
 export const changeTable = edgeOperation<TableName & { readonly change: TableChange }, EdgeTableRecord>(
   (context, { database, table, change }, session) => {
-    const record = refuseObjects(session, change.schema) ?? decideChangeTable(context, database, table, change);
+    const record = decideChangeTable(context, database, table, change);
     if (!isRefusal(record)) session.parkedPolls.wakeTable(record.number);
     return record;
   },

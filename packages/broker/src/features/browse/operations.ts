@@ -45,14 +45,6 @@ export const listMessages: Operation<MessageFilter, MessagePage> = {
   },
 };
 
-/** Members of 0.9 call `listMessages` by this name and the next. */
-export const searchMessages: Operation<MessageFilter, MessagePage> = { ...listMessages, peer: read('searchMessages') };
-
-export const listAccountMessages: Operation<MessageFilter, MessagePage> = {
-  ...listMessages,
-  peer: read('accountMessages'),
-};
-
 /** `name` is the transactionId. Null: the partition does not exist, or holds no such message. */
 export const findMessage: Operation<{ readonly partition: PartitionRef; readonly name: string }, MessageDetail | null> =
   {

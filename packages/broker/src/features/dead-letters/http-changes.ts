@@ -25,7 +25,7 @@ import { withBody } from '../../http/exchange/json-exchange.ts';
 import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
 import type { Answer } from '../../http/exchange/read-route.ts';
 import { errorAnswer, jsonAnswer, ok, readParameters, replyWith } from '../../http/exchange/read-route.ts';
-import { causeFilter, readLetterFilter } from './http.ts';
+import { readLetterFilter } from './http.ts';
 import { noDeadLetterJson, redriveJson, replayJson, replayRefusalJson } from './http-json.ts';
 import * as operations from './operations.ts';
 import { noRedrive } from './redrive-operations.ts';
@@ -176,7 +176,7 @@ export const redrive = withBody(redriveBody, redriveOptions, (exchange, body) =>
   // By default all groups of another queue get the messages, but in the same queue only the group that gave them up.
   const isElsewhere = (destination.queue ?? body.queue) !== body.queue;
   const target = targetOf(destination, toAllGroups ?? isElsewhere);
-  const request = { ...rest, ...causeFilter(cause, exchange.services), group, fromUs, toUs, target };
+  const request = { ...rest, ...(cause !== null && { cause }), group, fromUs, toUs, target };
   const reply = replyWith<RedriveView | { matched: number }>(exchange, (outcome) =>
     'matched' in outcome ? countAnswer(outcome.matched) : { ...redriveAnswer(outcome, times), status: 202 },
   );

@@ -12,18 +12,12 @@ import type { Services } from '../../http/services.ts';
 import { causesJson, writeDeadLetterPage } from './http-json.ts';
 import { letterCauses, listLetters } from './operations.ts';
 
-/** An older member would ignore the cause in a call for its part of a spread queue, and select every dead letter. */
-export function causeFilter(cause: string | null, { peers }: Services): Pick<LetterFilter, 'cause'> {
-  if (cause === null) return {};
-  if (peers?.allHave('letter-causes') !== false) return { cause };
-  throw new BadParameter('a filter by cause needs every broker of the cluster to be upgraded', { code: 'retry' });
-}
-
 /** Reads which dead letters are meant: the same parameters for a list and for a deletion. */
 export function readLetterFilter(
   parameters: QueryParameters,
   services: Services,
 ): LetterFilter & { readonly queue: string | null } {
+  const cause = parameters.name('cause');
   const stampOf = (name: string): number | null => {
     const us = timeOf(parameters, name);
     return us === null ? null : services.times.stampFrom(us);
@@ -33,7 +27,7 @@ export function readLetterFilter(
     group: parameters.name('consumerGroup'),
     partition: parameters.name('partition'),
     error: parameters.name('error'),
-    ...causeFilter(parameters.name('cause'), services),
+    ...(cause !== null && { cause }),
     fromUs: stampOf('from'),
     toUs: stampOf('to'),
   };

@@ -8,7 +8,7 @@ import { type Operation, once } from '../operation.ts';
 import { isInScope, type LetterScope, purgeMatching, removeLetter, rowsAt, rowWithId } from './letter-changes.ts';
 import type { DeadLetterAddress } from './views.ts';
 
-export { countLetters, letterCauses, listLetters, searchLetters } from './read-operations.ts';
+export { countLetters, letterCauses, listLetters } from './read-operations.ts';
 export { cancelRedrive, cancelRedrivePart, listRedrives, startRedrive } from './redrive-operations.ts';
 
 /** Replays the dead letter with this row id, if it is within the scope. */

@@ -40,12 +40,6 @@ export const listLetters: Operation<DeadLetterFilter, DeadLetterPage> = {
   },
 };
 
-/** Members of 0.9 call `listLetters` by this name. */
-export const searchLetters: Operation<DeadLetterFilter, DeadLetterPage> = {
-  ...listLetters,
-  peer: read('searchLetters'),
-};
-
 /** Counts the dead letters that a purge or a redrive would take, up to `max`. */
 export const countLetters: Operation<QueueLetterFilter & { readonly max?: number | null }, { matched: number }> = {
   peer: read('countLetters'),

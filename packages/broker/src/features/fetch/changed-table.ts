@@ -26,8 +26,7 @@ export interface ChangedRows {
     readonly rows: readonly ChangedRow[];
     /** Pid after which the next page begins; −1 = this was the last page. */
     readonly next: number;
-    /** Missing in the response of a 0.9 member. */
-    readonly isReset?: boolean;
+    readonly isReset: boolean;
   }[];
 }
 

@@ -36,7 +36,7 @@ export const seek: Operation<SeekRequest, SeekOutcome> = {
     const moved = shards.matching(request);
     const told = moved.length > 1 && dryRun !== true ? moved : [];
     const id = JSON.stringify(request);
-    // A shard that fails here reports that in its part of the seek. A broker of 0.9 lacks the call.
+    // A shard that fails here reports that in its part of the seek.
     const tell = (hasEnded: boolean) =>
       Promise.allSettled(told.map((shard) => shards.ask(shard, noteSeek, { queue, id, hasEnded })));
     await tell(false);

@@ -20,7 +20,7 @@ import { accountEndpoint } from '../accounts/http-names.ts';
 import { dueBody, dueOf } from '../delayed/http.ts';
 import { messageName, statusJson } from '../partitions/http.ts';
 import * as operations from './operations.ts';
-import type { ChangeRequest, Cursor, JobView, PageRequest, Period } from './views.ts';
+import type { ChangeRequest, Cursor, JobView, Period } from './views.ts';
 
 const pageJobs = { default: 100, max: 1000 } as const;
 
@@ -50,12 +50,8 @@ function cursorOf(text: string | null): Cursor {
   return text === null ? {} : parseOpaque(cursorSchema, text, 'after must be the next of an earlier response');
 }
 
-/** An older member would ignore `where` and `counted`, and change every job. */
-const isUpgraded = ({ services }: Call): boolean => services.peers?.allHave('job-moves') !== false;
-
-function countedOf(call: Call, text: string | undefined): Pick<ChangeRequest, 'counted'> {
+function countedOf(text: string | undefined): Pick<ChangeRequest, 'counted'> {
   if (text === undefined) return {};
-  if (!isUpgraded(call)) throw new BadParameter('counted needs every broker of the cluster to be upgraded');
   return { counted: parseOpaque(countedSchema, text, 'counted must be that of a dry run') };
 }
 
@@ -85,12 +81,6 @@ function periodOf({ services }: Call, from: string | null = null, to: string | n
   };
 }
 
-function whereOf(call: Call, text: string | null): Pick<PageRequest, 'where'> {
-  if (text !== null && !isUpgraded(call))
-    throw new BadParameter('where needs every broker of the cluster to be upgraded');
-  return parseWhere(text);
-}
-
 /** GET …/jobs/counts */
 export const countJobs = accountEndpoint({
   query: 'reject',
@@ -108,7 +98,7 @@ export const listJobs = accountEndpoint({
     queue,
     account: filterOf(query, 'account'),
     task: filterOf(query, 'task'),
-    ...whereOf(exchange.call, filterOf(query, 'where')),
+    ...parseWhere(filterOf(query, 'where')),
     phases: phasesOf(filterOf(query, 'phase'), jobPhases),
     ...periodOf(exchange.call, filterOf(query, 'from'), filterOf(query, 'to')),
     after: cursorOf(filterOf(query, 'after')),
@@ -159,18 +149,18 @@ function changeJobs(
       queue,
       account: body.account ?? null,
       task: body.task ?? null,
-      ...whereOf(exchange.call, body.where ?? null),
+      ...parseWhere(body.where ?? null),
       phases: phasesOf(body.phase ?? null, allowed, byDefault),
       ...periodOf(exchange.call, body.from, body.to),
-      ...countedOf(exchange.call, body.counted),
+      ...countedOf(body.counted),
       dryRun: body.dryRun,
       after: cursorOf(body.after),
       limit: pageJobs.max,
     }),
     operation: operations.change,
     names: () => ({ trustsEscapes: true, isDestructive: true }),
-    respond: ({ changed, next, counted = {} }, _input, { exchange }) => {
-      const names = Object.keys(counted).length > 0 && isUpgraded(exchange.call) && { counted: opaqueText(counted) };
+    respond: ({ changed, next, counted = {} }) => {
+      const names = Object.keys(counted).length > 0 && { counted: opaqueText(counted) };
       return ok({ changed, next: cursorText(next), ...names } satisfies JobChange);
     },
   });

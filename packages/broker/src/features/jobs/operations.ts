@@ -9,7 +9,6 @@ import {
   refusal,
 } from '../../core/mod.ts';
 import { sum } from '../../routing/merge/combine.ts';
-import { requireFeature } from '../../runtime/loop/feature-gate.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { readInSteps, readThen } from '../browse/stepped-read.ts';
 import { type Operation, once, read } from '../operation.ts';
@@ -89,7 +88,5 @@ export const reschedule = changeOne<MessageName & { readonly due: number }>((ses
   if (mayHaveStarted(context, job)) return { changed: false };
   if (state.queueOfSlot(state.slotOf(job.pid)).route !== null)
     return refusal('reading_queue', 'reschedule the message in the queue it was pushed to');
-  if (!requireFeature(session, 'job-moves'))
-    return refusal('retry', 'rescheduling needs every broker of the cluster to be upgraded');
   return decideReschedule(context, job, due) ?? { changed: true };
 });

@@ -22,7 +22,6 @@ import {
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
-import { requireFeature } from '../../runtime/loop/feature-gate.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
 import { failedRead } from '../../runtime/reads/failed-read.ts';
@@ -62,8 +61,6 @@ export class Truncation extends SlicedOperation<PartitionTruncation> {
     };
     const isNew = (cut: Pick<Cut, 'pid' | 'before'>): boolean => cut.before > (state.truncatedBefore.get(cut.pid) ?? 0);
     if (slot < 0 || !isNew({ pid: state.partitions.pid[slot], before })) return result();
-    if (!requireFeature(session, 'truncation'))
-      return refusal('retry', 'truncation needs every broker of the cluster to be upgraded');
     const filling = queue.filtered.find(({ backfill }) => backfill !== null);
     if (filling) return refusal('retry', `the filter of group ${filling.group} is still searching the stored messages`);
     const found = this.#cuts(slot);

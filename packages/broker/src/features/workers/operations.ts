@@ -15,7 +15,7 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { queueId } from '../../runtime/reads/sight.ts';
 import { idempotent, type Operation, perSession } from '../operation.ts';
-import { isOlder, Registry } from './registry.ts';
+import { Registry } from './registry.ts';
 import { hintsOf, hintsOfShards } from './sweep-hints.ts';
 import { RunsByTenant } from './task-stats.ts';
 
@@ -108,15 +108,12 @@ export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
       const allowed = runs.filter(({ queue }) => context.scope?.grants.allows('consume', queue) ?? true);
       hour.report(body.id, runsSequence, allowed);
       const queues = body.queues.map(({ queue }) => findQueue(context, queue));
-      const older = isOlder(body.id) ? undefined : registryOf(session).olderTasks(context.tenant);
-      const shared = body.queues.map(({ queue, tasks }) => tasks.filter((task) => older?.get(queue)?.has(task)));
       return {
-        queues: queues.map((queue, at) => ({
+        queues: queues.map((queue) => ({
           queueId: queue === undefined ? null : queueId(context.state, queue),
           resultBytesMax:
             queue?.hasJobRetention && recordsAttempts(context, queue) ? limits.logValueBytesMax : limits.resultBytesMax,
           retryLimit: queue === undefined ? limits.backoffRetriesMax : retriesMax(queue, true),
-          ...(shared[at].length > 0 && { tasksOfOlderWorkers: shared[at] }),
         })),
         ...(swept && { sweeps: hintsOf(context, swept) }),
         ...(knownLeases && { unreadLeases }),

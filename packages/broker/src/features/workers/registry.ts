@@ -13,8 +13,6 @@ interface Tenant {
 
 const bytesOf = (text: string | undefined): number => (text === undefined ? 0 : entryBytes + text.length);
 
-export const isOlder = (workerId: string): boolean => !workerId.startsWith('2:');
-
 function remove(tenant: Tenant, id: string): void {
   tenant.bytes -= bytesOf(tenant.workers.get(id)?.text);
   tenant.workers.delete(id);
@@ -45,20 +43,6 @@ export class Registry {
   list(number: number, nowUs: number): WorkerRow[] {
     this.#expire(nowUs);
     return Array.from(this.#tenants.get(number)?.workers.values() ?? [], ({ text }) => JSON.parse(text));
-  }
-
-  /** By queue: the tasks of the workers of release 0.9 or earlier. */
-  olderTasks(number: number): Map<string, Set<string>> {
-    const byQueue = new Map<string, Set<string>>();
-    for (const [id, { text }] of this.#tenants.get(number)?.workers ?? []) {
-      if (!isOlder(id)) continue;
-      for (const { queue, tasks } of (JSON.parse(text) as WorkerRow).queues) {
-        const all = byQueue.get(queue) ?? new Set();
-        for (const task of tasks) all.add(task);
-        byQueue.set(queue, all);
-      }
-    }
-    return byQueue;
   }
 
   #expire(nowUs: number): void {

@@ -42,8 +42,7 @@ export class CallExchange extends BodyExchange {
   protected received(body: Uint8Array): void {
     let sent: ShardCall & { readonly context?: Context };
     try {
-      // Members of 0.9 send some calls as plain JSON.
-      sent = this.isBinary() ? decodeCall(body) : JSON.parse(Buffer.from(body).toString());
+      sent = decodeCall(body) as typeof sent;
       if (sent.context?.scope !== undefined) sent = { ...sent, name: sent.name.slice(scopedCallPrefix.length) };
       if (!this.services.options.operations.has(sent.name))
         throw new Error(`unknown operation ${JSON.stringify(sent.name)}`);
@@ -79,7 +78,6 @@ export class CallExchange extends BodyExchange {
   #finish(result: CallResult | Refusal): void {
     this.releaseBody();
     if ('code' in result) this.refuse(result);
-    else if (this.isBinary()) this.answerBytes(200, callType, encodeCall(result));
-    else this.answerValue(200, result);
+    else this.answerBytes(200, callType, encodeCall(result));
   }
 }

@@ -4,14 +4,7 @@ import { hostname } from 'node:os';
 import { type HandOverResult, idempotencyKeyHeader, type RemovedNode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { clusterMembersJson, clusterStatusJson, type ShownCluster, tierJson } from '../../answers/mod.ts';
-import {
-  allMembersHave,
-  awaitsMembers,
-  type Feature,
-  features,
-  type KnownNode,
-  type TierReport,
-} from '../../engine/mod.ts';
+import type { KnownNode, TierReport } from '../../engine/mod.ts';
 import { isRefused, orThrow } from '../../routing/called.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
 import { isOperator } from '../access/tenancy.ts';
@@ -47,7 +40,6 @@ function shownCluster({ cluster, engine, options }: Services): ShownCluster {
     isDiskFull: diskFull === 1,
     mayDecide: true,
     problem: '',
-    tokens: null,
     heardMs: 0,
   };
   return { name: null, shards: [{ leader: node.node, nodes: [node] }] };
@@ -75,26 +67,9 @@ export function listMembers(call: Call): void {
 /** GET /api/v1/raft/liveness: the process answers, whatever becomes of the cluster. */
 export function showLiveness(call: Call): void {
   const exchange = exchangeOf(call);
-  const feature = new URLSearchParams(call.query).get('feature') as Feature | null;
-  if (feature !== null) answerProbe(exchange, feature);
-  else {
-    // Tells a client that its idempotency keys get through any proxy.
-    if (keyTextOf(call.request) !== '') exchange.response.setHeader(idempotencyKeyHeader, 'honoured');
-    exchange.answerValue(200, { alive: true });
-  }
-}
-
-const membersPollMs = 100;
-
-/** Tells a client whether all members have a feature. In a cluster's first seconds, that takes a while. */
-function answerProbe(exchange: Exchange, feature: Feature): void {
-  const { response, services } = exchange;
-  const view = services.cluster?.options.view ?? null;
-  if (awaitsMembers(view) && !response.destroyed && !services.closing) {
-    services.time.after(membersPollMs, () => answerProbe(exchange, feature));
-    return;
-  }
-  exchange.answerValue(200, { alive: true, supported: features.includes(feature) && allMembersHave(view, feature) });
+  // Tells a client that its idempotency keys get through any proxy.
+  if (keyTextOf(call.request) !== '') exchange.response.setHeader(idempotencyKeyHeader, 'honoured');
+  exchange.answerValue(200, { alive: true });
 }
 
 const alone = 'this broker is standalone, not in a cluster';

@@ -12,16 +12,13 @@ import type { EphemeralDrops, EphemeralOptionsInForce } from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
 import { assert, type Refusal } from '../../core/mod.ts';
 import {
-  type CopyOrder,
   type EphemeralDelivery,
   type EphemeralSnapshot,
   partOfName,
-  partOfPartition,
   type SentPayloads,
   sequencesPerPart,
 } from '../../engine/mod.ts';
 import { LinkedList } from '../../platform/base/linked-list.ts';
-import { copyOrderOf } from './copy-order.ts';
 import type { QueueEnd } from './cursor.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
@@ -76,8 +73,6 @@ export class EphemeralQueue {
   readonly part: number;
   /** When the newest message arrived. */
   newestMs = 0;
-  /** Only at a followed home that has come from a member of 0.9. */
-  copyOrder: CopyOrder | undefined;
   #formerIncarnation = '';
   #returns = 0;
 
@@ -303,7 +298,6 @@ export class EphemeralQueue {
   set isFollowed(isFollowed: boolean) {
     if (this.#isFollowed === isFollowed) return;
     this.#isFollowed = isFollowed;
-    this.copyOrder = undefined;
     for (const message of this.#all()) if (message.waiting === 0) this.#place(message);
   }
 
@@ -439,7 +433,6 @@ export class EphemeralQueue {
       last,
       goneThrough,
       isFollowed,
-      copyOrder: this.copyOrder,
       drops: { ...this.drops },
       partitions: [...this.partitions.keys()],
       messages,
@@ -481,12 +474,7 @@ export class EphemeralQueue {
       this.#nameLength += group.name.length;
       this.#deliveries += given.deliveries.length;
     }
-    // A home of 0.9 sends its copies too, whose sequences may have fractions.
-    const copied = new Set(snapshot.copied?.map(([part]) => part));
-    for (const message of copied.size > 0 ? this.#all() : [])
-      if (copied.has(partOfPartition(message.partition.name))) this.#remove(message);
-    this.goneThrough = Math.floor(snapshot.goneThrough);
-    this.copyOrder = snapshot.isFollowed ? copyOrderOf(snapshot) : undefined;
+    this.goneThrough = snapshot.goneThrough;
   }
 
   /** Drops all messages and groups. Returns the number of messages that were pending. */
@@ -496,7 +484,6 @@ export class EphemeralQueue {
     this.groups.clear();
     for (const message of this.#all()) this.#remove(message);
     this.#deliveries = 0;
-    this.copyOrder = undefined;
     this.#formerIncarnation = this.incarnation;
     this.incarnation = incarnation;
     return pending;

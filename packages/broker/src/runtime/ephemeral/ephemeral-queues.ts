@@ -30,7 +30,6 @@ import {
 } from '../../engine/mod.ts';
 import { Admission } from './admission.ts';
 import { Consumers } from './consumers.ts';
-import { placesIn } from './copy-order.ts';
 import { EphemeralQueue, queueFull } from './ephemeral-queue.ts';
 import { Expiry } from './expiry.ts';
 import { HandOvers } from './hand-overs.ts';
@@ -177,9 +176,7 @@ export class EphemeralQueues implements EphemeralEngine {
       queue.lastUsedMs = queue.lastFollowedMs;
     };
     void home?.round();
-    const order = home && queue.copyOrder;
-    const from = order && typeof request.from === 'object' ? placesIn(order, request.from) : request.from;
-    return this.#table.followers.add(queue, request.partition, from, follower, left, home?.feed);
+    return this.#table.followers.add(queue, request.partition, request.from, follower, left, home?.feed);
   }
 
   async depth({ tenant }: Caller, name: string, group: string | null): Promise<EphemeralDepth | Refusal | null> {

@@ -33,9 +33,6 @@ import type { QueueTable } from './queue-table.ts';
 import { exceeds, type Size, sizeOf } from './size.ts';
 import { WaitingPop } from './waiting-pops.ts';
 
-/** For a member of 0.9 that is handing its queues over. This code makes it send its requests to their next owner. */
-const unknownCall: Refusal = { ok: false, code: 'stopping', message: 'the call is of another release' };
-
 /** Longest wait of a home for a change in a part. */
 const watchMs = 30_000;
 
@@ -220,7 +217,6 @@ export class HeldParts {
   }
 
   async servePart({ number, queue, name, input }: PartCall): Promise<unknown> {
-    if (!Object.hasOwn(this.#calls, name)) return unknownCall;
     if (this.#table.isClosed || this.#table.host.state() === null || this.#table.moved(number, queue) !== null)
       return moved;
     return this.#calls[name as keyof PartCalls](input as never, { number, queue }, this.#partNamed(number, queue));

@@ -166,9 +166,7 @@ class Gather:
         is_redriven = bool(self._parent._wire.get("redriven"))
         entry = self._log.get(Prefix.GATHER.of(self._name))
         partition = self._parent.partition
-        # A worker of release 0.9 that resumes the parent would not find the children in its account.
-        inherits = SEPARATOR in partition and not self._parent._wire.get("hasOlderWorkers")
-        account = entry.value.get("account") if entry else inherits and account_of(partition)
+        account = entry.value.get("account") if entry else SEPARATOR in partition and account_of(partition)
         if account:
             self._jobs = [job._in_account(account) for job in self._jobs]
         # Only the plans of release 0.7 lack this field.

@@ -66,8 +66,6 @@ class Request:
     """False: after a lost response, it is retried only if the broker honours idempotency keys."""
     is_probe: bool = False
     """It checks an address, so its own silence starts no further check."""
-    ignores_warning: bool = False
-    """The broker's warning is not logged, since the application could not act on it."""
     has_lost_response: bool = False
     """Set by the transport if an attempt had an unknown outcome."""
     headers: Mapping[str, str] | None = None
@@ -408,7 +406,7 @@ class _Sender:
             error.outcome_unknown = connection is not None
             raise error from cause
         address.heard_at, address.is_frozen = monotonic(), False
-        warning = not request.ignores_warning and response.headers.get("lanemq-warning")
+        warning = response.headers.get("lanemq-warning")
         if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
             self._warnings.add(warning)
             log.warning("broker warning for %s: %s", request, warning)

@@ -40,7 +40,6 @@ class Heartbeat:
     hints: dict[str, dict[str, Any]] = field(default_factory=dict)
     """From the latest response. A queue without a hint has to be swept."""
     retry_limits: dict[str, int] = field(default_factory=dict)
-    tasks_of_older_workers: dict[str, list[str]] = field(default_factory=dict)
     _id: str = field(default_factory=secrets.token_hex)
     _queue_ids: dict[str, str | None] = field(default_factory=dict)
     _beating: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -93,7 +92,6 @@ class Heartbeat:
                 is_recreated = queue_id not in (None, self._queue_ids.get(name, queue_id))
                 self._queue_ids[name], self.result_limits[name] = queue_id, row["resultBytesMax"]
                 self.retry_limits[name] = row["retryLimit"]
-                self.tasks_of_older_workers[name] = row.get("tasksOfOlderWorkers", [])
                 self.on_arrived()
                 if is_recreated:
                     await self.on_recreated(name)
@@ -104,9 +102,8 @@ class Heartbeat:
 
     async def _post(self, body: dict[str, Any]) -> Any:
         route = "/api/v1/workers/heartbeat"
-        # An older broker warns of the fields that it does not know.
         return await self.transport.send(
-            Request("POST", route, to_json(body), timeout=_TIMEOUT_SECONDS, is_background=True, ignores_warning=True)
+            Request("POST", route, to_json(body), timeout=_TIMEOUT_SECONDS, is_background=True)
         )
 
     async def _send(self, queues: list[dict[str, Any]]) -> list[dict[str, Any]]:

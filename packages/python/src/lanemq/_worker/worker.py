@@ -231,7 +231,6 @@ class Worker(Consumer):
                 return Ack("dlq", fault)
             queue_limit = self._heartbeat.retry_limits.get(message.queue)
             message._wire["retryLimit"] = task._handler.retry_policy.limit_of(message, queue_limit)
-            message._wire["hasOlderWorkers"] = name in self._heartbeat.tasks_of_older_workers.get(message.queue, ())
             message._appender = self._appender
             message._rules = Rules(task._handler.caught_errors, task._handler.timeout_of(message))
             self._late_jobs.set_deadline(message)
