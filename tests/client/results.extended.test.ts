@@ -396,7 +396,7 @@ test('over the quota of keys, the ack succeeds without its result', async (t) =>
   assert.match(logged.join('\n'), /progress was not stored: .*quota.*\n.*result of message 1 was not stored: .*quota/);
 });
 
-test('those of an encrypted queue are in no file, survive a kill, and need the key', async () => {
+test('those of a broker with a key are in no file, survive a kill, and need the key', async () => {
   const queues = { plain: await newQueue(['a/1']), secret: await newQueue(['a/1'], { encryptionEnabled: true }) };
   for (const [name, queue] of Object.entries(queues)) {
     await queue
@@ -413,20 +413,22 @@ test('those of an encrypted queue are in no file, survive a kill, and need the k
   const found = new Set();
   for (const entry of await readdir(broker.dataFolder, { recursive: true, withFileTypes: true })) {
     const bytes = entry.isFile() ? await readFile(join(entry.parentPath, entry.name)) : Buffer.of();
-    for (const text of ['plain-result', 'secret-result', 'secret-progress']) if (bytes.includes(text)) found.add(text);
+    for (const text of ['plain-result', 'secret-result', 'secret-progress', queues.plain.name])
+      if (bytes.includes(text)) found.add(text);
   }
-  assert.deepEqual([...found], ['plain-result']);
+  assert.deepEqual([...found], [queues.plain.name]);
   await broker.launch();
   client = connect();
   const { progress, result } = await statusOf(client.queue(queues.secret.name), 'a/1');
   assert.deepEqual([progress, result], ['secret-progress', 'secret-result é']);
+  assert.equal((await statusOf(client.queue(queues.plain.name), 'a/1')).result, 'plain-result é');
   await client.close();
   await broker.kill();
   delete env.LANEMQ_ENCRYPTION_KEY;
   await broker.launch();
   client = connect();
-  await assert.rejects(statusOf(client.queue(queues.secret.name), 'a/1'), { code: 'encryption_key_missing' });
-  assert.equal((await statusOf(client.queue(queues.plain.name), 'a/1')).result, 'plain-result é');
+  for (const { name } of Object.values(queues))
+    await assert.rejects(statusOf(client.queue(name), 'a/1'), { code: 'encryption_key_missing' });
 });
 
 test('a result outlives its message and its idle partition, until its own lifetime ends', async (t) => {

@@ -53,7 +53,7 @@ export async function checkKey(root: NodeDisk, config: BrokerConfig, log: Say): 
   throw new WrongKey(
     `wrong encryption key: ${config.dataFolder} holds data encrypted with another key, such as ${example}. ` +
       'Pass the original key in --encryption-key-file or LANEMQ_ENCRYPTION_KEY. If it is lost, start without a key ' +
-      'and delete the encrypted queues and their timers (see "Lost key" in docs/operations/security.md)',
+      'and delete the encrypted data (see "Lost key" in docs/operations/security.md)',
   );
 }
 
@@ -106,9 +106,10 @@ async function findMismatch(
       });
       try {
         identity ??= store.state.identity;
-        for await (const { kind, queue, bytes } of encryptedPayloads(store, scheduler)) {
+        for await (const { kind, owner, bytes } of encryptedPayloads(store, scheduler)) {
           if (decrypts(cipher, bytes)) return null;
-          example ??= `a ${kind} of queue ${queue.name} (tenant ${store.state.tenants.of(queue.tenant).name})`;
+          const place = `${kind === 'key' ? 'namespace' : 'queue'} ${owner.name}`;
+          example ??= `a ${kind} of ${place} (tenant ${store.state.tenants.of(owner.tenant).name})`;
         }
       } finally {
         await store.abandon();

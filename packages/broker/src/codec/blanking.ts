@@ -23,9 +23,22 @@ export function isBlank(record: BlockReader, index: number): boolean {
   );
 }
 
+/** Overwrites the transactionId, its fingerprint, the trace ID, producer and headers of the selected record. */
+export function blankIdentity(record: BlockReader, index: number): void {
+  const { bytes, at, idStart, subjectStart, traceStart, headersStart, headersEnd } = record;
+  const row = at + block.tableAt + index * block.rowBytes;
+  bytes.fill(0, row + 4, row + block.rowBytes);
+  if (idStart >= 0) bytes.fill(dash, idStart, record.idEnd);
+  if (traceStart >= 0) bytes.fill(0, traceStart, traceStart + 16);
+  if (subjectStart >= 0) bytes.fill(dash, subjectStart, record.subjectEnd);
+  if (headersStart < 0) return;
+  bytes.fill(space, headersStart, headersEnd);
+  bytes[headersStart] = openBrace;
+  bytes[headersEnd - 1] = closeBrace;
+}
+
 /**
- * Overwrites the transactionId, trace ID, producer, headers and payload of the erased records, and of the links to them, in the
- * block at `at`.
+ * Overwrites the identity and payload of the erased records, and of the links to them, in the block at `at`.
  *
  * @param erasedBefore by pid: the offset before which the partition's records are erased
  */
@@ -40,20 +53,11 @@ export function blankErased(
   const truncated = (erasedBefore.get(record.pid) ?? 0) - record.firstOffset;
   let isChanged = false;
   for (let index = 0; index < record.count && (record.hasLinks || index < truncated); index++) {
-    const { originPid, originOffset, idStart, subjectStart, traceStart, headersStart, headersEnd } =
-      record.select(index);
+    const { originPid, originOffset } = record.select(index);
     if (index >= truncated && originOffset >= (erasedBefore.get(originPid) ?? 0)) continue;
     isChanged = true;
-    const row = at + block.tableAt + index * block.rowBytes;
-    bytes.fill(0, row + 4, row + block.rowBytes);
-    if (idStart >= 0) bytes.fill(dash, idStart, record.idEnd);
-    if (traceStart >= 0) bytes.fill(0, traceStart, traceStart + 16);
-    if (subjectStart >= 0) bytes.fill(dash, subjectStart, record.subjectEnd);
+    blankIdentity(record, index);
     bytes.fill(space, record.payloadStart, record.payloadEnd);
-    if (headersStart < 0) continue;
-    bytes.fill(space, headersStart, headersEnd);
-    bytes[headersStart] = openBrace;
-    bytes[headersEnd - 1] = closeBrace;
   }
   if (!isChanged) return;
   hasher.checksum(bytes, at + block.tableAt, at + record.length);

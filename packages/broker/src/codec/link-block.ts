@@ -74,13 +74,15 @@ export function someAreLinks({ links }: PushItems, numbers: Int32Array): boolean
   return numbers.some((item) => links?.origins[item] !== undefined);
 }
 
-/** `encrypted` applies to the items that are not links. */
+/** For each item of a block, the ciphertext that is written in place of its payload, if there is one. */
+export type SealedPayloads = readonly (Uint8Array | undefined)[] | null;
+
 export function writeLinkBlock(
   { space, hasher }: RecordOutput,
   place: BlockPlace,
   items: PushItems,
   numbers: Int32Array,
-  encrypted: boolean,
+  sealed: SealedPayloads,
 ): void {
   const { bytes: source, slices, hashes, messageIds } = items;
   const { identity, origins } = items.links as ItemLinks;
@@ -90,6 +92,7 @@ export function writeLinkBlock(
     bytesMax += linkBytesMax(items, item);
     if (origins[item] === undefined) bytesMax += slices[s + pushSlice.payloadEnd] - slices[s + pushSlice.payloadStart];
   }
+  for (const ciphertext of sealed ?? []) bytesMax += ciphertext?.length ?? 0;
   space.require(bytesMax);
   const { bytes, view, position: start } = space;
   const dataAt = start + block.tableAt + numbers.length * block.rowBytes;
@@ -105,7 +108,9 @@ export function writeLinkBlock(
     else writeIdBytes(messageId, 0, identity, origin.originUs, origin.originPid, origin.index);
     const flagsAt = p++;
     let flags = recordFlag.transactionId | recordFlag.messageId;
-    if (origin?.isEncrypted ?? encrypted) flags |= recordFlag.encrypted;
+    const ciphertext = sealed?.[index];
+    if (origin?.isEncrypted ?? (ciphertext !== undefined || items.encrypted?.[item] === 1))
+      flags |= recordFlag.encrypted;
     const idStart = slices[s + pushSlice.idStart];
     p = idStart < 0 ? writeIdText(bytes, p) : copySized(bytes, p, source, idStart, slices[s + pushSlice.idEnd]);
     if (idStart < 0) hasher.hash(bytes, p - idTextBytes, p);
@@ -138,7 +143,8 @@ export function writeLinkBlock(
     writeU64(view, p + 8, origin?.originOffset ?? 0);
     writeU64(view, p + 16, origin?.originUs ?? 0);
     p += originBytes;
-    if (origin === undefined)
+    if (ciphertext !== undefined) p = copy(bytes, p, ciphertext, 0, ciphertext.length);
+    else if (origin === undefined)
       p = copy(bytes, p, source, slices[s + pushSlice.payloadStart], slices[s + pushSlice.payloadEnd]);
     bytes[flagsAt] = flags;
     view.setUint32(row, p - dataAt, true);

@@ -4,7 +4,7 @@ export { scanKvScope, scanStreamAddress, scanTimerPartitions } from './address-s
 export { decodeAttempt } from './attempt-record.ts';
 export { decodeBase64, encodeBase64 } from './base64.ts';
 export type { BinaryTools } from './binary-reader.ts';
-export { blankErased, isBlank } from './blanking.ts';
+export { blankErased, blankIdentity, isBlank } from './blanking.ts';
 export { BlockReader, hasLinks, recordBytes, visitMessageKeys } from './block-reader.ts';
 export { cronPitfall } from './cron-pitfalls.ts';
 export { type EnqueueLimits, readSeq, type ScannedEnqueue, scanEnqueueBody } from './enqueue-items.ts';
@@ -35,6 +35,7 @@ export {
   scanKvWatch,
   scanTransactionKv,
 } from './kv-operations.ts';
+export type { SealedPayloads } from './link-block.ts';
 export { linkBytesMax, lostPayload, ResolvedBlock } from './link-block.ts';
 export type { SentLink } from './link-operation.ts';
 export { lockFields, type ScannedLocks, scanLocksBody } from './lock-operations.ts';

@@ -308,6 +308,7 @@ class FoundItems {
       bytes,
       count,
       slices,
+      isOwnPush: true,
       hashes,
       due: null,
       subject: null,

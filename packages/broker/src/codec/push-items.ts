@@ -171,6 +171,7 @@ export class PushScan {
       due: this.due && withRoom(this.due, count),
       ...(this.expectedOffsets && { expectedOffsets: withRoom(this.expectedOffsets, count) }),
       subject: null,
+      isOwnPush: true,
       traceIds: this.traceIds,
       ...(this.ignoresMaxSize && { ignoresMaxSize: true }),
     };

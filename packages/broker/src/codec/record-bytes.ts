@@ -31,7 +31,7 @@ import type { Hasher } from './hasher.ts';
 import { readJobOptions, readWithdrawn, writeJobOptions, writeWithdrawn } from './job-option-records.ts';
 import { sameBytes } from './json-text.ts';
 import { readKvWritten, writeKvWritten } from './kv-record.ts';
-import { someAreLinks, writeLinkBlock } from './link-block.ts';
+import { type SealedPayloads, someAreLinks, writeLinkBlock } from './link-block.ts';
 import { readLogRun, writeLogRun } from './log-record.ts';
 import { type ReadRecord, type RecordOutput, recordCodec, recordVersion, writeHeader } from './record-layout.ts';
 import { callerRequestVersion, readRequest, writeRequest } from './request-record.ts';
@@ -279,15 +279,15 @@ function writeBlock(
   numbers: Int32Array,
   from: number,
   count: number,
-  encrypted: boolean,
+  sealed: SealedPayloads = null,
 ): void {
   const own = items.links && (count === numbers.length ? numbers : numbers.subarray(from, from + count));
   if (own !== undefined && someAreLinks(items, own)) {
-    writeLinkBlock(output, { pid, firstOffset, stampUs }, items, own, encrypted);
+    writeLinkBlock(output, { pid, firstOffset, stampUs }, items, own, sealed);
     return;
   }
   const { space, hasher } = output;
-  const { bytes: source, slices, hashes } = items;
+  const { bytes: source, slices, hashes, encrypted } = items;
   const { buffer, byteOffset } = source;
   const due = items.due ?? null;
   const subject = items.subject ?? null;
@@ -299,7 +299,8 @@ function writeBlock(
   for (let i = from; i < from + count; i++) {
     const s = numbers[i] * pushSlice.stride;
     const idStart = slices[s + pushSlice.idStart];
-    dataBytes += 1 + slices[s + pushSlice.payloadEnd] - slices[s + pushSlice.payloadStart];
+    dataBytes +=
+      1 + (sealed?.[i - from]?.length ?? slices[s + pushSlice.payloadEnd] - slices[s + pushSlice.payloadStart]);
     if (idStart >= 0) dataBytes += 2 + slices[s + pushSlice.idEnd] - idStart;
     const headersBytes = slices[s + pushSlice.headersEnd] - slices[s + pushSlice.headersStart];
     if (traceIds !== null) dataBytes += traceIds[numbers[i]]?.length ?? 0;
@@ -321,12 +322,13 @@ function writeBlock(
   let row = start + block.tableAt;
   const dataAt = row + count * block.rowBytes;
   let p = dataAt;
-  const baseFlags = encrypted ? recordFlag.encrypted : 0;
   for (let i = from; i < from + count; i++) {
     const number = numbers[i];
     const s = number * pushSlice.stride;
     const idStart = slices[s + pushSlice.idStart];
     const dataStart = p;
+    const ciphertext = sealed?.[i - from];
+    const baseFlags = ciphertext !== undefined || encrypted?.[number] ? recordFlag.encrypted : 0;
     if (idStart >= 0) {
       target[p++] = baseFlags | recordFlag.transactionId;
       const idEnd = slices[s + pushSlice.idEnd];
@@ -377,7 +379,10 @@ function writeBlock(
     }
     const payloadStart = slices[s + pushSlice.payloadStart];
     const payloadEnd = slices[s + pushSlice.payloadEnd];
-    if (payloadEnd - payloadStart <= shortCopyBytes) {
+    if (ciphertext !== undefined) {
+      target.set(ciphertext, p);
+      p += ciphertext.length;
+    } else if (payloadEnd - payloadStart <= shortCopyBytes) {
       for (let q = payloadStart; q < payloadEnd; q++) target[p++] = source[q];
     } else {
       // `subarray` of the host's Buffer is slower.
@@ -479,7 +484,7 @@ const { writers, readers } = recordCodec<typeof recordType, Omit<Journal, 'edges
 });
 
 /** A writer for each method of the journal, with the method's arguments. */
-export const recordWriters = { ...writers, edges: edgeWriters };
+export const recordWriters = { ...writers, block: writeBlock, edges: edgeWriters };
 
 /** Names of all record kinds by number, for messages. */
 export const recordNames: ReadonlyMap<number, string> = new Map([

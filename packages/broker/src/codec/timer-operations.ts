@@ -18,7 +18,7 @@ export interface TimerTools {
 }
 
 /** A timer as it was sent. `due`: as in PushItems; null = `repeat` says when it runs first. */
-export interface SentTimerSchedule extends Omit<TimerSchedule, 'due' | 'isEncrypted' | 'isDueImplied'> {
+export interface SentTimerSchedule extends Omit<TimerSchedule, 'due' | 'isOwnPush' | 'isDueImplied'> {
   readonly due: number | null;
 }
 

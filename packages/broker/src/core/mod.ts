@@ -96,6 +96,7 @@ export {
   storesKeys,
 } from './decisions/kv.ts';
 export { keyPrefix, storedOperation } from './decisions/kv-scope.ts';
+export { holdsClientValue, systemTenant } from './decisions/kv-values.ts';
 export {
   isWatched,
   type KvChange,
@@ -200,7 +201,6 @@ export {
   expiryRule,
   isAbandoned,
   isCancelled,
-  isErased,
   isExpired,
   isGone,
   isLive,
@@ -367,8 +367,7 @@ export { jobWithId, offsetOfJob, unfinishedJob } from './job-options/unique-jobs
 export { decideExpiredJobs, passWithdrawn } from './job-options/withdrawal.ts';
 export { attemptRowBytes } from './jobs/attempt-table.ts';
 export { type AttemptDraft, draftAttempt, recordCancellation, recordsAttempts } from './jobs/attempts.ts';
-export type { ErrorTexts } from './jobs/error-texts.ts';
-export { parseFailure } from './jobs/failures.ts';
+export { type Failure, parseFailure } from './jobs/failures.ts';
 export { markEnd, nextEndMarkUs } from './jobs/forgetting.ts';
 export {
   type Attempt,
@@ -480,9 +479,10 @@ export { BrokerState, type StateObserver } from './state/broker-state.ts';
 export { grownFloat64, grownUint8 } from './state/columns.ts';
 export { claimBit, cursorBit } from './state/cursor-table.ts';
 export type { LetterPlace, LetterSelection } from './state/dead-letters.ts';
+export { isErased, isTraceErased } from './state/erased.ts';
 export { GroupCounters } from './state/group-counters.ts';
 export type { KvHistory } from './state/kv-history.ts';
-export { kvPlace, namesOfPlace } from './state/kv-table.ts';
+export { kvPlace, namesOfPlace, textBytes } from './state/kv-table.ts';
 export { type LeaseGate, type LimitGate, type SharedLimit, singleShard, totalDepth } from './state/limit-gate.ts';
 export type { MemoryGate } from './state/memory-gate.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';
@@ -495,8 +495,18 @@ export {
   requestEntryBytes,
   resultKinds,
 } from './state/request-table.ts';
-export { withReferences } from './state/request-values.ts';
+export { withReferences, withValues } from './state/request-values.ts';
 export { type PartitionScope, scopedNamespace, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
+export {
+  isSealed,
+  missingKeyRefusal,
+  openError,
+  type Sealing,
+  sealedExtraBytes,
+  sealedPrefix,
+  sealsPayload,
+  unreadableValue,
+} from './state/sealing.ts';
 export type { StatePiece } from './state/snapshot-section.ts';
 export { remainsOf } from './state/state-remains.ts';
 export { formatOf, isKnownFormat, StateLoader, saveState } from './state/state-snapshot.ts';

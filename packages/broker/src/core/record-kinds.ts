@@ -24,7 +24,7 @@ import type {
   StoredLogRun,
 } from './jobs/job-records.ts';
 import { type JsonMethods, json } from './json-kinds.ts';
-import type { BackfillRecord, HoldRecord, PinRecord, RouteRecord } from './links/link-records.ts';
+import type { BackfillRecord, HoldRecord, OriginPlace, PinRecord, RouteRecord } from './links/link-records.ts';
 import type { RequestRecord, RequestsEvictedRecord, RequestsExpiredRecord } from './state/request-table.ts';
 import type {
   CutRecord,
@@ -280,6 +280,8 @@ export interface TraceRecord {
   /** Trace id that the client sent; null = the trace's own id serves. */
   readonly traceId: string | null;
   readonly messageId: string | null;
+  /** Of a link: the message that has its payload, and with which the trace is erased. */
+  readonly origin?: OriginPlace;
 }
 
 /** Removes the traces that have expired by this stamp, or whose partition was deleted. */
@@ -609,7 +611,6 @@ export interface Journal extends RecordMethods {
     numbers: Int32Array,
     from: number,
     count: number,
-    encrypted: boolean,
   ): void;
   timerScheduled(timer: NewTimer): void;
   logRun(run: NewLogRun): void;

@@ -70,6 +70,8 @@ export interface TimerTexts {
 export interface NewTimer extends TimerFacts {
   readonly texts: TimerTexts;
   readonly payload: Uint8Array;
+  /** As in PushItems. */
+  readonly isOwnPush?: boolean;
 }
 
 /** A timer as it is read from the log or from a snapshot. The bytes are valid during the call that hands it over. */

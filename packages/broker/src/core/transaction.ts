@@ -76,8 +76,6 @@ export interface TransactionRequest {
 }
 
 export interface TransactionCommand extends TransactionRequest {
-  /** Names of queues whose payloads are stored encrypted. */
-  readonly encrypted: ReadonlySet<string>;
   /** Asked between planning and emitting. False: the caller has to load something, and decide again. */
   readonly isLoaded?: ((acks: readonly AckOutcome[]) => boolean) | undefined;
 }
@@ -226,15 +224,13 @@ class RequiredLeases implements Operation {
 class PushOperation implements Operation {
   readonly #decider: PushDecider;
   readonly #items: PushItems;
-  readonly #encrypted: ReadonlySet<string>;
   readonly #isTraced: boolean;
   outcome: PushOutcome | null = null;
 
   /** `isTraced`: whether the messages were pushed before can be told from their transactionIds. */
-  constructor(decider: PushDecider, items: PushItems, encrypted: ReadonlySet<string>, isTraced: boolean) {
+  constructor(decider: PushDecider, items: PushItems, isTraced: boolean) {
     this.#decider = decider;
     this.#items = items;
-    this.#encrypted = encrypted;
     this.#isTraced = isTraced;
   }
 
@@ -268,7 +264,7 @@ class PushOperation implements Operation {
   }
 
   emit(context: DecisionContext): void {
-    this.#decider.emit(context, this.#items, this.#encrypted);
+    this.#decider.emit(context, this.#items);
   }
 }
 
@@ -424,14 +420,14 @@ export class TransactionDecider {
     const footprint = context.state.spreadQueues.size === 0 || command.isCycle ? null : footprintOf(context, command);
     const elsewhere = footprint && severalLanesRefusal(footprint);
     if (elsewhere !== null) return elsewhere;
-    const { push, encrypted, isTracedByAcks = false } = command;
+    const { push, isTracedByAcks = false } = command;
     const isOnlyTrace =
       isTracedByAcks || (push === null && command.kv.length + command.timers.length + command.positions.length > 0);
     const acks = command.acks.map((ack, call) => {
       this.#ackDeciders[call] ??= new AckDecider();
       return new AckOperation(this.#ackDeciders[call], ack, call, isOnlyTrace, isTracedByAcks);
     });
-    const pushing = push === null ? null : new PushOperation(this.#pushDecider, push, encrypted, !isTracedByAcks);
+    const pushing = push === null ? null : new PushOperation(this.#pushDecider, push, !isTracedByAcks);
     const keys = command.kv.length === 0 ? null : new KvOperations(command.kv);
     const timers = command.timers.length === 0 ? null : new TimerOperations(command.timers);
     const positions = command.positions.length === 0 ? null : new PositionOperations(command.positions);

@@ -5,7 +5,12 @@ import type { NodeFacts } from './cluster-view.ts';
 const releasedFeatures = ['ephemeral-parts', 'edge-objects', 'truncation', 'letter-causes', 'job-moves'];
 
 /** Added since 0.10, each with a comment that says what a member with it reads or serves. */
-const newFeatures = [] as const;
+const newFeatures = [
+  // Opens encrypted values of keys, recorded responses, data of traces and metadata of positions.
+  'sealed-texts',
+  // Erases a trace with the origin of its link.
+  'trace-origins',
+] as const;
 
 /** What this release announces in `NodeFacts`. Names are never reused. */
 export const features: readonly string[] = [...releasedFeatures, ...newFeatures];

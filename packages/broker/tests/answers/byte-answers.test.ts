@@ -45,9 +45,9 @@ function blockOf(
     require: (length: number) => assert.ok(length < bytes.length),
   };
   const numbers = Int32Array.from(items.keys());
-  const stored = itemsOf(items);
+  const stored = { ...itemsOf(items), encrypted: new Uint8Array(items.length).fill(Number(encrypted)) };
   const output = { space, hasher };
-  recordWriters.block(output, at.pid, at.firstOffset, at.stampUs, stored, numbers, 0, items.length, encrypted);
+  recordWriters.block(output, at.pid, at.firstOffset, at.stampUs, stored, numbers, 0, items.length);
   return { bytes, view: space.view, at: 24, fromIndex: 0, toIndex: items.length };
 }
 

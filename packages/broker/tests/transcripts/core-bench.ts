@@ -303,7 +303,7 @@ export class CoreBench {
 
   /** push QUEUE/PARTITION ID… [delay=MS] */
   #push(words: string[]): string[] {
-    const outcome = this.#pusher.decide(this.#context(), pushItems([words]), new Set());
+    const outcome = this.#pusher.decide(this.#context(), pushItems([words]));
     if (outcome.ok !== true) return [outcome.ok === false ? `refused: ${outcome.code}` : hasToLoad];
     return pushed([words], outcome);
   }
@@ -360,7 +360,7 @@ export class CoreBench {
       return rows.map((row) => {
         const key = timers.keyOf(row);
         const isLast = isLastTry(context, row);
-        if (isLast) decideTimerLetter(context, row, messageOf(row), false, error, nextDate);
+        if (isLast) decideTimerLetter(context, row, messageOf(row), error, nextDate);
         else decideTimerRetry(context, row, error);
         return `${key}: ${isLast ? 'dead letter' : 'again later'}`;
       });
@@ -377,7 +377,7 @@ export class CoreBench {
     const items = timerItems(this.state, queue, payloads);
     hashPushItems(items, hasher);
     const keys = rows.map((row) => timers.keyOf(row));
-    const outcome = decideFire(context, this.#pusher, items, rows, new Set(), nextDate);
+    const outcome = decideFire(context, this.#pusher, items, rows, nextDate);
     if (outcome.ok !== true) return [outcome.ok === false ? `refused: ${outcome.code}` : hasToLoad];
     return pushed([[name, ...keys]], outcome);
   }
@@ -403,7 +403,6 @@ export class CoreBench {
       push: pushes.length === 0 ? null : pushItems(pushes),
       requiredLeases: [],
       positions: [],
-      encrypted: new Set(),
       kv: keys.map(kvOperation),
       timers: timers.map((operation) => timerOperation(operation, startUs)),
     });

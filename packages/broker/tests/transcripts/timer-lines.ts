@@ -41,7 +41,7 @@ export function timerOperation([op, place, ...words]: string[], startUs: number)
     due,
     repeat,
     payload: encoder.encode(option('payload') ?? '1'),
-    isEncrypted: false,
+    isOwnPush: true,
   };
 }
 

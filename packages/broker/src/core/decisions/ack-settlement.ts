@@ -15,12 +15,13 @@ import { awaitEvents, suspend } from '../jobs/suspension.ts';
 import { assumedRunUs } from '../readiness/expiry.ts';
 import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
+import { isErased } from '../state/erased.ts';
 import { type Subscription, usPerMs } from '../state/queue.ts';
 import type { AckStatuses, MessageStatus } from './ack-statuses.ts';
 import { ackStatus } from './commands.ts';
 import type { DecisionContext, RecordFacts } from './decision.ts';
 import { fileDeadLetter } from './file-dead-letter.ts';
-import { completedRule, isErased, isLive } from './retention.ts';
+import { completedRule, isLive } from './retention.ts';
 import { forgetHead, nackWaitUs, retriesMax, uncountDelivery } from './retry-policy.ts';
 import { Move, type PassReason, writeCursor } from './write-cursor.ts';
 

@@ -61,6 +61,10 @@ export interface PushItems {
   readonly hasClientIds?: boolean;
   /** The 16 bytes of each item's traceId, where it has one. Absent or null = none has. */
   readonly traceIds?: readonly (Uint8Array | undefined)[] | null;
+  /** True: a producer has sent the items by themselves, so a plain queue stores them in clear text. */
+  readonly isOwnPush?: boolean;
+  /** 1 for each item whose payload was read from storage and is still encrypted. Absent = none is. */
+  readonly encrypted?: Uint8Array;
   /** Present if some items are links, whose payloads are stored already. */
   readonly links?: ItemLinks;
   /** Present if timers push the items. */

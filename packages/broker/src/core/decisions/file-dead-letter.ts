@@ -17,7 +17,7 @@ export function fileDeadLetter(
     if (earlier.group !== row.group) continue;
     journal.deadLetterRemoved({ stampUs: earlier.stampUs, index: earlier.index, pid: earlier.pid });
   }
-  journal.deadLetter({ ...row, error: state.errorTexts.toStored(state.queueOfSlot(state.slotOf(row.pid)), row.error) });
+  journal.deadLetter(row);
   if (origin === undefined || origin.originPid === 0) return;
   // The dead letter of a link keeps the origin's block.
   const { originPid, originOffset } = origin;

@@ -54,7 +54,6 @@ export function decideFire(
   pushes: PushDecider,
   items: PushItems,
   rows: readonly number[],
-  encrypted: ReadonlySet<string>,
   nextDate: NextDate,
 ): PushOutcome | Refusal | NeedsLoad {
   const { timers } = context.state;
@@ -67,7 +66,7 @@ export function decideFire(
       return key === uniqueKey ? timers.scheduledUsOf(row) : 0;
     },
   };
-  const outcome = pushes.decide(context, { ...items, runs }, encrypted);
+  const outcome = pushes.decide(context, { ...items, runs });
   if (outcome.ok !== true) return outcome;
   const { statuses } = outcome;
   endRuns(
@@ -197,7 +196,6 @@ export function decideTimerLetter(
   context: DecisionContext,
   row: number,
   item: PushItems,
-  isEncrypted: boolean,
   error: string,
   nextDate: NextDate,
 ): void {
@@ -216,10 +214,9 @@ export function decideTimerLetter(
   const offset = partitions.nextOffset[slot];
   // Only a message that waits can be cancelled.
   const waiting: PushItems = { ...item, due: Float64Array.of(-(nowUs + 1)) };
-  journal.block(pid, offset, nowUs, waiting, Int32Array.of(0), 0, 1, isEncrypted);
+  journal.block(pid, offset, nowUs, waiting, Int32Array.of(0), 0, 1);
   supersedeResults(context, queue, pid, item, Int32Array.of(0));
   journal.dueChanged({ pid, offset, dueUs: 0, isDate: false });
-  // The error is the broker's own, and may say that the key is missing, so it is not encrypted.
   journal.deadLetter({
     stampUs: nowUs,
     index: 0,

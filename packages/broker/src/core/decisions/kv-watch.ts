@@ -2,6 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { kvPlace, namesOfPlace } from '../state/kv-table.ts';
+import { isSealed, opened, unreadableValue } from '../state/sealing.ts';
 import type { DecisionContext } from './decision.ts';
 import { type KvRow, kvOffRefusal, rowBytes } from './kv.ts';
 import { keyPrefix, type Namespaced, storedNamespace } from './kv-scope.ts';
@@ -75,7 +76,9 @@ export function readKvChanges(context: DecisionContext, command: KvWatchCommand)
   let bytes = 0;
   for (const [place, version] of latest) {
     const key = namesOfPlace(place).key.slice(keyPrefix(command).length);
-    const entry = state.kv.find(place, nowUs);
+    const stored = state.kv.find(place, nowUs);
+    const entry = stored && opened(state, stored);
+    if (isSealed(entry?.value)) return unreadableValue;
     bytes += rowBytes(key, entry);
     const isFull = changes.length === limits.kvPageMax || (bytes > limits.kvReadBytesMax && changes.length > 0);
     if (isFull) return { changes, next: changes[changes.length - 1].version };

@@ -12,6 +12,7 @@ import type { KvWrittenRecord } from '../record-kinds.ts';
 import { type KvEntry, kvPlace, kvWeight, namesOfPlace, textBytes } from '../state/kv-table.ts';
 import { usPerSecond } from '../state/queue.ts';
 import { referencedValueLengthMin } from '../state/request-values.ts';
+import { isSealed, opened, unreadableValue } from '../state/sealing.ts';
 import type { DecisionContext } from './decision.ts';
 import { clientResult, type Namespaced, storedOperation } from './kv-scope.ts';
 import type { Refusal } from './outcomes.ts';
@@ -127,6 +128,8 @@ const readRowBytes = 128;
 export class PlannedKeys {
   /** By place; null = deleted. */
   readonly #entries = new Map<string, KvEntry | null>();
+  /** By place: the memory that a planned value will take. */
+  readonly #weights = new Map<string, number>();
   readonly records: KvWrittenRecord[] = [];
   /** Growth of the memory for keys, in bytes. */
   bytes = 0;
@@ -134,7 +137,9 @@ export class PlannedKeys {
   /** Value of a key after the planned writes; null = it does not exist. */
   find({ state, nowUs }: DecisionContext, place: string): KvEntry | null {
     const planned = this.#entries.get(place);
-    return planned === undefined ? state.kv.find(place, nowUs) : planned;
+    if (planned !== undefined) return planned;
+    const stored = state.kv.find(place, nowUs);
+    return stored && opened(state, stored);
   }
 
   /** Plans a write. `value`: null = the key is deleted. Returns its version. */
@@ -146,11 +151,13 @@ export class PlannedKeys {
     expiresUs: number,
   ): number {
     const { state, tenant, nowUs } = context;
-    const before = this.find(context, place);
+    const stored = state.kv.find(place, nowUs);
     const version = state.kv.nextVersion + this.records.length;
-    if (before !== null) this.bytes -= kvWeight(place, before.value);
-    if (value !== null) this.bytes += kvWeight(place, value);
-    this.records.push({ tenant, namespace, key, version, stampUs: nowUs, value, expiresUs });
+    const record = { tenant, namespace, key, version, stampUs: nowUs, value, expiresUs };
+    const weight = value === null ? 0 : kvWeight(place, value) + state.sealing.addedBytes(record);
+    this.bytes += weight - (this.#weights.get(place) ?? (stored === null ? 0 : kvWeight(place, stored.value)));
+    this.#weights.set(place, weight);
+    this.records.push(record);
     this.#entries.set(place, value === null ? null : { value, version, updatedUs: nowUs, expiresUs });
     return version;
   }
@@ -190,10 +197,13 @@ export function planKv(
   if (isOff) return isOff;
   const results: KvResult[] = [];
   let readBytes = 0;
+  let isUnreadable = false;
   const read = (namespace: string, rows: readonly KvRow[], keysOnly = false): void => {
     for (const row of rows) {
       readBytes += rowBytes(row.key, keysOnly ? null : row);
-      if (!keysOnly) noteShown(context, namespace, row);
+      if (keysOnly) continue;
+      noteShown(context, namespace, row);
+      isUnreadable ||= isSealed(row.value);
     }
   };
   for (const [item, sent] of operations.entries()) {
@@ -221,6 +231,8 @@ export function planKv(
       default: {
         const result = write(context, planned, operation);
         const { reason } = result;
+        isUnreadable ||= isSealed(result.value);
+        if (isUnreadable) return unreadableValue;
         noteShown(context, operation.namespace, result);
         if (reason !== null && operation.isRequired) return { item, lost: clientResult(sent, { ...result, reason }) };
         results.push(result);
@@ -228,7 +240,7 @@ export function planKv(
     }
     results[item] = clientResult(sent, results[item]);
   }
-  return quotaRefusal(context, planned) ?? results;
+  return isUnreadable ? unreadableValue : (quotaRefusal(context, planned) ?? results);
 }
 
 /** True for operations that may store something: they need room on the disk. */
@@ -342,7 +354,7 @@ function page(
     while (changed.length > 0 && changed[0][0] < place)
       if (!take(...(changed.shift() as (typeof changed)[0]))) return false;
     const own = changed[0]?.[0] === place ? changed.shift() : undefined;
-    return take(place, own === undefined ? entry : own[1]);
+    return take(place, own === undefined ? entry && (keysOnly ? entry : opened(state, entry)) : own[1]);
   });
   for (const [place, entry] of changed) if (isFull || !take(place, entry)) break;
   return { op: 'getPrefix', rows, keysOnly, nextAfter: isFull ? namesOfPlace(last).key : null };
@@ -386,6 +398,7 @@ function expiryOf({ nowUs }: DecisionContext, { ttlSeconds }: Lifetime): number 
 }
 
 function sumOf({ delta, min, max }: KvIncrementOperation, entry: KvEntry | null): number | KvReason {
+  if (isSealed(entry?.value)) return 'type';
   const before: unknown = entry === null ? 0 : JSON.parse(entry.value);
   if (!Number.isSafeInteger(before)) return 'type';
   const sum = (before as number) + delta;

@@ -66,6 +66,7 @@ export function somePushed(items: PushItems, places: ArrayLike<number>, isCopy: 
     subject,
     messageIds: messageIds === null ? null : new Uint8Array(count * messageIdBytes),
     hasClientIds,
+    isOwnPush: items.isOwnPush === true,
     ...(expectedOffsets && { expectedOffsets: Float64Array.from(places, (item) => expectedOffsets[item]) }),
     ...(items.ignoresMaxSize && { ignoresMaxSize: true }),
     traceIds: items.traceIds ? Array.from(places, (item) => items.traceIds?.[item]) : null,

@@ -5,6 +5,7 @@
  * conflicts, checks that every queue has room, and gives each new item its place. `emit` writes one append per group. Scratch memory is
  * reused between calls.
  */
+
 import { accountEnd, counted, followsHeader, jobIdHeader, limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { type IdParts, idIndexMax, idText, parseId, resemblesId } from '../ids.ts';
@@ -17,6 +18,7 @@ import { readingQueueRefusal } from '../links/routes.ts';
 import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, messageKeyOf, newMessageKey } from '../message-key.ts';
 import { totalDepth } from '../state/limit-gate.ts';
 import type { Queue } from '../state/queue.ts';
+import { missingKeyRefusal, sealedExtraBytes, sealsPayload } from '../state/sealing.ts';
 import { accountFullRefusal } from './accounts.ts';
 import { type PushItems, pushHash, pushSlice } from './commands.ts';
 import {
@@ -71,6 +73,7 @@ export class PushDecider {
   #outcome = newOutcome(64);
   #dues = new Float64Array(64);
   #hasReaders = false;
+  #hasEncryptedQueue = false;
   /** Set during `planRetry`. */
   #retriedAt: readonly number[] | null = null;
   #hasAccountLimits = false;
@@ -102,13 +105,9 @@ export class PushDecider {
   }
 
   /** Decides a push that is the only operation of its command. */
-  decide(
-    context: DecisionContext,
-    items: PushItems,
-    encrypted: ReadonlySet<string>,
-  ): PushOutcome | Refusal | NeedsLoad {
+  decide(context: DecisionContext, items: PushItems): PushOutcome | Refusal | NeedsLoad {
     const outcome = this.plan(context, items, null);
-    if (outcome.ok === true) this.emit(context, items, encrypted);
+    if (outcome.ok === true) this.emit(context, items);
     return outcome;
   }
 
@@ -128,6 +127,7 @@ export class PushDecider {
     outcome.messageIds = null;
     this.#groups = 0;
     this.#hasReaders = false;
+    this.#hasEncryptedQueue = false;
     this.#hasAccountLimits = false;
     this.#links = null;
     this.#options = null;
@@ -142,6 +142,8 @@ export class PushDecider {
     }
     const grouped = this.#group(context, items);
     if (typeof grouped !== 'number') return grouped;
+    const lacksKey = this.#hasEncryptedQueue ? this.#refuseClear(context, items, grouped) : null;
+    if (lacksKey !== null) return lacksKey;
     const complete = this.#findDuplicates(context, items, grouped, overlay);
     if (!complete) return needsLoad;
     const full =
@@ -255,7 +257,7 @@ export class PushDecider {
   }
 
   /** Writes the items as planned by the last call of `plan`: one append per group. */
-  emit(context: DecisionContext, sent: PushItems, encrypted: ReadonlySet<string>): void {
+  emit(context: DecisionContext, sent: PushItems): void {
     const options = this.#options;
     const items = options?.items ?? this.#declarations?.items ?? sent;
     // The grants of whoever has scheduled a timer are unknown here.
@@ -290,7 +292,7 @@ export class PushDecider {
         }
       }
       options?.emitOptions(group);
-      journal.block(pid, offsets[first], nowUs, items, numbers, from, count, encrypted.has(queue.name));
+      journal.block(pid, offsets[first], nowUs, items, numbers, from, count);
       supersedeResults(context, queue, pid, items, numbers, from, count);
       if (items.links !== undefined) holdOrigins(context, pid, items, numbers.subarray(from, from + count));
       from += count;
@@ -329,6 +331,17 @@ export class PushDecider {
   /** True when an earlier item of the same push has the same id. */
   isRepeat(item: number): boolean {
     return this.#repeats[item] >= 0;
+  }
+
+  /** Without a key, an encrypted queue takes only links, and payloads that are encrypted already. */
+  #refuseClear({ state }: DecisionContext, items: PushItems, groups: number): Refusal | null {
+    for (let group = 0; group < groups; group++) {
+      const refusal = missingKeyRefusal(state, this.#groupQueue[group]);
+      for (let item = this.#groupHead[group]; refusal !== null && item >= 0; item = this.#nextOfGroup[item]) {
+        if (!items.encrypted?.[item] && items.links?.origins[item] === undefined) return refusal;
+      }
+    }
+    return null;
   }
 
   /** Refuses the push when its new waiting items would expire first, or exceed the limit. */
@@ -393,6 +406,7 @@ export class PushDecider {
         queue = findQueue(context, queueName);
         if (queue?.route) return readingQueueRefusal(queue);
         if (queue !== undefined && queue.readers.length > 0) this.#hasReaders = true;
+        if (queue?.options.encryptionEnabled) this.#hasEncryptedQueue = true;
         if (queue?.hasPriorities) this.#hasPriorities = true;
         if (queue?.accountSeparator && this.checksAccountSize) {
           this.#hasAccountLimits ||=
@@ -768,7 +782,7 @@ export class PushDecider {
     for (let group = 0; group < this.#groups; group++) {
       const fresh = this.#groupFresh[group];
       if (fresh === 0) continue;
-      let size = 0;
+      let size = sealsPayload(state, this.#groupQueue[group], items.isOwnPush) ? fresh * sealedExtraBytes : 0;
       let linkedBytes = 0;
       let end = placed;
       for (let item = this.#groupHead[group]; item >= 0; item = this.#nextOfGroup[item]) {

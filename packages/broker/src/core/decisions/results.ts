@@ -197,10 +197,14 @@ export function forgetProgress(context: DecisionContext, slot: number, to: numbe
   }
 }
 
+export function isReferenceNamespace(namespace: string): boolean {
+  return namespace.slice(namespace.indexOf('.') + 1) === referenceKind;
+}
+
 /** The places of the results and progress that the key at `place` refers to. Null if it is not a reference. */
 export function referencedKeys({ state, nowUs }: DecisionContext, place: string): string[] | null {
   const { tenant, namespace } = namesOfPlace(place);
-  if (namespace.slice(namespace.indexOf('.') + 1) !== referenceKind) return null;
+  if (!isReferenceNamespace(namespace)) return null;
   const [pid, offset, ...keys]: Reference = JSON.parse(state.kv.find(place, nowUs)?.value ?? '[]');
   return keys
     .map((each) => kvPlace(tenant, each.namespace, each.key))

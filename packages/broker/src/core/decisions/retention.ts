@@ -299,15 +299,6 @@ export function isGone(state: BrokerState, { originPid, originOffset }: OriginPl
   return state.due.isCancelledAt(originPid, originOffset) || !isLive(state, originPid, originOffset, 1);
 }
 
-/**
- * True for a record that was deleted or truncated, or a link whose origin was. A lease on it can outlast a truncation, and no later
- * erasure would look for what its handler still sends, so that is never stored.
- */
-export function isErased(state: BrokerState, pid: number, offset: number, origin?: OriginPlace | null): boolean {
-  if (state.slotOf(pid) < 0 || offset < (state.truncatedBefore.get(pid) ?? 0)) return true;
-  return !!origin?.originPid && isErased(state, origin.originPid, origin.originOffset);
-}
-
 /** True for a record that was cancelled, or a link whose origin was. */
 export function isCancelled({ due }: BrokerState, pid: number, offset: number, origin: OriginPlace): boolean {
   return due.isCancelledAt(pid, offset) || due.isCancelledAt(origin.originPid, origin.originOffset);

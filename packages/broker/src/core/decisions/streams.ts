@@ -7,6 +7,7 @@
 import { limits } from '@lanemq/protocol';
 import { isKnown, isListed, isReachable } from '../grants.ts';
 import { type KvEntry, kvPlace, namesOfPlace } from '../state/kv-table.ts';
+import { isSealed, opened, unreadableValue } from '../state/sealing.ts';
 import {
   isStreamName,
   stateNamespace,
@@ -119,7 +120,7 @@ export function listStreams(context: Scope, after: string, limit: number): reado
   return found.map((query) => {
     const counter = state.kv.find(kvPlace(tenant, stateNamespace(query.number), lateEventsKey), nowUs);
     const sink = query.sink !== null && isKnown(context, query.sink) ? query.sink : null;
-    return { ...query, sink, lateEvents: Number(counter?.value) || 0 };
+    return { ...query, sink, lateEvents: Number(counter && opened(state, counter).value) || 0 };
   });
 }
 
@@ -211,6 +212,7 @@ export class StateReader {
   readonly #scope: string;
   readonly #keys: readonly string[] | null;
   #bytes = 0;
+  #isUnreadable = false;
   /** Number of keys that were looked up. */
   #at = 0;
   /** Key behind which the next part begins; null = nothing was read. */
@@ -226,6 +228,7 @@ export class StateReader {
   /** Looks at up to `max` rows. Returns true when all were read. */
   read(context: Scope, max: number): boolean | Refusal {
     const isDone = this.#keys === null ? this.#scan(context, max) : this.#find(context, this.#keys, max);
+    if (this.#isUnreadable) return unreadableValue;
     if (this.#bytes <= limits.streamStateReadBytesMax) return isDone;
     return {
       ok: false,
@@ -238,7 +241,8 @@ export class StateReader {
     for (let left = max; left > 0 && this.#at < keys.length; left--) {
       const key = keys[this.#at++];
       const entry = state.kv.find(kvPlace(tenant, this.#namespace, this.#scope + key), nowUs);
-      if (entry !== null && key.startsWith(this.#selection.prefix) && !this.#take(key, entry)) return true;
+      if (entry !== null && key.startsWith(this.#selection.prefix) && !this.#take(key, opened(state, entry)))
+        return true;
     }
     return this.#at >= keys.length;
   }
@@ -260,7 +264,7 @@ export class StateReader {
       }
       const key = namesOfPlace(at).key.slice(this.#scope.length);
       this.#after = key;
-      return entry === null || this.#take(key, entry);
+      return entry === null || this.#take(key, opened(state, entry));
     });
     return isDone;
   }
@@ -268,6 +272,8 @@ export class StateReader {
   /** Adds a row that meets the other conditions. Returns false when no more are wanted. */
   #take(key: string, entry: KvEntry): boolean {
     const { ripeMs, limit } = this.#selection;
+    this.#isUnreadable = isSealed(entry.value);
+    if (this.#isUnreadable) return false;
     if (ripeMs !== null && !isRipe(entry.value, ripeMs)) return true;
     this.rows.push({ key, ...entry });
     this.#bytes += rowBytes(key, entry);

@@ -13,6 +13,7 @@ import { timerQuota } from '../kinds/timers.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
 import { usPerMs } from '../state/queue.ts';
 import { scopedTimerKey } from '../state/scoped-names.ts';
+import { missingKeyRefusal } from '../state/sealing.ts';
 import { timerRowBytes } from '../state/timer-table.ts';
 import type { NewTimer, SwitchesRecord, TimerRepeat, TimerTexts } from '../timer-records.ts';
 import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
@@ -73,9 +74,9 @@ export interface TimerSchedule extends TimerName {
   /** True when `due` was derived from `repeat`, not given by the client. */
   readonly isDueImplied?: boolean;
   readonly repeat: TimerRepeat | null;
-  /** As it is to be stored. */
   readonly payload: Uint8Array;
-  readonly isEncrypted: boolean;
+  /** As in PushItems. */
+  readonly isOwnPush: boolean;
   /** Name of whoever schedules the timer; null or missing = not known. */
   readonly subject?: string | null;
   /** Headers of its messages, as JSON. */
@@ -163,9 +164,9 @@ export function planTimers(
     }
     const messageId = promisedId(context, nowUs, index);
     const txn = operation.txn ?? messageId;
-    const { partition, payload, isEncrypted } = operation;
+    const { partition, payload, isOwnPush } = operation;
     const texts = writer.write(queue, stored, partition, txn);
-    const refusal = scheduleRefusal(context, operation, texts, index, horizonMs);
+    const refusal = missingKeyRefusal(state, target) ?? scheduleRefusal(context, operation, texts, index, horizonMs);
     if (refusal !== null) return refusal;
     const row = state.timers.findSame(tenant, queue, texts);
     const isNew = row < 0;
@@ -183,7 +184,8 @@ export function planTimers(
       index,
       dueUs,
       isDate: keepsRun ? state.timers.isDate(row) : operation.due >= 0 && askedUs > nowUs,
-      isEncrypted,
+      isEncrypted: false,
+      isOwnPush,
       // Workers declare their cron jobs at every start, which must not hide the last run.
       notes: notesOf(context, operation, dueUs, isNew || operation.repeat === null ? 0 : state.timers.lastRunUsOf(row)),
       payload,

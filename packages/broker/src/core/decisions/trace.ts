@@ -1,8 +1,9 @@
 /** Recording a trace: a note of a consumer about a message. */
+import type { OriginPlace } from '../links/link-records.ts';
+import { isErased } from '../state/erased.ts';
 import { traceIdText, weightOf } from '../state/traces.ts';
 import { type DecisionContext, findPartition } from './decision.ts';
 import { type Refusal, refusal } from './outcomes.ts';
-import { isErased } from './retention.ts';
 
 export interface TraceCommand {
   /** 0 = the trace names no partition. */
@@ -31,8 +32,14 @@ export interface TraceOutcome {
  * Records a trace. Traces outlive their messages, so the message need not exist, unless a truncation may have erased it.
  *
  * @param offset that of the message; 0 = not known
+ * @param origin if the message is a link
  */
-export function decideTrace(context: DecisionContext, command: TraceCommand, offset = 0): TraceOutcome | Refusal {
+export function decideTrace(
+  context: DecisionContext,
+  command: TraceCommand,
+  offset = 0,
+  origin?: OriginPlace,
+): TraceOutcome | Refusal {
   const { state, journal, tenant, nowUs } = context;
   const { partitionCreatedAtUs, ...facts } = command;
   if (command.pid !== 0) {
@@ -42,7 +49,7 @@ export function decideTrace(context: DecisionContext, command: TraceCommand, off
     if (isErased(state, command.pid, offset))
       return refusal('not_found', 'the truncated partition has no such message');
   }
-  const record = { stampUs: nowUs, tenant, ...facts };
+  const record = { stampUs: nowUs, tenant, ...facts, ...(origin && { origin }) };
   const pressure = state.tenants.memory.admit(weightOf(record), 0);
   if (pressure !== null) return pressure;
   journal.trace(record);

@@ -3,6 +3,7 @@
 import { limits } from '@lanemq/protocol';
 import type { DecisionContext } from '../decisions/decision.ts';
 import type { Queue } from '../state/queue.ts';
+import { openError } from '../state/sealing.ts';
 import type { GroupMessage } from './job-records.ts';
 import { logRowBytes, runRowBytes } from './log-table.ts';
 
@@ -13,12 +14,11 @@ const encoder = new TextEncoder();
 
 /** Call it after the cursor's record. */
 export function storeLastError(context: DecisionContext, row: number, text: string | null): void {
-  const { cursors, partitions, errorTexts } = context.state;
+  const { cursors, partitions } = context.state;
   const claim = cursors.claim[row];
-  const clear = text === null ? null : text.slice(0, lastErrorLengthMax);
+  const error = text === null ? null : text.slice(0, lastErrorLengthMax);
   const before = cursors.lastErrors.get(claim)?.error ?? null;
-  if (claim < 0 || clear === (before && errorTexts.toClear(before))) return;
-  const error = clear && errorTexts.toStored(context.state.queueOfSlot(cursors.slot[row]), clear);
+  if (claim < 0 || error === (before && openError(context.state, before))) return;
   context.journal.lastError({ pid: partitions.pid[cursors.slot[row]], subscription: cursors.subscription[row], error });
 }
 
@@ -33,9 +33,9 @@ export interface Failure {
 }
 
 /** Reads the value of an entry of the kind `failure`. */
-export function parseFailure({ errorTexts }: DecisionContext['state'], json: string): Failure {
+export function parseFailure(state: DecisionContext['state'], json: string): Failure {
   const failure: Failure = JSON.parse(json);
-  return { ...failure, error: failure.error && errorTexts.toClear(failure.error) };
+  return { ...failure, error: failure.error && openError(state, failure.error) };
 }
 
 /** Appends an entry of the kind `failure`. At a limit it is left out, since the failure itself must go through. */
@@ -46,8 +46,7 @@ export function logFailure(context: DecisionContext, message: GroupMessage, orig
   if (!state.jobs.isKept(message) || (row >= 0 && !state.jobs.isLogLive(row))) return;
   if (row >= 0 && logs.failures[row] >= limits.logFailuresMax) return;
   if (state.tenants.memory.admit(0, logRowBytes + runRowBytes, true) !== null) return;
-  const error = failure.error && state.errorTexts.toStored(state.queueOfSlot(state.slotOf(message.pid)), failure.error);
-  const value = encoder.encode(JSON.stringify({ ...failure, error }));
+  const value = encoder.encode(JSON.stringify(failure));
   const entry = { kind: 'failure', name: '', stampUs, isOutside: false, isEncrypted: false, value } as const;
   journal.logRun({ ...message, originPid, from: row < 0 ? 0 : logs.length[row], entries: [entry] });
 }

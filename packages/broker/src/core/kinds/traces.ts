@@ -1,6 +1,8 @@
-/** Traces. They outlive their messages, but not the next erasure pass after their partition was deleted. */
+/** Traces. They outlive their messages, but not the next erasure pass after their partition or their link's origin was erased. */
+
 import type { TraceRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
+import { isTraceErased } from '../state/erased.ts';
 import { jsonSection } from '../state/snapshot-section.ts';
 import { Traces } from '../state/traces.ts';
 import type { StateKind } from './state-kind.ts';
@@ -45,6 +47,6 @@ export const traces: StateKind<'trace' | 'tracesErased'> = {
   },
 };
 
-function isErasable(state: BrokerState, { stampUs, pid }: TraceRecord, nowUs: number): boolean {
-  return stampUs < Traces.expiredBefore(nowUs) || (pid !== 0 && state.slotOf(pid) < 0);
+function isErasable(state: BrokerState, trace: TraceRecord, nowUs: number): boolean {
+  return trace.stampUs < Traces.expiredBefore(nowUs) || isTraceErased(state, trace);
 }

@@ -20,6 +20,7 @@ import { grownFloat64 } from '../state/columns.ts';
 import type { CursorTable } from '../state/cursor-table.ts';
 import type { PartitionTable } from '../state/partition-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
+import { openError } from '../state/sealing.ts';
 import { CancelledLag } from './cancelled-lag.ts';
 import { ClaimNotes } from './claim-notes.ts';
 import { readiness } from './conditions.ts';
@@ -125,7 +126,7 @@ export class Schedule implements StateObserver {
       places.stampOf(slot, state.partitions.pid[slot], offset),
     );
     this.expiry = new Expiry(state, cleanupUs);
-    this.notes = new ClaimNotes(state.cursors, (stored) => state.errorTexts.toClear(stored));
+    this.notes = new ClaimNotes(state.cursors, (stored) => openError(state, stored));
     this.suspects = new Suspects(state.cursors);
     this.cancelledLag = new CancelledLag(state, (slot) => this.accounts.accountOf(slot));
     this.accounts = new Accounts(state, (subscription, rows, includes) =>

@@ -10,7 +10,6 @@ import { accountLimitOptions } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { EdgeState } from '../edges/edge-state.ts';
 import { type BrokerIdentity, firstNumber, shardOf, shardsMax } from '../ids.ts';
-import { unencryptedErrors } from '../jobs/error-texts.ts';
 import { addJobEffects } from '../jobs/job-effects.ts';
 import { JobState } from '../jobs/job-state.ts';
 import type { ValueWalk } from '../kinds/state-kind.ts';
@@ -69,6 +68,7 @@ import { Queue, Subscription } from './queue.ts';
 import { RequestTable } from './request-table.ts';
 import { Resets } from './resets.ts';
 import { RevisitTable } from './revisit-table.ts';
+import { withoutKey } from './sealing.ts';
 import { TenantNames } from './tenant-names.ts';
 import { Tenants } from './tenants.ts';
 import { TimedPauses } from './timed-pauses.ts';
@@ -133,7 +133,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   /** `--compat queen`. Not stored: decisions and reads may use it, but record handlers must not, or replay would diverge. */
   isQueenMode = false;
   /** Likewise for decisions and reads only, because a replay has no encryption key. */
-  errorTexts = unencryptedErrors;
+  sealing = withoutKey;
   readonly tenants = new Tenants();
   readonly auditLog = new AuditLog();
   readonly partitions: PartitionTable;

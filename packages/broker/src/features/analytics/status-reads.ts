@@ -1,6 +1,6 @@
 /** Totals over the queues of a tenant, for the overview and the status pages. */
 
-import { defaultTenant, type Queue, visibleQueues } from '../../core/mod.ts';
+import { defaultTenant, openError, type Queue, visibleQueues } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
 import { walkStepRows } from '../../runtime/loop/walk.ts';
@@ -108,7 +108,7 @@ export function* readStatus(session: Session, filter: StatusFilter): Walk<Status
     const queue = state.queueByNumber.get(queueNumber);
     if (queue === undefined || !isWanted(queue)) continue;
     pids.add(pid);
-    const error = state.errorTexts.toClear(stored);
+    const error = openError(state, stored);
     if (errors.size < distinctErrorsMax || errors.has(error)) errors.set(error, (errors.get(error) ?? 0) + 1);
   }
   const queues: QueueSummary[] = [];

@@ -15,6 +15,7 @@ import {
   leasedFrom,
   messageKeyOf,
   namesakeIn,
+  openError,
   parseId,
   type Queue,
 } from '../../core/mod.ts';
@@ -165,7 +166,7 @@ export function* viewDetail(sight: Sight, record: RecordView): Walk<MessageDetai
   const letter = dead.get(recordKey(record.pid, record.offset));
   return {
     ...view,
-    errorMessage: letter === undefined ? null : state.errorTexts.toClear(letter.error),
+    errorMessage: letter === undefined ? null : openError(state, letter.error),
     retryCount: letter?.retryCount ?? 0,
     options: queue.options,
     mode: modeOf(queue),

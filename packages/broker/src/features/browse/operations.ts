@@ -6,6 +6,7 @@ import { decideTrace, shardOf } from '../../core/mod.ts';
 import type { PageOf, PartitionRef } from '../../engine/mod.ts';
 import { groupBy, sum } from '../../routing/merge/combine.ts';
 import { pageOfAll } from '../../routing/merge/sorted-rows.ts';
+import type { RecordView } from '../../runtime/reads/record-view.ts';
 import { sightOf } from '../../runtime/reads/sight.ts';
 import { type Operation, once, read } from '../operation.ts';
 import { addressOf, findIn, readMessage, readMessages, readPeek } from './message-reads.ts';
@@ -71,12 +72,20 @@ export const recordTrace: Operation<TraceCommand, TraceOutcome> = {
   peer: once('recordTrace'),
   run(session, trace, reply) {
     const { context, host, state } = session;
-    const decide = (offset: number): void =>
-      session.decide(() => (host.isDiskFull() ? traceStorageFull : decideTrace(context, trace, offset)), reply);
-    const address = state.truncatedBefore.has(trace.pid) && addressOf({ state }, state.slotOf(trace.pid));
-    if (!address) return decide(0);
-    const find = () => findIn(session, address, trace.transactionId);
-    readThen(session, 'a message', reply, find, (record) => decide(record?.offset ?? 0));
+    const decide = (record: RecordView | null): void => {
+      // A member of 0.10 would not erase such a trace, so its state would differ.
+      const origin = host.allMembersHave?.('trace-origins') === false ? undefined : record?.origin;
+      session.decide(
+        () => (host.isDiskFull() ? traceStorageFull : decideTrace(context, trace, record?.offset, origin)),
+        reply,
+      );
+    };
+    const slot = trace.pid === 0 ? -1 : state.slotOf(trace.pid);
+    const mayBeErased =
+      slot >= 0 && (state.truncatedBefore.has(trace.pid) || state.queueOfSlot(slot).origins.length > 0);
+    const address = mayBeErased && addressOf({ state }, slot);
+    if (!address) return decide(null);
+    readThen(session, 'a message', reply, () => findIn(session, address, trace.transactionId), decide);
   },
   merge(shards, trace) {
     const shard = shardOf(trace.pid);

@@ -1,18 +1,28 @@
 /** Reads of traces. Each read walks over all traces of a tenant that have not expired, of which there are at most `tracesMax`. */
 
 import { limits } from '@lanemq/protocol';
-import { type BrokerState, isVisible, type TraceRecord, Traces, traceIdText } from '../../core/mod.ts';
+import {
+  type BrokerState,
+  isSealed,
+  isTraceErased,
+  isVisible,
+  type TraceRecord,
+  Traces,
+  traceIdText,
+} from '../../core/mod.ts';
 import type { PageOf } from '../../engine/mod.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
 import { partitionId, type Sight } from '../../runtime/reads/sight.ts';
 import type { TraceNamePage, TraceNameRow, TracePage, TraceView } from './views.ts';
 
 function viewTrace(state: BrokerState, record: TraceRecord): TraceView {
-  const { stampUs, ...facts } = record;
+  const { stampUs, origin: _, ...facts } = record;
   const id = traceIdText(state.identity, stampUs);
   const slot = record.pid === 0 ? -1 : state.slotOf(record.pid);
+  const data = state.sealing.open(record.data);
   return {
     ...facts,
+    data: isSealed(data) ? 'null' : data,
     id,
     traceId: record.traceId ?? id,
     queue: slot < 0 ? null : state.queueOfSlot(slot).name,
@@ -42,7 +52,7 @@ function* walkTraces(sight: Sight, visit: (record: TraceRecord) => number): Gene
     for (; place >= 0 && cost < walkStepRows; place--) {
       const record = rows[place];
       if (record.stampUs < expired) return;
-      cost += scope === undefined || isShown(record) ? visit(record) : 1;
+      cost += !isTraceErased(state, record) && (scope === undefined || isShown(record)) ? visit(record) : 1;
       beforeUs = record.stampUs;
     }
     if (place < 0) return;

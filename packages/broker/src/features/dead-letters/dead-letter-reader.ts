@@ -2,7 +2,14 @@
 
 import { limits } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
-import { type BrokerState, type DeadLetterRecord, type DecisionContext, idText, isVisible } from '../../core/mod.ts';
+import {
+  type BrokerState,
+  type DeadLetterRecord,
+  type DecisionContext,
+  idText,
+  isVisible,
+  openError,
+} from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../../runtime/loop/text.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
@@ -130,7 +137,7 @@ function viewOf(
     createdAtUs: block.stampUs,
     failedAtUs: row.stampUs,
     retryCount: row.retryCount,
-    error: state.errorTexts.toClear(row.error),
+    error: openError(state, row.error),
     headers: headersOf(block),
     payload: clearPayload(block, cipher),
   };

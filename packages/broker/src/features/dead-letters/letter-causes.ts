@@ -2,6 +2,7 @@
 
 import { foldError } from '@lanemq/protocol';
 import type { BrokerState, Queue } from '../../core/mod.ts';
+import { openError } from '../../core/mod.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
 import type { LetterCauses } from './views.ts';
 
@@ -48,7 +49,7 @@ export function* readCauses(
     count(byRetryCount, row.retryCount);
     count(byGroup, row.group);
     count(byDay, Math.floor(state.timeline.timeOf(row.stampUs) / usPerDay));
-    const error = state.errorTexts.toClear(row.error);
+    const error = openError(state, row.error);
     let cause = byError.get(error);
     if (cause === undefined) {
       looked += foldRows;

@@ -504,7 +504,7 @@ export class PositionsOperation extends GroupWalk<{ readonly truncated: boolean 
   }
 
   #positionIn(queue: Queue | undefined, slot: number): Omit<GroupPosition, 'queue' | 'partition' | 'entry'> {
-    const { partitions, cursors, positionNotes } = this.session.state;
+    const { partitions, cursors, positionNotes, sealing } = this.session.state;
     const subscription = queue?.subscription(this.#group);
     const row =
       subscription === undefined || slot < 0 ? -1 : cursors.find(partitions.firstCursor[slot], subscription.number);
@@ -515,7 +515,7 @@ export class PositionsOperation extends GroupWalk<{ readonly truncated: boolean 
     return {
       createdAtUs,
       next: Math.max(next, partitions.logStart[slot]),
-      metadata: note?.offset === next ? note.metadata : null,
+      metadata: note?.offset === next && note.metadata !== null ? sealing.open(note.metadata) : null,
     };
   }
 }

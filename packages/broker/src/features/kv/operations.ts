@@ -2,6 +2,7 @@
 import {
   decideKv,
   isListed,
+  isSealed,
   type KvChanges,
   type KvOperation,
   type KvWatchCommand,
@@ -10,6 +11,7 @@ import {
   type Refusal,
   storedOperation,
   storesKeys,
+  unreadableValue,
 } from '../../core/mod.ts';
 import type { Operation } from '../operation.ts';
 import { KeyWatch } from './key-watch.ts';
@@ -64,7 +66,10 @@ export const keyPage: Operation<KvListRequest, KvListed> = {
     const { context } = session;
     session.decide<KvListed>(() => {
       const stored = kvOffRefusal(context) ?? storedOperation(context, operation);
-      return 'ok' in stored ? stored : { page: listKeys(context, stored, includesExpired), nowUs: context.nowUs };
+      if ('ok' in stored) return stored;
+      const page = listKeys(context, stored, includesExpired);
+      const isUnreadable = !page.keysOnly && page.rows.some(({ value }) => isSealed(value));
+      return isUnreadable ? unreadableValue : { page, nowUs: context.nowUs };
     }, reply);
   },
 };

@@ -10,6 +10,7 @@ import {
   type LogEntry,
   leaseStampOf,
   logRowBytes,
+  missingKeyRefusal,
   type NeedsLoad,
   needsLoad,
   type Refusal,
@@ -22,7 +23,7 @@ import {
 } from '../../core/mod.ts';
 import { groupNameRefusal } from '../../runtime/changes/names.ts';
 import { foreignOrigin } from '../../runtime/changes/result-keys.ts';
-import { keyMissing, storageFull } from '../../runtime/changes/storage-refusals.ts';
+import { storageFull } from '../../runtime/changes/storage-refusals.ts';
 import { keyOf } from '../../runtime/logs/active-logs.ts';
 import { isRefusal } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -110,11 +111,10 @@ function append(
   isOutside: boolean,
   closed: Refusal | null = null,
 ): AppendedView | Refusal {
-  const { state, context, host } = session;
+  const { state, context } = session;
   const { logs } = state.jobs;
   const { pid, offset } = message;
   const stampUs = context.nowUs;
-  const isEncrypted = subscription.queue.base.options.encryptionEnabled;
   let row = logs.find(message);
   const names = row < 0 ? new Set<string>() : (session.logs.namesOf(row) as Set<string>);
   const added = new Set<string>();
@@ -126,17 +126,15 @@ function append(
     stored.push(!names.has(key) && !added.has(key));
     if (!stored.at(-1)) continue;
     added.add(key);
-    let value = pooledUtf8(text);
+    const value = pooledUtf8(text);
     if (value.length > limits.logValueBytesMax) {
       const size = `has ${value.length} bytes, and the limit is ${limits.logValueBytesMax}`;
       return refusal('body_too_large', `the value of ${JSON.stringify(name)} ${size}: nothing was stored`);
     }
-    if (isEncrypted && host.cipher === null) return keyMissing;
-    if (isEncrypted && host.cipher !== null) value = host.cipher.encrypt(value, 0, value.length);
-    entries.push({ kind, name, stampUs, isOutside, isEncrypted, value });
+    entries.push({ kind, name, stampUs, isOutside, isEncrypted: false, value });
   }
   if (entries.length > 0) {
-    const refused = closed ?? limitRefusal(session, row, entries);
+    const refused = closed ?? missingKeyRefusal(state, subscription.queue) ?? limitRefusal(session, row, entries);
     if (refused !== null) return refused;
     const from = row < 0 ? 0 : logs.length[row];
     for (const run of inRuns(entries)) {

@@ -3,8 +3,8 @@
 import { limits } from '@lanemq/protocol';
 import { type LogEntry, type LogRun, parseFailure, type Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
-import { decrypted } from '../../runtime/changes/result-keys.ts';
 import { firstRuns, readRuns } from '../../runtime/logs/read-runs.ts';
+import { decrypted } from '../../runtime/loop/sealed-journal.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8Text } from '../../runtime/loop/text.ts';
 import { failedRead } from '../../runtime/reads/failed-read.ts';

@@ -11,8 +11,8 @@ import {
   type Refusal,
   type StoredAttempt,
 } from '../../core/mod.ts';
-import { decrypted } from '../../runtime/changes/result-keys.ts';
 import { readRuns } from '../../runtime/logs/read-runs.ts';
+import { decrypted } from '../../runtime/loop/sealed-journal.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8Text } from '../../runtime/loop/text.ts';
 import { viewRecord } from '../../runtime/reads/record-view.ts';

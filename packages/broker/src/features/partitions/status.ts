@@ -1,4 +1,5 @@
 /** The state of one message in one group, and the wait for a final state. */
+
 import type { MessageOutcome, MessageState } from '@lanemq/protocol';
 import {
   aliasKey,
@@ -15,6 +16,7 @@ import {
   isLive,
   type NeedsLoad,
   type OriginPlace,
+  openError,
   outcomeOf,
   type Place,
   phaseOf,
@@ -377,8 +379,7 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     const isPassed = offset <= Math.max(position, partitions.logStart[slot] - 1);
     if (!standing.comesAgain(offset)) {
       const letter = state.deadLetters.rowsAt(pid, offset).find(({ group }) => group === this.#request.group);
-      if (letter !== undefined && isPassed)
-        return deadView({ ...letter, error: state.errorTexts.toClear(letter.error) });
+      if (letter !== undefined && isPassed) return deadView({ ...letter, error: openError(state, letter.error) });
       if (subscription && !this.#wasAhead && isBeforeStart(context, subscription, row, message)) {
         return { ...unknown, outcome: 'skipped' };
       }

@@ -45,7 +45,7 @@ const sourcesDenied: Refusal = {
 export const configureQueue: Operation<ConfigureRequest, ConfiguredQueue> = {
   run(session, request, reply) {
     let warnings: string[] = [];
-    const { backfills, context, messages, routes, state } = session;
+    const { backfills, context, routes, state } = session;
     const { caller } = reply;
     const encode = (queue: Queue): void => {
       const { name, namespace, task, options, setOptions } = queue;
@@ -84,7 +84,6 @@ export const configureQueue: Operation<ConfigureRequest, ConfiguredQueue> = {
         warnings = [];
         const queue = decideConfigure(context, { ...request, queueBytes: utf8Length(request.queue) }, warnings);
         if (isRefusal(queue)) return queue;
-        messages.noteEncrypted();
         backfills.start();
         // The shards of a spread queue are configured in turn, and nobody can use it meanwhile.
         if (queue.backfill !== null && queue.spread === 0) configured = queue;

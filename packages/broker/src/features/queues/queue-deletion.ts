@@ -21,13 +21,12 @@ const kinds = dutiesOf('queueDeletion').flatMap(({ rows }) => rows ?? []);
 
 type Mode = 'force' | 'protect' | 'check';
 
-function decideDeletion({ context, messages, turns }: Session, name: string, mode: Mode): DeleteQueueOutcome | Refusal {
+function decideDeletion({ context, turns }: Session, name: string, mode: Mode): DeleteQueueOutcome | Refusal {
   const queue = findQueue(context, name);
   const refusal = hasReadersRefusal(name, queue === undefined || mode === 'force' ? [] : dependentsOf(context, queue));
   if (refusal === null && mode !== 'check') {
     turns.startWindow.revokeIn(queue);
     decideDeleteQueue(context, name);
-    if (messages.encryptedQueues.has(name)) messages.noteEncrypted();
   }
   return refusal ?? { existed: queue !== undefined };
 }

@@ -1,4 +1,5 @@
 /** Timers, which are messages that are pushed later, and the switches of features. */
+
 import { limits } from '@lanemq/protocol';
 import type { SentTimerOperation } from '../../codec/mod.ts';
 import {
@@ -16,7 +17,8 @@ import {
 import type { ReadReply, SwitchChange } from '../../engine/mod.ts';
 import { sum } from '../../routing/merge/combine.ts';
 import { kernelCalls } from '../../routing/operations.ts';
-import { preparingTimers } from '../../runtime/changes/prepare-timers.ts';
+import { prepareTimers } from '../../runtime/changes/prepare-timers.ts';
+import { decrypted } from '../../runtime/loop/sealed-journal.ts';
 import { ValueReadOperation } from '../../runtime/reads/value-read.ts';
 import { type Operation, read } from '../operation.ts';
 import { CountTimers, ListTimers, timerAgenda, timerView } from './timer-views.ts';
@@ -32,15 +34,14 @@ import type {
 /** Does all operations at the same moment, or none. One outcome for each. */
 export const runTimers: Operation<readonly SentTimerOperation[], readonly TimerOutcome[]> = {
   run(session, operations, reply) {
-    const ready = preparingTimers(session, operations);
     session.decide<readonly TimerOutcome[]>(() => {
-      const prepared = ready();
+      const prepared = prepareTimers(session, operations, true);
       return 'ok' in prepared ? prepared : decideTimers(session.context, prepared);
     }, reply);
   },
 };
 
-/** One timer with its payload as it is stored; `timer` is null when there is none. */
+/** One timer with its payload; `timer` is null when there is none. */
 export const peek: Operation<TimerName, TimerPeekView, ReadReply<TimerPeekView>> = {
   run(session, name, reply) {
     const { context, state } = session;
@@ -48,15 +49,26 @@ export const peek: Operation<TimerName, TimerPeekView, ReadReply<TimerPeekView>>
     interface Found {
       readonly timer: TimerView | null;
       readonly row: number;
+      readonly isSealed: boolean;
     }
     const decide = (): Found | Refusal => {
       const key = storedTimerKey(context, name);
       if (typeof key !== 'string') return key;
       const row = findTimer(context, name, key);
-      return { timer: row < 0 ? null : timerView(session, row), row };
+      return { timer: row < 0 ? null : timerView(session, row), row, isSealed: row >= 0 && timers.isEncrypted(row) };
     };
     const placesOf = ({ row }: Found) => (row < 0 ? [] : [timers.payloadOf(row)]);
-    session.submit(new ValueReadOperation(session, decide, placesOf, reply));
+    const opening: ReadReply<Found & TimerPeekView> = {
+      caller: reply.caller,
+      reserve: (bytes) => reply.reserve?.(bytes) ?? null,
+      encode({ timer, values, isSealed }) {
+        if (timer === null || !isSealed || timer.isEncrypted) return reply.encode({ timer, values });
+        const clear = decrypted(session.host.cipher, values);
+        reply.encode({ timer: { ...timer, isEncrypted: clear === null }, values: clear ?? values });
+      },
+      send: (failure) => reply.send(failure),
+    };
+    session.submit(new ValueReadOperation(session, decide, placesOf, opening));
   },
 };
 

@@ -15,6 +15,8 @@ export function timerView(session: Session, row: number): TimerView {
   const { timers } = state;
   const { repeat, hasRun, attempts, error, changedUs, subject = null, headers = null } = timers.notesOf(row);
   const createdUs = timers.scheduledUsOf(row);
+  const { tenant, name } = timers.queueOf(row);
+  const isShown = state.sealing.hasKey && state.queues.get(tenant, name)?.options.encryptionEnabled !== true;
   return {
     queue: timers.queueOf(row).name,
     timerKey: shownTimerKey(session, row),
@@ -25,7 +27,7 @@ export function timerView(session: Session, row: number): TimerView {
     place: { dueUs: timers.dueUsOf(row), scheduledUs: createdUs, index: timers.indexOf(row) },
     attempts,
     error,
-    isEncrypted: timers.isEncrypted(row),
+    isEncrypted: timers.isEncrypted(row) && !isShown,
     createdUs,
     updatedUs: Math.max(createdUs, changedUs),
     lastRunUs: timers.lastRunUsOf(row),

@@ -14,6 +14,7 @@ export interface TimerView {
   readonly attempts: number;
   /** Why the last try failed; null = none did. */
   readonly error: string | null;
+  /** Its payload is shown as ciphertext. That of a plain queue is decrypted. */
   readonly isEncrypted: boolean;
   readonly createdUs: number;
   readonly updatedUs: number;

@@ -1,12 +1,17 @@
 /** Records the attempts that an ack ends, with their results. */
 import { cancelledText, limits } from '@lanemq/protocol';
-import { type AttemptDraft, attemptRowBytes, keepProgress, type Queue, type SentResult } from '../../core/mod.ts';
+import {
+  type AttemptDraft,
+  attemptRowBytes,
+  keepProgress,
+  missingKeyRefusal,
+  type Queue,
+  type SentResult,
+} from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
-import { utf8 } from '../loop/text.ts';
-import { keyMissing } from './storage-refusals.ts';
 
 /** Gives the attempt its value. Returns why that cannot be stored; '' = it can. */
-function setValue({ host }: Session, queue: Queue, attempt: AttemptDraft, text: string | null): string {
+function setValue({ host, state }: Session, queue: Queue, attempt: AttemptDraft, text: string | null): string {
   if (text === null) return `it has more than ${limits.logValueBytesMax} bytes`;
   if (attempt.end === 'cancelled') return cancelledText;
   if (host.isDiskFull()) return 'storage is full';
@@ -14,13 +19,9 @@ function setValue({ host }: Session, queue: Queue, attempt: AttemptDraft, text: 
   const { maxBytes } = queue.owner.quota;
   if (maxBytes > 0 && queue.owner.bytes >= 2 * maxBytes)
     return `the tenant stores twice its quota of ${maxBytes} bytes`;
-  if (!queue.options.encryptionEnabled) attempt.value = text;
-  else if (host.cipher === null) return keyMissing.message;
-  else {
-    const bytes = utf8(text);
-    attempt.value = host.cipher.encrypt(bytes, 0, bytes.length);
-  }
-  return '';
+  const lacksKey = missingKeyRefusal(state, queue);
+  if (lacksKey === null) attempt.value = text;
+  return lacksKey?.message ?? '';
 }
 
 /** Call it after the ack's cursor is written. Returns why the result is not stored; null = it is, or there is none. */

@@ -58,8 +58,6 @@ function hasQueueOfLast({ bytes, slices }: PushItems, item: number): boolean {
 export interface LargePushHost {
   readonly turnBudget: TurnBudget;
   readonly hasher: Hasher;
-  /** True when payloads may be encrypted, for which a part needs its own bytes. */
-  readonly isEncrypting: boolean;
   /** A reason to refuse the push whatever its partitions are; null = none. */
   refuseWhole(items: PushItems, caller: Caller): Refusal | null;
   /** Decides a part, whose items are hashed already. */
@@ -101,7 +99,7 @@ export class LargePush extends SlicedOperation<PushOutcome> {
     }
     const numbers = this.#numbers.subarray(this.#starts[this.#part], this.#starts[this.#part + 1]);
     if (numbers.length > 0) {
-      const outcome = this.#host.decidePart(somePushed(this.#items, numbers, this.#host.isEncrypting), this.caller);
+      const outcome = this.#host.decidePart(somePushed(this.#items, numbers, false), this.caller);
       if (isNeedsLoad(outcome)) return outcome;
       if (isRefusal(outcome)) return this.refused(outcome);
       this.changed = true;

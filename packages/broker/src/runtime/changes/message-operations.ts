@@ -34,17 +34,14 @@ import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
 import { loadForResults, storeResults } from './ack-results.ts';
-import { encryptItems } from './encrypt-items.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
 import { groupNameRefusal } from './names.ts';
 import { HandBackOperation, PopOperation } from './pop-operation.ts';
-import { preparingTimers } from './prepare-timers.ts';
-import { keyMissing, storageFull } from './storage-refusals.ts';
+import { prepareTimers } from './prepare-timers.ts';
+import { storageFull } from './storage-refusals.ts';
 
 /** Work of deciding one item, in bytes delivered in the same time. */
 const pushedItemWork = 512;
-
-const noNames: ReadonlySet<string> = new Set();
 
 export class MessageOperations implements LargePushHost {
   readonly hasher: Hasher;
@@ -53,11 +50,6 @@ export class MessageOperations implements LargePushHost {
   readonly #pushDecider: PushDecider;
   readonly #ackDecider = new AckDecider();
   readonly #transactionDecider: TransactionDecider;
-  /**
-   * Names of the queues whose payloads are stored encrypted, by tenant; replaced as a whole whenever a queue is
-   * configured.
-   */
-  #encryptedNames = new Map<number, Set<string>>();
 
   constructor(session: Session) {
     this.#session = session;
@@ -65,23 +57,6 @@ export class MessageOperations implements LargePushHost {
     this.#transactionDecider = new TransactionDecider(session.options.entryBytesMax);
     this.hasher = session.hasher;
     this.turnBudget = session.turns.budget;
-    this.noteEncrypted();
-  }
-
-  /** Names of the encrypted queues of the tenant whose operation is being decided. */
-  get encryptedQueues(): ReadonlySet<string> {
-    return this.#encryptedNames.get(this.#session.context.tenant) ?? noNames;
-  }
-
-  /** Must follow each change of the set of encrypted queues. */
-  noteEncrypted(): void {
-    this.#encryptedNames = new Map();
-    for (const { tenant, name, options } of this.#session.state.queues.values()) {
-      if (!options.encryptionEnabled) continue;
-      const names = this.#encryptedNames.get(tenant);
-      if (names === undefined) this.#encryptedNames.set(tenant, new Set([name]));
-      else names.add(name);
-    }
   }
 
   push(items: PushItems, reply: Reply<PushOutcome>): void {
@@ -109,28 +84,15 @@ export class MessageOperations implements LargePushHost {
     );
   }
 
-  /**
-   * The items as they are decided on. They are encrypted and hashed once, however often that is, unless the encrypted queues
-   * change meanwhile.
-   */
+  /** The items as they are decided on. They are hashed once, however often that is. */
   #preparing(items: PushItems, note?: RequestNote): () => PushItems | Refusal {
-    let ready: PushItems | null = null;
-    let readyFor: ReadonlySet<string> | null = null;
+    let isHashed = false;
     return () => {
       if (this.#lacksDiskSpace(note)) return storageFull;
-      if (ready === null || readyFor !== this.encryptedQueues) {
-        readyFor = this.encryptedQueues;
-        const sealed = this.isEncrypting ? this.#encrypted(items) : items;
-        if ('ok' in sealed) return sealed;
-        hashPushItems(sealed, this.hasher);
-        ready = sealed;
-      }
-      return ready;
+      if (!isHashed) hashPushItems(items, this.hasher);
+      isHashed = true;
+      return items;
     };
-  }
-
-  get isEncrypting(): boolean {
-    return this.encryptedQueues.size > 0;
   }
 
   /** The repetition of a push stores nothing, and must not be told that nothing was stored. */
@@ -144,11 +106,10 @@ export class MessageOperations implements LargePushHost {
   }
 
   decidePart(items: PushItems, { request: note, tenant }: Caller): PushOutcome | Refusal | NeedsLoad {
-    const ready = this.isEncrypting ? this.#encrypted(items) : items;
-    const outcome = 'ok' in ready ? ready : this.#decidePush(ready, note);
+    const outcome = this.#decidePush(items, note);
     if (outcome.ok === true && note?.isRepeat === false) {
       const { context, idempotency } = this.#session;
-      this.#pushDecider.reportAsQueued(context, ready as PushItems, idempotency.stampsOf(note, tenant));
+      this.#pushDecider.reportAsQueued(context, items, idempotency.stampsOf(note, tenant));
       idempotency.storedPart(note, tenant, this.#pushDecider.isDeduplicated);
     }
     return outcome;
@@ -170,9 +131,7 @@ export class MessageOperations implements LargePushHost {
   #decidePush(items: PushItems, note: RequestNote | undefined): PushOutcome | Refusal | NeedsLoad {
     const { access, context, tally, turns } = this.#session;
     turns.addWork(items.count * pushedItemWork);
-    const outcome = note?.isRepeat
-      ? this.#repeatPush(items, note)
-      : this.#pushDecider.decide(context, items, this.encryptedQueues);
+    const outcome = note?.isRepeat ? this.#repeatPush(items, note) : this.#pushDecider.decide(context, items);
     const { conflict, isDeduplicated } = this.#pushDecider;
     if (note !== undefined && (!isDeduplicated || conflict !== 'none')) note.needsResponse = true;
     if (conflict === 'stale' && outcome.ok === true && !note?.hasParts && !hasQueued(outcome)) note?.ignore();
@@ -180,11 +139,6 @@ export class MessageOperations implements LargePushHost {
     // The ids fetched for this part are of no use to the next part of a large push.
     if (outcome.ok !== 'needs-load') access.end();
     return outcome;
-  }
-
-  #encrypted(items: PushItems): PushItems | Refusal {
-    const sealed = encryptItems(items, this.encryptedQueues, this.#session.host.cipher);
-    return sealed === 'no-key' ? keyMissing : sealed;
   }
 
   handBack(leaseStamp: number, caller: Caller): void {
@@ -231,13 +185,15 @@ export class MessageOperations implements LargePushHost {
   ): void {
     const { context, tally, turns } = this.#session;
     const { acks, requiredLeases, kv } = request;
-    const readyTimers = preparingTimers(this.#session, request.timers);
+    // What a consumer sends with its acks may be a copy of their messages.
+    const isOwnPush = acks.length + requiredLeases.length + request.positions.length === 0 && request.isCycle !== true;
     const tooFast = request.push === null ? null : this.#session.pace.store(reply.caller.tenant, request.push.count);
     if (tooFast !== null) {
       reply.send(tooFast);
       return;
     }
-    const readyItems = request.push === null ? null : this.#preparing(request.push);
+    const items = request.push && (this.#session.sealer.hasKey ? { ...request.push, isOwnPush } : request.push);
+    const readyItems = items && this.#preparing(items);
     const links = request.links && new TransactionLinks(this.#session, request.links);
     for (const { items } of acks) hashAckItems(items, this.hasher);
     const hasResults = acks.some(({ items }) => items.results !== undefined);
@@ -262,10 +218,9 @@ export class MessageOperations implements LargePushHost {
           if (target?.isTaskQueue && group === defaultGroup) turns.startWindow.revokeIn(target);
         }
         if (storesKeys(kv) && this.#session.host.isDiskFull()) return storageFull;
-        const timers = readyTimers();
+        const timers = prepareTimers(this.#session, request.timers, isOwnPush);
         if ('ok' in timers) return timers;
         turns.addWork((push?.count ?? 0) * pushedItemWork);
-        const { encryptedQueues: encrypted } = this;
         const outcome = this.#transactionDecider.decide(context, {
           acks,
           push,
@@ -273,7 +228,6 @@ export class MessageOperations implements LargePushHost {
           kv,
           timers,
           positions,
-          encrypted,
           isCycle: request.isCycle === true,
           isLoaded: hasResults
             ? (outcomes) => acks.every(({ items }, call) => loadForResults(this.#session, items, outcomes[call]))

@@ -3,79 +3,45 @@ import { cronPitfall, type SentTimerOperation, type SentTimerSchedule } from '..
 import { parseOptions, type Refusal, storedTimerKey, storesTimers, type TimerOperation } from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { asError } from '../reads/failed-read.ts';
-import { keyMissing, storageFull } from './storage-refusals.ts';
+import { storageFull } from './storage-refusals.ts';
 
 const usPerMs = 1000;
 
-/** A payload as it is to be stored. */
-interface StoredPayload {
-  readonly payload: Uint8Array;
-  readonly isEncrypted: boolean;
-}
-
-/**
- * Makes of operations as they were sent those that are decided. Payloads are encrypted once, however often that is, unless
- * the encrypted queues change meanwhile.
- */
-export function preparingTimers(
+/** Makes of operations as they were sent those that are decided. `isOwnPush`: as in PushItems. */
+export function prepareTimers(
   session: Session,
   operations: readonly SentTimerOperation[],
-): () => readonly TimerOperation[] | Refusal {
-  let payloads: readonly (StoredPayload | null)[] = [];
-  let readyFor: ReadonlySet<string> | null = null;
-  return () => {
-    const { host, messages } = session;
-    const { encryptedQueues } = messages;
-    if (readyFor !== encryptedQueues) {
-      const sealed = operations.map((operation) => storedPayload(session, operation, encryptedQueues));
-      if (sealed.includes('no-key')) return keyMissing;
-      payloads = sealed as readonly (StoredPayload | null)[];
-      readyFor = encryptedQueues;
+  isOwnPush: boolean,
+): readonly TimerOperation[] | Refusal {
+  const ready: TimerOperation[] = [];
+  for (const [i, operation] of operations.entries()) {
+    if (operation.op === 'cancel') {
+      ready.push(operation);
+      continue;
     }
-    const ready: TimerOperation[] = [];
-    for (const [i, operation] of operations.entries()) {
-      if (operation.op === 'cancel') {
-        ready.push(operation);
-        continue;
-      }
-      const options = operation.headers === undefined ? null : parseOptions(JSON.parse(operation.headers));
-      if (typeof options === 'string')
-        return { ok: false, code: 'timers_bad_request', message: `operation ${i}: ${options}` };
-      const due = operation.due ?? firstRun(session, operation, i);
-      if (typeof due !== 'number') return due;
-      const { op, queue, timerKey, partition, txn, repeat, headers, subject = null } = operation;
-      const { payload, isEncrypted } = payloads[i] as StoredPayload;
-      const isDueImplied = operation.due === null;
-      ready.push({
-        op,
-        queue,
-        timerKey,
-        partition,
-        txn,
-        due,
-        isDueImplied,
-        repeat,
-        payload,
-        isEncrypted,
-        subject,
-        headers,
-      });
-    }
-    return storesTimers(ready) && host.isDiskFull() ? storageFull : ready;
-  };
-}
-
-/** Null = the operation has no payload. */
-function storedPayload(
-  session: Session,
-  operation: SentTimerOperation,
-  encrypted: ReadonlySet<string>,
-): StoredPayload | 'no-key' | null {
-  if (operation.op === 'cancel') return null;
-  const { payload, queue } = operation;
-  if (!encrypted.has(queue)) return { payload, isEncrypted: false };
-  const { cipher } = session.host;
-  return cipher === null ? 'no-key' : { payload: cipher.encrypt(payload, 0, payload.length), isEncrypted: true };
+    const options = operation.headers === undefined ? null : parseOptions(JSON.parse(operation.headers));
+    if (typeof options === 'string')
+      return { ok: false, code: 'timers_bad_request', message: `operation ${i}: ${options}` };
+    const due = operation.due ?? firstRun(session, operation, i);
+    if (typeof due !== 'number') return due;
+    const { op, queue, timerKey, partition, txn, repeat, payload, headers, subject = null } = operation;
+    const isDueImplied = operation.due === null;
+    ready.push({
+      op,
+      queue,
+      timerKey,
+      partition,
+      txn,
+      due,
+      isDueImplied,
+      repeat,
+      payload,
+      isOwnPush,
+      subject,
+      headers,
+    });
+  }
+  return storesTimers(ready) && session.host.isDiskFull() ? storageFull : ready;
 }
 
 /** The first run of a repeating timer, as in PushItems. */

@@ -39,7 +39,6 @@ import { ItemFields } from '../links/item-fields.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Text } from '../loop/text.ts';
 import { messageIdOf } from '../reads/record-view.ts';
-import { encryptItems } from './encrypt-items.ts';
 
 export const gone = { result: 'gone' } as const;
 
@@ -99,9 +98,11 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
   const headers = view.headersStart < 0 ? noHeaders : view.bytes.subarray(view.headersStart, view.headersEnd);
   const subject = view.subjectStart < 0 ? null : view.bytes.slice(view.subjectStart, view.subjectEnd);
   const traceIds = view.traceStart < 0 ? null : [view.bytes.slice(view.traceStart, view.traceStart + 16)];
-  const plain = { ...oneItem(queue, partition, `dlq:${id}`, payload, headersOfCopy(headers)), subject, traceIds };
+  const copy = oneItem(queue, partition, `dlq:${id}`, payload, headersOfCopy(headers));
+  // A payload that was stored in clear text was the own push of a plain queue.
+  const plain = { ...copy, subject, traceIds, isOwnPush: (view.flags & recordFlag.encrypted) === 0 };
   const isRemote = session.access.facts.remotePush?.id === id || isElsewhere(session, queue, partition);
-  const outcome = isRemote ? pushElsewhere(session, id, { queue, partition }, plain) : pushHere(session, queue, plain);
+  const outcome = isRemote ? pushElsewhere(session, id, { queue, partition }, plain) : pushHere(session, plain);
   if (outcome.ok === 'needs-load') return outcome;
   if (outcome.ok === false) return { result: 'refused', refusal: outcome };
   if (outcome.statuses[0] === itemStatus.error) return refused('body_too_large', 'the payload is too large to store');
@@ -138,15 +139,9 @@ function matches({ state }: Session, hidden: Queue, partition: string, plain: Pu
   });
 }
 
-function pushHere(session: Session, queue: string, plain: PushItems): PushOutcome | Refusal | NeedsLoad {
-  const { context, hasher, host, messages, tally } = session;
-  const items = encryptItems(plain, messages.encryptedQueues, host.cipher);
-  if (items === 'no-key') {
-    const message = `queue ${queue} has encryptionEnabled, but the broker has no key: start it with LANEMQ_ENCRYPTION_KEY`;
-    return { ok: false, code: 'encryption_key_missing', message };
-  }
+function pushHere({ context, hasher, tally }: Session, items: PushItems): PushOutcome | Refusal | NeedsLoad {
   hashPushItems(items, hasher);
-  const outcome = decider.decide(context, items, messages.encryptedQueues);
+  const outcome = decider.decide(context, items);
   if (outcome.ok === true && outcome.statuses[0] !== itemStatus.error) tally.countPushed(outcome);
   return context.state.tenants.limits.isWaiting ? needsLoad : outcome;
 }

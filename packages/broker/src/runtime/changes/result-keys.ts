@@ -1,5 +1,6 @@
 /** Writes and reads the keys that hold results and progress; core/decisions/results.ts names them. */
-import { decodeBase64, encodeBase64 } from '../../codec/mod.ts';
+
+import { decodeBase64 } from '../../codec/mod.ts';
 import {
   type DecisionContext,
   emitKv,
@@ -8,6 +9,7 @@ import {
   keysQuotaRefusal,
   kvOffRefusal,
   kvPlace,
+  missingKeyRefusal,
   type OriginPlace,
   type Place,
   PlannedKeys,
@@ -19,9 +21,10 @@ import {
   supersededKey,
 } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
+import { decrypted } from '../loop/sealed-journal.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Text } from '../loop/text.ts';
-import { keyMissing, storageFull } from './storage-refusals.ts';
+import { storageFull } from './storage-refusals.ts';
 
 /** A result or a progress report, with the place at which its group read the message. */
 export interface StoredResult extends Place {
@@ -79,17 +82,12 @@ export function writeResult(
 ): number | Refusal {
   const refusal = host.isDiskFull() ? { ...storageFull, message: 'storage is full' } : kvOffRefusal(context);
   if (refusal !== null) return refusal;
-  const { queue } = subscription;
-  let stored = `0,${text}`;
-  if (queue.base.options.encryptionEnabled) {
-    if (host.cipher === null) return keyMissing;
-    const bytes = utf8(text);
-    stored = `1,"${utf8Text(encodeBase64(host.cipher.encrypt(bytes, 0, bytes.length)))}"`;
-  }
+  const lacksKey = missingKeyRefusal(context.state, subscription.queue);
+  if (lacksKey !== null) return lacksKey;
   const planned = new PlannedKeys();
   const place = kvPlace(context.tenant, key.namespace, key.key);
   const ttlUs = ttlSeconds * 1e6;
-  const version = planned.write(context, key, place, `[${pid},${offset},${stored}]`, context.nowUs + ttlUs);
+  const version = planned.write(context, key, place, `[${pid},${offset},0,${text}]`, context.nowUs + ttlUs);
   const refused =
     planReference(context, planned, subscription, key, { pid, offset }, context.nowUs + ttlUs) ??
     keysQuotaRefusal(context, planned);
@@ -111,13 +109,4 @@ function decryptedText(cipher: PayloadCipher | null, quoted: Uint8Array): string
   const bytes = decodeBase64(quoted, 1, quoted.length - 1);
   const clear = bytes && decrypted(cipher, bytes);
   return clear ? utf8Text(clear) : null;
-}
-
-/** Null if the broker has no key, or another one. */
-export function decrypted(cipher: PayloadCipher | null, bytes: Uint8Array): Uint8Array | null {
-  try {
-    return cipher?.decrypt(bytes, 0, bytes.length) ?? null;
-  } catch {
-    return null;
-  }
 }

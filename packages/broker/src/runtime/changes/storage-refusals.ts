@@ -7,9 +7,3 @@ export const storageFull: Refusal = {
   message: 'storage is full on at least one node: pushes are refused until space is free again',
   retryAfterSeconds: 1,
 };
-
-export const keyMissing: Refusal = {
-  ok: false,
-  code: 'encryption_key_missing',
-  message: 'the queue has encryptionEnabled, but the broker has no key: start it with LANEMQ_ENCRYPTION_KEY',
-};

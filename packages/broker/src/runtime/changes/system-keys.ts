@@ -2,12 +2,10 @@
  * Replicated keys of the broker itself. They are ordinary key-value records under a tenant number that no client has,
  * so older members of a cluster replicate and snapshot them too.
  */
-import { type BrokerState, kvPlace } from '../../core/mod.ts';
+import { type BrokerState, kvPlace, systemTenant as tenant } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
-
-const tenant = 0x7fff_ffff;
 
 export interface SystemKeys {
   /** The JSON value; null = there is none. */

@@ -25,6 +25,7 @@ import {
   isRunMissed,
   isTimerDue,
   itemStatus,
+  missingKeyRefusal,
   type NextDate,
   PushDecider,
   type Refusal,
@@ -245,7 +246,7 @@ export class TimerFiring {
    * dead letter, or has pushed the messages of those that one user has scheduled.
    */
   decide(queue: TimerQueue, timers: readonly LoadedTimer[]): readonly DueTimer[] | 'needs-load' | 'later' {
-    const { context, hasher, host, messages, pace, state, tally, turns } = this.#session;
+    const { context, hasher, host, pace, state, tally, turns } = this.#session;
     let due = timers.filter((timer) => isTimerDue(context, timer));
     const isTooFast = pace.store(queue.tenant, 0) !== null;
     if (!state.switches.timersFire || host.isDiskFull() || isTooFast) return due.map(withoutPayload);
@@ -258,7 +259,7 @@ export class TimerFiring {
         this.nextDate,
       );
     }
-    const isEncrypted = messages.encryptedQueues.has(queue.name);
+    const lacksKey = missingKeyRefusal(state, findQueue(context, queue.name)) !== null;
     const ready: (DueTimer & TimerMessage)[] = [];
     const keyRefusal = uniqueKeyRefusal(findQueue(context, queue.name));
     for (const timer of due) {
@@ -268,9 +269,10 @@ export class TimerFiring {
         decideTimerRetry(context, timer.row, keyRefusal.message);
         continue;
       }
-      const payload = this.#payloadOf(timer, isEncrypted);
-      if (typeof payload !== 'string') ready.push({ ...timer, payload });
-      else if (this.#failed(timer, payload) === 'filed') return 'later';
+      const { payload } = timer;
+      const isEncrypted = state.timers.isEncrypted(timer.row);
+      if (payload !== null && (isEncrypted || !lacksKey)) ready.push({ ...timer, payload, isEncrypted });
+      else if (this.#failed(timer, payload === null ? 'payload-damaged' : 'no-key') === 'filed') return 'later';
     }
     const fitting = ready.slice(0, this.#roomIn(queue.name, ready.length));
     if (fitting.length === 0) return ready.map(withoutPayload);
@@ -283,7 +285,7 @@ export class TimerFiring {
     hashPushItems(items, hasher);
     turns.addWork(items.bytes.length);
     const rows = now.map(({ row }) => row);
-    const outcome = decideFire(context, this.#pushes, items, rows, messages.encryptedQueues, this.nextDate);
+    const outcome = decideFire(context, this.#pushes, items, rows, this.nextDate);
     if (outcome.ok === 'needs-load') return 'needs-load';
     if (outcome.ok === false) {
       if (passingCodes.includes(outcome.code)) return [...now.map(withoutPayload), ...later];
@@ -326,21 +328,6 @@ export class TimerFiring {
     return Math.max(0, queue.sizeMax - backlog);
   }
 
-  /** The payload as the queue stores it now: its encryption may have been switched on or off since the timer was scheduled. */
-  #payloadOf({ row, payload }: LoadedTimer, isEncrypted: boolean): Uint8Array | TimerFault {
-    const { host, state } = this.#session;
-    if (payload === null) return 'payload-damaged';
-    if (state.timers.isEncrypted(row) === isEncrypted) return payload;
-    if (host.cipher === null) return 'no-key';
-    try {
-      return isEncrypted
-        ? host.cipher.encrypt(payload, 0, payload.length)
-        : host.cipher.decrypt(payload, 0, payload.length);
-    } catch {
-      return 'no-key';
-    }
-  }
-
   /** Has a timer tried again, or files its message as a dead letter after the last try. */
   #failed({ row, payload }: LoadedTimer, fault: TimerFault): 'waits' | 'filed' {
     const { context, hasher, host, state, tally } = this.#session;
@@ -354,10 +341,10 @@ export class TimerFiring {
       return 'waits';
     }
     host.log('error', `${name} cannot fire, and its message is a dead letter now: ${error}`);
-    const item = timerItems(state, timers.queueOf(row), [{ row, payload: payload ?? noPayload }]);
-    hashPushItems(item, hasher);
     const isEncrypted = payload !== null && timers.isEncrypted(row);
-    decideTimerLetter(context, row, item, isEncrypted, error, this.nextDate);
+    const item = timerItems(state, timers.queueOf(row), [{ row, payload: payload ?? noPayload, isEncrypted }]);
+    hashPushItems(item, hasher);
+    decideTimerLetter(context, row, item, error, this.nextDate);
     return 'filed';
   }
 }
@@ -372,8 +359,7 @@ const noPayload = Uint8Array.of(110, 117, 108, 108);
 
 const faultTexts: Readonly<Record<TimerFault, string>> = {
   'payload-damaged': 'its payload is damaged on the disk',
-  'no-key':
-    'its payload is encrypted, or has to be, and the broker has no key for that: start it with LANEMQ_ENCRYPTION_KEY',
+  'no-key': 'its payload has to be encrypted, and the broker has no key for that: start it with LANEMQ_ENCRYPTION_KEY',
 };
 
 /** Fires due timers of one queue. */

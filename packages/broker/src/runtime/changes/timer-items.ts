@@ -14,8 +14,9 @@ import { utf8 } from '../loop/text.ts';
 export interface TimerMessage {
   /** Row of the timer. */
   readonly row: number;
-  /** As it is to be stored. */
+  /** As the timer stores it. */
   readonly payload: Uint8Array;
+  readonly isEncrypted: boolean;
 }
 
 /** Messages for one queue, of timers that the same one has scheduled. Their hashes are not filled in yet. */
@@ -59,6 +60,9 @@ export function timerItems(state: BrokerState, queue: TimerQueue, messages: read
     slices,
     hashes: new Uint32Array(count * pushHash.stride),
     messageIds,
+    // A timer that may hold a copy was encrypted when it was scheduled.
+    isOwnPush: true,
+    encrypted: Uint8Array.from(messages, ({ isEncrypted }) => Number(isEncrypted)),
     subject: subject === undefined ? null : utf8(subject),
   };
 }

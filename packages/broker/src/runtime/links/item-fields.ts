@@ -71,7 +71,7 @@ export class ItemFields {
       let { bytes } = this.#items;
       let start = slices[item * pushSlice.stride + slice];
       let end = slices[item * pushSlice.stride + slice + 1];
-      if (isData && this.#links.origins[item]?.isEncrypted) {
+      if (isData && this.#items.encrypted?.[item]) {
         this.#plaintexts[item] ??= this.#decrypt(start, end);
         bytes = this.#plaintexts[item];
         start = 0;

@@ -195,7 +195,7 @@ export class LinkPlan implements PlannedLinks {
       const numbers = new Int32Array(run.items);
       const { due } = items;
       for (const item of due ? run.items : []) if (due && Math.abs(due[item]) <= stampUs) due[item] = 0;
-      journal.block(pid, first, stampUs, items, numbers, 0, numbers.length, false);
+      journal.block(pid, first, stampUs, items, numbers, 0, numbers.length);
       holdOrigins(context, pid, items, numbers);
       supersedeResults(context, queue, pid, items, numbers);
       for (let i = 0; due && i < numbers.length; i++) {

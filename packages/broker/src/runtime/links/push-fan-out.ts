@@ -1,6 +1,6 @@
 /** Routes a push to the readers of its queues, in the push's own log entry. */
 import { linkBytesMax } from '../../codec/mod.ts';
-import { type FanOut, itemStatus, type Origin, pushSlice } from '../../core/mod.ts';
+import { type FanOut, itemStatus, type Origin, pushSlice, sealedExtraBytes, sealsPayload } from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { downstreamOf, LinkPlan } from './link-plan.ts';
 
@@ -11,14 +11,14 @@ export function pushFanOut(session: Session): FanOut {
       const origins = new Array<Origin | undefined>(count);
       const subject = items.subject ?? null;
       for (const run of runs) {
-        const isEncrypted = run.queue.options.encryptionEnabled;
+        const isSealed = sealsPayload(state, run.queue, items.isOwnPush);
         for (const item of run.items) {
           origins[item] = items.links?.origins[item] ?? {
             originPid: pids[item],
             originOffset: offsets[item],
             originUs: nowUs,
             index: indexes[item],
-            isEncrypted,
+            isEncrypted: isSealed || items.encrypted?.[item] === 1,
             subject,
           };
         }
@@ -27,7 +27,7 @@ export function pushFanOut(session: Session): FanOut {
       for (let item = 0, s = 0; item < count; item++, s += pushSlice.stride) {
         if (statuses[item] !== itemStatus.queued) continue;
         const payloadBytes = items.slices[s + pushSlice.payloadEnd] - items.slices[s + pushSlice.payloadStart];
-        besides.bytes += linkBytesMax(items, item) + payloadBytes;
+        besides.bytes += linkBytesMax(items, item) + payloadBytes + (origins[item]?.isEncrypted ? sealedExtraBytes : 0);
         if (dues?.[item]) besides.delayed++;
       }
       const due = dues && items.due ? items.due.map((sent, item) => (sent >= 0 ? dues[item] : -dues[item])) : null;

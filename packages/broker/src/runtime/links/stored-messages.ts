@@ -83,7 +83,8 @@ export function linkItems(
     identity: state.identity,
     origins: messages.map((message) => (message?.isCopy ? undefined : message)),
   };
-  const items = { ...sent, bytes: writer.bytes, count, slices, hashes, messageIds, traceIds, links };
+  const encrypted = Uint8Array.from({ length: count }, (_, item) => Number(messages[item]?.isEncrypted ?? false));
+  const items = { ...sent, bytes: writer.bytes, count, slices, hashes, messageIds, traceIds, links, encrypted };
   hashPushItems(items, hasher);
   return items;
 }

@@ -63,34 +63,26 @@ export class TransactionLinks {
       }
     }
     if (loading.size > 0) return needsLoad;
-    const messages = this.#messages.map((message, item) => message && this.#copyIfRemoved(message, items, item));
+    const messages = this.#messages.map((message) => message && this.#copyIfRemoved(message));
     const exposed = messages.findIndex(
       (message, item) =>
         message &&
         !message.isEncrypted &&
         !message.isCopy &&
-        this.#session.messages.encryptedQueues.has(targetOf(items, item)),
+        findQueue(this.#session.context, targetOf(items, item))?.options.encryptionEnabled,
     );
     if (exposed >= 0) {
       const text = `queue ${targetOf(items, exposed)} has encryptionEnabled, but the linked payload is stored unencrypted: push a copy instead`;
       return { ok: false, code: 'bad_body', message: text };
     }
-    if (messages.every((message) => message !== null)) return linkItems(this.#session, messages, items);
-    return { ok: false, code: 'encryption_key_missing', message: 'the broker lacks the key of a linked message' };
+    return linkItems(this.#session, messages, items);
   }
 
-  /** A message that only a dead letter keeps would vanish with it. Null = the key is missing. */
-  #copyIfRemoved(message: StoredMessage, items: PushItems, item: number): StoredMessage | null {
-    const { state, host, messages } = this.#session;
-    const { originPid, originOffset, isEncrypted, payload } = message;
-    if (state.isKept(state.slotOf(originPid), originPid, originOffset)) return message;
-    if (messages.encryptedQueues.has(targetOf(items, item)) === isEncrypted) return { ...message, isCopy: true };
-    try {
-      const converted = host.cipher?.[isEncrypted ? 'decrypt' : 'encrypt'](payload, 0, payload.length);
-      return converted === undefined ? null : { ...message, payload: converted, isCopy: true };
-    } catch {
-      return null;
-    }
+  /** A message that only a dead letter keeps would vanish with it. */
+  #copyIfRemoved(message: StoredMessage): StoredMessage {
+    const { state } = this.#session;
+    const { originPid, originOffset } = message;
+    return state.isKept(state.slotOf(originPid), originPid, originOffset) ? message : { ...message, isCopy: true };
   }
 
   #slotOf({ source }: SentLink): number {

@@ -2,9 +2,11 @@
  * The journal of a shard: writes a record into the draft of the log's next entry, and applies it to the state from
  * those bytes. So live operation, recovery and the snapshot builder run the same code on the same bytes.
  */
+
 import { type Hasher, type RecordOutput, readRecords, recordWriters } from '../../codec/mod.ts';
 import { type BrokerState, type Journal, NewestIds } from '../../core/mod.ts';
 import type { EntryDraft } from '../../platform/ports/mod.ts';
+import type { Sealer } from './sealed-journal.ts';
 
 type Method = (...facts: unknown[]) => void;
 type Writer = (output: RecordOutput, ...facts: unknown[]) => void;
@@ -20,7 +22,8 @@ export class DraftJournal {
   /** Digest of the state before the first record of the draft. */
   digestBefore = 0;
 
-  constructor(draft: EntryDraft, state: BrokerState, hasher: Hasher) {
+  /** @param sealer missing for a journal that gets no values of clients */
+  constructor(draft: EntryDraft, state: BrokerState, hasher: Hasher, sealer?: Sealer) {
     this.#draft = draft;
     this.#state = state;
     const output: RecordOutput = { space: draft, hasher };
@@ -32,11 +35,12 @@ export class DraftJournal {
         this.#apply(address);
       };
     this.newestIds = new NewestIds(state.lastStampUs);
-    const block: typeof recordWriters.block = (to, pid, offset, stampUs, items, numbers, from, count, isEncrypted) => {
+    const block: typeof recordWriters.block = (to, pid, offset, stampUs, items, numbers, from, count) => {
       this.newestIds.note(pid, items, numbers, from, count);
-      recordWriters.block(to, pid, offset, stampUs, items, numbers, from, count, isEncrypted);
+      const sealed = sealer?.hasKey ? sealer.payloads(pid, items, numbers.subarray(from, from + count)) : null;
+      recordWriters.block(to, pid, offset, stampUs, items, numbers, from, count, sealed);
     };
-    this.write = methods({ ...recordWriters, block }, method) as Journal;
+    this.write = methods({ ...recordWriters, ...sealer?.writers(recordWriters), block }, method) as Journal;
   }
 
   /** Called when the draft was sealed. */

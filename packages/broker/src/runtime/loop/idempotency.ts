@@ -3,6 +3,7 @@ import { errorTable } from '@lanemq/protocol';
 import {
   applied,
   checkRequest,
+  isSealed,
   type Moment,
   pinsEntry,
   pushedStamps,
@@ -64,10 +65,12 @@ export class Idempotency {
       return null;
     }
     this.#replayed.add(found);
+    const body = this.#session.state.sealing.open(found.body);
+    const kind = isSealed(body) ? 'applied' : found.kind;
     return (failure) => {
-      if (failure === null && found.kind !== 'applied') note.state = 'final';
-      if (failure === null && found.kind === 'response') note.replay = found;
-      operation.release(failure ?? (found.kind === 'refusal' ? JSON.parse(found.body) : responseGone(note.id)));
+      if (failure === null && kind !== 'applied') note.state = 'final';
+      if (failure === null && kind === 'response') note.replay = { ...found, body };
+      operation.release(failure ?? (kind === 'refusal' ? JSON.parse(body) : responseGone(note.id)));
     };
   }
 

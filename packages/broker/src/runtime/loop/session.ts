@@ -31,7 +31,6 @@ import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
 import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
-import { encryptedErrors } from '../jobs/encrypted-errors.ts';
 import { JobIndexes } from '../jobs/job-indexes.ts';
 import { JobKeys } from '../jobs/job-keys.ts';
 import { Backfills } from '../links/backfills.ts';
@@ -62,6 +61,7 @@ import { Loader } from './loader.ts';
 import { type Operation, SimpleOperation } from './operations.ts';
 import { ReadyWatches } from './ready-watches.ts';
 import { RunningSeeks } from './running-seeks.ts';
+import { Sealer } from './sealed-journal.ts';
 import { type ShardHost, type ShardOptions, type TenancyOptions, tenancyDefaults } from './shard-host.ts';
 import type { Tally } from './tally.ts';
 import { nobody, Turns } from './turns.ts';
@@ -96,6 +96,7 @@ export class Session {
   readonly state: BrokerState;
   readonly hasher: Hasher;
   readonly access: StoreAccess;
+  readonly sealer: Sealer;
   readonly journal: DraftJournal;
   readonly schedule: Schedule;
   /** State, journal and time for the operation that is being decided. */
@@ -152,10 +153,11 @@ export class Session {
     this.hasher = hasher;
     this.jobIndexes = new JobIndexes(this);
     this.access = new StoreAccess(store, host.scheduler);
-    this.journal = new DraftJournal(store.log.draft, state, hasher);
+    this.sealer = new Sealer(state, host);
+    this.journal = new DraftJournal(store.log.draft, state, hasher, this.sealer);
     this.tenancy = { ...tenancyDefaults, ...options.tenancy };
     state.isQueenMode = options.isQueenMode ?? false;
-    state.errorTexts = encryptedErrors(host);
+    state.sealing = this.sealer;
     state.tenants.defaults = this.tenancy.quota;
     this.sharedLimits = host.siblings === undefined ? null : new SharedLimits(this, host.siblings);
     if (this.sharedLimits !== null) state.tenants.limits = this.sharedLimits;

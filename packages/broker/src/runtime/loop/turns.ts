@@ -57,6 +57,8 @@ const tenantShareBytes = 64 * 1024;
 /** Work that each operation counts for when tenants take turns, whatever it does; in bytes. */
 const operationWork = 512;
 
+const membersPollMs = 100;
+
 const usPerSecond = 1_000_000;
 
 interface Held {
@@ -173,7 +175,7 @@ export class Turns {
     const { log } = store;
     // The disk is behind: go on when it has caught up.
     this.#isPutOff = log.nextSequence - 1 - log.durableSequence >= turnLimits.unsyncedEntries;
-    if (this.#isPutOff) return;
+    if (this.#isPutOff || this.#awaitsMembers()) return;
     this.number++;
     tally.counters.turns++;
     this.#nowUs = host.clock.nowUs();
@@ -218,6 +220,17 @@ export class Turns {
     if (state.hasGarbage) state.collectGarbage(turnLimits.garbagePartitions);
     if (this.#queue.size > 0 || moreDeadlines || state.hasGarbage) this.request();
     snapshots.consider();
+  }
+
+  /** See `Sealer.awaitsMembers`. */
+  #awaitsMembers(): boolean {
+    if (!this.#session.sealer.awaitsMembers || this.isDraining) return false;
+    this.#isRequested = true;
+    this.#session.host.scheduler.after(membersPollMs, () => {
+      this.#isRequested = false;
+      this.request();
+    });
+    return true;
   }
 
   /** After a freeze, whole turns extend the leases before any of them expires, and before the requests that piled up. */

@@ -1,5 +1,6 @@
 import { foldError } from '@lanemq/protocol';
 import type { BrokerState, DeadLetterRecord } from '../../core/mod.ts';
+import { openError } from '../../core/mod.ts';
 import type { LetterFilter } from '../../engine/mod.ts';
 
 /** True when the filter looks at more than the group, so that every dead letter must be compared. */
@@ -22,9 +23,9 @@ export function matchesFilter(state: BrokerState, row: DeadLetterRecord, filter:
   const { partition = null, error = null, fromUs = null, toUs = null } = filter;
   if (fromUs !== null && row.stampUs < fromUs) return false;
   if (toUs !== null && row.stampUs > toUs) return false;
-  if (error !== null && !matchesError(state.errorTexts.toClear(row.error), error)) return false;
+  if (error !== null && !matchesError(openError(state, row.error), error)) return false;
   if (partition !== null && partitionOf(state, row) !== partition) return false;
-  return filter.cause === undefined || foldError(state.errorTexts.toClear(row.error), true) === filter.cause;
+  return filter.cause === undefined || foldError(openError(state, row.error), true) === filter.cause;
 }
 
 function partitionOf(state: BrokerState, row: DeadLetterRecord): string | null {

@@ -1,12 +1,16 @@
 /** Finds the encrypted payloads that a store retains. */
+
 import { type BlockReader, readLogEntries, recordFlag } from '../../codec/mod.ts';
+import { isSealed, namesOfPlace } from '../../core/mod.ts';
 import type { Scheduler } from '../../platform/ports/mod.ts';
+import { ciphertextOf } from '../loop/sealed-journal.ts';
 import type { Store } from './store.ts';
 import { StoreAccess, StoreDamage } from './store-access.ts';
 
 export interface EncryptedPayload {
-  readonly kind: 'message' | 'dead letter' | 'timer' | 'log entry';
-  readonly queue: { readonly name: string; readonly tenant: number };
+  readonly kind: 'message' | 'dead letter' | 'timer' | 'log entry' | 'key';
+  /** Its queue, or the namespace of a key. */
+  readonly owner: { readonly name: string; readonly tenant: number };
   readonly bytes: Uint8Array;
 }
 
@@ -20,9 +24,15 @@ export async function* encryptedPayloads(store: Store, scheduler: Scheduler): As
     const value = { ...timers.payloadOf(row), at: 0 };
     const bytes = new Uint8Array(value.length);
     if ((await access.readValues([value], bytes).catch(skipDamage)) !== null)
-      yield { kind: 'timer', queue: timers.queueOf(row), bytes };
+      yield { kind: 'timer', owner: timers.queueOf(row), bytes };
   }
-  // A queue keeps its encrypted messages when encryption is turned off.
+  for (const [place, { value }] of state.kv.all(state.lastStampUs)) {
+    const bytes = isSealed(value) ? ciphertextOf(value) : null;
+    if (bytes === null) continue;
+    const { tenant, namespace } = namesOfPlace(place);
+    yield { kind: 'key', owner: { tenant, name: namespace }, bytes };
+  }
+  // A plain queue may have encrypted copies, and keeps its encrypted messages when encryption is turned off.
   const queues = [...queueByNumber.values()].sort(
     (a, b) => Number(b.options.encryptionEnabled) - Number(a.options.encryptionEnabled),
   );
@@ -33,8 +43,8 @@ export async function* encryptedPayloads(store: Store, scheduler: Scheduler): As
       const from = Math.max(partitions.logStart[slot], isSampled ? partitions.nextOffset[slot] - 1 : 0);
       for (let offset = from; offset < partitions.nextOffset[slot];) {
         const block = await access.readBlock(slot, partitions.pid[slot], offset).catch(skipDamage);
-        const bytes = ciphertextAt(block, offset);
-        if (bytes !== null) yield { kind: 'message', queue, bytes };
+        const bytes = ciphertextFrom(block, offset);
+        if (bytes !== null) yield { kind: 'message', owner: queue, bytes };
         offset = block === null ? offset + 1 : block.firstOffset + block.count;
       }
     }
@@ -43,9 +53,9 @@ export async function* encryptedPayloads(store: Store, scheduler: Scheduler): As
     const slot = state.slotOf(pid);
     if (slot < 0) continue;
     const bytes = ciphertextAt(await access.readBlock(slot, pid, offset).catch(skipDamage), offset);
-    if (bytes !== null) yield { kind: 'dead letter', queue: state.queueOfSlot(slot), bytes };
+    if (bytes !== null) yield { kind: 'dead letter', owner: state.queueOfSlot(slot), bytes };
   }
-  // A log is encrypted by the option at the time of each append, whatever its message is.
+  // A log is encrypted if the broker had a key at the time of the append, whatever its message is.
   const { logs, isLogLive } = state.jobs;
   for (const row of [...logs.all()].filter(isLogLive)) {
     const queue = state.queueOfSlot(state.slotOf(logs.pid[row])).base;
@@ -54,9 +64,18 @@ export async function* encryptedPayloads(store: Store, scheduler: Scheduler): As
       if (run.length === 0 || (await access.readValues([{ ...run, at: 0 }], bytes).catch(skipDamage)) === null)
         continue;
       const entry = readLogEntries(bytes).find(({ isEncrypted }) => isEncrypted);
-      if (entry !== undefined) yield { kind: 'log entry', queue, bytes: entry.value };
+      if (entry !== undefined) yield { kind: 'log entry', owner: queue, bytes: entry.value };
     }
   }
+}
+
+/** The first one in the block, from `offset` on. */
+function ciphertextFrom(block: BlockReader | null, offset: number): Uint8Array | null {
+  for (let at = offset; block !== null && at < block.firstOffset + block.count; at++) {
+    const bytes = ciphertextAt(block, at);
+    if (bytes !== null) return bytes;
+  }
+  return null;
 }
 
 function ciphertextAt(block: BlockReader | null, offset: number): Uint8Array | null {

@@ -2,8 +2,8 @@
  * Fills in the payloads of links, so that readers of blocks need not know about them. A stored block can refer to gigabytes,
  * so it is resolved in windows of a few messages.
  */
-import { BlockReader, lostPayload, ResolvedBlock } from '../../codec/mod.ts';
-import { type BrokerState, isGone } from '../../core/mod.ts';
+import { BlockReader, blankIdentity, lostPayload, ResolvedBlock } from '../../codec/mod.ts';
+import { type BrokerState, isErased, isGone } from '../../core/mod.ts';
 import type { BlockLocation } from '../../platform/ports/mod.ts';
 
 const windowMessages = 64;
@@ -114,12 +114,21 @@ export class LinkResolver {
     return window;
   }
 
-  /** A copy of a window, with the messages before `offset` if they fit, for callers that walk backwards. */
+  /**
+   * A copy of a window, with the messages before `offset` if they fit, for callers that walk backwards. Whatever shows a stored
+   * message reads it here, so a link to an erased message looks at once as it will after the next erasure pass. Decisions use the
+   * other windows, since a consumer may still ack such a link by its ID.
+   */
   async resolveAround(stored: BlockReader, offset: number): Promise<BlockReader> {
     const before = (offset - stored.firstOffset) % windowMessages;
     const window = before === 0 ? null : await this.resolve(stored, offset - before).catch(() => null);
     const hasOffset = window !== null && window.count > before;
-    return openCopy(hasOffset ? window : await this.resolve(stored, offset), new BlockReader());
+    const copy = openCopy(hasOffset ? window : await this.resolve(stored, offset), new BlockReader());
+    for (let index = 0; index < copy.count; index++) {
+      const { originPid, originOffset } = copy.select(index);
+      if (originPid !== 0 && isErased(this.#store.state, originPid, originOffset)) blankIdentity(copy, index);
+    }
+    return copy;
   }
 
   #read(pid: number, place: BlockLocation): Promise<BlockReader> {

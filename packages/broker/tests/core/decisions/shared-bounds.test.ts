@@ -105,7 +105,7 @@ describe('a tenant with half of a bound gets no more of it, while another one do
     const facts = { namespace: '', task: '', options, setOptions: [], createdAtUs: 3 };
     for (const tenant of [calm, busy]) state.queue({ ...facts, number: tenant + 1, tenant, name: 'q' });
     const transactions = new TransactionDecider();
-    const nothing = { acks: [], push: null, requiredLeases: [], kv: [], timers: [], encrypted: new Set<string>() };
+    const nothing = { acks: [], push: null, requiredLeases: [], kv: [], timers: [] };
     const metadata = 'x'.repeat(limits.positionMetadataBytesMax);
     const note = (tenant: number, partition: number, text: string | null = metadata): string => {
       const name = { partition: Buffer.from(`p${partition}`), partitionHash: partition };
@@ -157,7 +157,7 @@ describe('a tenant with half of a bound gets no more of it, while another one do
     const { state, context } = begin();
     const schedule = (tenant: number): string => {
       const facts = { queue: 'q', timerKey: 'k', partition: 'p', txn: 't', due: -1001, repeat: null };
-      const timer = { op: 'schedule', ...facts, payload: Buffer.from('1'), isEncrypted: false } as const;
+      const timer = { op: 'schedule', ...facts, payload: Buffer.from('1'), isOwnPush: true } as const;
       const outcome = planTimers(context(tenant), [timer], limits.timerHorizonMsMax);
       return 'ok' in outcome ? outcome.code : 'done';
     };

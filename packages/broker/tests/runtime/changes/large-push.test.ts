@@ -32,7 +32,6 @@ it('a large push that gets no memory for its second part is refused, and says th
   let parts = 0;
   const host = {
     hasher: await createHasher(1, 2),
-    isEncrypting: false,
     turnBudget: new TurnBudget(turns, { elapsedUs: () => 0 }),
     refuseWhole: () => null,
     decidePart: (part: PushItems) => {
@@ -65,7 +64,6 @@ it('may have more items for partitions of one name in several queues than for on
   const turns = { number: 0 };
   const host = {
     hasher: await createHasher(1, 2),
-    isEncrypting: false,
     turnBudget: new TurnBudget(turns, { elapsedUs: () => 0 }),
     refuseWhole: () => null,
     decidePart: stored,

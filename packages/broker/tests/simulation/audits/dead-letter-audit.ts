@@ -3,7 +3,7 @@
 import { type BrokerState, itemStatus, parseId } from '../../../src/core/mod.ts';
 import type { ReplayOutcome, ReplayTarget } from '../../../src/engine/mod.ts';
 import type { DeadLetterPage, DeadLetterView } from '../../../src/features/dead-letters/views.ts';
-import { encryptedErrors } from '../../../src/runtime/jobs/encrypted-errors.ts';
+import { Sealer } from '../../../src/runtime/loop/sealed-journal.ts';
 import { firstLeft } from '../expected/expected-again.ts';
 import { deadLetterKey, type ExpectedBroker } from '../expected/expected-broker.ts';
 import { type FiledRow, givenUp, isGivenUp } from '../expected/expected-limits.ts';
@@ -38,9 +38,9 @@ interface GivenUpRow extends FiledRow {
 }
 
 // A state that was just recovered has no session yet, which would give it the key.
-const { toClear } = encryptedErrors({ cipher: new SimulatedCipher() });
+const cipher = new SimulatedCipher();
 const lettersOf = (state: BrokerState) =>
-  [...state.deadLetters.all()].map((row) => ({ ...row, error: toClear(row.error) }));
+  [...state.deadLetters.all()].map((row) => ({ ...row, error: new Sealer(state, { cipher }).open(row.error) }));
 
 export class DeadLetterAudit {
   readonly #host: DeadLetterAuditHost;

@@ -2,7 +2,9 @@
 
 import type { BrokerState, KvChanges, KvOperation, KvResult, KvWatchCommand } from '../../../src/core/mod.ts';
 import type { KvOutcome } from '../../../src/features/kv/views.ts';
+import { Sealer } from '../../../src/runtime/loop/sealed-journal.ts';
 import type { ChangeLog } from '../expected/change-log.ts';
+import { SimulatedCipher } from '../host/simulated-cipher.ts';
 import type { Moment } from './moment.ts';
 import { ensure } from './violation.ts';
 
@@ -121,13 +123,15 @@ export class KvAudit {
   }
 
   /** Compares all keys of the state with the expected ones. */
-  compare({ kv, lastStampUs }: BrokerState): void {
+  compare(state: BrokerState): void {
+    const { kv, lastStampUs } = state;
+    const sealer = new Sealer(state, { cipher: new SimulatedCipher() });
     const expected = [...this.#keys]
       .filter(([, { endsUs }]) => endsUs > lastStampUs)
       .sort(([a], [b]) => (a < b ? -1 : 1));
     const stored = [...kv.all(lastStampUs)].map(([place, { value, version, expiresUs }]) => {
       const key = place.split('\0').slice(1).join('/');
-      return [key, { value, version, endsUs: expiresUs === 0 ? null : expiresUs }];
+      return [key, { value: sealer.open(value), version, endsUs: expiresUs === 0 ? null : expiresUs }];
     });
     const [wanted, found] = [JSON.stringify(expected), JSON.stringify(stored)];
     ensure(wanted === found, `the keys are ${wanted}, not ${found}`);
