@@ -10,8 +10,8 @@
  */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { declaredParametersSource } from '../dist/scripts/openapi/declared-routes.js';
 import { withApiReference } from '../dist/scripts/openapi/mod.js';
-import { declaredParametersSource, declaredRoutes, narrowingNames } from '../dist/scripts/openapi/scopes.js';
 import { signaturesSource } from '../dist/scripts/signatures/mod.js';
 import { routes } from '../packages/broker/dist/src/app/routes.js';
 import { flagText, meaningText, operandsText } from '../packages/broker/dist/src/cli/arguments.js';
@@ -155,8 +155,8 @@ ${table(['Option', 'Values', 'Default', 'Meaning'], queueRows)}
 
 ## Broker options
 
-Options of \`lanemq serve\`. A flag overrides its environment variables, which apply in the order listed. Unknown flags and
-out-of-range values are refused. Sizes and durations accept [units](input-formats.md).
+Options of \`lanemq serve\`. A flag overrides its environment variables, which apply in the order listed. Unknown flags, unknown
+\`LANEMQ_\` variables and out-of-range values are refused. \`JWT_SECRET\`, \`JWT_PUBLIC_KEY\` and \`JWT_JWKS_URL\` are read only with \`--compat queen\`. Sizes and durations accept [units](input-formats.md).
 
 ${optionsMarkdown()}
 ## Fixed limits
@@ -354,7 +354,7 @@ const api = JSON.parse(reference['packages/broker/openapi.json']);
 const files = {
   ...reference,
   'packages/broker/src/http/declared-parameters.ts': declaredParametersSource(api),
-  'packages/client/src/arguments/signatures.ts': signaturesSource(narrowingNames(declaredRoutes(api))),
+  'packages/client/src/arguments/signatures.ts': signaturesSource(),
 };
 const stale = Object.entries(files).filter(([path, text]) => current(path) !== text);
 for (const [path, text] of stale) {

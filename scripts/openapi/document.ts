@@ -5,8 +5,8 @@ import { referencedBy, type Schema, type Schemas } from './schema.ts';
 
 const description =
   "The Queen MQ API with LaneMQ's extensions, and the Actionbase queue/v1 API. A 2xx response is sent once its effect " +
-  'is on disk, except for ephemeral queues. Clients should ignore unknown response fields. The LaneMQ-Warning response ' +
-  'header names request fields that had no effect. The binary request formats are not described here.';
+  'is on disk, except for ephemeral queues. Clients should ignore unknown response fields. A request that changes state ' +
+  'gets 400 for a parameter or field that is not declared here. The binary request formats are not described here.';
 
 const bearer = {
   type: 'http',

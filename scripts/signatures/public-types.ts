@@ -161,7 +161,7 @@ class Reader {
 
 /**
  * Methods that destroy, skip or release something, except `redrive`, which checks its filters itself.
- * tests/client/narrowing.extended.test.ts finds those that are missing.
+ * tests/client/undeclared-options.extended.test.ts finds those that are missing.
  */
 export const destructiveMethod =
   /^(delete|remove|purge|truncate|reset|cancel|resume|try|handOver|rateLimit|updateConsumerGroup)|^(enable|disable|batch)$/;

@@ -357,18 +357,20 @@ describe('tenants', () => {
     await push(tenant, 'orders', 20);
     await send(tenant, 'POST', '/api/v1/configure', { queue: 'orders', options: { leaseTime: 9 } });
     await send(tenant, 'POST', '/api/v1/consumer-groups/billing/queues/orders/seek', { toBeginning: true });
-    await send(tenant, 'POST', '/api/v1/consumer-groups/billing/queues/none/seek', { toBeginning: true });
-    await send(tenant, 'DELETE', '/api/v1/resources/queues/orders?token=eyJhbGci.eyJzdWIi.c2lnbmF0dXJl');
+    await send(tenant, 'POST', '/api/v1/consumer-groups/billing/queues/eyJhbGci.eyJzdWIi.c2lnbmF0dXJl/seek', {
+      toBeginning: true,
+    });
+    await send(tenant, 'DELETE', '/api/v1/resources/queues/orders');
     await broker.killAndRestart();
     const entries = await audit(tenant);
     assert.deepEqual(
       entries.map(({ action }) => action),
       ['queue.delete', 'group.seek', 'group.seek', 'queue.configure'],
     );
-    const [deleted, , seek, configured] = entries;
+    const [deleted, mistaken, seek, configured] = entries;
     assert.deepEqual([deleted.effects['messages'], deleted.effects['partitions']], [-20, -10]);
     assert.deepEqual([deleted.outcome, deleted.method, deleted.address], ['done', 'DELETE', '127.0.0.1']);
-    assert.equal(deleted.path, '/api/v1/resources/queues/orders?token=[token]');
+    assert.equal(mistaken.path, '/api/v1/consumer-groups/billing/queues/[token]/seek');
     assert.ok(seek.effects['records'] >= 10);
     assert.equal(configured.request, '{"queue":"orders","options":{"leaseTime":9}}');
     assert.ok(Math.abs(Date.parse(deleted.at) - clock.nowMs()) < 60_000);

@@ -43,9 +43,9 @@ async function pausedSockets(port: number, count: number): Promise<Socket[]> {
 
 describe('connections that send no HTTP', () => {
   it('other protocols and random bytes are refused and closed, and hurt nobody', async (context) => {
-    const seed = chooseSeed('LANEMQ_HOSTILE_SEED');
+    const seed = chooseSeed('LANEMQ_TEST_HOSTILE_SEED');
     context.diagnostic(
-      `repeat with: LANEMQ_HOSTILE_SEED=${seed} node --test dist/tests/bad-input/connections.extended.test.js`,
+      `repeat with: LANEMQ_TEST_HOSTILE_SEED=${seed} node --test dist/tests/bad-input/connections.extended.test.js`,
     );
     const random = new SeededRandom(seed);
     await underWatch(context, { args: ['--receive-timeout-ms', '4000'] }, {}, async (broker) => {
@@ -265,9 +265,9 @@ describe('clients that send ahead', () => {
   });
 
   it('requests of all sizes, cut anywhere, are answered in order to a client that reads late', async (context) => {
-    const seed = chooseSeed('LANEMQ_HOSTILE_SEED');
+    const seed = chooseSeed('LANEMQ_TEST_HOSTILE_SEED');
     context.diagnostic(
-      `repeat with: LANEMQ_HOSTILE_SEED=${seed} node --test dist/tests/bad-input/connections.extended.test.js`,
+      `repeat with: LANEMQ_TEST_HOSTILE_SEED=${seed} node --test dist/tests/bad-input/connections.extended.test.js`,
     );
     const random = new SeededRandom(seed);
     await serving({ isPooled: true }, async (broker) => {

@@ -289,9 +289,9 @@ describe('parameters that make no sense', () => {
 
   // S-076
   it('whatever the parameters are, an answer is a success or a named error, never a 5xx', async (context) => {
-    const seed = chooseSeed('LANEMQ_HOSTILE_SEED');
+    const seed = chooseSeed('LANEMQ_TEST_HOSTILE_SEED');
     context.diagnostic(
-      `repeat with: LANEMQ_HOSTILE_SEED=${seed} node --test dist/tests/bad-input/names.extended.test.js`,
+      `repeat with: LANEMQ_TEST_HOSTILE_SEED=${seed} node --test dist/tests/bad-input/names.extended.test.js`,
     );
     const random = new SeededRandom(seed);
     const { client } = broker;

@@ -213,7 +213,7 @@ describe('command-line input', { skip: isOverTls }, () => {
       ['due misread --to 1h', /--to needs --move/],
       ['dead misread --causes --error x', /--causes cannot be combined with --error/],
       ['configure misread encryption=true', /there is no option encryption/],
-      ['configure misread retentionSeconds=7d', /set retentionEnabled to true/],
+      ['configure misread retentionEnabled=on', /removes nothing by itself/],
     ] as const) {
       const { code, err } = await lanemq(args);
       assert.match(err, expected);

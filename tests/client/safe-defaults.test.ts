@@ -529,7 +529,14 @@ test('Queen only logs what LaneClient refuses', async () => {
   const logger = { info() {}, warn: (line: unknown) => lines.push(line), error() {} };
   await using queen = new Queen({ url: broker.url, logger, unknown: 1 } as never);
   const queue = queen.queue(freshName('queen'));
-  await queue.config({ unknown: 1 } as never).create();
+  // The SDK only logs this one too, and the broker refuses it.
+  await assert.rejects(
+    queen
+      .queue(queue.name)
+      .config({ unknown: 1 } as never)
+      .create(),
+    /has no field unknown/,
+  );
   await queue.push({ data: 1 }, { unknown: 1 } as never);
   await queen.kv.put(queue.name, 'k', 1, { ttl: '1h', unknown: 1 } as never);
   const [message] = await queue.group('g').subscriptionMode('earliest').pop();

@@ -2,7 +2,7 @@
  * Three real brokers over three real NATS servers, under clients that use everything, while brokers, servers and networks fail. Nothing that was
  * answered may be lost, doubled or out of order, and writes must go on. The failover benchmark measures how soon.
  *
- *   LANEMQ_CLUSTER_SEED   the seed of a run that failed
+ *   LANEMQ_TEST_CLUSTER_SEED   the seed of a run that failed
  *   LANEMQ_TEST_SLOW=1    longer outages, and combined faults
  */
 import assert from 'node:assert/strict';
@@ -16,7 +16,7 @@ import { chooseSeed } from '../support/seeded-random.ts';
 import { testedShards } from '../support/tested-shards.ts';
 
 const stream = `lanemq-${testedShards - 1}`;
-const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
+const seed = chooseSeed('LANEMQ_TEST_CLUSTER_SEED');
 /** Longer than the lease of an owner, 2.5 s. */
 const outageMs = sized(3000, 30_000);
 
@@ -25,7 +25,7 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
   let loads = 0;
 
   before(async () => {
-    process.stdout.write(`LANEMQ_CLUSTER_SEED=${seed}\n`);
+    process.stdout.write(`LANEMQ_TEST_CLUSTER_SEED=${seed}\n`);
     cluster = await BrokerCluster.start({
       nats: 3,
       hasProxies: true,

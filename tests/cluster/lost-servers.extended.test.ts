@@ -13,7 +13,7 @@ import { LogConnections } from './log-connections.ts';
 
 const patienceMs = 120_000;
 /** Faults in the test of many faults. */
-const rounds = chooseCount('LANEMQ_CLUSTER_ROUNDS', 20);
+const rounds = chooseCount('LANEMQ_TEST_CLUSTER_ROUNDS', 20);
 
 describe('a log in three NATS servers', { skip: withoutNats }, () => {
   let nats: NatsServers;
@@ -152,8 +152,8 @@ describe('a log in three NATS servers', { skip: withoutNats }, () => {
   });
 
   soakTest('loses nothing over many faults of all kinds', async () => {
-    const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
-    process.stdout.write(`LANEMQ_CLUSTER_SEED=${seed} LANEMQ_CLUSTER_ROUNDS=${rounds}\n`);
+    const seed = chooseSeed('LANEMQ_TEST_CLUSTER_SEED');
+    process.stdout.write(`LANEMQ_TEST_CLUSTER_SEED=${seed} LANEMQ_TEST_CLUSTER_ROUNDS=${rounds}\n`);
     const random = new SeededRandom(seed);
     await audited(async (_, writer) => {
       for (let round = 0; round < rounds; round++) {

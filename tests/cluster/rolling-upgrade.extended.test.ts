@@ -76,8 +76,8 @@ async function usePeerProtocol({ client, operator, url }: BrokerProcess): Promis
 
 /** Starts a cluster of the release under load. */
 async function begin(t: TestContext) {
-  const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
-  t.diagnostic(`LANEMQ_CLUSTER_SEED=${seed}`);
+  const seed = chooseSeed('LANEMQ_TEST_CLUSTER_SEED');
+  t.diagnostic(`LANEMQ_TEST_CLUSTER_SEED=${seed}`);
   const cluster = await BrokerCluster.start({ main: mainOf(await buildRelease(latestRelease)) });
   const load = await ClusterLoad.begin(cluster, 'upgrade', seed);
   t.after(() => {

@@ -29,7 +29,7 @@ describe('a queue spread over three brokers', { skip: withoutNats }, () => {
     describe('links', () => linkTests(() => cluster.brokers[1], { spread: true }));
   }
 
-  const first = chooseSeed('LANEMQ_PARITY_SEED');
+  const first = chooseSeed('LANEMQ_TEST_PARITY_SEED');
   for (const seed of slow ? [first, first + 1] : [first + 1]) {
     it(`equals a plain queue in generated sequence ${seed}`, () =>
       compareSequence(cluster.brokers, { seed, steps: 80, isLimited: seed % 2 === 0 }));

@@ -2,8 +2,8 @@
  * Jobs with steps, events, children and output, in both languages, while workers and brokers are killed and jobs are
  * cancelled, expire, are redriven and run again after a seek.
  *
- *   LANEMQ_CRASH_SEED     the seed of a run that failed; it repeats the jobs and the faults, but not their timing
- *   LANEMQ_CRASH_ROUNDS   how often each kind of fault happens
+ *   LANEMQ_TEST_CRASH_SEED     the seed of a run that failed; it repeats the jobs and the faults, but not their timing
+ *   LANEMQ_TEST_CRASH_ROUNDS   how often each kind of fault happens
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -24,8 +24,8 @@ import { check } from './steps/checker.ts';
 import { hourMs, type Plan, queueKinds, randomPlan } from './steps/plans.ts';
 import { Workload } from './steps/workload.ts';
 
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
-const rounds = chooseCount('LANEMQ_CRASH_ROUNDS', sized(1, 8));
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
+const rounds = chooseCount('LANEMQ_TEST_CRASH_ROUNDS', sized(1, 8));
 /** Longer than the lease of the queues. */
 const freezeMs = 3000;
 const sdk = await pythonForSdk();
@@ -52,7 +52,7 @@ async function runWithFaults(t: TestContext, server: BrokerProcess | BrokerClust
   const cluster = server instanceof BrokerCluster ? server : null;
   const brokers = cluster?.brokers ?? [server as BrokerProcess];
   t.diagnostic(
-    `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${rounds} node --test dist/tests/cluster/steps.extended.test.js`,
+    `LANEMQ_TEST_CRASH_SEED=${seed} LANEMQ_TEST_CRASH_ROUNDS=${rounds} node --test dist/tests/cluster/steps.extended.test.js`,
   );
   const random = new SeededRandom(seed);
   const [plans, events, targets] = [random.fork(), random.fork(), random.fork()];

@@ -2,7 +2,7 @@
  * `lanemq backup` beside a real broker under load, and `lanemq restore` of the result. Each backup shows one moment of the
  * broker's life, with everything that was answered before the command began. An incomplete copy never looks like a backup.
  *
- *   LANEMQ_BACKUPS   number of backups taken while segments are reclaimed (default 2; 8 with LANEMQ_TEST_SLOW=1)
+ *   LANEMQ_TEST_BACKUPS   number of backups taken while segments are reclaimed (default 2; 8 with LANEMQ_TEST_SLOW=1)
  */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
@@ -19,7 +19,7 @@ import { serving } from '../support/serving.ts';
 import { segmentFiles } from './log-reader.ts';
 import { assertMoment, type LoadMark, NumberedLoad } from './numbered-load.ts';
 
-const backups = chooseCount('LANEMQ_BACKUPS', sized(2, 8));
+const backups = chooseCount('LANEMQ_TEST_BACKUPS', sized(2, 8));
 const smallSegments = ['--segment-bytes', '64KiB', '--snapshot-log-bytes', '64KiB'];
 const mib = 1024 * 1024;
 

@@ -3,8 +3,8 @@
  * A broker recovers with everything that is provable, or it refuses with a message that names the place. It never serves
  * anything that was not pushed. Indexes and snapshots may always be deleted, because they are derived from the log.
  *
- *   LANEMQ_DAMAGE_RUNS   number of damaged copies to test (default 14, one of each kind; 280 with LANEMQ_TEST_SLOW=1)
- *   LANEMQ_DAMAGE_SEED   the seed of a run that failed
+ *   LANEMQ_TEST_DAMAGE_RUNS   number of damaged copies to test (default 14, one of each kind; 280 with LANEMQ_TEST_SLOW=1)
+ *   LANEMQ_TEST_DAMAGE_SEED   the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -18,9 +18,9 @@ import { eventually, until } from '../support/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from '../support/seeded-random.ts';
 import { type EntrySpan, filesOf, readLog, segmentFiles } from './log-reader.ts';
 
-const runs = chooseCount('LANEMQ_DAMAGE_RUNS', sized(14, 280));
-const seed = chooseSeed('LANEMQ_DAMAGE_SEED');
-const repeat = `LANEMQ_DAMAGE_SEED=${seed} LANEMQ_DAMAGE_RUNS=${runs} node --test dist/tests/durability/damage.extended.test.js`;
+const runs = chooseCount('LANEMQ_TEST_DAMAGE_RUNS', sized(14, 280));
+const seed = chooseSeed('LANEMQ_TEST_DAMAGE_SEED');
+const repeat = `LANEMQ_TEST_DAMAGE_SEED=${seed} LANEMQ_TEST_DAMAGE_RUNS=${runs} node --test dist/tests/durability/damage.extended.test.js`;
 /** A broker is started on one in so many damaged copies; the others are only verified. */
 const startEvery = 3;
 const copiesAtOnce = 2;

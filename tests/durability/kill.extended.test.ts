@@ -2,8 +2,8 @@
  * A real broker that is killed, started, killed while starting, started twice, stopped and frozen under load. Every answer
  * it gave before must still hold afterwards.
  *
- *   LANEMQ_CRASH_ROUNDS   number of kills in the long test (default 3; 30 with LANEMQ_TEST_SLOW=1)
- *   LANEMQ_CRASH_SEED     the seed of a run that failed
+ *   LANEMQ_TEST_CRASH_ROUNDS   number of kills in the long test (default 3; 30 with LANEMQ_TEST_SLOW=1)
+ *   LANEMQ_TEST_CRASH_SEED     the seed of a run that failed
  *
  * SIGKILL ends the process, not the machine, so data that the kernel had accepted is kept. Power loss is tested with the
  * simulated disk in packages/broker/tests.
@@ -16,9 +16,9 @@ import { eventually, passed } from '../support/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from '../support/seeded-random.ts';
 import { serving } from '../support/serving.ts';
 
-const rounds = chooseCount('LANEMQ_CRASH_ROUNDS', sized(3, 30));
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
-const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${rounds} node --test dist/tests/durability/kill.extended.test.js`;
+const rounds = chooseCount('LANEMQ_TEST_CRASH_ROUNDS', sized(3, 30));
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
+const repeat = `LANEMQ_TEST_CRASH_SEED=${seed} LANEMQ_TEST_CRASH_ROUNDS=${rounds} node --test dist/tests/durability/kill.extended.test.js`;
 
 /** Lets clients wait while the broker is down. */
 class UpGate {

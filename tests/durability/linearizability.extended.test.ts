@@ -2,8 +2,8 @@
  * Real clients use a few keys and locks at the same time, while the broker is killed and started again. What they saw must be
  * linearizable, key by key.
  *
- *   LANEMQ_CRASH_ROUNDS   kills (default 3)
- *   LANEMQ_CRASH_SEED     the seed of a run that failed
+ *   LANEMQ_TEST_CRASH_ROUNDS   kills (default 3)
+ *   LANEMQ_TEST_CRASH_SEED     the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -74,9 +74,9 @@ describe('the checker', () => {
   });
 });
 
-const kills = chooseCount('LANEMQ_CRASH_ROUNDS', 3);
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
-const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${kills} node --test dist/tests/durability/linearizability.extended.test.js`;
+const kills = chooseCount('LANEMQ_TEST_CRASH_ROUNDS', 3);
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
+const repeat = `LANEMQ_TEST_CRASH_SEED=${seed} LANEMQ_TEST_CRASH_ROUNDS=${kills} node --test dist/tests/durability/linearizability.extended.test.js`;
 
 const clients = 8;
 const callsPerRound = 500;

@@ -3,8 +3,8 @@
  * 200 is either still stored at the end, or was in a page that somebody committed. Messages of an answered commit are
  * gone.
  *
- *   LANEMQ_CRASH_ROUNDS   number of kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
- *   LANEMQ_CRASH_SEED     the seed of a run that failed
+ *   LANEMQ_TEST_CRASH_ROUNDS   number of kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
+ *   LANEMQ_TEST_CRASH_SEED     the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -14,9 +14,9 @@ import { EdgeClient } from '../support/edge-client.ts';
 import { chooseCount, chooseSeed, SeededRandom } from '../support/seeded-random.ts';
 import { serving } from '../support/serving.ts';
 
-const rounds = chooseCount('LANEMQ_CRASH_ROUNDS', sized(4, 30));
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
-const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${rounds} node --test dist/tests/durability/queue-v1.extended.test.js`;
+const rounds = chooseCount('LANEMQ_TEST_CRASH_ROUNDS', sized(4, 30));
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
+const repeat = `LANEMQ_TEST_CRASH_SEED=${seed} LANEMQ_TEST_CRASH_ROUNDS=${rounds} node --test dist/tests/durability/queue-v1.extended.test.js`;
 
 const partitions = 3;
 const retryMs = 20;

@@ -3,7 +3,7 @@
  * stored messages: windows of the broker's time and of the events' own, keys that are spread over partitions, and a join.
  *
  *   LANEMQ_TEST_SLOW=1    kills for a minute (5 seconds by default)
- *   LANEMQ_CRASH_SEED     the seed of a run that failed
+ *   LANEMQ_TEST_CRASH_SEED     the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
@@ -30,8 +30,8 @@ import {
 import type { StreamTask } from './stream-worker.ts';
 
 const seconds = sized(5, 60);
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
-const repeat = `LANEMQ_CRASH_SEED=${seed} node --test dist/tests/durability/streams.extended.test.js`;
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
+const repeat = `LANEMQ_TEST_CRASH_SEED=${seed} node --test dist/tests/durability/streams.extended.test.js`;
 const workerMain = join(repositoryRoot, 'dist/tests/durability/stream-worker.js');
 /** On a slow machine a restart may take most of the time. */
 const killsMin = 5;

@@ -2,8 +2,8 @@
  * Timers are scheduled, replaced and cancelled, and fire, while the broker is killed again and again. What was not answered
  * is repeated. At the end every timer has its message once, unless it was cancelled: then it has none.
  *
- *   LANEMQ_CRASH_ROUNDS   kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
- *   LANEMQ_CRASH_SEED     the seed of a run that failed
+ *   LANEMQ_TEST_CRASH_ROUNDS   kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
+ *   LANEMQ_TEST_CRASH_SEED     the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -14,9 +14,9 @@ import { eventually, passed } from '../support/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from '../support/seeded-random.ts';
 import { serving } from '../support/serving.ts';
 
-const kills = chooseCount('LANEMQ_CRASH_ROUNDS', sized(4, 30));
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
-const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${kills} node --test dist/tests/durability/timers.extended.test.js`;
+const kills = chooseCount('LANEMQ_TEST_CRASH_ROUNDS', sized(4, 30));
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
+const repeat = `LANEMQ_TEST_CRASH_SEED=${seed} LANEMQ_TEST_CRASH_ROUNDS=${kills} node --test dist/tests/durability/timers.extended.test.js`;
 
 const path = '/api/v1/timers';
 const queue = 'timers';

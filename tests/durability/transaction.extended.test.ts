@@ -3,8 +3,8 @@
  * answered. At the end each message has its result once, in order: a result without its ack would come a second time, and an
  * ack without its result would leave a hole.
  *
- *   LANEMQ_CRASH_ROUNDS   kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
- *   LANEMQ_CRASH_SEED     the seed of a run that failed
+ *   LANEMQ_TEST_CRASH_ROUNDS   kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
+ *   LANEMQ_TEST_CRASH_SEED     the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -15,9 +15,9 @@ import { eventually, passed } from '../support/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from '../support/seeded-random.ts';
 import { serving } from '../support/serving.ts';
 
-const kills = chooseCount('LANEMQ_CRASH_ROUNDS', sized(4, 30));
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
-const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${kills} node --test dist/tests/durability/transaction.extended.test.js`;
+const kills = chooseCount('LANEMQ_TEST_CRASH_ROUNDS', sized(4, 30));
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
+const repeat = `LANEMQ_TEST_CRASH_SEED=${seed} LANEMQ_TEST_CRASH_ROUNDS=${kills} node --test dist/tests/durability/transaction.extended.test.js`;
 
 const lanes = Array.from({ length: 10 }, (_, lane) => `lane-${lane}`);
 const group = 'step';

@@ -10,13 +10,15 @@ import { passed } from '../support/clock.ts';
 import { chooseSeed, SeededRandom } from '../support/seeded-random.ts';
 import { type PlantedFault, plantedFaults, TwinBroker } from './twin-broker.ts';
 
-const seed = chooseSeed('LANEMQ_CRASH_SEED');
+const seed = chooseSeed('LANEMQ_TEST_CRASH_SEED');
 const kills = 7;
 const killsMax = 60;
 const acksMin = 350;
 
 async function runOnTwin(context: TestContext, fault: PlantedFault | null): Promise<void> {
-  context.diagnostic(`repeat with: LANEMQ_CRASH_SEED=${seed} node --test dist/tests/durability/twin.extended.test.js`);
+  context.diagnostic(
+    `repeat with: LANEMQ_TEST_CRASH_SEED=${seed} node --test dist/tests/durability/twin.extended.test.js`,
+  );
   const { timers } = context.mock;
   timers.enable({ apis: ['setTimeout', 'Date'], now: Date.UTC(2026, 0) });
   const realNow = performance.now;

@@ -236,7 +236,7 @@ it('refuses a condition wherever it would be dropped', async () => {
     ['transaction', { operations: [{ type: 'push', expectedOffset: 5, items }] }],
     ['transaction', { operations: [{ type: 'append', items, expectedOffset: 5 }] }],
   ])
-    assert.match((await post(route, body)).body.error, /"expectedOffset": put it into an item/);
+    assert.match((await post(route, body)).body.error, /no field expectedOffset|expectedOffset is beside "items"/);
   const timer = { op: 'schedule', queue: queue.name, timerKey: 'k', delayMs: 0, payload: btoa('1') };
   const from = { queue: queue.name, offset: 0, transactionId: 'k' };
   for (const [route, body] of [
@@ -249,7 +249,7 @@ it('refuses a condition wherever it would be dropped', async () => {
     ['ephemeral/push', { queue: queue.name, messages: [{ payload: 1 }], expectedOffset: 5 }],
     ['ephemeral/push', { queue: queue.name, messages: [{ payload: 1, expectedOffset: 5 }] }],
   ])
-    assert.match(`${Object.values((await post(route, body)).body)}`, /"expectedOffset"/, JSON.stringify(body));
+    assert.match(`${Object.values((await post(route, body)).body)}`, /expected_?offset/i, JSON.stringify(body));
   for (const [route, body] of [
     ['push?expectedOffset=5', { items }],
     ['push?a=1&expected_offset=', { appends: items }],

@@ -113,10 +113,7 @@ describe('a write keeps or reports', { skip: isOverTls }, () => {
     'timer body': { send: (q, x) => post('timers', { operations: [timer(q, {})], ...x }) },
     lease: {
       send: async (q, x) => post(`lease/${(await leased(q)).leaseId}/extend`, x),
-      fields: [
-        [{ seconds: '30' }, 'unreadable'],
-        [{ seconds: 1.5 }, 'unreadable'],
-      ],
+      fields: [[{ seconds: '30' }, 'unreadable']],
     },
     due: {
       send: async (q, x) => {

@@ -12,7 +12,7 @@ const trace = { transactionId: queue };
 /** Path, body (a string is sent as it is), and the start of "status code message". */
 const cases: readonly (readonly [string, unknown, string])[] = [
   ['configure', { queue, ttl: null, minPopWaitTime: -1, maxSize: 0, maxQueueSize: 5 }, '200'],
-  ['configure', { queue, ttl: 'ignored', task: 1, options: { task: queue } }, '200'],
+  ['configure', { queue, task: 1, options: { task: queue } }, '200'],
   ['configure', {}, '400 bad_request queue is required'],
   ['configure', { queue, options: [] }, '400 bad_request options must be an object'],
   ['configure', { queue, options: { spread: 1.5 } }, '400 bad_request spread must be an integer'],
@@ -31,7 +31,11 @@ const cases: readonly (readonly [string, unknown, string])[] = [
   ['fetch/offsets', { entries: [{ queue }] }, '400 bad_request timestamp must be'],
   ['partitions/changed', { entries: [[]] }, '400 bad_request an entry must be an object'],
   ['dlq/x/replay', { queue: ' ' }, '400 bad_request queue must not be empty'],
-  ['dlq/redrive', { queue, dryRun: true, from: null, destination: { other: 1 } }, '200'],
+  [
+    'dlq/redrive',
+    { queue, dryRun: true, from: null, destination: { other: 1 } },
+    '400 bad_request destination has no field other',
+  ],
   ['due/1/x', { dueAt: null }, '400 bad_request dueAt must be'],
   ['traces', { ...trace, eventType: 'e', type: 1, names: queue }, '201'],
   ['traces', { ...trace, worker: 'é'.repeat(5000) }, '400 name_too_long worker has 10000 bytes'],
@@ -39,7 +43,7 @@ const cases: readonly (readonly [string, unknown, string])[] = [
   ['ephemeral/configure', { queue, options: { windowBuffer: {} } }, '400 ephemeral_bad_request windowBuffer.ms'],
   ['resources/quota', { tenant: 't', max_bytes: -1 }, '400 bad_request max_bytes must be a whole number'],
   ['resources/quota', { tenant: 't', constructor: 1 }, '400 bad_request constructor is not a quota'],
-  ['system/kv-timers', { other: true }, '400 bad_request the body must have one or more of kv'],
+  ['system/kv-timers', {}, '400 bad_request the body must have one or more of kv'],
   ['raft/hand-over', '', '409 conflict'],
   ['/streams/v1/state/get', { query_id: 'x', keys: [1] }, '400 bad_request keys must be an array of strings'],
   ['/graph/v3/databases', {}, '400 Bad Request database is missing'],

@@ -1,4 +1,4 @@
-/** Warnings about settings without effect: misspelt options, parameters and fields, or ones that others override. */
+/** Warnings about settings without effect: unknown parameters of reads, and options that others override. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { QUEUE_DEFAULTS } from '@lanemq/client';
@@ -24,30 +24,8 @@ describe('warnings', () => {
     return answer.body.warnings ?? [];
   }
 
-  it('name an option that does not exist, and one that stands in the wrong place', async () => {
-    const [unknown, ...others] = await configure({ options: { retentionSecs: 60 } });
-    assert.match(unknown, /no option retentionSecs \(did you mean retentionSeconds\?\)/);
-    assert.deepEqual(others, []);
-    assert.match((await configure({ leaseTime: 30, options: { retryLimit: 1 } }))[0], /leaseTime is ignored beside/);
-    assert.match((await configure({ leasetime: 30 }))[0], /did you mean leaseTime/);
-  });
-
-  it('name the ignored fields of an ephemeral push', async () => {
-    const push = async (message: object, rest: object = {}) => {
-      const json = { queue: 'ephemeral', messages: [message], ...rest };
-      const { headers } = await broker.client.request('POST', '/api/v1/ephemeral/push', { json });
-      return String(headers['lanemq-warning'] ?? '');
-    };
-    assert.match(await push({ payload: 1, headers: { a: 'b' } }), /field headers .*ignored/);
-    assert.match(await push({ payload: 1 }, { partiton: 'p' }), /did you mean partition/);
-    await push({ refused: 1 });
-    assert.equal(await push({ payload: 1 }), '');
-  });
-
   it('tell what options do nothing, or something else than one thinks', async () => {
     const cases: [object, RegExp][] = [
-      [{ retentionSeconds: 60 }, /retentionSeconds removes nothing while retentionEnabled is false/],
-      [{ completedRetentionSeconds: 60 }, /completedRetentionSeconds removes nothing/],
       [{ retentionEnabled: true }, /retentionEnabled removes nothing by itself/],
       [
         { retentionEnabled: true, retentionSeconds: 60, completedRetentionSeconds: 600 },
@@ -56,7 +34,6 @@ describe('warnings', () => {
       [{ retentionEnabled: true, retentionSeconds: 60, maxWaitTimeSeconds: 30 }, /retentionSeconds \(60 s\) is not/],
       [{ delayedProcessing: 60, maxWaitTimeSeconds: 30 }, /messages are deleted before they are delivered/],
       [{ leaseTime: 30_000 }, /leaseTime is in seconds/],
-      [{ deadLetterQueue: false }, /set both to false/],
       [{ retentionSinkHold: 'sink' }, /holds nothing back/],
     ];
     for (const [options, expected] of cases) {
@@ -75,15 +52,12 @@ describe('warnings', () => {
   it('stand in a header of answers to queries, and change nothing else', async () => {
     const queue = freshName('q');
     await broker.client.pushAll(queue, 'p', ['a']);
-    const path = `/api/v1/pop/queue/${queue}?consumerGroup=g`;
-    const missed = await broker.client.request('GET', `${path}&subscriptionmode=all`);
-    assert.equal(missed.status, 204);
-    assert.match(String(missed.headers['lanemq-warning']), /subscriptionmode \(did you mean subscriptionMode\?\)/);
+    const path = `/api/v1/dlq?queue=${queue}`;
     const listed = await broker.client.request('GET', `/api/v1/dlq?queue=${queue}&lane=p`);
     assert.equal(listed.status, 200);
     assert.match(String(listed.headers['lanemq-warning']), /lane/);
     const odd = await broker.client.request('GET', `${path}&${encodeURIComponent('ü\r\nX-Evil: 1')}=1`);
-    assert.equal(odd.status, 204);
+    assert.equal(odd.status, 200);
     assert.equal(odd.headers['x-evil'], undefined);
     const clean = await broker.client.request('GET', path);
     assert.equal(clean.headers['lanemq-warning'], undefined);
@@ -95,34 +69,11 @@ describe('warnings', () => {
     return answer.headers['lanemq-warning'] as string | undefined;
   }
 
-  it('name the fields of a push that do nothing, however large it is', async () => {
-    const queue = freshName('q');
-    const push = (...items: object[]) =>
-      warningOf('/api/v1/push', { items: items.map((item) => ({ queue, payload: 1, ...item })) });
-    assert.equal(
-      await push({ partiton: 'c' }, { transactionID: 'a', delayMS: 5 }, { partiton: 'd' }),
-      'the field partiton (did you mean partition?) is ignored; ' +
-        'the field transactionID (did you mean transactionId?) is ignored; ' +
-        'the field delayMS (did you mean delayMs?) is ignored',
-    );
-    assert.match((await push({ payload: 'x'.repeat(300_000), 'ü\n': 1 })) ?? '', /the field \?\\n is ignored/);
-    const many = Array.from({ length: 20 }, (_, i) => [`${'z'.repeat(100)}${i}`, i]);
-    assert.ok(((await push(Object.fromEntries(many))) ?? '').length < 1000);
-    const known = { partition: 'p', transactionId: 't', traceId: null, producerSub: null, headers: {}, delayMs: 0 };
-    assert.equal(await push(known), undefined);
-    assert.equal(await push({ payload: { partiton: 1 }, headers: { partiton: '1' } }), undefined);
-  });
-
-  it('name what an ack says and nobody understands, an unknown status in the log too', async () => {
+  it('name an unknown status of an ack, in the log too', async () => {
     const ack = { transactionId: 't', partitionId: '1', leaseId: null, error: null };
     const acks = (...acknowledgments: object[]) =>
       warningOf('/api/v1/ack/batch', { consumerGroup: null, acknowledgments });
     assert.match((await acks({ ...ack, status: 'fail' }, ack)) ?? '', /^the status "fail" is none of .* as failed$/);
-    assert.match((await warningOf('/api/v1/ack', { ...ack, status: false })) ?? '', /^the status false is none of/);
-    assert.match(
-      (await acks({ ...ack, state: 'failed' })) ?? '',
-      /^the field state \(did you mean status\?\) is ignored$/,
-    );
     assert.equal(
       broker.output.match(/warn (?:shard \d: )?an ack of the group "__QUEUE_MODE__": the status "fail" is none/g)
         ?.length,

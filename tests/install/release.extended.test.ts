@@ -1,5 +1,5 @@
 /**
- * Runs `npm run release` once in a fresh clone, and installs and uses each artifact. LANEMQ_RELEASE names a directory of
+ * Runs `npm run release` once in a fresh clone, and installs and uses each artifact. LANEMQ_TEST_RELEASE names a directory of
  * artifacts to test instead. Needs git, Podman, Buildah, patchelf, npm and PyPI.
  */
 import assert from 'node:assert/strict';
@@ -30,7 +30,7 @@ const readSource = (path: string): string => readFileSync(join(checkout, path), 
 const { version } = JSON.parse(readSource('package.json'));
 const lockFile: Record<string, { version: string }> = JSON.parse(readSource('package-lock.json')).packages;
 const skip = ['buildah', 'curl', 'git', 'patchelf', 'podman', 'python3'].map(without).find(Boolean);
-const given = process.env['LANEMQ_RELEASE'];
+const given = process.env['LANEMQ_TEST_RELEASE'];
 /** The build from nodejs.org. An installed Node may lack the licence file that the release needs. */
 const runtimePackage = `node-linux-${process.arch}`;
 const runtimeVersion = '26.15.1';

@@ -278,6 +278,7 @@ describe('locks', () => {
     const cases: readonly [reason: string, body: unknown][] = [
       ['locks_bad_body', { op: 'get' }],
       ['locks_bad_body', [7]],
+      ['locks_bad_body', [{ op: 'get', name: 'a', ttl: 5 }]],
       ['locks_unknown_op', [{ op: 'steal', name: 'a' }]],
       ['locks_bad_name', [{ op: 'get' }]],
       ['locks_bad_name', [{ ...acquire, name: 'a#1' }]],
@@ -309,8 +310,6 @@ describe('locks', () => {
       assert.ok(detail.length > 10);
     }
     assert.equal((await locks.get('a')).held, false);
-    const unknown = await locks.ask<LockResults>([{ op: 'get', name: 'a', ttl: 5 }]);
-    assert.match(String(unknown.headers['lanemq-warning']), /ttl is ignored|ttl \(did you mean/);
   });
 
   it('are held over kills, and those who wait are told when the broker stops', async () => {

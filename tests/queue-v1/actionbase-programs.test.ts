@@ -70,15 +70,17 @@ it('lists show active entries unless status says otherwise, and a deletion retur
   }
 });
 
-it('an OBJECT keeps any JSON digit for digit, and undeclared properties are ignored', async () => {
+it('an OBJECT keeps any JSON digit for digit, and undeclared properties are refused', async () => {
   const { table, tables } = await newTable();
   const values = ['{"n":12345678901234567890,"s":["]}\\"",{}]}', '[]', '"text"', '1.0', 'true', 'null'];
   const mutations = values.map((value, seq) =>
-    JSON.stringify(insert('m', seq, { seq, detail: '?', raw: 'AA==', unknown: { a: 1 } }))
+    JSON.stringify(insert('m', seq, { seq, detail: '?', raw: 'AA==' }))
       .replace('"?"', value)
       .replace('"m"', `"m${seq}"`),
   );
   assert.equal((await client.call('POST', `${table}/edges`, `{"mutations":[${mutations}]}`)).status, 200);
+  const undeclared = JSON.stringify({ mutations: [insert('u', 9, { seq: 9, unknown: 1 })] });
+  await client.refused(['POST', `${table}/edges`, undeclared, 400, 'has no field unknown']);
   await broker.killAndRestart();
   const { text } = await client.call('GET', `${table}/${scan}&filters=seq:gte:0`);
   for (const [seq, value] of values.entries())

@@ -55,12 +55,16 @@ describe('options that are sent back', () => {
 describe('options that contradict each other', () => {
   it('are refused, also against stored ones, and nothing changes', async () => {
     const cases: [first: object, then: object, RegExp][] = [
-      [{}, { retentionSeconds: 60 }, /set retentionEnabled to true/],
+      [
+        { retentionEnabled: false, completedRetentionSeconds: 9 },
+        { retentionSeconds: 60 },
+        /set retentionEnabled to true/,
+      ],
       [{}, { retentionEnabled: true }, /set retentionSeconds or completedRetentionSeconds/],
       [{ retentionEnabled: true, retentionSeconds: 60 }, { delayedProcessing: 60 }, /shorten delayedProcessing/],
       [{ delayedProcessing: 60 }, { ttl: 30 }, /shorten delayedProcessing/],
       [{ retentionEnabled: false, retentionSeconds: 5, windowBuffer: 9 }, { retentionEnabled: true }, /windowBuffer/],
-      [{}, { deadLetterQueue: false }, /set both to false/],
+      [{}, { deadLetterQueue: false, dlqAfterMaxRetries: true }, /set both to false/],
       [{}, { leaseTime: 30_000 }, /for 30000 ms send 30/],
     ];
     for (const [first, then, message] of cases) {
@@ -90,7 +94,7 @@ describe('options that contradict each other', () => {
     const queen = new Queen({ url: broker.url, handleSignals: false });
     t.after(() => queen.close());
     const name = freshName('q');
-    await queen.queue(name).config({ retentionSeconds: 60 }).create();
+    await queen.queue(name).config({ retentionSeconds: 60, windowBuffer: 90 }).create();
     const { options } = await client.queue(name).configure({ priority: 1 });
     assert.equal((await client.queue(name).configure({ ...options, priority: 2 })).options.retentionSeconds, 60);
   });

@@ -11,8 +11,8 @@ it('never counts below zero or more than there is, and counts exactly in the end
   const broker = await BrokerProcess.pooled({ clock });
   t.after(() => broker.dispose());
   const { client } = broker;
-  const seed = chooseSeed('LANEMQ_E2E_SEED');
-  const repeat = `repeat with LANEMQ_E2E_SEED=${seed}`;
+  const seed = chooseSeed('LANEMQ_TEST_E2E_SEED');
+  const repeat = `repeat with LANEMQ_TEST_E2E_SEED=${seed}`;
   const queue = freshName('q');
   const group = { group: 'g', mode: 'all' };
   await client.configure(queue, { retryLimit: 1, leaseTime: 1 });

@@ -141,8 +141,8 @@ describe('races between pushes and waits', () => {
 
   // S-027
   it('answers every wait promptly, however a push falls before, into or after its start', async (t) => {
-    const seed = chooseSeed('LANEMQ_E2E_SEED');
-    t.diagnostic(`repeat with LANEMQ_E2E_SEED=${seed}`);
+    const seed = chooseSeed('LANEMQ_TEST_E2E_SEED');
+    t.diagnostic(`repeat with LANEMQ_TEST_E2E_SEED=${seed}`);
     const lanes = 4;
     const rounds = sized(100, 2500);
     const stalls = 4;

@@ -533,11 +533,11 @@ describe('transaction', () => {
     assert.equal(await broker.client.queueExists(queue), false);
   });
 
-  it('warns of fields that do nothing and of unknown statuses', async () => {
+  it('warns of unknown statuses', async () => {
     const [message] = await leased(1);
-    const operations = [{ ...settle(message, 'done'), queu: 'x' }];
+    const operations = [settle(message, 'done')];
     const answer = await broker.client.request('POST', path, { json: { operations } });
-    assert.match(String(answer.headers['lanemq-warning']), /status "done".*field queu /);
+    assert.match(String(answer.headers['lanemq-warning']), /status "done".* counts as failed/);
     const [other] = await leased(1);
     const item = { queue: freshName('out'), payload: 1 };
     const known = { operations: [settle(other), { type: 'push', ...item }, pushOf(item)] };

@@ -28,7 +28,7 @@ test('a group gets every message of later queues, spread or not, while it waits 
     await create('d', true);
     const rows = await client.admin.listConsumerGroups();
     assert.equal(rows.find(({ queueName }) => queueName === 'd')?.totalLag, 6);
-    await assert.rejects(client.queue('d').configure({ retentionSeconds: 60 }), /set retentionEnabled/);
+    await assert.rejects(client.queue('d').configure({ retentionEnabled: true }), /removes nothing by itself/);
   } finally {
     await client.close();
     await broker.dispose();

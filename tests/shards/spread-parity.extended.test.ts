@@ -1,4 +1,4 @@
-/** A spread queue behaves as a plain one. LANEMQ_PARITY_SEED and LANEMQ_PARITY_RUNS select the generated sequences. */
+/** A spread queue behaves as a plain one. LANEMQ_TEST_PARITY_SEED and LANEMQ_TEST_PARITY_RUNS select the generated sequences. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { BackgroundWork } from '../support/background-work.ts';
@@ -83,8 +83,8 @@ describe('a queue spread over three shards', () => {
     assert.equal(await accepted(tenant, 'quota_exceeded'), 8);
   });
 
-  const first = chooseSeed('LANEMQ_PARITY_SEED');
-  for (let seed = first; seed < first + chooseCount('LANEMQ_PARITY_RUNS', 2); seed++) {
+  const first = chooseSeed('LANEMQ_TEST_PARITY_SEED');
+  for (let seed = first; seed < first + chooseCount('LANEMQ_TEST_PARITY_RUNS', 2); seed++) {
     it(`equals a plain queue in generated sequence ${seed}`, () =>
       compareSequence([broker], { seed, steps: 150, isLimited: seed % 2 === 0, clock }));
   }

@@ -146,7 +146,6 @@ describe('streams', () => {
       ],
       push_items: [
         { queue: out, partition: 'x', payload: { n: 1 } },
-        { queue: '', payload: 'left out' },
         { queue: out, partition: 'x', data: { n: 2 }, transactionId: 'two' },
       ],
       ack: ackOf(messages[2]),

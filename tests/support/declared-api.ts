@@ -1,28 +1,37 @@
-/** The route table and the narrowing parameters of the OpenAPI document, for the tests that try one against the other. */
+/** The route table with what the OpenAPI document declares for each route. */
 import { readFileSync } from 'node:fs';
 import type * as table from '../../packages/broker/src/app/routes.ts';
-import { declaredRoutes, narrowingNames } from '../../scripts/openapi/scopes.ts';
+import { declaredRoutes } from '../../scripts/openapi/declared-routes.ts';
 import { brokerModule } from './broker-module.ts';
 
 const document = JSON.parse(readFileSync(new URL('../../../packages/broker/openapi.json', import.meta.url), 'utf8'));
 const declared = declaredRoutes(document);
 const { routes } = await brokerModule<typeof table>('app/routes.js');
 
-export const narrowing = narrowingNames(declared);
-
 export const keyOf = ({ method, path }): string => `${method} ${path}`;
 
 export const declaredOf = (key: string) => declared.find((each) => keyOf(each) === key.replace('**', '*'));
 
-/** Routes that only add something or keep it alive. Every other route that changes state can destroy, skip or release. */
-const additive =
-  /^POST .*\/(push|extend|heartbeat|progress|log|traces|claim|messages|edges|sync|queues|databases|tables)$/;
-/** These name one message by its ID, and clients pass whole messages to them. Only a dry run would do less. */
-export const isExact = (route): boolean => /\/(ack|transaction|cycle)\b|^POST \S+\/due\//.test(keyOf(route));
+function operationOf(route) {
+  const path = Object.keys(document.paths).find(
+    (each) =>
+      each.replace(/\{\w+\}/g, '*') === route.path.replace('**', '*') &&
+      document.paths[each][route.method.toLowerCase()],
+  );
+  return document.paths[path][route.method.toLowerCase()];
+}
 
-export const destructiveRoutes = routes
-  .filter((route) => route.audit !== 'reading' && !additive.test(keyOf(route)))
+export const resolved = (schema) => (schema.$ref ? document.components.schemas[schema.$ref.split('/').at(-1)] : schema);
+
+export const bodySchemaOf = (route) => operationOf(route).requestBody?.content['application/json'].schema;
+
+export const changingRoutes = routes
+  .filter((route) => route.audit !== 'reading')
   .map((route) => {
     const { query, body } = declaredOf(keyOf(route));
-    return { ...route, query, fields: body };
+    // The parameters that do not take every string.
+    const typed = (operationOf(route).parameters ?? [])
+      .filter((each) => each.in === 'query' && (resolved(each.schema).type !== 'string' || resolved(each.schema).enum))
+      .map(({ name }) => name);
+    return { ...route, query, typed, fields: body };
   });

@@ -51,8 +51,8 @@ async function watchRequests(target: URL) {
 it('a cluster keeps one cold copy through kills of its leader and its store', {
   skip: withoutNats || withoutSeaweed(),
 }, async (t) => {
-  const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
-  t.diagnostic(`LANEMQ_CLUSTER_SEED=${seed}`);
+  const seed = chooseSeed('LANEMQ_TEST_CLUSTER_SEED');
+  t.diagnostic(`LANEMQ_TEST_CLUSTER_SEED=${seed}`);
   const store = await Seaweed.start();
   t.after(() => store.dispose());
   const requests = await watchRequests(new URL(store.url));

@@ -107,6 +107,8 @@ function readCondition(sent: unknown, index: number): FilterCondition {
   const named = (sent ?? {}) as Partial<FilterCondition>;
   const [field, sentOp, given, ...rest]: unknown[] = Array.isArray(sent) ? sent : [named.field, named.op, named.value];
   if (typeof field !== 'string' || rest.length > 0) return fail('expected {field, op, value} or [field, op, value]');
+  const other = Array.isArray(sent) ? undefined : Object.keys(named).find((name) => !/^(field|op|value)$/.test(name));
+  if (other !== undefined) return fail(`expected {field, op, value}, without ${other.slice(0, 64)}`);
   const op = operatorOf(sentOp) ?? fail(operatorFault);
   const path = readField(field);
   if (typeof path === 'string') return fail(path);

@@ -1,14 +1,14 @@
 /** Timestamps: strict ISO 8601 for the HTTP API, and unambiguous dates for the SDK and the CLI. */
 
 const form =
-  /^(\d{4})-(\d{2})-(\d{2})(?:T(\d{2}):(\d{2})(?::(\d{2})(?:\.(\d+))?)?)?(?:(Z)|([+-])(\d{2})(?::?(\d{2}))?)?$/;
+  /^(\d{4})-(\d{2})-(\d{2})(?:[T ](\d{2}):(\d{2})(?::(\d{2})(?:\.(\d+))?)?)?(?:(Z)|([+-])(\d{2})(?::?(\d{2}))?)?$/;
 
 const usPerSecond = 1_000_000;
 const usPerMinute = 60 * usPerSecond;
 
 /**
  * Reads `YYYY-MM-DD`, `YYYY-MM-DDTHH:MM`, `…:SS` or `…:SS.fraction`, each with an optional `Z` or `±HH:MM` (after a time
- * also `±HHMM` or `±HH`), as epoch microseconds. Without a zone it is UTC.
+ * also `±HHMM` or `±HH`), as epoch microseconds. A space may replace the `T`. Without a zone it is UTC.
  * Digits beyond the microsecond are cut. Undefined for anything else, impossible dates included.
  */
 export function parseIsoTime(text: string): number | undefined {
@@ -55,17 +55,17 @@ export function hasTimeZone(text: string): boolean {
 }
 
 /**
- * Epoch milliseconds; undefined for impossible dates (`2027-02-30`) and ambiguous formats (`04/03/2027`). As in JavaScript,
- * an ISO date alone is midnight UTC, and a time without a zone is local.
+ * Epoch milliseconds; undefined for impossible dates (`2027-02-30`) and ambiguous formats (`04/03/2027`). As in the HTTP API,
+ * a time without a zone is UTC.
  */
 export function parseDate(written: string): number | undefined {
   const text = written.trim();
-  const us = hasTimeZone(text) ? parseIsoTime(text.replace(/(\.\d{3})\d+/, '$1')) : undefined;
+  const us = parseIsoTime(text.replace(/(\.\d{3})\d+/, '$1'));
   if (us !== undefined) return Math.round(us / 1000);
   const parts = calendarDay(text);
   if (parts === undefined) return undefined;
   const [year, month, day] = parts;
   const date = new Date(Date.UTC(year, month - 1, day));
-  const ms = Date.parse(text);
+  const ms = Date.parse(hasTimeZone(text) ? text : `${text.replace(/(?<=\d)T(?=\d)/i, ' ')} UTC`);
   return date.getUTCMonth() !== month - 1 || Number.isNaN(ms) ? undefined : ms;
 }

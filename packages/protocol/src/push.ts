@@ -3,7 +3,7 @@
 /** String headers of a message, such as a trace context. */
 export type MessageHeaders = Readonly<Record<string, string>>;
 
-/** A message to push. Other fields are ignored, with a `LaneMQ-Warning` header. */
+/** A message to push. */
 export interface NewMessage {
   /** Name of the queue, which is created when it does not exist. */
   readonly queue: string;

@@ -74,7 +74,7 @@ export const queueOptionTable = {
   dlqAfterMaxRetries: {
     type: 'boolean',
     default: true,
-    meaning: 'Alias of deadLetterQueue; either one enables it.',
+    meaning: 'Alias of deadLetterQueue. If they are sent with different values, true wins.',
   },
   delayedProcessing: {
     type: 'integer',
@@ -95,19 +95,20 @@ export const queueOptionTable = {
     default: 0,
     min: 0,
     max: secondsMax,
-    meaning: 'Delete messages older than this; needs retentionEnabled; 0 = off.',
+    meaning: 'Delete messages older than this; 0 = off.',
   },
   completedRetentionSeconds: {
     type: 'integer',
     default: 0,
     min: 0,
     max: secondsMax,
-    meaning: 'Delete older messages that every group has consumed; needs retentionEnabled; 0 = off.',
+    meaning: 'Delete older messages that every group has consumed; 0 = off.',
   },
   retentionEnabled: {
     type: 'boolean',
     default: false,
-    meaning: 'Turns retentionSeconds and completedRetentionSeconds on.',
+    meaning:
+      'False suspends retentionSeconds and completedRetentionSeconds. Unless you set it, either of them turns it on.',
   },
   encryptionEnabled: {
     type: 'boolean',

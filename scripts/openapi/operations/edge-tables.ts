@@ -109,6 +109,10 @@ export interface EdgeTables {
   insertEdges: {
     route: `POST ${Tables}/{table}/edges`;
     aliases: [`${Tables}/{table}/edges/sync`];
+    query: {
+      /** Has no effect: an immutable table needs no lock. */
+      lock?: boolean;
+    };
     body: { mutations: { type: 'INSERT'; edge: Edge }[] };
     200: { results: (Pick<Edge, 'source' | 'target'> & { status: string; count: number })[] };
   };

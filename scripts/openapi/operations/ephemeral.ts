@@ -12,7 +12,7 @@ export interface Ephemeral {
     route: 'GET ephemeral/pop';
     query: Required<Q.ByQueue> &
       Q.ByPartition &
-      Q.ByGroup & { batch?: number; wait?: boolean; timeout?: number; autoAck?: boolean };
+      Q.ByGroup & { batch?: number; wait?: boolean; timeout?: number; autoAck?: boolean; commitOnDelivery?: boolean };
     200: P.EphemeralPopped;
   };
   /** Acks or nacks each `{id, status}`. The `outcome` is `acked`, `redelivered`, `unknown` or `stale`. */

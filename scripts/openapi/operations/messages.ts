@@ -1,9 +1,12 @@
 import type * as P from '@lanemq/protocol';
-import type * as Q from '../parameters.ts';
 
 interface PopQuery {
   /** The default group, `__QUEUE_MODE__`, always starts at the oldest message. */
   consumerGroup?: string;
+  /** Selects the queues of `GET pop`. Has no effect in other pops. */
+  namespace?: string;
+  /** Likewise. */
+  task?: string;
   /** Messages in total. Default 200, up to 10,000. */
   batch?: number;
   /** Partitions to lease, up to 64. Default 1, or `batch` with conflation. */
@@ -99,7 +102,7 @@ export interface Pop {
   /** Leases messages from one partition. */
   popPartition: PopResponses & { route: 'GET pop/queue/{queue}/partition/{partition}'; query: PopQuery };
   /** Leases messages from all queues with a `namespace` or `task` label. Each message names its `queue`, except with `frames`. */
-  popByLabels: PopResponses & { route: 'GET pop'; query: PopQuery & Q.ByLabels };
+  popByLabels: PopResponses & { route: 'GET pop'; query: PopQuery };
   /** Leases messages from the first of several queues that has any. It registers the group on all of them, always waits, and counts as one waiting pop per queue. */
   popAnyQueue: PopResponses & { route: 'GET pop/queues'; query: PopQuery & AnyOf };
 }

@@ -6,9 +6,9 @@ interface StreamCycleBody extends Pick<P.StreamStateBody, 'query_id' | 'partitio
   /** Must match the query's, which fences outdated workers. */
   config_hash?: string;
   state_ops?: P.StreamStateChange[];
-  push_items?: P.NewMessage[];
+  push_items?: Omit<P.NewMessage, 'delayMs' | 'dueAt'>[];
   /** Acks the partition's whole lease. With `count` 0, releases a claim. */
-  ack?: (Partial<P.AckItem> & { count?: number }) | null;
+  ack?: (Partial<Pick<P.AckItem, 'transactionId' | 'leaseId' | 'status'>> & { count?: number }) | null;
   /** False acks up to the named message and keeps the lease. */
   release_lease?: boolean;
   /** An alternative to `ack`. */

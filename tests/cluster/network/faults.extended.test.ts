@@ -2,9 +2,9 @@
  * An SDK load on three hosts under real network faults. The soak prints and bounds the pauses. It runs every scenario, but of those that
  * combine two faults with a spread queue only the ones whose survivors cannot reach each other while NATS is healthy.
  *
- *   LANEMQ_NETWORK_SCENARIOS     a regular expression that selects scenarios by name
- *   LANEMQ_NETWORK_CONCURRENCY   clusters that run at the same time (default 2)
- *   LANEMQ_NETWORK_KEEP          keeps the logs of scenarios that pass, too
+ *   LANEMQ_TEST_NETWORK_SCENARIOS     a regular expression that selects scenarios by name
+ *   LANEMQ_TEST_NETWORK_CONCURRENCY   clusters that run at the same time (default 2)
+ *   LANEMQ_TEST_NETWORK_KEEP          keeps the logs of scenarios that pass, too
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -26,8 +26,8 @@ import { keepsDisruptingNats, scenarios } from './scenarios.ts';
 
 const inCi = '^(leader isolated|bridge through leader|spread, client cut from follower)$';
 const inSoak = '^(?!spread, .* \\+ )|cut from peers';
-const selected = new RegExp(process.env['LANEMQ_NETWORK_SCENARIOS'] ?? (slow ? inSoak : inCi));
-const concurrency = chooseCount('LANEMQ_NETWORK_CONCURRENCY', 2);
+const selected = new RegExp(process.env['LANEMQ_TEST_NETWORK_SCENARIOS'] ?? (slow ? inSoak : inCi));
+const concurrency = chooseCount('LANEMQ_TEST_NETWORK_CONCURRENCY', 2);
 const skip = process.env['CI'] === undefined && (withoutNamespaces() || withoutNats || without('go'));
 const runner = fileURLToPath(new URL('./run-scenario.js', import.meta.url));
 const pauseMsMax = 15_000;
@@ -94,7 +94,7 @@ describe('network faults', { skip, concurrency }, () => {
         ]);
         const bounded = keepsDisruptingNats(scenario) ? 'withLeaderMs' : 'ms';
         if (slow) assert.ok(Math.max(durable[bounded], ephemeral[bounded]) <= pauseMsMax, 'a pause is too long');
-        isKept = process.env['LANEMQ_NETWORK_KEEP'] !== undefined;
+        isKept = process.env['LANEMQ_TEST_NETWORK_KEEP'] !== undefined;
       } finally {
         if (isKept) t.diagnostic(`the logs and the history are in ${folder}`);
         else await rm(folder, { recursive: true });

@@ -51,9 +51,10 @@ interface GroupPlan {
 }
 
 const partitionsPerQueue = 12;
-/** An option that has no effect while `retentionEnabled` is off. The load stores numbers in it. */
+/** The load stores numbers in this option. They are years, so it deletes nothing. */
 const markerOption = 'retentionSeconds';
-const markerMax = 1_000_000;
+const markerMin = 100_000_000;
+const markerMax = 101_000_000;
 const pushesRemembered = 40;
 /** Milliseconds, longer than the shortest lease. */
 const lateMs = 1100;
@@ -171,7 +172,8 @@ export class Workload {
 
   async #configureSomething(random: SeededRandom): Promise<void> {
     const queue = random.pick(this.#queues).name;
-    if (!(await this.#calls.configure(queue, markerOption, random.between(1, markerMax)))) await this.#options.whenUp();
+    if (!(await this.#calls.configure(queue, markerOption, random.between(markerMin, markerMax))))
+      await this.#options.whenUp();
   }
 
   async #consume(random: SeededRandom): Promise<void> {

@@ -161,19 +161,7 @@ import { setMaintenance, showMaintenance } from '../http/operators/maintenance-r
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
-import {
-  additive,
-  bodyRoute,
-  endless,
-  exact,
-  hashed,
-  noted,
-  polled,
-  reading,
-  route,
-  single,
-  traffic,
-} from '../http/route-row.ts';
+import { bodyRoute, endless, hashed, noted, polled, reading, route, traffic } from '../http/route-row.ts';
 import * as rules from './grant-rules.ts';
 
 const databases = '/graph/v3/databases';
@@ -192,22 +180,22 @@ const delayedTargets = {
 } as const;
 
 export const routes: readonly Route[] = [
-  inBody(rules.pushed, traffic(additive(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push)))),
+  inBody(rules.pushed, traffic(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push))),
   guarded(rules.namespacePop, traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
   guarded(rules.queuesPop, traffic(route('GET', '/api/v1/pop/queues', 'read-write', poppedQueues, popQueues))),
-  byId('consume', traffic(exact(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack)))),
-  byId('consume', traffic(exact(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack)))),
-  byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease)))),
-  byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/lease/*/progress', 'read-write', 'id', reportProgress)))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/progress', 'read-write', 'id', reportProgress))),
   inBody(
     rules.transaction,
-    traffic(exact(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact))),
+    traffic(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact)),
   ),
   guarded(
     rules.transactionBatch,
-    traffic(exact(bodyRoute('POST', '/api/v1/transaction/batch', 'read-write', 'node', transactBatch))),
+    traffic(bodyRoute('POST', '/api/v1/transaction/batch', 'read-write', 'node', transactBatch)),
   ),
 
   inBody(
@@ -242,17 +230,14 @@ export const routes: readonly Route[] = [
   ),
   inPath(
     'manage',
-    traffic(single(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage))),
+    traffic(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage)),
   ),
   inPath('read', polled(route('GET', `${message}/status`, 'read-only', 'partition', messageStatus))),
   inBody(rules.entries, bodyRoute('POST', '/api/v1/messages/status', 'read-only', 'body', messageStatuses)),
   guarded(rules.readLog, polled(route('GET', `${message}/log`, 'read-only', 'partition', showLog))),
   guarded(rules.readLog, endless(route('GET', `${message}/log/events`, 'read-only', 'partition', followLog))),
-  guarded(
-    rules.appendedEvents,
-    traffic(additive(bodyRoute('POST', `${message}/log`, 'write-only', 'partition', appendEvents))),
-  ),
-  byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/log', 'read-write', 'body', appendLeased)))),
+  guarded(rules.appendedEvents, traffic(bodyRoute('POST', `${message}/log`, 'write-only', 'partition', appendEvents))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/log', 'read-write', 'body', appendLeased))),
   inPath('read', route('GET', `${queues}/*/partitions/*/peek`, 'read-only', 'partition', peekPartition)),
   inPath('read', endless(route('GET', `${queues}/*/partitions/*/events`, 'read-only', 'partition', followLane))),
   inPath(
@@ -274,11 +259,8 @@ export const routes: readonly Route[] = [
   guarded(rules.readJobs, route('GET', `${queues}/*/jobs/counts`, 'read-only', 'all', countJobs)),
   inPath('manage', noted('jobs.retry', bodyRoute('POST', `${queues}/*/jobs/retry`, 'read-write', 'all', retryJobs))),
   inPath('manage', noted('jobs.cancel', bodyRoute('POST', `${queues}/*/jobs/cancel`, 'read-write', 'all', cancelJobs))),
-  inPath('manage', noted('job.retry', single(route('POST', `${message}/retry`, 'read-write', 'partition', retryJob)))),
-  inPath(
-    'manage',
-    traffic(single(bodyRoute('POST', `${message}/reschedule`, 'read-write', 'partition', rescheduleJob))),
-  ),
+  inPath('manage', noted('job.retry', route('POST', `${message}/retry`, 'read-write', 'partition', retryJob))),
+  inPath('manage', traffic(bodyRoute('POST', `${message}/reschedule`, 'read-write', 'partition', rescheduleJob))),
 
   inPath('read', route('GET', `${queues}/*/accounts`, 'read-only', 'all', listAccounts)),
   inPath('read', route('GET', account, 'read-only', accountShard, showAccount)),
@@ -342,7 +324,7 @@ export const routes: readonly Route[] = [
   filtered('read', route('GET', '/api/v1/workers', 'read-only', 'tenant', listWorkers)),
   inBody(
     rules.heartbeat,
-    traffic(additive(bodyRoute('POST', '/api/v1/workers/heartbeat', 'read-write', 'body', workerHeartbeat))),
+    traffic(bodyRoute('POST', '/api/v1/workers/heartbeat', 'read-write', 'body', workerHeartbeat)),
   ),
   withErrors(filtered('read', route('GET', '/api/v1/find', 'read-only', 'all', find))),
   filtered('read', route('GET', '/api/v1/activity', 'read-only', 'all', showActivity)),
@@ -364,10 +346,7 @@ export const routes: readonly Route[] = [
 
   filtered('read', route('GET', '/api/v1/messages', 'read-only', 'all', listMessages)),
   withErrors(byId('read', route('GET', '/api/v1/messages/*/*', 'read-only', 'id', showMessage))),
-  byId(
-    'manage',
-    noted('deadLetter.delete', single(route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress))),
-  ),
+  byId('manage', noted('deadLetter.delete', route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress))),
   inBody(
     rules.replayed,
     noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replayAddress)),
@@ -392,19 +371,19 @@ export const routes: readonly Route[] = [
   ...Object.entries(delayedTargets).flatMap(([path, target]) => {
     const declared = target === 'id' ? byId : inPath;
     return [
-      declared('manage', traffic(single(exact(bodyRoute('POST', path, 'read-write', target, moveDue))))),
-      declared('manage', traffic(single(route('DELETE', path, 'read-write', target, cancelDue)))),
+      declared('manage', traffic(bodyRoute('POST', path, 'read-write', target, moveDue))),
+      declared('manage', traffic(route('DELETE', path, 'read-write', target, cancelDue))),
     ];
   }),
 
   inBody(
     rules.queueField('push'),
-    hashed('push', traffic(additive(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral)))),
+    hashed('push', traffic(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral))),
   ),
   inQuery('consume', hashed('query', traffic(route('GET', `${ephemeral}/pop`, 'read-write', 'tenant', popEphemeral)))),
   inBody(
     rules.queueField('consume'),
-    hashed('ack', traffic(exact(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral)))),
+    hashed('ack', traffic(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral))),
   ),
   inBody(
     rules.queueField('manage'),
@@ -457,10 +436,7 @@ export const routes: readonly Route[] = [
   filtered('read', route('GET', '/api/v1/timers', 'read-only', 'all', listAllTimers)),
   inPath('read', route('GET', '/api/v1/timers/*', 'read-only', 'all', listTimers)),
   inPath('read', route('GET', '/api/v1/timers/*/**', 'read-only', timerShard, peekTimer)),
-  guarded(
-    rules.cancelledTimer,
-    traffic(single(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
-  ),
+  guarded(rules.cancelledTimer, traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
 
   inBody(
     rules.streamQuery,
@@ -473,16 +449,10 @@ export const routes: readonly Route[] = [
   ),
   byId('consume', bodyRoute('POST', '/streams/v1/state/get', 'read-only', streamShard, readStreamState)),
   byId('consume', bodyRoute('POST', '/streams/v1/state/partitions', 'read-only', stateShards, listStatePartitions)),
-  byId(
-    'consume',
-    traffic(additive(bodyRoute('POST', '/streams/v1/claim', 'read-write', claimShard, claimStreamPartitions))),
-  ),
-  inBody(
-    rules.streamCycle,
-    traffic(exact(bodyRoute('POST', '/streams/v1/cycle', 'read-write', streamShard, runStreamCycle))),
-  ),
+  byId('consume', traffic(bodyRoute('POST', '/streams/v1/claim', 'read-write', claimShard, claimStreamPartitions))),
+  inBody(rules.streamCycle, traffic(bodyRoute('POST', '/streams/v1/cycle', 'read-write', streamShard, runStreamCycle))),
 
-  inBody(rules.traced, traffic(additive(bodyRoute('POST', '/api/v1/traces', 'read-write', 'body', recordTrace)))),
+  inBody(rules.traced, traffic(bodyRoute('POST', '/api/v1/traces', 'read-write', 'body', recordTrace))),
   filtered('read', route('GET', '/api/v1/traces/names', 'read-only', 'all', traceNames)),
   // Must precede the traces of a message, whose path matches too.
   filtered('read', route('GET', '/api/v1/traces/by-name/*', 'read-only', 'all', tracesByName)),
@@ -522,10 +492,7 @@ export const routes: readonly Route[] = [
   route('GET', '/api/v1/raft/members', 'read-only', 'node', listMembers),
   route('GET', '/api/v1/raft/liveness', 'public', 'node', showLiveness),
   noted('cluster.handOver', bodyRoute('POST', '/api/v1/raft/hand-over', 'admin', 'tenant', forOperators(handOver))),
-  noted(
-    'cluster.remove',
-    single(route('DELETE', '/api/v1/raft/members/*', 'admin', 'tenant', forOperators(removeMember))),
-  ),
+  noted('cluster.remove', route('DELETE', '/api/v1/raft/members/*', 'admin', 'tenant', forOperators(removeMember))),
   route('GET', '/openapi.json', 'public', 'node', answerOpenApi),
   route('GET', '/health', 'public', 'node', answerHealth),
   // Open to everybody unless the option publicPaths leaves them out.
@@ -537,7 +504,7 @@ export const routes: readonly Route[] = [
 
   inBody(
     rules.queueField('manage'),
-    noted('queue.create', additive(bodyRoute('POST', edgeQueues, 'read-write', 'tenant', createQueue))),
+    noted('queue.create', bodyRoute('POST', edgeQueues, 'read-write', 'tenant', createQueue)),
   ),
   filtered('read', route('GET', edgeQueues, 'read-only', 'tenant', listEdgeQueues)),
   inPath('read', route('GET', `${edgeQueues}/*`, 'read-only', 'tenant', getQueue)),
@@ -552,7 +519,7 @@ export const routes: readonly Route[] = [
   ),
   inPath('read', route('GET', `${edgeQueues}/*/partitions`, 'read-only', 'tenant', getPartitions)),
   inPath('read', route('GET', `${edgeQueues}/*/depth`, 'read-only', 'tenant', getDepth)),
-  inPath('push', traffic(additive(bodyRoute('POST', `${edgeQueues}/*/messages`, 'write-only', 'tenant', enqueue)))),
+  inPath('push', traffic(bodyRoute('POST', `${edgeQueues}/*/messages`, 'write-only', 'tenant', enqueue))),
   inPath('manage', noted('queue.purge', route('DELETE', `${edgeQueues}/*/messages`, 'admin', 'tenant', purgeQueue))),
   inPath('read', route('GET', `${edgeQueues}/*/partitions/*/poll`, 'read-only', 'tenant', pollQueue)),
   inPath(
@@ -560,18 +527,18 @@ export const routes: readonly Route[] = [
     traffic(route('DELETE', `${edgeQueues}/*/partitions/*/messages`, 'read-write', 'tenant', commitQueue)),
   ),
 
-  noted('database.create', additive(bodyRoute('POST', databases, 'read-write', 'tenant', createDatabase))),
+  noted('database.create', bodyRoute('POST', databases, 'read-write', 'tenant', createDatabase)),
   route('GET', databases, 'read-only', 'tenant', listDatabases),
   route('GET', `${databases}/*`, 'read-only', 'tenant', getDatabase),
   noted('database.change', bodyRoute('PUT', `${databases}/*`, 'read-write', 'tenant', changeDatabase)),
   noted('database.delete', route('DELETE', `${databases}/*`, 'admin', 'tenant', deleteDatabase)),
-  noted('table.create', additive(bodyRoute('POST', tables, 'read-write', 'tenant', createTable))),
+  noted('table.create', bodyRoute('POST', tables, 'read-write', 'tenant', createTable)),
   route('GET', tables, 'read-only', 'tenant', listTables),
   route('GET', `${tables}/*`, 'read-only', 'tenant', getTable),
   noted('table.change', bodyRoute('PUT', `${tables}/*`, 'read-write', 'tenant', changeTable)),
   noted('table.delete', route('DELETE', `${tables}/*`, 'admin', 'tenant', deleteTable)),
-  traffic(additive(bodyRoute('POST', edges, 'write-only', 'tenant', insertEdges))),
-  traffic(additive(bodyRoute('POST', `${edges}/sync`, 'write-only', 'tenant', insertEdges))),
+  traffic(bodyRoute('POST', edges, 'write-only', 'tenant', insertEdges)),
+  traffic(bodyRoute('POST', `${edges}/sync`, 'write-only', 'tenant', insertEdges)),
   route('GET', `${edges}/scan/*`, 'read-only', 'tenant', scanEdges),
   traffic(route('DELETE', `${edges}/scan/*`, 'read-write', 'tenant', scanDelete)),
   route('POST', `${edges}/get`, 'read-only', 'tenant', refuseLookUp),

@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto';
 import { resolve } from 'node:path';
 import { type BrokerConfig, checkAddressLimit, type LogLine } from '../platform/config/mod.ts';
-import { version } from '../platform/config/version.ts';
+import { requireNode, version } from '../platform/config/version.ts';
 import type { SharedLog } from '../platform/ports/mod.ts';
 import { SystemRandom } from '../platform/system/system-random.ts';
 import { SystemScheduler } from '../platform/system/system-scheduler.ts';
@@ -45,6 +45,7 @@ export async function startBroker(
     (await import('./cluster/open-shared-log.ts')).openJetStream(...input),
   onFailure?: () => void,
 ): Promise<Broker> {
+  requireNode();
   checkAddressLimit(config);
   const say: Say = (level, text) => log({ level, text });
   const tls = await readCertificate(config, log);

@@ -61,5 +61,5 @@ function readAck(reader: BinaryReader, identity: BrokerIdentity): ScannedAck {
     errors: [],
     offsets,
   };
-  return { ok: true, group, items, unread: [], unknownStatuses: [] };
+  return { ok: true, group, items, unknownStatuses: [] };
 }

@@ -2,7 +2,7 @@
  * Parser of the body of an acknowledgement. An object is one item; an object with a non-empty `acknowledgments` array
  * has as many items as the array has elements, whatever their types.
  *
- * The whole body is refused only when it is no JSON object, its group cannot be the name of a group, or a duration is invalid. An unusable
+ * The whole body is refused only when it is no JSON object, its group cannot be the name of a group, or a field is undeclared or invalid. An unusable
  * value of a single item is answered per item: a bad partitionId becomes pid −1, a bad transactionId the empty one, a
  * bad leaseId −1 (a lease id was sent, and no lease of this broker has it).
  *
@@ -23,11 +23,12 @@ import {
   type SentResult,
   untilTimeOnly,
 } from '../core/mod.ts';
+import { DeclaredFields, messageFields } from './declared-fields.ts';
 import type { Hasher } from './hasher.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
-import { noText, PropertyNames, sameBytes, TextField } from './json-text.ts';
+import { noText, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes, ByteWriter } from './json-writer.ts';
-import { isUnset, NotedTexts } from './noted-texts.ts';
+import { NotedTexts } from './noted-texts.ts';
 import { RepeatedText } from './repeated-text.ts';
 import { textOf } from './utf8.ts';
 
@@ -37,9 +38,7 @@ export type ScannedAck =
       readonly group: string;
       readonly wantsCounts?: boolean;
       readonly items: AckItems;
-      /** Names of ignored fields, as JSON texts without their quotes; the first few. */
-      readonly unread: readonly string[];
-      /** Unknown values of `status`, as JSON texts; the first few. See `meansFailure`. */
+      /** Unknown values of `status`, as JSON texts; the first few. */
       readonly unknownStatuses: readonly string[];
     }
   /** `message` is for people and begins with `bad ack body:`. */
@@ -50,7 +49,7 @@ const keptItemsMax = 16_384;
 const firstItems = 64;
 
 /** Fields of an ack; the last three belong to the whole body. */
-export const ackFields = [
+const ackFields = [
   'transactionId',
   'partitionId',
   'leaseId',
@@ -69,7 +68,8 @@ export const ackFields = [
   'acknowledgments',
   'answer',
 ] as const satisfies readonly (keyof AckItem | keyof AckBody)[];
-const names = new PropertyNames(ackFields);
+const names = new DeclaredFields('an ack', ackFields, messageFields);
+const operationNames = new DeclaredFields('an ack', ackFields, ['type', ...messageFields]);
 const property = {
   transactionId: 0,
   partitionId: 1,
@@ -90,27 +90,22 @@ const property = {
   answer: 16,
 } as const;
 
-const delayName = asciiBytes('delayMs');
-const eventsName = asciiBytes('untilEvents');
-const waitsName = asciiBytes('waitsFor');
-const limitName = asciiBytes('retryLimit');
-const resultName = asciiBytes('result');
 const countsWord = asciiBytes('"counts"');
 
-const statusWords = [
-  { word: asciiBytes('completed'), status: ackStatus.completed },
-  { word: asciiBytes('failed'), status: ackStatus.failed },
-  { word: asciiBytes('retry'), status: ackStatus.retry },
-  { word: asciiBytes('dlq'), status: ackStatus.dlq },
-] as const;
+/** Queen MQ's words. Any other one fails the message, which an unknown word must never complete. */
+const statuses = new Map<string, AckStatus>([
+  ['completed', ackStatus.completed],
+  ['failed', ackStatus.failed],
+  ['retry', ackStatus.retry],
+  ['dlq', ackStatus.dlq],
+  ['success', ackStatus.completed],
+  ['acked', ackStatus.completed],
+  ['ok', ackStatus.completed],
+]);
+const statusWords = [...statuses].map(([word, status]) => ({ word: asciiBytes(word), status }));
 
-/** By the Queen MQ API an unknown status completes its message. These words fail it instead, because it would be lost. */
-const failureWords =
-  /fail|err|nack|reject|dead|dlq|retr(y|ie)|requeue|exception|time.?out|abort|invalid|fatal|crash|unsucc|unhandled|^"?(false|ko|not?)\b/i;
-
-/** @param status a word, with or without quotes */
-export function meansFailure(status: string): boolean {
-  return !/^[[{]/.test(status) && failureWords.test(status);
+export function ackStatusOf(word: string): AckStatus {
+  return word === '' ? ackStatus.completed : (statuses.get(word.toLowerCase()) ?? ackStatus.failed);
 }
 
 /** An item while it is read. Texts are positions in the body, or behind its end in the appended bytes. */
@@ -185,6 +180,8 @@ function clearItem(item: OpenItem): void {
 
 const noIdentity: BrokerIdentity = { shard: 0, saltHigh: 0, saltLow: 0, seedHigh: 0, seedLow: 0 };
 
+const severalGroups = 'it names several consumer groups: send one request for each';
+
 class TooManyItems extends Error {
   constructor() {
     super(`more than ${limits.ackItemsMax} acknowledgments: send them in several requests`);
@@ -226,13 +223,14 @@ export class AckScan {
   private wantsCounts = false;
   private leaseStamp = 0;
   private readonly parts: IdParts = { stampUs: 0, number: 0, index: 0 };
-  private readonly unread = new NotedTexts();
   private readonly unknownStatuses = new NotedTexts();
-  private readonly otherFields: readonly Uint8Array[];
+  /** The group that the items of a batch name, as popped messages do; null = none does. */
+  private itemGroup: string | null = null;
+  private readonly names: DeclaredFields;
 
-  /** @param otherFields names in an item that others read. */
-  constructor(otherFields: readonly string[] = []) {
-    this.otherFields = otherFields.map(asciiBytes);
+  /** @param isOperation the items are operations of a transaction, which reads their `type` and group */
+  constructor(isOperation = false) {
+    this.names = isOperation ? operationNames : names;
   }
 
   run(body: Uint8Array, identity: BrokerIdentity): ScannedAck {
@@ -255,6 +253,7 @@ export class AckScan {
     this.field.appended.reset();
     this.wantsCounts = false;
     this.groupStart = noText.missing;
+    this.itemGroup = null;
     this.leaseStart = -1;
     this.clearItems();
   }
@@ -265,21 +264,19 @@ export class AckScan {
     clearItem(this.inner);
     const isObject = at < scanner.end && scanner.bytes[at] === ascii.braceOpen;
     const after = isObject ? this.object(at, this.inner, 3) : scanner.value(at, 2);
-    this.close(this.inner);
+    this.close(this.inner, at);
     return after;
   }
 
   /** The items since `begin`, and the notes on them. */
-  take(): Pick<ScannedAck & { ok: true }, 'items' | 'unread' | 'unknownStatuses'> {
-    const unread = this.unread.take();
+  take(): Pick<ScannedAck & { ok: true }, 'items' | 'unknownStatuses'> {
     const unknownStatuses = this.unknownStatuses.take();
-    return { items: this.items(), unread, unknownStatuses };
+    return { items: this.items(), unknownStatuses };
   }
 
   /** Forgets the body. */
   end(): void {
     // Drops the texts noted for a body that was refused.
-    this.unread.take();
     this.unknownStatuses.take();
     this.scanner.close();
     this.clearItems();
@@ -294,7 +291,7 @@ export class AckScan {
       const isObject = at < end && bytes[at] === ascii.braceOpen;
       scanner.finish(isObject ? this.object(at, this.outer, 1) : scanner.value(at, 0));
       if (!isObject) return { ok: false, message: 'bad ack body: it is not an object' };
-      if (this.count === 0) this.close(this.outer);
+      if (this.count === 0) this.close(this.outer, at);
     } catch (error) {
       if (!(error instanceof JsonError || error instanceof TooManyItems)) throw error;
       return { ok: false, message: `bad ack body: ${error.message}` };
@@ -304,7 +301,8 @@ export class AckScan {
       return { ok: false, message: `bad ack body: "consumerGroup" ${why}` };
     }
     const isNamed = this.groupStart >= 0 && this.groupEnd > this.groupStart;
-    const group = isNamed ? this.groupText() : defaultGroup;
+    const group = isNamed ? this.textAt(this.groupStart, this.groupEnd) : (this.itemGroup ?? defaultGroup);
+    if (group !== (this.itemGroup ?? group)) return { ok: false, message: `bad ack body: ${severalGroups}` };
     return { ok: true, group, wantsCounts: this.wantsCounts, ...this.take() };
   }
 
@@ -332,104 +330,106 @@ export class AckScan {
   /** Reads the object at `at` with the properties of an item. The outermost object (depth 1) has three more. */
   private object(at: number, item: OpenItem, depth: number): number {
     const scanner = this.scanner;
-    const field = this.field;
+    const { field, names } = this;
+    const { bytes } = scanner;
     let seen = 0;
-    // The name of a field of an item. Beside `acknowledgments` it does not apply to them.
-    let ownStart = 0;
-    let ownEnd = 0;
-    let isBatch = false;
+    // A field of an item, which beside `acknowledgments` would not apply to them.
+    let ownName = -1;
     let p = scanner.enter(at, ascii.braceClose);
     while (p >= 0) {
       const nameAt = scanner.openName(p);
       const name = names.find(scanner, nameAt);
-      if (depth === 1 || name <= property.resultTtlSeconds) seen = names.note(seen, name, p);
-      p = scanner.colon(names.after);
-      if (name === property.unhandled) {
-        item.isUnhandled = scanner.bytes[p] === ascii.lowerT;
-        p = scanner.value(p, depth);
-      } else if (name === property.delayMs) {
-        const valueAt = p;
-        p = scanner.value(p, depth);
-        item.delayMs = readDelay(scanner.bytes, valueAt, p, at);
-        if (depth === 1 && item.delayMs >= 0) [ownStart, ownEnd] = [nameAt, names.after - 1];
-      } else if (name === property.suspend || name === property.untilEvents || name === property.retryLimit) {
-        const valueAt = p;
-        p = scanner.value(p, depth);
-        if (name === property.untilEvents) item.untilEvents = readCount(scanner.bytes, valueAt, p, 'untilEvents');
-        else if (name === property.retryLimit) item.retryLimit = readCount(scanner.bytes, valueAt, p, 'retryLimit');
-        else if (scanner.bytes[valueAt] === ascii.lowerT) item.suspendAt = valueAt;
-        if (depth === 1 && scanner.bytes[valueAt] !== ascii.lowerN) [ownStart, ownEnd] = [nameAt, names.after - 1];
-      } else if (name === property.offset) {
-        const valueAt = p;
-        p = scanner.value(p, depth);
-        item.offset = this.decimal(valueAt, p);
-        if (depth === 1 && item.offset >= 0) [ownStart, ownEnd] = [nameAt, names.after - 1];
-      } else if (name === property.waitsFor) {
-        const valueAt = p;
-        p = scanner.value(p, depth);
-        if (p - valueAt > limits.waitsForBytesMax)
-          throw new JsonError('value', valueAt, `"waitsFor" has more than ${limits.waitsForBytesMax} bytes`);
-        if (scanner.bytes[valueAt] !== ascii.lowerN) item.waitsFor = textOf(scanner.bytes, valueAt, p);
-        if (depth === 1 && item.waitsFor !== null) [ownStart, ownEnd] = [nameAt, names.after - 1];
-      } else if (name === property.result || name === property.resultTtlSeconds) {
-        const valueAt = p;
-        p = scanner.value(p, depth);
-        if (scanner.bytes[valueAt] !== ascii.lowerN) {
-          if (name === property.result) [item.resultStart, item.resultEnd] = [valueAt, p];
-          else item.resultTtlSeconds = readTtl(scanner.bytes, valueAt, p);
-          if (depth === 1) [ownStart, ownEnd] = [nameAt, names.after - 1];
-        }
-      } else if (name >= 0 && name <= property.error) {
-        const valueAt = p;
-        if (depth === 1 && scanner.bytes[p] !== ascii.lowerN) {
-          ownStart = nameAt;
-          ownEnd = names.after - 1;
-        }
-        p = field.read(scanner, p, depth);
+      seen = names.note(seen, name, p);
+      const valueAt = scanner.colon(names.after);
+      if (depth === 1 && name >= 0 && name < property.consumerGroup && bytes[valueAt] !== ascii.lowerN) ownName = name;
+      if (name >= 0 && name <= property.error) {
+        p = field.read(scanner, valueAt, depth);
         if (name === property.status) this.takeStatus(item, valueAt, p);
         else this.assign(name, item);
-      } else if (name === property.consumerGroup && depth === 1) {
-        p = field.read(scanner, p, depth);
-        this.groupStart = field.exactStart;
-        this.groupEnd = field.end;
-      } else if (name === property.acknowledgments && depth === 1) {
-        isBatch = scanner.bytes[p] === ascii.bracketOpen;
-        p = this.list(p);
-      } else if (name === property.answer && depth === 1) {
-        const valueAt = p;
-        p = scanner.value(p, depth);
-        this.wantsCounts = sameBytes(scanner.bytes, valueAt, p, countsWord, 0, countsWord.length);
-      } else {
-        if (name < 0 && !isUnset(scanner.bytes, nameAt, names.after - 1, p)) this.noteUnread(nameAt, names.after - 1);
-        p = scanner.value(p, depth);
+      } else if (name === property.consumerGroup) {
+        p = field.read(scanner, valueAt, depth);
+        this.takeGroup(depth, valueAt);
+      } else if (name === property.acknowledgments && depth === 1) p = this.list(valueAt);
+      else {
+        p = scanner.value(valueAt, depth);
+        if (name < 0) names.admit(scanner, nameAt, valueAt);
+        else if (bytes[valueAt] !== ascii.lowerN) this.takeValue(name, item, valueAt, p, depth, at);
       }
       p = scanner.nextProperty(p);
     }
-    if (isBatch && ownEnd > 0) this.noteUnread(ownStart, ownEnd);
+    if (ownName >= 0 && this.count > 0)
+      throw new JsonError('field', at, `${ackFields[ownName]} is beside "acknowledgments": put it into each of them`);
     return -1 - p;
   }
 
-  private noteUnread(start: number, end: number): void {
+  /** Sets a property that is not a string from the JSON text [from, to), which is not null. */
+  private takeValue(name: number, item: OpenItem, from: number, to: number, depth: number, itemAt: number): void {
     const { bytes } = this.scanner;
-    for (const name of this.otherFields) if (sameBytes(bytes, start, end, name, 0, name.length)) return;
-    this.unread.note(bytes, start, end);
+    switch (name) {
+      case property.offset:
+        item.offset = this.decimal(from, to);
+        break;
+      case property.unhandled:
+        item.isUnhandled = readFlag(bytes, from, 'unhandled');
+        break;
+      case property.delayMs:
+        item.delayMs = readDelay(bytes, from, to, itemAt);
+        break;
+      case property.suspend:
+        if (readFlag(bytes, from, 'suspend')) item.suspendAt = from;
+        break;
+      case property.untilEvents:
+        item.untilEvents = readCount(bytes, from, to, 'untilEvents');
+        break;
+      case property.retryLimit:
+        item.retryLimit = readCount(bytes, from, to, 'retryLimit');
+        break;
+      case property.waitsFor:
+        if (to - from > limits.waitsForBytesMax)
+          throw new JsonError('value', from, `"waitsFor" has more than ${limits.waitsForBytesMax} bytes`);
+        item.waitsFor = textOf(bytes, from, to);
+        break;
+      case property.result:
+        item.resultStart = from;
+        item.resultEnd = to;
+        break;
+      case property.resultTtlSeconds:
+        item.resultTtlSeconds = readTtl(bytes, from, to);
+        break;
+      default:
+        if (depth > 1) throw new JsonError('field', from, `${ackFields[name]} belongs to the body, not to one ack`);
+        this.wantsCounts = sameBytes(bytes, from, to, countsWord, 0, countsWord.length);
+        if (!this.wantsCounts) throw new JsonError('value', from, '"answer" must be "counts", or be omitted');
+    }
+  }
+
+  /** Notes the group from the text just read. */
+  private takeGroup(depth: number, valueAt: number): void {
+    const { exactStart: start, end } = this.field;
+    if (depth === 1) {
+      this.groupStart = start;
+      this.groupEnd = end;
+    } else if (this.names === names && start !== noText.missing && start !== end) {
+      if (start < 0) throw new JsonError('value', valueAt, '"consumerGroup" is not the name of a group');
+      const group = this.textAt(start, end);
+      this.itemGroup ??= group;
+      if (group !== this.itemGroup) throw new JsonError('value', valueAt, severalGroups);
+    }
   }
 
   /** Sets the status of the item from the text just read, which is the JSON text [from, to) of the body. */
   private takeStatus(item: OpenItem, from: number, to: number): void {
     const { start, end } = this.field;
-    item.status = ackStatus.completed;
     if (start === noText.missing || start === end) return;
-    if (start >= 0) {
-      const bytes = this.bytesAt(start);
-      const at = this.offset(start);
-      for (const { word, status } of statusWords) {
-        if (word.length !== end - start || !equalsIgnoringCase(bytes, at, word)) continue;
-        item.status = status;
-        return;
-      }
-      if (meansFailure(textOf(bytes, at, at + end - start))) item.status = ackStatus.failed;
-    } else if (meansFailure(textOf(this.scanner.bytes, from, to))) item.status = ackStatus.failed;
+    if (start < 0) throw new JsonError('value', from, '"status" must be "completed", "failed", "retry" or "dlq"');
+    const bytes = this.bytesAt(start);
+    const at = this.offset(start);
+    for (const { word, status } of statusWords) {
+      if (word.length !== end - start || !equalsIgnoringCase(bytes, at, word)) continue;
+      item.status = status;
+      return;
+    }
+    item.status = ackStatus.failed;
     this.unknownStatuses.note(this.scanner.bytes, from, to);
   }
 
@@ -466,7 +466,8 @@ export class AckScan {
     }
   }
 
-  private close(item: OpenItem): void {
+  private close(item: OpenItem, at: number): void {
+    refuseMisplaced(item, at);
     if (this.count >= this.pids.length) this.allocate(this.count * 2);
     const i = this.count++;
     if (item.idStart >= 0)
@@ -481,15 +482,12 @@ export class AckScan {
     this.closeSuspension(item, i);
     const defers = item.delayMs >= 0 && (item.status === ackStatus.failed || item.status === ackStatus.retry);
     if (defers) this.delaysMs ??= new Array<number>(i).fill(-1);
-    else if (item.delayMs >= 0) this.unread.note(delayName, 0, delayName.length);
     this.delaysMs?.push(defers ? item.delayMs : -1);
     const hasLimit = item.retryLimit >= 0 && item.status === ackStatus.failed;
     if (hasLimit) this.retryLimits ??= new Array<number>(i).fill(-1);
-    else if (item.retryLimit >= 0) this.unread.note(limitName, 0, limitName.length);
     this.retryLimits?.push(hasLimit ? item.retryLimit : -1);
     const hasResult = item.resultStart >= 0 && item.status === ackStatus.completed;
     if (hasResult) this.results ??= new Array<SentResult | null>(i).fill(null);
-    else if (item.resultStart >= 0) this.unread.note(resultName, 0, resultName.length);
     this.results?.push(hasResult ? this.resultOf(item) : null);
   }
 
@@ -502,10 +500,9 @@ export class AckScan {
         throw new JsonError('value', suspendAt, '"suspend" needs "delayMs" or "untilEvents"');
       if (item.delayMs < 0) item.delayMs = limits.dueDelayMsMax;
       this.suspensions ??= new Array<number>(index).fill(-1);
-    } else if (untilEvents >= 0) this.unread.note(eventsName, 0, eventsName.length);
+    }
     this.suspensions?.push(suspendAt < 0 ? -1 : untilEvents < 0 ? untilTimeOnly : untilEvents);
-    if (item.waitsFor !== null && suspendAt < 0) this.unread.note(waitsName, 0, waitsName.length);
-    else if (item.waitsFor !== null) this.waitsFor ??= new Array<string | null>(index).fill(null);
+    if (item.waitsFor !== null) this.waitsFor ??= new Array<string | null>(index).fill(null);
     this.waitsFor?.push(suspendAt < 0 ? null : item.waitsFor);
   }
 
@@ -565,9 +562,8 @@ export class AckScan {
     return this.leaseStamp;
   }
 
-  private groupText(): string {
-    const bytes = this.bytesAt(this.groupStart);
-    return this.groups.of(bytes, this.offset(this.groupStart), this.offset(this.groupEnd));
+  private textAt(start: number, end: number): string {
+    return this.groups.of(this.bytesAt(start), this.offset(start), this.offset(end));
   }
 
   /** The bytes that hold a position. From the end of the body on, positions refer to the appended bytes. */
@@ -606,9 +602,25 @@ export class AckScan {
   }
 }
 
-/** The `delayMs` in the JSON text [from, to); −1 for null. Delays are often computed, so one may have a fraction, or have passed. */
+/** Throws JsonError for a field that shows that the sender meant another status. */
+function refuseMisplaced(item: OpenItem, at: number): void {
+  if (item.status !== ackStatus.completed) {
+    if (item.resultStart >= 0) throw new JsonError('field', at, '"result" needs the status completed');
+  } else if (item.delayMs >= 0 || item.retryLimit >= 0 || item.isUnhandled) {
+    const name = item.delayMs >= 0 ? 'delayMs' : item.isUnhandled ? 'unhandled' : 'retryLimit';
+    throw new JsonError('field', at, `"${name}" needs the status failed or retry: a completed message does not return`);
+  }
+  if (item.suspendAt < 0 && (item.untilEvents >= 0 || item.waitsFor !== null))
+    throw new JsonError('field', at, `"${item.waitsFor === null ? 'untilEvents' : 'waitsFor'}" needs "suspend"`);
+}
+
+function readFlag(bytes: Uint8Array, at: number, name: string): boolean {
+  if (bytes[at] === ascii.lowerT || bytes[at] === ascii.lowerF) return bytes[at] === ascii.lowerT;
+  throw new JsonError('value', at, `"${name}" must be true or false`);
+}
+
+/** The `delayMs` in the JSON text [from, to). Delays are often computed, so one may have a fraction, or have passed. */
 function readDelay(bytes: Uint8Array, from: number, to: number, itemAt: number): number {
-  if (bytes[from] === ascii.lowerN) return -1;
   const delayMs = Math.ceil(Number(textOf(bytes, from, to)));
   // The TypeScript SDK learns from the refusal of this item that the broker reads delays.
   const isProbe = delayMs < 0 && textOf(bytes, itemAt, from).includes('"partitionId":"probe"');
@@ -618,9 +630,7 @@ function readDelay(bytes: Uint8Array, from: number, to: number, itemAt: number):
 
 const countsMax = { untilEvents: limits.logEntriesMax, retryLimit: queueOptionTable.retryLimit.max };
 
-/** −1 for null. */
 function readCount(bytes: Uint8Array, from: number, to: number, name: keyof typeof countsMax): number {
-  if (bytes[from] === ascii.lowerN) return -1;
   const count = Number(textOf(bytes, from, to));
   if (Number.isInteger(count) && count >= 0 && count <= countsMax[name]) return Math.abs(count);
   throw new JsonError('value', from, `"${name}" must be a whole number from 0 to ${countsMax[name]}`);

@@ -41,6 +41,19 @@ export function standardCron(expression: string): string {
   });
 }
 
+/** A step starts again in each hour, day, month or year, so one that is longer than its field does not set the interval. */
+export function longStepFault(expression: string): string | null {
+  const texts = expression.trim().split(/\s+/);
+  for (const [index, text] of texts.entries()) {
+    const field = fields[texts.length === 5 ? index + 1 : index];
+    for (const [, step] of text.matchAll(/\/(\d+)/g)) {
+      if (field === undefined || Number(step) <= field.max - field.min + 1) continue;
+      return `the step /${step} of the cron expression is longer than its field, so it would match only the first value: use an interval instead of cron`;
+    }
+  }
+  return null;
+}
+
 function standardWords(item: string, field: Field): string {
   if (field === day) return item.replace(/^W(\d+)$/i, '$1W').replace(/^(\d+)-L\b/i, '$1-31');
   const short = item.replace(/[a-z]{4,}/gi, (word) => (Number.isNaN(numberOf(word, field)) ? word : word.slice(0, 3)));
@@ -59,7 +72,7 @@ function standardRange(item: string, field: Field): string {
   const [, start, end, stepText] = /^(\*|\w+)(?:-(\w+))?(?:\/(\d+))?$/.exec(item) ?? [];
   const { min, max } = field;
   const size = max - min + 1;
-  // A longer step also matches only the first value.
+  // Only a stored timer may have a longer step, which matches the first value: see `longStepFault`.
   const step = Math.min(Number(stepText ?? 1), size);
   if ((end ?? stepText) === undefined || step === 0) return item;
   const suffix = stepText === undefined ? '' : `/${step}`;

@@ -4,10 +4,10 @@
  */
 import type { EnqueueV1Body, NewMessageV1 } from '@lanemq/protocol';
 import type { EdgeItems } from '../core/mod.ts';
+import { DeclaredFields } from './declared-fields.ts';
 import type { Hasher } from './hasher.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
-import { noText, PropertyNames, TextField } from './json-text.ts';
-import { isConditionName } from './push-items.ts';
+import { noText, TextField } from './json-text.ts';
 import { textOf } from './utf8.ts';
 
 export interface EnqueueLimits {
@@ -23,8 +23,8 @@ export type ScannedEnqueue =
   | { readonly ok: true; readonly items: EdgeItems }
   | { readonly ok: false; readonly isTooLarge: boolean; readonly message: string };
 
-const bodyNames = new PropertyNames(['messages'] satisfies (keyof EnqueueV1Body)[]);
-const itemNames = new PropertyNames(['key', 'seq', 'value', 'dedupId'] satisfies (keyof NewMessageV1)[]);
+const bodyNames = new DeclaredFields('an enqueue', ['messages'] satisfies (keyof EnqueueV1Body)[]);
+const itemNames = new DeclaredFields('a message', ['key', 'seq', 'value', 'dedupId'] satisfies (keyof NewMessageV1)[]);
 const field = new TextField();
 const encoder = new TextEncoder();
 const two32 = 0x1_0000_0000;
@@ -128,13 +128,12 @@ class EnqueueScan {
     return -1 - p;
   }
 
-  /** The index in `names` of the member at `at`, or −1. A condition must never be ignored like other members. */
-  #name(names: PropertyNames, at: number): number {
+  /** The index in `names` of the member at `at`, or −1. Throws JsonError if it is not declared. */
+  #name(names: DeclaredFields, at: number): number {
     const scanner = this.#scanner;
     const start = scanner.openName(at);
     const name = names.find(scanner, start);
-    if (name < 0 && isConditionName(scanner.bytes, start, names.after - 1))
-      throw new JsonError('value', at, 'an enqueue cannot have an "expectedOffset"');
+    if (name < 0) names.admit(scanner, start, scanner.colon(names.after));
     return name;
   }
 

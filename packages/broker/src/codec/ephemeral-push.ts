@@ -3,10 +3,8 @@
  * checked that the body is valid UTF-8.
  */
 import { type EphemeralPushBody, limits } from '@lanemq/protocol';
+import { DeclaredFields } from './declared-fields.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
-import { PropertyNames } from './json-text.ts';
-import { NotedTexts } from './noted-texts.ts';
-import { isConditionName } from './push-items.ts';
 import { textOf } from './utf8.ts';
 
 export type ScannedEphemeralPush =
@@ -18,15 +16,18 @@ export type ScannedEphemeralPush =
       /** Payload `i` is body[slices[2i], slices[2i + 1]). */
       readonly slices: readonly number[];
       readonly count: number;
-      /** The first few names of ignored fields. */
-      readonly unread: readonly string[];
     }
   | { readonly ok: false; readonly message: string };
 
-const bodyNames = new PropertyNames(['queue', 'partition', 'messages'] satisfies (keyof EphemeralPushBody)[]);
-const messageNames = new PropertyNames(['payload'] satisfies (keyof EphemeralPushBody['messages'][number])[]);
+const bodyNames = new DeclaredFields('an ephemeral push', [
+  'queue',
+  'partition',
+  'messages',
+] satisfies (keyof EphemeralPushBody)[]);
+const messageNames = new DeclaredFields('a message', [
+  'payload',
+] satisfies (keyof EphemeralPushBody['messages'][number])[]);
 const scanner = new JsonScanner(limits.jsonDepthMax);
-const unread = new NotedTexts();
 
 /** What is wrong with messages that are JSON. */
 class BadMessages extends Error {}
@@ -39,15 +40,8 @@ export function scanEphemeralPush(body: Uint8Array): ScannedEphemeralPush {
     if (!(error instanceof JsonError || error instanceof BadMessages)) throw error;
     return { ok: false, message: error.message };
   } finally {
-    unread.take();
     scanner.close();
   }
-}
-
-function noteUnread(start: number, end: number): void {
-  if (isConditionName(scanner.bytes, start, end))
-    throw new BadMessages('it has an "expectedOffset", and an ephemeral queue has no offsets');
-  unread.note(scanner.bytes, start, end);
 }
 
 function readBody(): ScannedEphemeralPush {
@@ -65,7 +59,7 @@ function readBody(): ScannedEphemeralPush {
     const name = bodyNames.find(scanner, scanner.openName(p));
     seen = bodyNames.note(seen, name, p);
     const from = scanner.colon(bodyNames.after);
-    if (name < 0) noteUnread(p + 1, bodyNames.after - 1);
+    if (name < 0) bodyNames.admit(scanner, p + 1, from);
     if (name === 2 && bytes[from] === ascii.bracketOpen) {
       slices = [];
       p = readMessages(from, slices);
@@ -78,7 +72,7 @@ function readBody(): ScannedEphemeralPush {
   scanner.finish(-1 - p);
   if (slices === null) throw new BadMessages('messages must be an array');
   const [queue, partition] = names;
-  return { ok: true, queue, partition, slices, count: slices.length / 2, unread: unread.take() };
+  return { ok: true, queue, partition, slices, count: slices.length / 2 };
 }
 
 function readMessages(at: number, into: number[]): number {
@@ -102,7 +96,7 @@ function readMessage(at: number, into: number[]): number {
     const name = messageNames.find(scanner, scanner.openName(p));
     seen = messageNames.note(seen, name, p);
     const from = scanner.colon(messageNames.after);
-    if (name < 0) noteUnread(p + 1, messageNames.after - 1);
+    if (name < 0) messageNames.admit(scanner, p + 1, from);
     p = scanner.value(from, 3);
     if (name === 0) into.push(from, p);
     p = scanner.nextProperty(p);

@@ -13,9 +13,10 @@ const faults = {
   depth: 'JSON nested too deeply',
   doubled: 'duplicate key',
   value: 'invalid value',
+  field: 'unexpected field',
 } as const;
 
-/** A text that is not JSON, is nested deeper than the limit, or has a key twice in one object or a value out of range. */
+/** A text that is not JSON, is nested deeper than the limit, or has a key twice, an undeclared field or a value out of range. */
 export class JsonError extends Error {
   override readonly name = 'JsonError';
   readonly kind: keyof typeof faults;

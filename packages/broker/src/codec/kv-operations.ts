@@ -4,6 +4,7 @@
  */
 import { type KvOperationBody, type KvOperationName, type KvRefusalReason, limits } from '@lanemq/protocol';
 import type { KvOperation, KvPrefixOperation, KvWatchCommand, PartitionScope } from '../core/mod.ts';
+import { DeclaredFields } from './declared-fields.ts';
 import { ascii, JsonError, type JsonScanner } from './json-scanner.ts';
 import { type Fields, OperationFault, OperationScan } from './operation-scan.ts';
 import { textOf } from './utf8.ts';
@@ -19,31 +20,30 @@ export type ScannedKv =
   | {
       readonly ok: true;
       readonly operations: readonly KvOperation[];
-      /** Members that no operation has. */
-      readonly unread: readonly string[];
     }
   | RefusedKv;
 
-/** Members of an operation. */
-export const kvFields = [
-  'op',
-  'ns',
-  'key',
-  'keys',
-  'prefix',
-  'after',
-  'limit',
-  'keysOnly',
-  'value',
-  'ttlSeconds',
-  'forever',
-  'expect',
-  'required',
-  'delta',
-  'min',
-  'max',
-] as const satisfies readonly (keyof KvOperationBody)[];
-const knownFields: ReadonlySet<string> = new Set(kvFields);
+const lifetime = ['ttlSeconds', 'forever'] as const;
+const condition = ['expect', 'required'] as const;
+/** The members of each operation, beside `op` and `ns`. */
+const membersByOperation = {
+  get: ['key'],
+  getMany: ['keys'],
+  getPrefix: ['prefix', 'after', 'limit', 'keysOnly'],
+  put: ['key', 'value', ...lifetime, ...condition],
+  putIfAbsent: ['key', 'value', ...lifetime, 'required'],
+  delete: ['key', ...condition],
+  check: ['key', ...condition],
+  incr: ['key', 'delta', 'min', 'max', ...lifetime, 'required'],
+} satisfies Record<KvOperationName, (keyof KvOperationBody)[]>;
+const declaredFields = new Map(
+  Object.entries(membersByOperation).map(([op, names]) => [
+    op,
+    new DeclaredFields(`the operation ${op}`, ['op', 'ns', ...names]),
+  ]),
+);
+const scopeFields = new DeclaredFields('a namespace', ['name', 'queue', 'partition']);
+const knownFields: ReadonlySet<string> = new Set([...declaredFields.values()].flatMap(({ names }) => names));
 /** Members that have a meaning in some calls, and are refused in others. */
 const otherFields: ReadonlySet<string> = new Set(['namespace', 'tenant', 'includeExpired', 'waitMs']);
 /** Operation, namespace and key in the path of a call. */
@@ -80,7 +80,7 @@ class KvScan extends OperationScan {
         throw new Fault('kv_too_many_keys', `the call has more than ${factBytesMax} bytes beside its values`);
       }
       into.set(name, this.valueOf(from, end));
-    } else this.noteUnread(name, from);
+    } else this.noteOther(name, from, into);
   }
 }
 
@@ -145,6 +145,10 @@ class FieldReader {
   }
 
   operation(): KvOperation {
+    const op = this.#fields.get('op') as string;
+    if (op === 'putIfAbsent' || op === 'incr') this.#refuseExpect(op);
+    const undeclared = declaredFields.get(op)?.faultIn(this.#fields);
+    if (undeclared) throw new Fault('kv_bad_body', undeclared);
     const scope = this.#scope();
     return scope === undefined ? this.#operation() : { ...this.#operation(), scope };
   }
@@ -152,8 +156,10 @@ class FieldReader {
   #scope(field: 'ns' | 'namespace' = 'ns'): PartitionScope | undefined {
     const value = this.#fields.get(field);
     if (!isScoped(value)) return undefined;
-    const { name: _, queue, partition, ...others } = value;
-    if (isName(queue) && isName(partition) && Object.keys(others).length === 0) return { queue, partition };
+    const undeclared = scopeFields.faultIn(Object.entries(value));
+    if (undeclared !== null) throw new Fault('kv_bad_namespace', undeclared);
+    const { queue, partition } = value;
+    if (isName(queue) && isName(partition)) return { queue, partition };
     throw new Fault(
       'kv_bad_namespace',
       `${field} as an object must have exactly name, queue and partition, each a non-empty string`,
@@ -173,7 +179,6 @@ class FieldReader {
       case 'put':
         return this.#put(op, namespace);
       case 'putIfAbsent':
-        this.#refuseExpect(op);
         return { ...this.#put(op, namespace), expect: 0 };
       case 'delete':
         return { op, namespace, key: this.#key(), ...this.#condition() };
@@ -256,7 +261,6 @@ class FieldReader {
   }
 
   #increment(namespace: string): KvOperation {
-    this.#refuseExpect('incr');
     const delta = this.#integer('delta');
     if (delta === null) throw new Fault('kv_bad_body', 'incr needs delta');
     return {
@@ -384,7 +388,7 @@ export function scanKvBody(body: Uint8Array): ScannedKv {
         'the keys of one call must all be tenant-wide, or all belong to one partition of one queue',
       );
     }
-    return { ok: true, operations, unread: scan.unread };
+    return { ok: true, operations };
   });
 }
 
@@ -397,7 +401,7 @@ export function scanTransactionKv(body: JsonScanner, at: number, end: number): S
     if (operations.some(({ op }) => op === 'getPrefix')) {
       throw new Fault('kv_get_prefix_not_allowed_in_transaction', 'a transaction cannot read keys by their prefix');
     }
-    return { ok: true, operations, unread: scan.unread };
+    return { ok: true, operations };
   });
 }
 
@@ -433,6 +437,6 @@ export function scanKvPath(op: 'get' | 'put' | 'delete', ns: string, key: string
         throw new Fault('kv_field_in_path', `the body must not have ${name}, which is given in the path`);
     }
     fields.set('op', op).set('ns', ns).set('key', key);
-    return { ok: true, operations: [new FieldReader(fields).operation()], unread: scan.unread };
+    return { ok: true, operations: [new FieldReader(fields).operation()] };
   });
 }

@@ -1,6 +1,8 @@
 /** Reads the `from` of a transaction's `link` operation. Its target and headers are read as those of a pushed item. */
 import type { LinkSource } from '@lanemq/protocol';
 import { type BrokerIdentity, type IdParts, parseId, partitionIdIndex } from '../core/mod.ts';
+import { DeclaredFields, messageFields } from './declared-fields.ts';
+import { JsonError } from './json-scanner.ts';
 
 export interface SentLink {
   /** Index among the pushed items. */
@@ -14,12 +16,20 @@ export interface SentLink {
 /** Fields of a push that a link takes from its source. */
 const inherited = ['payload', 'data', 'transactionId', 'traceId', 'delayMs', 'dueAt'];
 
-/** Returns the fault as text if the operation is invalid. */
-export function readLink(json: string, item: number, identity: BrokerIdentity): SentLink | string {
+const sourceFields = new DeclaredFields(
+  'the source of a link',
+  ['offset', 'transactionId', 'partitionId', 'queue', 'partition', 'consumerGroup'] satisfies (keyof LinkSource)[],
+  messageFields,
+);
+
+/** Returns the fault as text if the operation at byte `at` is invalid. Throws JsonError for an undeclared field. */
+export function readLink(json: string, at: number, item: number, identity: BrokerIdentity): SentLink | string {
   const operation = JSON.parse(json) as Record<string, unknown>;
   const surplus = inherited.find((name) => (operation[name] ?? null) !== null);
   if (surplus !== undefined) return `cannot have "${surplus}"`;
   const from: { readonly [Name in keyof LinkSource]?: unknown } = operation['from'] ?? {};
+  const undeclared = typeof from === 'object' ? sourceFields.faultIn(Object.entries(from)) : null;
+  if (undeclared !== null) throw new JsonError('field', at, undeclared);
   const { offset, transactionId, partitionId = null, queue, partition = null, consumerGroup: group = null } = from;
   if (typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0) {
     return 'needs "from.offset", a non-negative integer';

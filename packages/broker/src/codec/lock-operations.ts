@@ -1,6 +1,15 @@
 /** Parser of operations on locks. A member may occur only once. */
-import { type LockOperationBody, type LockRefusalReason, limits } from '@lanemq/protocol';
+import {
+  type LockAcquireResult,
+  type LockHolderDetail,
+  type LockOperationBody,
+  type LockOperationName,
+  type LockRefusalReason,
+  type LockRenewResult,
+  limits,
+} from '@lanemq/protocol';
 import type { LockOperation } from '../core/mod.ts';
+import { DeclaredFields, namesOf } from './declared-fields.ts';
 import { checkJson } from './json-scanner.ts';
 import { findDoubledKey } from './json-text.ts';
 import { textOf } from './utf8.ts';
@@ -11,23 +20,39 @@ export type ScannedLocks =
       readonly operations: readonly LockOperation[];
       /** How long the only operation, an acquire, may wait. */
       readonly waitMs: number;
-      /** Members that no operation has. */
-      readonly unread: readonly string[];
     }
   | { readonly ok: false; readonly reason: LockRefusalReason; readonly message: string };
 
-/** Members of an operation. */
-export const lockFields = [
-  'op',
-  'name',
-  'owner',
-  'ttlSeconds',
-  'limit',
-  'waitMs',
-  'slot',
-  'token',
-] as const satisfies readonly (keyof LockOperationBody)[];
-const knownFields: ReadonlySet<string> = new Set(lockFields);
+/** A result or a holder may be sent back to renew or release its grant, which the token identifies. */
+const grantFields = namesOf<LockAcquireResult | LockRenewResult | LockHolderDetail>({
+  op: true,
+  index: true,
+  name: true,
+  acquired: true,
+  renewed: true,
+  already: true,
+  owner: true,
+  slot: true,
+  token: true,
+  guard: true,
+  reason: true,
+  holders: true,
+  since: true,
+  expiresAt: true,
+  renewedAt: true,
+});
+
+function declared(op: LockOperationName, names: (keyof LockOperationBody)[], extras?: string[]): DeclaredFields {
+  return new DeclaredFields(`the operation ${op}`, ['op', 'name', ...names], extras);
+}
+
+const listFields = new DeclaredFields('the body', ['operations']);
+const operationFields: Record<LockOperationName, DeclaredFields> = {
+  acquire: declared('acquire', ['owner', 'ttlSeconds', 'limit', 'waitMs']),
+  renew: declared('renew', ['slot', 'token', 'owner', 'ttlSeconds'], grantFields),
+  release: declared('release', ['slot', 'token'], grantFields),
+  get: declared('get', []),
+};
 
 /** Slots that a get counts as: it may find so many. */
 const slotsOfGet = 1000;
@@ -48,19 +73,23 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Reads the body of `POST /api/v1/locks`, which must be valid UTF-8. */
 export function scanLocksBody(body: Uint8Array): ScannedLocks {
   try {
-    const { list, beside } = listOf(body);
+    const list = listOf(body);
     const operations = list.map(operationOf);
     checkCall(operations);
-    const unread = new Set(list.flatMap((fields) => namesSetIn(fields).filter((name) => !knownFields.has(name))));
-    return { ok: true, operations, waitMs: waitOf(list), unread: [...beside, ...unread] };
+    const waitMs = waitOf(list);
+    for (const [index, { op }] of operations.entries()) {
+      const undeclared = operationFields[op].faultIn(Object.entries(list[index]));
+      if (undeclared !== null) throw new Fault('locks_bad_body', `operation ${index}: ${undeclared}`);
+    }
+    return { ok: true, operations, waitMs };
   } catch (error) {
     if (error instanceof Fault) return { ok: false, reason: error.reason, message: error.message };
     throw error;
   }
 }
 
-/** An array of operations, or an object that has it as `operations`, with the names of its other fields. */
-function listOf(body: Uint8Array): { list: readonly Fields[]; beside: readonly string[] } {
+/** An array of operations, or an object that has it as `operations`. */
+function listOf(body: Uint8Array): readonly Fields[] {
   const fault = checkJson(body, limits.jsonDepthMax) ?? findDoubledKey(body, limits.jsonDepthMax);
   if (fault !== undefined) throw new Fault('locks_bad_body', fault.message);
   const value: unknown = JSON.parse(textOf(body, 0, body.length));
@@ -73,12 +102,9 @@ function listOf(body: Uint8Array): { list: readonly Fields[]; beside: readonly s
     const text = `the call has ${list.length} operations, at most ${limits.lockOperationsMax} are allowed`;
     throw new Fault('locks_too_many_ops', text);
   }
-  return { list, beside: isObject(value) ? namesSetIn(value).filter((name) => name !== 'operations') : [] };
-}
-
-/** Null and false ask for nothing. */
-function namesSetIn(fields: Fields): string[] {
-  return Object.keys(fields).filter((name) => fields[name] !== null && fields[name] !== false);
+  const undeclared = isObject(value) ? listFields.faultIn(Object.entries(value)) : null;
+  if (undeclared !== null) throw new Fault('locks_bad_body', undeclared);
+  return list;
 }
 
 function isObject(value: unknown): value is Fields {

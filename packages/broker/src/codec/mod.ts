@@ -1,5 +1,5 @@
 export { isBinaryAck, scanBinaryAck } from './ack-binary.ts';
-export { ackFields, hashAckItems, meansFailure, type ScannedAck, scanAckBody } from './ack-items.ts';
+export { ackStatusOf, hashAckItems, type ScannedAck, scanAckBody } from './ack-items.ts';
 export { scanKvScope, scanStreamAddress, scanTimerPartitions } from './address-scan.ts';
 export { decodeAttempt } from './attempt-record.ts';
 export { decodeBase64, encodeBase64 } from './base64.ts';
@@ -7,6 +7,7 @@ export type { BinaryTools } from './binary-reader.ts';
 export { blankErased, blankIdentity, isBlank } from './blanking.ts';
 export { BlockReader, hasLinks, recordBytes, visitMessageKeys } from './block-reader.ts';
 export { cronPitfall } from './cron-pitfalls.ts';
+export { DeclaredFields, namesOf, undeclaredText, withHint } from './declared-fields.ts';
 export { type EnqueueLimits, readSeq, type ScannedEnqueue, scanEnqueueBody } from './enqueue-items.ts';
 export { type ScannedEphemeralPush, scanEphemeralPush } from './ephemeral-push.ts';
 export {
@@ -27,7 +28,6 @@ export { findDoubledKey, sameBytes } from './json-text.ts';
 export { asciiBytes, ByteWriter, keptBytesMax } from './json-writer.ts';
 export { startKernel } from './kernel.ts';
 export {
-  kvFields,
   type ScannedKv,
   scanKvBody,
   scanKvList,
@@ -38,10 +38,10 @@ export {
 export type { SealedPayloads } from './link-block.ts';
 export { linkBytesMax, lostPayload, ResolvedBlock } from './link-block.ts';
 export type { SentLink } from './link-operation.ts';
-export { lockFields, type ScannedLocks, scanLocksBody } from './lock-operations.ts';
+export { type ScannedLocks, scanLocksBody } from './lock-operations.ts';
 export { logEntryHeaderBytes, readLogEntries } from './log-record.ts';
 export { isBinaryPush, scanBinaryPush, soleGroupOf, unpackedPushBytes, wantsPushCounts } from './push-binary.ts';
-export { hashPushItems, isCondition, pushFields, type ScannedPush, scanPushBody } from './push-items.ts';
+export { hashPushItems, type ScannedPush, scanPushBody } from './push-items.ts';
 export { blockCount, isWholeBlock, readRecord, readRecords, recordNames, recordWriters } from './record-bytes.ts';
 export type { RecordOutput, RecordSpace } from './record-layout.ts';
 export { type ScannedCycle, type StateChange, type StreamCycle, scanCycleBody } from './stream-cycle.ts';
@@ -51,9 +51,8 @@ export {
   type SentTimerSchedule,
   scanTimerBody,
   type TimerTools,
-  timerFields,
 } from './timer-operations.ts';
-export { splitTransactionBatch, transactionBatchFields } from './transaction-batch.ts';
+export { splitTransactionBatch } from './transaction-batch.ts';
 export {
   isBinaryTransaction,
   scanBinaryTransaction,
@@ -64,7 +63,6 @@ export {
   type ScannedTransaction,
   scanTransactionBody,
   type TransactionItems,
-  transactionFields,
 } from './transaction-items.ts';
 export { textOf, utf8BytesMax, writeUtf8 } from './utf8.ts';
 export { uuidBytes } from './uuid.ts';

@@ -1,5 +1,4 @@
-/** Collects JSON texts of a body that have no effect, such as misspelt names and unknown words, for warnings. */
-import { ascii } from './json-scanner.ts';
+/** Collects JSON texts of a body for warnings, such as the unknown statuses of acks. */
 import { sameBytes } from './json-text.ts';
 import { textOf } from './utf8.ts';
 
@@ -9,23 +8,7 @@ const shownLengthMax = 64;
 
 const none: readonly string[] = [];
 
-/** True if bytes [start, end) are a spelling of `dryRun`. Most names are ruled out without being decoded. */
-function isDryRunAt(body: Uint8Array, start: number, end: number): boolean {
-  const [lowerCaseBit, r, y] = [0x20, 0x72, 0x79];
-  for (let at = start; at < end - 1; at++) {
-    if ((body[at] | lowerCaseBit) === r && (body[at + 1] | lowerCaseBit) === y)
-      return end - start <= shownLengthMax && /^[^a-z]*dry[^a-z]*run[^a-z]*$/i.test(textOf(body, start, end));
-  }
-  return false;
-}
-
-/** True if an unknown field, whose value begins at `valueAt`, asks for nothing: it is null, or `dryRun: false`. */
-export function isUnset(body: Uint8Array, nameStart: number, nameEnd: number, valueAt: number): boolean {
-  if (body[valueAt] === ascii.lowerN) return true;
-  return body[valueAt] === ascii.lowerF && isDryRunAt(body, nameStart, nameEnd);
-}
-
-/** The first few distinct texts of a body, and `dryRun`, for which routes refuse it. Costs nothing for a body without any. */
+/** The first few distinct texts of a body. Costs nothing for a body without any. */
 export class NotedTexts {
   private readonly places: number[] = [];
   private body: Uint8Array = new Uint8Array(0);
@@ -37,8 +20,7 @@ export class NotedTexts {
     for (let i = 0; i < places.length; i += 2) {
       if (sameBytes(body, start, end, body, places[i], places[i + 1])) return;
     }
-    if (places.length < 2 * textsMax || (places.length === 2 * textsMax && isDryRunAt(body, start, end)))
-      places.push(start, end);
+    if (places.length < 2 * textsMax) places.push(start, end);
   }
 
   /** Returns the texts as sent, cut when they are long, and forgets them. */

@@ -3,6 +3,7 @@
  * object; a member may occur only once.
  */
 import { limits } from '@lanemq/protocol';
+import { DeclaredFields } from './declared-fields.ts';
 import { ascii, JsonScanner } from './json-scanner.ts';
 import { PropertyNames } from './json-text.ts';
 import { textOf } from './utf8.ts';
@@ -23,13 +24,12 @@ export class OperationFault<Reason extends string> extends Error {
   }
 }
 
-const noNames: readonly string[] = [];
+const listFields = new DeclaredFields('the body', ['operations']);
 
 /** Reads one call after the other: `begin`, then `body`, `list` or `single`, then `end`. */
 export abstract class OperationScan {
   protected readonly scanner = new JsonScanner(limits.jsonDepthMax);
   readonly #names: PropertyNames;
-  #unread: Set<string> | null = null;
   #operationsMax = 0;
 
   /** @param names members that operations have */
@@ -51,26 +51,17 @@ export abstract class OperationScan {
   /** Forgets the call. */
   end(): void {
     this.scanner.close();
-    this.#unread = null;
   }
 
   /** The fault of a body that has another shape, or too many operations. */
   protected abstract fault(kind: 'body' | 'count', message: string): Error;
 
-  /** Reads the member `name` of an operation, whose value is [from, end), or notes it as unread. */
+  /** Reads the member `name` of an operation, whose value is [from, end). */
   protected abstract member(name: string, from: number, end: number, into: Fields): void;
 
-  /** Null and false ask for nothing. */
-  protected noteUnread(name: string, valueAt: number): void {
-    const first = this.scanner.bytes[valueAt];
-    if (first === ascii.lowerN || first === ascii.lowerF) return;
-    this.#unread ??= new Set();
-    this.#unread.add(name);
-  }
-
-  /** Members that no operation has. */
-  get unread(): readonly string[] {
-    return this.#unread === null ? noNames : [...this.#unread];
+  /** Notes a member that no operation has, without parsing it, so that `DeclaredFields` can refuse it. */
+  protected noteOther(name: string, valueAt: number, into: Fields): void {
+    if (this.scanner.bytes[valueAt] !== ascii.lowerN) into.set(name, true);
   }
 
   /** The value of the JSON text [from, end), which the scanner has accepted. */
@@ -91,7 +82,8 @@ export abstract class OperationScan {
     if (scanner.bytes[start] === ascii.bracketOpen) return this.list(start);
     if (scanner.bytes[start] !== ascii.braceOpen) throw this.#notOperations();
     const end = this.#members(start, (name, at) => {
-      if (name !== 'operations') this.noteUnread(name, at);
+      const undeclared = scanner.bytes[at] === ascii.lowerN ? null : listFields.faultIn([[name, true]]);
+      if (undeclared !== null) throw this.fault('body', undeclared);
       if (name !== 'operations' || scanner.bytes[at] !== ascii.bracketOpen) return scanner.value(at, 1);
       found = [];
       return this.#elements(at, found);

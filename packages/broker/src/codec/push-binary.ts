@@ -60,7 +60,7 @@ export function soleGroupOf(body: Uint8Array): PushNames | null {
 /** Parses a body. The caller has checked `unpackedPushBytes`. */
 export function scanBinaryPush(body: Uint8Array, tools: BinaryTools): ScannedPush {
   try {
-    return { ok: true, items: readPush(body, tools), unread: [] };
+    return { ok: true, items: readPush(body, tools) };
   } catch (error) {
     if (!(error instanceof BadBinary)) throw error;
     return { ok: false, message: `bad push body: ${error.message}` };

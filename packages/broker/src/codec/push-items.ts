@@ -7,17 +7,16 @@
  */
 import { type AppendBody, type ConditionalMessage, limits, type PushBody } from '@lanemq/protocol';
 import { type PushItems, pushHash, pushSlice } from '../core/mod.ts';
+import { DeclaredFields } from './declared-fields.ts';
 import type { Hasher } from './hasher.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
-import { findDoubledKey, noText, PropertyNames, sameBytes, TextField } from './json-text.ts';
+import { findDoubledKey, noText, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes } from './json-writer.ts';
-import { isUnset, NotedTexts } from './noted-texts.ts';
 import { textOf } from './utf8.ts';
 import { isUuid, uuidBytes } from './uuid.ts';
 
 export type ScannedPush =
-  /** `unread`: names of ignored fields, as JSON texts without their quotes; the first few. */
-  | { readonly ok: true; readonly items: PushItems; readonly unread: readonly string[] }
+  | { readonly ok: true; readonly items: PushItems }
   /** `message` begins with `bad push body:`; where possible it names the item and its byte position. */
   | { readonly ok: false; readonly message: string };
 
@@ -29,20 +28,11 @@ const keptItemsMax = 16_384;
 
 const defaultPartition = asciiBytes('Default');
 
-/** True for a spelling of `expectedOffset`. Other unknown names get a warning, but this one is refused wherever it would be ignored. */
-export function isCondition(name: string): boolean {
-  return /^expected[_-]?offset$/i.test(name);
-}
-
-/** `isCondition` for bytes [start, end). Most names are ruled out without being decoded. */
-export function isConditionName(bytes: Uint8Array, start: number, end: number): boolean {
-  return end - start >= 14 && end - start <= 15 && isCondition(textOf(bytes, start, end));
-}
-
-const bodyNames = new PropertyNames(['items', 'ignoreMaxSize', 'appends'] satisfies (keyof (PushBody & AppendBody))[]);
+const bodyNames = new DeclaredFields('a push', ['items', 'ignoreMaxSize', 'appends'] satisfies (keyof (PushBody &
+  AppendBody))[]);
 const bodyProperty = { items: 0, ignoreMaxSize: 1, appends: 2 } as const;
 /** Fields of an item that are read. */
-export const pushFields = [
+const pushFields = [
   'queue',
   'partition',
   'transactionId',
@@ -52,7 +42,12 @@ export const pushFields = [
   'headers',
   'expectedOffset',
 ] as const satisfies readonly (keyof ConditionalMessage)[];
-const itemNames = new PropertyNames(pushFields);
+/** Queen MQ's clients may send these. A transaction keeps `traceId`, and the broker sets `producerSub` itself. */
+const extras = ['traceId', 'producerSub'];
+const itemNames = new DeclaredFields('an item', pushFields, extras);
+/** An operation of a transaction may itself be the item. The transaction reads its `type` and `from`. */
+export const operationItemNames = new DeclaredFields('a push operation', pushFields, [...extras, 'type']);
+export const linkNames = new DeclaredFields('a link', pushFields, ['type', 'from']);
 const property = {
   queue: 0,
   partition: 1,
@@ -64,8 +59,6 @@ const property = {
   expectedOffset: 7,
 } as const;
 
-/** Fields of the contract that a push ignores. */
-const ignoredFields = ['traceId', 'producerSub'];
 const traceIdName = asciiBytes('traceId');
 /** A quoted UUID with every character escaped. */
 const traceIdBytesMax = 2 + 36 * 6;
@@ -77,7 +70,6 @@ const noTimes: TimeReader = () => undefined;
 
 export class PushScan {
   private readonly bodyName: string;
-  private readonly ignoredFields: readonly Uint8Array[];
   private readonly scanner = new JsonScanner(limits.jsonDepthMax);
   private rows = new Int32Array(64 * stride);
   /** Items read since the body began. */
@@ -98,12 +90,9 @@ export class PushScan {
   private traceIds: Uint8Array[] | null = null;
   private ignoresMaxSize = false;
   private readTime: TimeReader = noTimes;
-  private readonly unread = new NotedTexts();
 
-  /** @param otherFields names in an item that others read. */
-  constructor(bodyName = 'push body', otherFields: readonly string[] = []) {
+  constructor(bodyName = 'push body') {
     this.bodyName = bodyName;
-    this.ignoredFields = [...ignoredFields, ...otherFields].map(asciiBytes);
   }
 
   run(body: Uint8Array, readTime: TimeReader): ScannedPush {
@@ -144,10 +133,9 @@ export class PushScan {
   end(): ScannedPush {
     const { scanner } = this;
     const body = scanner.bytes;
-    const unread = this.unread.take();
     const result: ScannedPush =
       this.refusal === null
-        ? { ok: true, items: this.items(body), unread }
+        ? { ok: true, items: this.items(body) }
         : { ok: false, message: `bad ${this.bodyName}: ${this.refusal}` };
     scanner.close();
     if (this.rows.length > keptItemsMax * stride) this.rows = new Int32Array(64 * stride);
@@ -189,14 +177,12 @@ export class PushScan {
     let seen = 0;
     let isFlagValid = true;
     let lists = 0;
-    let hasCondition = false;
     for (;;) {
       const nameAt = scanner.openName(p);
       const name = bodyNames.find(scanner, nameAt);
-      if (name < 0) this.unread.note(bytes, nameAt, bodyNames.after - 1);
-      hasCondition ||= name < 0 && isConditionName(bytes, nameAt, bodyNames.after - 1);
       seen = bodyNames.note(seen, name, p);
       p = scanner.colon(bodyNames.after);
+      if (name < 0) bodyNames.admit(scanner, nameAt, p);
       if (name === bodyProperty.ignoreMaxSize) {
         this.ignoresMaxSize = bytes[p] === ascii.lowerT;
         isFlagValid = this.ignoresMaxSize || bytes[p] === ascii.lowerF || bytes[p] === ascii.lowerN;
@@ -209,7 +195,6 @@ export class PushScan {
       p = scanner.nextProperty(p);
       if (p < 0) break;
     }
-    if (hasCondition) this.refusal ??= 'it has an "expectedOffset": put it into an item of "appends"';
     if (!isFlagValid) this.refusal ??= '"ignoreMaxSize" is not a boolean';
     return -1 - p;
   }
@@ -236,7 +221,7 @@ export class PushScan {
   }
 
   /** Adds the item at `at`. Returns the position behind it. Throws JsonError. */
-  item(at: number, isLink = false): number {
+  item(at: number, names = itemNames): number {
     const scanner = this.scanner;
     const { bytes, end } = scanner;
     const field = this.field;
@@ -251,7 +236,7 @@ export class PushScan {
     let partitionEnd = 0;
     let idStart: number = noText.missing;
     let idEnd = 0;
-    let payloadStart = isLink ? 0 : -1;
+    let payloadStart = names === linkNames ? 0 : -1;
     let payloadEnd = 0;
     let delayAt = -1;
     let delayEnd = 0;
@@ -263,9 +248,9 @@ export class PushScan {
     let p = scanner.enter(at, ascii.braceClose);
     while (p >= 0) {
       const nameAt = scanner.openName(p);
-      const name = itemNames.find(scanner, nameAt);
-      seen = itemNames.note(seen, name, p);
-      p = scanner.colon(itemNames.after);
+      const name = names.find(scanner, nameAt);
+      seen = names.note(seen, name, p);
+      p = scanner.colon(names.after);
       switch (name) {
         case property.queue:
           p = field.read(scanner, p, itemDepth);
@@ -306,9 +291,8 @@ export class PushScan {
           p = this.expectedOffset(at, p);
           break;
         default:
-          if (isConditionName(scanner.bytes, nameAt, itemNames.after - 1))
-            this.refuse(at, 'misspells "expectedOffset"');
-          p = this.otherField(nameAt, itemNames.after - 1, p);
+          names.admit(scanner, nameAt, p);
+          p = this.otherField(nameAt, names.after - 1, p);
       }
       p = scanner.nextProperty(p);
     }
@@ -374,7 +358,6 @@ export class PushScan {
   /** Reads the value at `at` of a field outside `pushFields`. Returns the position after it. */
   private otherField(nameStart: number, nameEnd: number, at: number): number {
     const { bytes } = this.scanner;
-    if (!isUnset(bytes, nameStart, nameEnd, at)) this.noteUnread(nameStart, nameEnd);
     const after = this.scanner.value(at, itemDepth);
     const isTraceId = this.keepsTraceIds && sameBytes(bytes, nameStart, nameEnd, traceIdName, 0, traceIdName.length);
     const value: unknown = isTraceId && after - at <= traceIdBytesMax ? JSON.parse(textOf(bytes, at, after)) : null;
@@ -383,12 +366,6 @@ export class PushScan {
       this.traceIds[this.count] = uuidBytes(value);
     }
     return after;
-  }
-
-  private noteUnread(start: number, end: number): void {
-    const { bytes } = this.scanner;
-    for (const name of this.ignoredFields) if (sameBytes(bytes, start, end, name, 0, name.length)) return;
-    this.unread.note(bytes, start, end);
   }
 
   /** True when the item has headers to store; false for `null`, an empty object, and refused headers. */

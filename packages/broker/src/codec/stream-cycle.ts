@@ -3,8 +3,9 @@
  * texts. Messages and acks are read by the parsers of pushes and acks, so that they mean the same here and there.
  */
 import { limits } from '@lanemq/protocol';
-import { type AckCall, type BrokerIdentity, defaultGroup, type PushItems } from '../core/mod.ts';
-import { scanAckBody } from './ack-items.ts';
+import { type AckCall, ackStatus, type BrokerIdentity, defaultGroup, type PushItems } from '../core/mod.ts';
+import { ackStatusOf, scanAckBody } from './ack-items.ts';
+import { DeclaredFields, messageFields } from './declared-fields.ts';
 import { ascii, JsonError } from './json-scanner.ts';
 import { compactText, keyOf } from './kv-operations.ts';
 import { type Fields, OperationFault, OperationScan } from './operation-scan.ts';
@@ -43,8 +44,6 @@ export type ScannedCycle =
   { readonly ok: true; readonly items: StreamCycle } | { readonly ok: false; readonly message: string };
 
 const encoder = new TextEncoder();
-/** Status words that settle the messages. */
-const settled: readonly unknown[] = ['completed', 'success', 'acked', 'ok', '', null, undefined];
 let compacted: Uint8Array | null = null;
 
 function fault(message: string): Error {
@@ -58,7 +57,8 @@ class TextScan extends OperationScan {
   }
 
   protected member(name: string, from: number, end: number, into: Fields): void {
-    into.set(name, textOf(this.scanner.bytes, from, end));
+    if (name === 'payload' || this.scanner.bytes[from] !== ascii.lowerN)
+      into.set(name, textOf(this.scanner.bytes, from, end));
   }
 }
 
@@ -88,7 +88,7 @@ class StateScan extends OperationScan {
   }
 }
 
-const bodyScan = new BodyScan([
+const bodyFields = new DeclaredFields('a cycle', [
   'query_id',
   'partition_id',
   'shard',
@@ -101,10 +101,25 @@ const bodyScan = new BodyScan([
   'release_lease',
   'late_events',
 ]);
-const stateScan = new StateScan(['type', 'key', 'value', 'expect', 'ttlSeconds']);
-const pushScan = new TextScan(['queue', 'partition', 'transactionId', 'headers', 'payload', 'data']);
+const changeFields = new DeclaredFields('a change', ['type', 'key', 'value', 'expect', 'ttlSeconds']);
+/** Queen MQ's clients send a `link` together with the payload, so that a broker may push a copy instead. */
+const itemFields = new DeclaredFields(
+  'an item',
+  ['queue', 'partition', 'transactionId', 'headers', 'payload', 'data'],
+  ['traceId', 'link'],
+);
+const ackFields = new DeclaredFields('the ack', ['transactionId', 'leaseId', 'status', 'count'], messageFields);
+const bodyScan = new BodyScan(bodyFields.names);
+const stateScan = new StateScan(changeFields.names);
+const pushScan = new TextScan(itemFields.names);
+
+function refuseUndeclared(declared: DeclaredFields, fields: Iterable<readonly [string, unknown]>): void {
+  const undeclared = declared.faultIn(fields);
+  if (undeclared !== null) throw fault(undeclared);
+}
 
 function changeOf(fields: Fields): StateChange {
+  refuseUndeclared(changeFields, fields);
   const type = fields.get('type');
   if (type !== 'upsert' && type !== 'delete') throw fault('type must be upsert or delete');
   const value = fields.get('value') as string | undefined;
@@ -148,13 +163,14 @@ function stateOf(list: Uint8Array | undefined): readonly StateChange[] {
   });
 }
 
-/** Messages without a queue are left out; the payload may be called `data`. */
+/** The payload may be called `data`. */
 function pushOf(list: Uint8Array | undefined): PushItems | null {
   if (list === undefined) return null;
   const items: string[] = [];
   for (const fields of listOf(pushScan, list, limits.transactionItemsMax, 'push_items')) {
+    refuseUndeclared(itemFields, fields);
+    if (fields.has('link') && !fields.has('payload')) throw fault('an item with a link needs its payload too');
     const queue = fields.get('queue') ?? 'null';
-    if (queue === '""' || queue === 'null') continue;
     const members = ['partition', 'transactionId', 'headers'].map((name) => `"${name}":${fields.get(name) ?? 'null'}`);
     const payload = fields.get('payload') ?? fields.get('data') ?? 'null';
     items.push(`{"queue":${queue},${members.join(',')},"payload":${payload}}`);
@@ -175,6 +191,7 @@ class CycleFields {
     } finally {
       bodyScan.end();
     }
+    refuseUndeclared(bodyFields, this.#fields);
   }
 
   bytes(name: string): Uint8Array | undefined {
@@ -213,10 +230,11 @@ class CycleFields {
 function ackOf(fields: CycleFields, partitionId: string | null, group: string, identity: BrokerIdentity) {
   const ack = fields.ack();
   if (ack === null) return null;
+  refuseUndeclared(ackFields, Object.entries(ack));
   const { leaseId, status, count, transactionId = count === 0 ? '' : undefined } = ack;
   if (partitionId === null) throw fault('an ack needs the partition_id of its messages');
   if (typeof leaseId !== 'string' || leaseId === '') throw fault('the ack names no leaseId');
-  const isDone = settled.includes(typeof status === 'string' ? status.toLowerCase() : status);
+  const isDone = ackStatusOf(String(status ?? '')) === ackStatus.completed;
   const item = { transactionId, partitionId, leaseId, status: isDone ? 'completed' : 'retry' };
   const call = ackCallOf(JSON.stringify([item]), group, identity);
   const endsLease = fields.flag('release_lease', true);
@@ -235,7 +253,6 @@ function ackCallOf(acknowledgments: string, group: string, identity: BrokerIdent
 
 function cycleOf(body: Uint8Array, identity: BrokerIdentity): StreamCycle {
   const fields = new CycleFields(body);
-  if (fields.flag('dryRun', false)) throw fault('nothing was changed: a cycle has no dryRun');
   const queryId = fields.text('query_id');
   if (queryId === null) throw fault('query_id is missing: registering the query gives it');
   const partitionId = fields.text('partition_id');

@@ -2,10 +2,11 @@
 import { limits, type TimerMissedRuns, type TimerOperationBody, type TimerRefusalReason } from '@lanemq/protocol';
 import type { TimerCancel, TimerRepeat, TimerSchedule } from '../core/mod.ts';
 import { decodeBase64 } from './base64.ts';
-import { standardCron } from './cron-syntax.ts';
+import { longStepFault, standardCron } from './cron-syntax.ts';
+import { DeclaredFields } from './declared-fields.ts';
 import { checkJson, JsonError, type JsonScanner } from './json-scanner.ts';
 import { type Fields, OperationFault, OperationScan } from './operation-scan.ts';
-import { isCondition, type TimeReader } from './push-items.ts';
+import type { TimeReader } from './push-items.ts';
 import { utf8BytesMax } from './utf8.ts';
 import { zstdSize } from './zstd-size.ts';
 
@@ -20,6 +21,8 @@ export interface TimerTools {
 /** A timer as it was sent. `due`: as in PushItems; null = `repeat` says when it runs first. */
 export interface SentTimerSchedule extends Omit<TimerSchedule, 'due' | 'isOwnPush' | 'isDueImplied'> {
   readonly due: number | null;
+  /** Why the cron expression, as it was sent, is refused unless the timer is stored already. */
+  readonly cronFault?: string;
 }
 
 export type SentTimerOperation = SentTimerSchedule | TimerCancel;
@@ -28,13 +31,11 @@ export type ScannedTimers =
   | {
       readonly ok: true;
       readonly operations: readonly SentTimerOperation[];
-      /** Members that no operation has. */
-      readonly unread: readonly string[];
     }
   | { readonly ok: false; readonly reason: TimerRefusalReason; readonly message: string };
 
 /** Members of an operation. */
-export const timerFields = [
+const timerFields = [
   'op',
   'queue',
   'timerKey',
@@ -52,6 +53,8 @@ export const timerFields = [
 ] as const satisfies readonly (keyof TimerOperationBody)[];
 /** `encrypted` is accepted only as false. */
 const knownFields: ReadonlySet<string> = new Set([...timerFields, 'encrypted']);
+const scheduleFields = new DeclaredFields('a timer', timerFields, ['encrypted']);
+const cancelFields = new DeclaredFields('the operation cancel', ['op', 'queue', 'timerKey', 'partition', 'txn']);
 /** Members that the broker answers with, and takes from nobody. */
 const ownFields: ReadonlySet<string> = new Set(['producerSub', 'messageId', 'tenant']);
 
@@ -75,7 +78,7 @@ class TimerScan extends OperationScan {
       throw new Fault('timers_server_owned_field', `${name} is set by the broker, and cannot be sent`);
     }
     if (name === 'payload') into.set(name, this.#payload(from, end));
-    else if (!knownFields.has(name)) this.noteUnread(name, from);
+    else if (!knownFields.has(name)) this.noteOther(name, from, into);
     else if (end - from > factBytesMax) {
       throw new Fault('timers_bad_body', `${name} has more than ${factBytesMax} bytes`);
     } else into.set(name, this.valueOf(from, end));
@@ -123,19 +126,33 @@ class FieldReader {
     if (op !== 'schedule' && op !== 'reschedule' && op !== 'cancel') {
       throw new Fault('timers_bad_op', 'op must be schedule, reschedule or cancel');
     }
+    const undeclared = (op === 'cancel' ? cancelFields : scheduleFields).faultIn(this.#fields);
+    if (undeclared !== null) throw new Fault('timers_bad_body', undeclared);
     if (queue === null) throw new Fault('timers_queue_required', 'queue must be the name of the queue');
     const timerKey = this.#key();
     const txn = this.#txn();
     if (op === 'cancel') {
-      const partition = this.#fields.get('partition');
-      return { op, queue, timerKey, txn, ...(typeof partition === 'string' && partition !== '' ? { partition } : {}) };
+      const partition = this.#text('partition');
+      return { op, queue, timerKey, txn, ...(partition !== null && { partition }) };
     }
-    if (this.#fields.get('encrypted') === true) {
+    if ((this.#fields.get('encrypted') ?? false) !== false) {
       throw new Fault('timers_server_owned_field', 'encryption is set by the queue option encryptionEnabled');
     }
     const partition = this.#text('partition') ?? defaultPartition;
     const { due, repeat } = this.#times();
-    return { op, queue, timerKey, partition, txn, due, repeat, payload: this.#payload(), ...this.#headers() };
+    const cronFault = repeat?.cron ? longStepFault(this.#text('cron') ?? '') : null;
+    return {
+      op,
+      queue,
+      timerKey,
+      partition,
+      txn,
+      due,
+      repeat,
+      payload: this.#payload(),
+      ...this.#headers(),
+      ...(cronFault !== null && { cronFault }),
+    };
   }
 
   #headers(): Pick<TimerSchedule, 'headers'> {
@@ -297,12 +314,7 @@ function scanned(read: () => Fields[], tools: TimerTools, payloadBytesMax: numbe
       names.add(name);
       return operation;
     });
-    if (scan.unread.some(isCondition))
-      throw new Fault(
-        'timers_bad_body',
-        'a timer cannot have an "expectedOffset": only an append can report a conflict',
-      );
-    return { ok: true, operations, unread: scan.unread } as const;
+    return { ok: true, operations } as const;
   } catch (error) {
     if (error instanceof JsonError) return { ok: false, reason: 'timers_bad_body', message: error.message } as const;
     if (!(error instanceof OperationFault)) throw error;

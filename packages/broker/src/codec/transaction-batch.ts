@@ -1,9 +1,8 @@
 /** Finds the transactions in the body of a batch. Each is validated later, as a request of its own. */
 import { limits } from '@lanemq/protocol';
+import { DeclaredFields } from './declared-fields.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { PropertyNames } from './json-text.ts';
-import { isUnset, NotedTexts } from './noted-texts.ts';
-import { isConditionName } from './push-items.ts';
 import { textOf } from './utf8.ts';
 
 export type SplitBatch =
@@ -13,35 +12,23 @@ export type SplitBatch =
       readonly transactions: readonly Uint8Array[];
       /** The idempotency key of each transaction; empty = there are none. */
       readonly keys: readonly string[];
-      /** Names of ignored fields, as JSON texts without their quotes; the first few. */
-      readonly unread: readonly string[];
     }
   | { readonly ok: false; readonly message: string };
 
-export const transactionBatchFields: readonly string[] = ['transactions', 'idempotencyKeys'];
-
-const batchNames = new PropertyNames(transactionBatchFields);
+const batchNames = new DeclaredFields('a batch', ['transactions', 'idempotencyKeys']);
 const keyNames = new PropertyNames(['kv']);
 /** Without a limit: a transaction that is nested too deeply must fail alone. */
 const scanner = new JsonScanner(Number.POSITIVE_INFINITY);
 
 /** Visits the members of the object at `at` that have one of `names`. Returns the position after the object. */
-function eachNamed(
-  at: number,
-  names: PropertyNames,
-  read: (at: number, name: number) => number,
-  unread?: NotedTexts,
-): number {
+function eachNamed(at: number, names: PropertyNames, read: (at: number, name: number) => number): number {
   let p = scanner.enter(at, ascii.braceClose);
   while (p >= 0) {
     const nameAt = scanner.openName(p);
     const name = names.find(scanner, nameAt);
     const isNamed = name >= 0;
     p = scanner.colon(names.after);
-    if (unread !== undefined && isConditionName(scanner.bytes, nameAt, names.after - 1))
-      throw new JsonError('value', nameAt, 'it has an "expectedOffset": put it into an item of "append"');
-    if (!isNamed && unread !== undefined && !isUnset(scanner.bytes, nameAt, names.after - 1, p))
-      unread.note(scanner.bytes, nameAt, names.after - 1);
+    if (!isNamed && names instanceof DeclaredFields) names.admit(scanner, nameAt, p);
     p = scanner.nextProperty(isNamed ? read(p, name) : scanner.value(p, 0));
   }
   return -1 - p;
@@ -60,7 +47,6 @@ function areKeys(keys: unknown): keys is string[] {
 /** The caller has checked that the body is UTF-8. */
 export function splitTransactionBatch(body: Uint8Array): SplitBatch {
   const transactions: Uint8Array[] = [];
-  const unread = new NotedTexts();
   let keys = 0;
   let hasList = false;
   let idempotencyKeys: unknown = [];
@@ -93,7 +79,7 @@ export function splitTransactionBatch(body: Uint8Array): SplitBatch {
   scanner.open(body);
   try {
     const at = scanner.space(0);
-    scanner.finish(body[at] === ascii.braceOpen ? eachNamed(at, batchNames, readMember, unread) : scanner.value(at, 0));
+    scanner.finish(body[at] === ascii.braceOpen ? eachNamed(at, batchNames, readMember) : scanner.value(at, 0));
   } catch (error) {
     if (!(error instanceof JsonError)) throw error;
     return { ok: false, message: error.message };
@@ -106,5 +92,5 @@ export function splitTransactionBatch(body: Uint8Array): SplitBatch {
     return { ok: false, message: `its transactions name more than ${limits.kvKeysMax} keys` };
   if (!areKeys(idempotencyKeys) || ![0, transactions.length].includes(idempotencyKeys.length))
     return { ok: false, message: '"idempotencyKeys" must have a string of printable ASCII for each transaction' };
-  return { ok: true, transactions, keys: idempotencyKeys, unread: unread.take() };
+  return { ok: true, transactions, keys: idempotencyKeys };
 }

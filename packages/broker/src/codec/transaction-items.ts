@@ -15,16 +15,16 @@ import {
   type PushItems,
   type TransactionRequest,
 } from '../core/mod.ts';
-import { AckScan, ackFields } from './ack-items.ts';
+import { AckScan } from './ack-items.ts';
+import { DeclaredFields, messageFields } from './declared-fields.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { noText, PropertyNames, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes } from './json-writer.ts';
-import { kvFields, scanTransactionKv } from './kv-operations.ts';
+import { scanTransactionKv } from './kv-operations.ts';
 import { readLink, type SentLink } from './link-operation.ts';
-import { isUnset, NotedTexts } from './noted-texts.ts';
-import { isConditionName, PushScan, pushFields } from './push-items.ts';
+import { linkNames, operationItemNames, PushScan } from './push-items.ts';
 import { RepeatedText } from './repeated-text.ts';
-import { type SentTimerOperation, scanTransactionTimers, type TimerTools, timerFields } from './timer-operations.ts';
+import { type SentTimerOperation, scanTransactionTimers, type TimerTools } from './timer-operations.ts';
 import { textOf } from './utf8.ts';
 
 /** A position as it was sent. */
@@ -45,17 +45,13 @@ export type ScannedTransaction =
   | {
       readonly ok: true;
       readonly items: TransactionItems;
-      /** Names of ignored fields, as JSON texts without their quotes; the first few. */
-      readonly unread: readonly string[];
-      /** Those of operations on keys, timers and positions. */
-      readonly unreadOfOthers: readonly string[];
       /** Unknown values of `status`, as JSON texts; the first few. */
       readonly unknownStatuses: readonly string[];
     }
   /** `isShape`: the body is none of a transaction; false: it is, and something in it is not accepted. */
   | { readonly ok: false; readonly isShape: boolean; readonly message: string; readonly kvReason?: KvRefusalReason };
 
-const bodyNames = new PropertyNames([
+const bodyNames = new DeclaredFields('a transaction', [
   'operations',
   'requiredLeases',
   'kv',
@@ -63,7 +59,10 @@ const bodyNames = new PropertyNames([
   'positions',
 ] satisfies (keyof TransactionBody)[]);
 const property = { operations: 0, requiredLeases: 1, kv: 2, timers: 3, positions: 4 } as const;
-const positionFields: readonly string[] = ['queue', 'partition', 'consumerGroup', 'offset', 'metadata'];
+const positionNames = ['queue', 'partition', 'consumerGroup', 'offset', 'metadata'];
+const positionFields = new DeclaredFields('a position', positionNames);
+/** Beside the partition's name, the IDs of a message select nothing. */
+const messagePositionFields = new DeclaredFields('a position', positionNames, messageFields);
 const arrayNames = ['operations', 'requiredLeases', 'kv', 'timers', 'positions'] as const;
 
 const operationNames = new PropertyNames(['type', 'consumerGroup', 'items'] satisfies (
@@ -74,20 +73,6 @@ const operationProperty = { type: 0, consumerGroup: 1, items: 2 } as const;
 
 const operationTypes = (['ack', 'push'] as const).map((name) => ({ name, word: asciiBytes(name) }));
 
-/** Fields of a transaction, its operations and their items. */
-export const transactionFields: readonly string[] = [
-  ...new Set([
-    ...arrayNames,
-    'type',
-    'items',
-    ...pushFields,
-    ...ackFields,
-    ...kvFields,
-    ...timerFields,
-    ...positionFields,
-  ]),
-];
-
 /** Facts of an operation that decide how it is read. */
 interface Outline {
   type: string | null;
@@ -95,6 +80,8 @@ interface Outline {
   groupBytes: number;
   /** Position of the array `items`; −1 = the operation is itself the item. */
   itemsAt: number;
+  /** Position of the name of a field other than `type` and `items` that is not null; −1 = there is none. */
+  otherAt: number;
   after: number;
 }
 
@@ -129,7 +116,7 @@ class KvRefused extends Refused {
 class TransactionScan {
   readonly #scanner = new JsonScanner(limits.jsonDepthMax);
   readonly #field = new TextField();
-  readonly #pushes = new PushScan('transaction', ['type', 'items', 'from']);
+  readonly #pushes = new PushScan('transaction');
   /** A parser for each group of the transaction, in the order of `#groups`; they are kept for the next one. */
   readonly #acks: AckScan[] = [];
   #groups: { readonly name: string; readonly bytes: number }[] = [];
@@ -140,12 +127,9 @@ class TransactionScan {
   #links: SentLink[] = [];
   #kv: readonly KvOperation[] = [];
   #positions: readonly SentPosition[] = [];
-  readonly #unread = new NotedTexts();
   #timers: readonly SentTimerOperation[] = [];
-  /** Unread members of operations on keys, timers and positions. */
-  #unreadOfOthers: readonly string[] = noTexts;
   readonly #texts = new RepeatedText();
-  #outline: Outline = { type: null, group: '', groupBytes: 0, itemsAt: -1, after: 0 };
+  #outline: Outline = { type: null, group: '', groupBytes: 0, itemsAt: -1, otherAt: -1, after: 0 };
 
   /** `framed`: items that are pushed beside the body, which then may not push any itself; null = none. */
   run(
@@ -176,9 +160,6 @@ class TransactionScan {
     const pushes = this.#pushes.end();
     const acks = this.#groups.map((_, call) => this.#acks[call].take());
     for (const scan of this.#acks) scan.end();
-    const unreadOfOthers = this.#unreadOfOthers;
-    const unread = distinct(this.#unread.take(), unreadOfOthers);
-    this.#unreadOfOthers = noTexts;
     this.#scanner.close();
     const order = this.#order.slice(0, this.#count);
     const kv = this.#kv;
@@ -211,8 +192,6 @@ class TransactionScan {
         },
         order,
       },
-      unread: acks.reduce((all, ack) => distinct(all, ack.unread), distinct(unread, pushes.unread)),
-      unreadOfOthers,
       unknownStatuses: acks.reduce((all, ack) => distinct(all, ack.unknownStatuses), noTexts),
     };
   }
@@ -232,9 +211,7 @@ class TransactionScan {
       seen = bodyNames.note(seen, name, p);
       p = scanner.colon(bodyNames.after);
       if (name < 0) {
-        if (isConditionName(bytes, nameAt, bodyNames.after - 1))
-          throw new Refused('it has an "expectedOffset": put it into an item of "append"', false);
-        if (!isUnset(bytes, nameAt, bodyNames.after - 1, p)) this.#unread.note(bytes, nameAt, bodyNames.after - 1);
+        bodyNames.admit(scanner, nameAt, p);
         p = scanner.value(p, 1);
       } else p = this.#array(name, p, identity, tools);
       p = scanner.nextProperty(p);
@@ -269,7 +246,6 @@ class TransactionScan {
       throw new Refused(`more than ${limits.transactionPositionsMax} positions`, false);
     }
     this.#positions = sent.map(readPosition);
-    this.#unreadOfOthers = distinct(this.#unreadOfOthers, unreadOfPositions(sent as readonly object[]));
     if (new Set(this.#positions.map(({ group }) => group)).size > limits.transactionGroupsMax) {
       throw new Refused(`positions of more than ${limits.transactionGroupsMax} groups`, false);
     }
@@ -281,7 +257,6 @@ class TransactionScan {
     const scanned = scanTransactionKv(this.#scanner, at, after);
     if (!scanned.ok) throw new KvRefused(scanned.reason, scanned.message);
     this.#kv = scanned.operations;
-    this.#unreadOfOthers = distinct(this.#unreadOfOthers, scanned.unread);
     return after;
   }
 
@@ -289,11 +264,10 @@ class TransactionScan {
     const after = this.#scanner.value(at, 1);
     const scanned = scanTransactionTimers(this.#scanner, at, after, tools);
     if (!scanned.ok) {
-      // The contract counts these fields as a fault of the shape.
-      throw new Refused(`${scanned.reason}, ${scanned.message}`, scanned.reason === 'timers_server_owned_field');
+      const isShape = scanned.reason === 'timers_server_owned_field' || scanned.reason === 'timers_bad_body';
+      throw new Refused(`${scanned.reason}, ${scanned.message}`, isShape);
     }
     this.#timers = scanned.operations;
-    this.#unreadOfOthers = distinct(this.#unreadOfOthers, scanned.unread);
     return after;
   }
 
@@ -319,7 +293,7 @@ class TransactionScan {
   }
 
   #operation(at: number, identity: BrokerIdentity): number {
-    const { type, group, groupBytes, itemsAt, after } = this.#outlineOf(at);
+    const { type, group, groupBytes, itemsAt, otherAt, after } = this.#outlineOf(at);
     this.#pushes.allowsConditions = type === 'append';
     if (type === 'ack') {
       const call = this.#callOf(group, groupBytes, identity);
@@ -330,14 +304,17 @@ class TransactionScan {
       this.#note(call);
     } else if (type === 'push' || type === 'append') {
       const before = this.#pushes.count;
-      if (itemsAt < 0) this.#pushes.item(at);
-      else this.#pushes.list(itemsAt);
+      if (itemsAt < 0) this.#pushes.item(at, operationItemNames);
+      else if (otherAt >= 0) {
+        const name = textOf(this.#scanner.bytes, otherAt, Math.min(this.#scanner.string(otherAt) - 1, otherAt + 64));
+        throw new JsonError('field', otherAt - 1, `${name} is beside "items", where an operation has only its type`);
+      } else this.#pushes.list(itemsAt);
       this.#notePushed(this.#pushes.count, before);
     } else if (type === 'link') {
-      const link = readLink(textOf(this.#scanner.bytes, at, after), this.#pushes.count, identity);
+      this.#pushes.item(at, linkNames);
+      const link = readLink(textOf(this.#scanner.bytes, at, after), at, this.#pushes.count - 1, identity);
       if (typeof link === 'string') throw new Refused(`a link (at byte ${at}) ${link}`, false);
       this.#links.push(link);
-      this.#pushes.item(at, true);
       this.#notePushed(link.item + 1, link.item);
     } else {
       const shown = type === null ? 'no type' : `the type ${JSON.stringify(type.slice(0, 64))}`;
@@ -368,7 +345,7 @@ class TransactionScan {
       throw new Refused(`acknowledgments of more than ${limits.transactionGroupsMax} groups`, false);
     }
     this.#groups.push({ name: group, bytes: groupBytes });
-    this.#acks[call] ??= new AckScan(['type']);
+    this.#acks[call] ??= new AckScan(true);
     this.#acks[call].begin(this.#scanner, identity);
     return call;
   }
@@ -391,19 +368,20 @@ class TransactionScan {
     outline.group = defaultGroup;
     outline.groupBytes = defaultGroup.length;
     outline.itemsAt = -1;
+    outline.otherAt = -1;
     if (at >= end || bytes[at] !== ascii.braceOpen) {
       scanner.value(at, 2);
       throw new Refused(`an operation (at byte ${at}) is not an object`, true);
     }
     let seen = 0;
     let p = scanner.enter(at, ascii.braceClose);
-    let hasCondition = false;
     while (p >= 0) {
       const nameAt = scanner.openName(p);
       const name = operationNames.find(scanner, nameAt);
-      hasCondition ||= name < 0 && isConditionName(bytes, nameAt, operationNames.after - 1);
       seen = operationNames.note(seen, name, p);
       p = scanner.colon(operationNames.after);
+      if (name !== operationProperty.type && name !== operationProperty.items && bytes[p] !== ascii.lowerN)
+        outline.otherAt = nameAt;
       if (name === operationProperty.type) p = this.#type(p);
       else if (name === operationProperty.consumerGroup) p = this.#group(p);
       else {
@@ -412,8 +390,6 @@ class TransactionScan {
       }
       p = scanner.nextProperty(p);
     }
-    if (hasCondition && outline.itemsAt >= 0)
-      throw new Refused(`an operation (at byte ${at}) has an "expectedOffset": put it into an item of "append"`, false);
     outline.after = -1 - p;
     return outline;
   }
@@ -454,31 +430,15 @@ class TransactionScan {
   }
 }
 
-/** The fields that have no effect. A position that is removed keeps no metadata. */
-function unreadOfPositions(positions: readonly object[]): string[] {
-  const names = new Set<string>();
-  for (const position of positions as readonly Record<string, unknown>[]) {
-    for (const [name, value] of Object.entries(position)) {
-      const isRead = name === 'metadata' ? position['offset'] !== null || !value : positionFields.includes(name);
-      if (!isRead && value !== null && value !== false && !describesMessage(name, position)) names.add(name);
-    }
-  }
-  return [...names];
-}
-
-/** A position may be made from a message. Beside the partition's name, the message's IDs and labels select nothing. */
-function describesMessage(name: string, position: Record<string, unknown>): boolean {
-  if (!position['partition']) return false;
-  if (name === 'leaseId' || name === 'consumerGroups') return 'transactionId' in position;
-  return /^((transaction|partition)_?id|queueName|namespace|task)$/i.test(name);
-}
-
 function readPosition(sent: unknown, item: number): SentPosition {
   const refuse = (what: string): never => {
     throw new Refused(`positions[${item}] ${what}`, false);
   };
   if (typeof sent !== 'object' || sent === null) return refuse('is not an object');
   const { queue, partition, consumerGroup: group, offset, metadata } = sent as Record<string, unknown>;
+  const undeclared = (partition ? messagePositionFields : positionFields).faultIn(Object.entries(sent));
+  if (undeclared !== null) throw new Refused(`positions[${item}]: ${undeclared}`, true);
+  if (offset === null && metadata) throw new Refused(`positions[${item}] is removed, so it takes no metadata`, true);
   if (typeof queue !== 'string' || queue === '') return refuse('has no "queue"');
   if (typeof group !== 'string' || group === '') return refuse('has no "consumerGroup"');
   if ((partition ?? '') !== '' && typeof partition !== 'string')

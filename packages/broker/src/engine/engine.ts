@@ -136,6 +136,7 @@ export interface ConfigureRequest {
   readonly reading?: ReadingChange;
   /** See `ConfigureCommand`. */
   readonly isStrict?: boolean;
+  readonly isLiteral?: boolean;
 }
 
 export interface DeleteQueueOutcome {

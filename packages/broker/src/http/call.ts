@@ -82,12 +82,6 @@ export interface Route {
   readonly isEndless?: boolean;
   /** See `polled`. */
   readonly isPolled?: boolean;
-  /** Other changes refuse a narrowing parameter that they would ignore: see ignored-scope.ts. */
-  readonly isAdditive?: boolean;
-  /** It names each message by its ID, so other names cannot narrow it. */
-  readonly isExact?: boolean;
-  /** Its path names one message, timer or member, so an object that describes it cannot narrow the request. */
-  readonly isSingle?: boolean;
   readonly handler: Handler;
 }
 

@@ -44,19 +44,6 @@ export function reading(row: OpenRow): Route {
   return { ...row, audit: 'reading' };
 }
 
-/** The route only adds something or keeps it alive, so a parameter that it ignores cannot make it destroy more. */
-export function additive(row: OpenRow): OpenRow {
-  return { ...row, isAdditive: true };
-}
-
-export function exact(row: OpenRow): OpenRow {
-  return { ...row, isExact: true };
-}
-
-export function single(row: OpenRow): OpenRow {
-  return { ...row, isSingle: true };
-}
-
 export function hashed(ephemeral: NonNullable<Route['ephemeral']>, row: Route): Route {
   return { ...row, ephemeral };
 }

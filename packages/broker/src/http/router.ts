@@ -12,6 +12,7 @@ import { isPreflight, preflightHeaders, shareAnswer } from './access/cross-origi
 import { anonymousCall, enter } from './access/enter.ts';
 import { longLivedInQuery, moveQueryToken } from './access/query-token.ts';
 import type { Call, Route, Visit } from './call.ts';
+import { undeclaredCondition, undeclaredInput } from './declared-input.ts';
 import { announcedBytes, unwantedBytesMax } from './exchange/broker-request.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
 import type { ClientResponse } from './exchange/client-response.ts';
@@ -21,10 +22,10 @@ import { originForm } from './exchange/request-target.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
 import { describeBroker } from './forwarding/shard-hints.ts';
 import { ignoredFilter } from './ignored-filters.ts';
-import { ignoredBodyScope, ignoredScope } from './ignored-scope.ts';
 import { ack } from './messages/ack-route.ts';
 import { PopExchange, pop } from './messages/pop-route.ts';
 import { push } from './messages/push-route.ts';
+import { changesState } from './route-facts.ts';
 import type { Pattern } from './route-table.ts';
 import { decodeNames } from './route-table.ts';
 import type { Services } from './services.ts';
@@ -165,7 +166,8 @@ export function dispatch(services: Services, request: ClientRequest, response: C
   const fixed = request.method === 'POST' ? services.options.routes.fixedPosts.get(url) : undefined;
   if (fixed === undefined) return dispatchPath(services, request, response, originForm(url));
   note(services, request, response, fixed);
-  enter({ services, request, response, names: noNames, query: '' }, fixed);
+  const undeclared = changesState(fixed) ? undeclaredCondition(request) : null;
+  enterUnless(undeclared, { services, request, response, names: noNames, query: '' }, fixed);
   return true;
 }
 
@@ -200,16 +202,15 @@ function dispatchPath(services: Services, request: ClientRequest, response: Clie
  * POSTs do without: with what a browser sends by itself, there is no body of JSON.
  */
 function run(visit: Visit, route: Route): void {
-  const reason = route.audit !== 'reading' ? visit.services.admission.refuseUnmarked(visit.request) : null;
+  const reason = changesState(route) ? visit.services.admission.refuseUnmarked(visit.request) : null;
   if (reason !== null) {
     refuseForeign(anonymousCall(visit), reason);
     return;
   }
   const { services, request, response, query } = visit;
-  const ignored =
-    ignoredScope(route, query, request.url) ??
-    ignoredFilter(route, query, request.url) ??
-    ignoredBodyScope(route, request);
+  const ignored = changesState(route)
+    ? undeclaredInput(route, request, query)
+    : ignoredFilter(route, query, request.url);
   if (ignored instanceof Promise) {
     ignored
       .then((found) => response.destroyed || enterUnless(found, visit, route))
@@ -219,5 +220,9 @@ function run(visit: Visit, route: Route): void {
 
 function enterUnless(ignored: string | null, visit: Visit, route: Route): void {
   if (ignored === null) enter(visit, route);
-  else exchangeByPath(anonymousCall(visit)).fail('bad_request', ignored);
+  else
+    exchangeByPath(anonymousCall(visit)).fail(
+      'bad_request',
+      changesState(route) ? `nothing was changed: ${ignored}` : ignored,
+    );
 }

@@ -5,7 +5,6 @@ import * as fc from 'fast-check';
 import { hashAckItems, scanAckBody } from '../../src/codec/ack-items.ts';
 import { createHasher } from '../../src/codec/hasher.ts';
 import { findDoubledKey } from '../../src/codec/json-text.ts';
-import { meansFailure } from '../../src/codec/mod.ts';
 import { type AckItems, ackStatus } from '../../src/core/decisions/commands.ts';
 import { type IdParts, idText, parseId, partitionIdIndex, queueIdIndex } from '../../src/core/ids.ts';
 import { defaultGroup } from '../../src/core/mod.ts';
@@ -51,11 +50,24 @@ function leaseStamp(value: unknown): number {
     : -1;
 }
 
-function statusOf(word: string, isUnhandled: boolean, sent: unknown): number {
-  if (word === 'retry' && isUnhandled) return ackStatus.unhandled;
-  const words: Record<string, number> = { failed: ackStatus.failed, retry: ackStatus.retry, dlq: ackStatus.dlq };
-  if (Object.hasOwn(words, word)) return words[word];
-  return sent === false || (typeof sent === 'string' && meansFailure(sent)) ? ackStatus.failed : ackStatus.completed;
+function statusOf(word: string, isUnhandled: boolean): number {
+  if (word === 'retry') return isUnhandled ? ackStatus.unhandled : ackStatus.retry;
+  if (word === 'dlq') return ackStatus.dlq;
+  return /^(completed|success|acked|ok|)$/.test(word) ? ackStatus.completed : ackStatus.failed;
+}
+
+const itemFields = ['transactionId', 'partitionId', 'leaseId', 'status', 'error', 'unhandled'];
+/** Those of a popped message that a short random name can be. */
+const extras = ['id', 'data'];
+
+/** True if an object has only the named fields, and valid values in them. */
+function isDeclared(value: unknown, names: readonly string[]): boolean {
+  if (!isObject(value)) return true;
+  const fields = new Map(Object.entries(value).filter(([, each]) => each !== null));
+  const [status = '', unhandled = false] = [fields.get('status'), fields.get('unhandled')];
+  if (typeof status !== 'string' || typeof unhandled !== 'boolean') return false;
+  if (unhandled && itemMeaning(value).status === ackStatus.completed) return false;
+  return [...fields.keys()].every((name) => names.includes(name) || extras.includes(name));
 }
 
 function itemMeaning(value: unknown): Item {
@@ -67,12 +79,12 @@ function itemMeaning(value: unknown): Item {
   const error = own('error');
   const isPid = typeof pid === 'string' && /^[0-9]+$/.test(pid) && BigInt(pid) < 2n ** 53n;
   const isUnhandled = own('unhandled') === true;
-  const word = typeof status === 'string' && /^[a-z]+$/i.test(status) ? status.toLowerCase() : '';
+  const word = typeof status === 'string' ? status.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) : '';
   return {
     id: typeof id === 'string' && !/\p{Surrogate}/u.test(id) ? id : '',
     pid: isPid ? Number(pid) : -1,
     leaseStamp: leaseStamp(own('leaseId')),
-    status: statusOf(word, isUnhandled, own('status')),
+    status: statusOf(word, isUnhandled),
     error: typeof error === 'string' ? cut(error) : null,
   };
 }
@@ -86,12 +98,16 @@ function meaning(text: string): { group: string; items: Item[] } | null {
     return null;
   }
   if (!isObject(body)) return null;
-  const group = (Object.hasOwn(body, 'consumerGroup') ? body.consumerGroup : null) ?? '';
-  if (typeof group !== 'string' || /\p{Surrogate}/u.test(group)) return null;
   const list = Object.hasOwn(body, 'acknowledgments') ? body.acknowledgments : null;
   const isBatch = Array.isArray(list) && list.length > 0;
+  const acks: unknown[] = isBatch ? list : [];
+  if (!isDeclared(body, [...(isBatch ? [] : itemFields), 'consumerGroup', 'acknowledgments'])) return null;
+  if (!acks.every((each) => isDeclared(each, [...itemFields, 'consumerGroup']))) return null;
+  const named = [body, ...acks].map((each) => (isObject(each) ? each.consumerGroup : null) ?? '');
+  const [group = defaultGroup, ...others] = new Set(named.filter((each) => each !== ''));
+  if (others.length > 0 || typeof group !== 'string' || /\p{Surrogate}/u.test(group)) return null;
   return {
-    group: group === '' ? '__QUEUE_MODE__' : group,
+    group,
     items: isBatch ? (list as unknown[]).map(itemMeaning) : [itemMeaning(body)],
   };
 }
@@ -116,7 +132,7 @@ function assertAgrees(text: string): void {
   const expected = meaning(text);
   const result = scanAckBody(utf8(text), identity);
   // A repeated key is refused, although JSON.parse accepts it and keeps the last value.
-  if (expected !== null && !result.ok && result.message.includes('duplicate key')) {
+  if (expected !== null && !result.ok && /duplicate key|unexpected field|invalid value/.test(result.message)) {
     assert.ok(findDoubledKey(utf8(text), limits.jsonDepthMax) !== undefined, text);
     return;
   }
@@ -284,14 +300,14 @@ describe('a body', () => {
     }
   });
 
-  it('takes its group from the top level only, and is of the queue mode without one', () => {
+  it('takes its group from the top level or its items, and is of the queue mode without one', () => {
     const group = (text: string) => {
       const result = scanAckBody(utf8(text), identity);
       assert.ok(result.ok);
       return result.group;
     };
-    assert.equal(group('{"acknowledgments":[{"consumerGroup":"inner"}]}'), '__QUEUE_MODE__');
-    assert.equal(group('{"acknowledgments":[{"consumerGroup":"inner"}],"consumerGroup":"outer"}'), 'outer');
+    assert.equal(group('{"acknowledgments":[{"consumerGroup":"inner"}]}'), 'inner');
+    assert.equal(group('{"acknowledgments":[{}],"consumerGroup":"outer"}'), 'outer');
     for (const nothing of ['{}', '{"consumerGroup":null}', '{"consumerGroup":""}'])
       assert.equal(group(nothing), defaultGroup);
   });
@@ -364,20 +380,18 @@ describe('an item', () => {
     }
   });
 
-  it('is completed unless its status is one of the other three, in whatever case, or means failure', () => {
+  it('has failed unless its status is a known word, in whatever case', () => {
     for (const [status, expected] of [
       ['FaILED', ackStatus.failed],
       ['retry', ackStatus.retry],
       ['DLQ', ackStatus.dlq],
       ['Completed', ackStatus.completed],
-      ['unknown', ackStatus.completed],
+      ['unknown', ackStatus.failed],
       ['Error', ackStatus.failed],
-      [false, ackStatus.failed],
       // These characters differ from the expected ones in the bit that separates upper from lower case.
       ['d\u004cq', ackStatus.dlq],
-      ['\u0044,q', ackStatus.completed],
+      ['\u0044,q', ackStatus.failed],
       [null, ackStatus.completed],
-      [1, ackStatus.completed],
     ] as const) {
       assert.equal(one({ status }).status, expected, String(status));
     }

@@ -46,9 +46,9 @@ describe('operations on keys', () => {
     }
   });
 
-  it('name what nobody reads, and a member that comes twice', () => {
+  it('refuse a member that they do not declare, and a member that comes twice', () => {
     const scanned = scan('[{"op":"get","ns":"n","key":"k","requierd":true}]');
-    assert.deepEqual(scanned.ok && scanned.unread, ['requierd']);
+    assert.match(scanned.ok ? '' : scanned.message, /get has no field requierd/);
     const twice = scan('[{"op":"get","ns":"n","key":"k","k\\u0065y":"l"}]');
     assert.match(twice.ok ? '' : twice.message, /has key twice/);
   });

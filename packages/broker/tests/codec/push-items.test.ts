@@ -26,10 +26,11 @@ function meaning(text: string): Item[] | null {
   } catch {
     return null;
   }
-  if (!isObject(body) || !Array.isArray(body.items)) return null;
+  if (!isObject(body) || !Array.isArray(body.items) || hasOther(body, ['items'])) return null;
   const items: Item[] = [];
   for (const item of body.items) {
     if (!isObject(item) || !Object.hasOwn(item, 'payload')) return null;
+    if (hasOther(item, ['queue', 'partition', 'transactionId', 'payload', 'traceId'])) return null;
     const queue = item.queue;
     const partition = item.partition ?? '';
     const id = item.transactionId ?? '';
@@ -40,6 +41,9 @@ function meaning(text: string): Item[] | null {
   }
   return items;
 }
+
+const hasOther = (object: object, names: readonly string[]): boolean =>
+  Object.entries(object).some(([name, value]) => value !== null && !names.includes(name));
 
 type Fields = { readonly [K in 'items' | 'queue' | 'partition' | 'transactionId' | 'payload']?: unknown };
 
@@ -83,7 +87,7 @@ function assertAgrees(text: string): void {
   const expected = meaning(text);
   const result = scanPushBody(utf8(text));
   // A repeated key is refused, although JSON.parse accepts it and keeps the last value.
-  if (expected !== null && !result.ok && result.message.includes('duplicate key')) {
+  if (expected !== null && !result.ok && /duplicate key|unexpected field/.test(result.message)) {
     assert.ok(findDoubledKey(utf8(text), limits.jsonDepthMax) !== undefined, text);
     return;
   }
@@ -169,7 +173,7 @@ describe('a push body means what JSON.parse says it means', () => {
 
   it('for every prefix of a body', () => {
     const text =
-      '{"x":[{}],"items":[{"queue":"a\\u0062","payload":{"a":[1,"\\""]},"partition":null,"transactionId":"t"}, {"payload":1,"queue":"b"}]}';
+      '{"x":null,"items":[{"queue":"a\\u0062","payload":{"a":[1,"\\""]},"partition":null,"transactionId":"t"}, {"payload":1,"queue":"b"}]}';
     for (let length = 0; length <= text.length; length++) assertAgrees(text.slice(0, length));
   });
 
@@ -205,7 +209,7 @@ describe('a push body means what JSON.parse says it means', () => {
       assert.equal(refusal(text), `bad push body: ${doubled?.message}`);
     }
     assert.match(refusal('{"items":[],"items":5}'), /at byte 12: "items"$/);
-    assertAgrees('{"x":1,"x":2,"items":[{"queue":"q","payload":{"a":1,"a":2},"traceId":1,"traceId":2}]}');
+    assertAgrees('{"x":null,"x":null,"items":[{"queue":"q","payload":{"a":1,"a":2},"traceId":1,"traceId":2}]}');
   });
 });
 

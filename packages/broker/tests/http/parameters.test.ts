@@ -67,7 +67,6 @@ describe('the parameters of a pop', () => {
       conflation: false,
       backoff: false,
       autopilot: false,
-      warnings: [],
       tellsLease: false,
       namesStart: false,
       isContinued: false,
@@ -98,9 +97,8 @@ describe('the parameters of a pop', () => {
     ['subscriptionMode=new-only', 'subscriptionMode', 'new'],
     ['subscriptionMode=new_only', 'subscriptionMode', 'new'],
     ['subscriptionMode=newonly', 'subscriptionMode', 'new'],
-    ['subscriptionMode=from-the-start', 'subscriptionMode', 'all'],
+    ['subscriptionMode=from_beginning', 'subscriptionMode', 'all'],
     ['subscriptionFrom=now', 'subscriptionFrom', 'now'],
-    ['subscriptionFrom=yesterday', 'subscriptionFrom', null],
     ['subscriptionFrom=1970-01-01T00:00:01Z', 'subscriptionFrom', 1_000_000],
     ['subscriptionFrom=1970-01-01T02:00:01%2B02:00', 'subscriptionFrom', 1_000_000],
     ['subscriptionFrom=1970-01-01T02:00:01+02:00', 'subscriptionFrom', 1_000_000],
@@ -155,21 +153,8 @@ describe('the parameters of a pop', () => {
     }
   });
 
-  it('tell what does nothing, with the name that was probably meant', () => {
-    assert.deepEqual(read('leaseSecond=600&subscriptionmode=all&consumerGroup=g').warnings, [
-      'the parameter leaseSecond (did you mean leaseSeconds?) is ignored here',
-      'the parameter subscriptionmode (did you mean subscriptionMode?) is ignored here',
-    ]);
-    assert.deepEqual(read('subscriptionMode=newest&subscriptionFrom=yesterday').warnings, [
-      'subscriptionMode is neither new nor all: it counts as all',
-      'subscriptionFrom is neither now nor an ISO-8601 time: it is ignored',
-    ]);
-    const many = Array.from({ length: 5000 }, (_, i) => `x${i}=1`).join('&');
-    assert.equal(read(many).warnings.length, 5);
-    // Parameters that published clients send, including those without effect here.
-    const sent =
-      'batch=10&wait=true&timeout=30000&consumerGroup=g&partitions=4&subscriptionMode=new-only&subscriptionFrom=now&' +
-      'leaseSeconds=60&autopilot=true&autoAck=true&frames=true';
-    assert.deepEqual(read(sent).warnings, []);
+  it('refuse a start that they cannot read', () => {
+    for (const query of ['subscriptionMode=newest', 'subscriptionFrom=yesterday'])
+      assert.throws(() => read(query), /must be/);
   });
 });

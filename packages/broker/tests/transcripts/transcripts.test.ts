@@ -2,7 +2,7 @@
  * Scenarios as text. Each scenario in a file begins with `# title`. Each step is a command, a line `----`, and the core's
  * decisions and records, up to an empty line. core-bench.ts describes the commands.
  *
- * `LANEMQ_REWRITE_TRANSCRIPTS=1` writes the actual results into the files instead of comparing them: check the difference.
+ * `LANEMQ_TEST_REWRITE_TRANSCRIPTS=1` writes the actual results into the files instead of comparing them: check the difference.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { CoreBench } from './core-bench.ts';
 
 // The compiled test is in dist/tests/transcripts, the texts are beside the source.
 const folder = fileURLToPath(new URL('../../../tests/transcripts/', import.meta.url));
-const rewrites = process.env['LANEMQ_REWRITE_TRANSCRIPTS'] !== undefined;
+const rewrites = process.env['LANEMQ_TEST_REWRITE_TRANSCRIPTS'] !== undefined;
 
 /** The scenario with the results that its steps give now. */
 function played(scenario: string): string {

@@ -1,15 +1,16 @@
 /** Makes the public methods of a class read their arguments by the table in signatures.ts. */
+import { noSuchOption } from '@lanemq/protocol';
 import type { Log } from '../log.ts';
 import { badArgument, tagOf } from '../transport/answers.ts';
 import { mistakeIn, refuseMistake } from './mistakes.ts';
 import { described, readArgument, type Shape } from './read-argument.ts';
 
 /**
- * By method: its parameters, the type of its result if that delivers errors later, and for a destructive method the
- * options that it must not ignore. The name of a parameter that may be undefined or null ends in `?`.
+ * By method: its parameters, the type of its result if that delivers errors later, and true if it is
+ * destructive. The name of a parameter that may be undefined or null ends in `?`.
  */
 export type Signatures = Readonly<
-  Record<string, readonly [Readonly<Record<string, Shape>>, (string | undefined)?, (readonly string[])?]>
+  Record<string, readonly [Readonly<Record<string, Shape>>, (string | undefined)?, true?]>
 >;
 
 type Method = (this: unknown, ...values: unknown[]) => unknown;
@@ -23,7 +24,7 @@ export function checkMethods(
   signatures: Signatures,
   operations: Readonly<Record<string, Operation>> = {},
 ): void {
-  for (const [name, [declared, result, narrowing]] of Object.entries(signatures)) {
+  for (const [name, [declared, result, isDestructive]] of Object.entries(signatures)) {
     const method: Method = Reflect.get(prototype, name);
     const readers = Object.entries(declared).map(([key, shape]) => readerOf(`${name}()`, key, shape, result));
     const shapes = Object.values(declared);
@@ -32,7 +33,7 @@ export function checkMethods(
       [name](this: Owner, ...values: unknown[]): unknown {
         try {
           for (let at = 0; at < readers.length; at++) values[at] = readers[at](values[at]);
-          if (narrowing !== undefined) refuseIgnoredOptions(name, values, shapes, narrowing);
+          if (isDestructive) refuseIgnoredOptions(name, values, shapes);
           let mistake: string | undefined;
           for (let at = 0; at < shapes.length; at++) mistake ??= mistakeIn(call, keys[at], values[at], shapes[at]);
           const extra = values[shapes.length];
@@ -52,22 +53,24 @@ export function checkMethods(
   }
 }
 
-/** Checks the last parameter, and any argument after it. @throws LaneError `bad_argument` */
-function refuseIgnoredOptions(
-  method: string,
-  values: readonly unknown[],
-  shapes: readonly Shape[],
-  narrowing: readonly string[],
-): void {
+/**
+ * An option that a destructive method ignored could make it change more, so even `Queen` refuses one that is undeclared
+ * or null. Checks the last parameter, and any argument after it.
+ *
+ * @throws LaneError `bad_argument`
+ */
+function refuseIgnoredOptions(method: string, values: readonly unknown[], shapes: readonly Shape[]): void {
   for (let at = Math.max(0, shapes.length - 1); at < values.length; at++) {
     const options = values[at];
     const fields = at < shapes.length ? (shapes[at] as Exclude<Shape, string>).fields : {};
-    if (fields === undefined || typeof options !== 'object' || options === null) continue;
-    for (const name of narrowing) {
-      const value = Object.hasOwn(options, name) ? Reflect.get(options, name) : undefined;
-      if (value === undefined || value === false || (name in fields && value !== null)) continue;
-      if (name === 'dryRun' && value === null) continue;
-      const fault = name in fields ? `got null for ${name}: give it a value, or omit it` : `has no option ${name}`;
+    if (fields === undefined || tagOf(options) !== 'Object') continue;
+    for (const [name, value] of Object.entries(options as object)) {
+      const isDeclared = Object.hasOwn(fields, name);
+      // A flag that is null is off, which never changes more.
+      if (value === undefined || (isDeclared && (value !== null || fields[name] === 'boolean'))) continue;
+      const fault = isDeclared
+        ? `got null for ${name}: give it a value, or omit it`
+        : noSuchOption(name, Object.keys(fields));
       throw badArgument(`${method}() ${fault}. Nothing was changed`);
     }
   }

@@ -2,9 +2,6 @@
 import type { Signatures } from './check-methods.ts';
 import type { Shape } from './read-argument.ts';
 
-const narrowing = ['account', 'action', 'after', 'before', 'cause', 'consumerGroup', 'counted', 'database', 'direction', 'dryRun', 'error', 'expect', 'filters', 'from', 'group', 'hostname', 'id', 'index', 'key', 'keyPrefix', 'lane', 'leaseId', 'limit', 'max', 'messageId', 'minLagSeconds', 'name', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitionPrefix', 'partitions', 'phase', 'prefix', 'queue', 'ranges', 'start', 'status', 'subject', 'table', 'task', 'tenant', 'tenantId', 'text', 'timerKey', 'timestamp', 'to', 'toBeginning', 'toEnd', 'transactionId', 'unlessStarted', 'until', 'watermark', 'where', 'workerId'];
-const narrowingOneKey = ['account', 'action', 'after', 'before', 'cause', 'consumerGroup', 'counted', 'database', 'direction', 'dryRun', 'expect', 'filters', 'from', 'group', 'hostname', 'keyPrefix', 'lane', 'leaseId', 'limit', 'minLagSeconds', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitionPrefix', 'partitions', 'prefix', 'queue', 'ranges', 'start', 'subject', 'table', 'task', 'tenant', 'tenantId', 'timerKey', 'to', 'toBeginning', 'toEnd', 'transactionId', 'unlessStarted', 'watermark', 'where', 'workerId'];
-
 export const AccountChangesShape: Shape = { fields: { maxLeasedPartitions: 'number', maxPerSecond: 'number', maxSize: 'number', priority: 'number', weight: 'number' } };
 export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
 export const PartitionDeleteOptionsShape: Shape = { fields: { dryRun: 'boolean', force: 'boolean' } };
@@ -67,8 +64,8 @@ export const AccountCalls = {
   get: [{}, 'Promise'],
   configure: [{ settings: AccountChangesShape }, 'Promise'],
   pause: [{ 'terms?': PauseTermsShape }, 'Promise'],
-  resume: [{}, 'Promise', narrowing],
-  delete: [{ 'options?': PartitionDeleteOptionsShape }, 'Promise', narrowing],
+  resume: [{}, 'Promise', true],
+  delete: [{ 'options?': PartitionDeleteOptionsShape }, 'Promise', true],
 } satisfies Signatures;
 
 export const Admin = {
@@ -82,16 +79,16 @@ export const Admin = {
   getQueueDepth: [{ name: 'string', 'group?': 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   listMessages: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise'],
-  deleteMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise', narrowing],
+  deleteMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise', true],
   retryMessage: [{ partitionId: 'string', transactionId: 'string', 'options?': { fields: { toAllGroups: 'boolean' } } }, 'Promise'],
   peek: [{ queue: 'string', partition: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getTenant: [{ 'tenant?': 'string' }, 'Promise'],
   listTenants: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   setQuota: [{ quota: QuotaBodyShape }, 'Promise'],
-  deleteTenant: [{ tenant: 'string' }, 'Promise', narrowing],
+  deleteTenant: [{ tenant: 'string' }, 'Promise', true],
   getClusterMembers: [{}, 'Promise'],
-  handOver: [{ 'to?': 'string', 'shard?': 'number' }, 'Promise', narrowing],
-  removeClusterMember: [{ node: 'string' }, 'Promise', narrowing],
+  handOver: [{ 'to?': 'string', 'shard?': 'number' }, 'Promise', true],
+  removeClusterMember: [{ node: 'string' }, 'Promise', true],
   getAuditLog: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getTracesByName: [{ name: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getTraceNames: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
@@ -112,12 +109,12 @@ export const Admin = {
   getConsumerGroup: [{ group: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getLaggingConsumers: [{ 'minLagSeconds?': 'number' }, 'Promise'],
   refreshConsumerStats: [{}, 'Promise'],
-  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
-  deleteConsumerGroupForQueue: [{ group: 'string', queue: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
-  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', narrowing],
+  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', true],
+  deleteConsumerGroupForQueue: [{ group: 'string', queue: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', true],
+  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', true],
   seekConsumerGroup: [{ group: 'string', queue: 'string', target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: { or: 'string', words: ['end', 'resume'] }, timestamp: 'Date string', offset: 'number' } } }, 'Promise'],
   getRedrive: [{ id: 'string' }, 'Promise'],
-  cancelRedrive: [{ id: 'string' }, 'Promise', narrowing],
+  cancelRedrive: [{ id: 'string' }, 'Promise', true],
   health: [{}, 'Promise'],
   metrics: [{}, 'Promise'],
   clearQueue: [{}, 'Promise'],
@@ -126,7 +123,7 @@ export const Admin = {
   listKeys: [{ namespace: { or: 'string', fields: { name: 'string', queue: 'string', partition: 'string' } }, 'selection?': KeySelectionShape }, 'Promise'],
   listLocks: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   listStreams: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  deleteStream: [{ name: 'string' }, 'Promise', narrowing],
+  deleteStream: [{ name: 'string' }, 'Promise', true],
   getGroupProgress: [{ group: 'string', queue: 'string' }, 'Promise'],
   listDatabasesV1: [{}, 'Promise'],
   listQueuesV1: [{ namespace: 'string' }, 'Promise'],
@@ -144,8 +141,8 @@ export const Admin = {
   getMessageLog: [{ queue: 'string', partition: 'string', id: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getDeadLetterCauses: [{ queue: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   giveUp: [{ group: 'string', queue: 'string', partition: 'string', body: GiveUpBodyShape }, 'Promise'],
-  tryNow: [{ group: 'string', queue: 'string', partition: 'string' }, 'Promise', narrowing],
-  tryAllNow: [{ group: 'string', queue: 'string' }, 'Promise', narrowing],
+  tryNow: [{ group: 'string', queue: 'string', partition: 'string' }, 'Promise', true],
+  tryAllNow: [{ group: 'string', queue: 'string' }, 'Promise', true],
   countSeek: [{ group: 'string', queue: 'string', target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: { or: 'string', words: ['end', 'resume'] }, timestamp: 'Date string', offset: 'number' } }, 'partition?': 'string' }, 'Promise'],
   countQueueDeletion: [{ queue: 'string' }, 'Promise'],
   countGroupDeletion: [{ group: 'string', 'queue?': 'string' }, 'Promise'],
@@ -156,11 +153,11 @@ export const BrokerClient = {
   v1: [{ namespace: 'string' }],
   lock: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
   semaphore: [{ name: 'string', limit: 'number', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
-  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, 'status?': { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', retryLimit: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', waitsFor: 'any', result: 'any', resultTtl: 'string' } } }, 'Promise', ['dryRun']],
+  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, 'status?': { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', retryLimit: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', waitsFor: 'any', result: 'any', resultTtl: 'string' } } }, 'Promise'],
   renew: [{ lease: { or: 'string', list: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, 'seconds?': 'number' }, 'Promise'],
   getBufferStats: [{}],
-  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
-  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', narrowing],
+  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', true],
+  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', true],
   enableGracefulShutdown: [{}],
   disableGracefulShutdown: [{}],
 } satisfies Signatures;
@@ -184,7 +181,7 @@ export const DeadLetterQueue = {
   to: [{ time: 'string' }],
   get: [{}, 'Promise'],
   replay: [{ id: 'string', 'target?': ReplayTargetShape }, 'Promise'],
-  purge: [{}, 'Promise', narrowing],
+  purge: [{}, 'Promise', true],
   countPurge: [{}, 'Promise'],
   countRedrive: [{ 'options?': RedriveOptionsShape }, 'Promise'],
   redrive: [{ 'options?': RedriveOptionsShape }, 'Promise'],
@@ -192,12 +189,12 @@ export const DeadLetterQueue = {
 
 export const Ephemeral = {
   configure: [{ queue: 'string', 'options?': EphemeralOptionsShape }, 'Promise'],
-  reset: [{ queue: 'string' }, 'Promise', narrowing],
-  delete: [{ queue: 'string' }, 'Promise', narrowing],
+  reset: [{ queue: 'string' }, 'Promise', true],
+  delete: [{ queue: 'string' }, 'Promise', true],
   push: [{ queue: 'string', messages: 'any', 'options?': EphemeralPushOptionsShape }, 'Promise'],
   flush: [{ 'queue?': 'string', 'options?': { fields: { partition: 'string' } } }, 'Promise'],
   pop: [{ queue: 'string', 'options?': EphemeralPopOptionsShape }, 'Promise'],
-  ack: [{ queue: 'string', messages: { or: 'string', list: { or: 'string', fields: { id: 'string', status: { or: 'boolean string', words: ['completed', 'failed', 'retry'] }, error: 'string' }, isOpen: true }, fields: { id: 'string', status: { or: 'boolean string', words: ['completed', 'failed', 'retry'] }, error: 'string' }, isOpen: true }, 'options?': EphemeralAckOptionsShape }, 'Promise', ['dryRun']],
+  ack: [{ queue: 'string', messages: { or: 'string', list: { or: 'string', fields: { id: 'string', status: { or: 'boolean string', words: ['completed', 'failed', 'retry'] }, error: 'string' }, isOpen: true }, fields: { id: 'string', status: { or: 'boolean string', words: ['completed', 'failed', 'retry'] }, error: 'string' }, isOpen: true }, 'options?': EphemeralAckOptionsShape }, 'Promise'],
   queues: [{}, 'Promise'],
   depth: [{ queue: 'string', 'options?': { fields: { group: 'string' } } }, 'Promise'],
   follow: [{ queue: 'string', 'options?': EphemeralFollowOptionsShape }, 'AsyncGenerator'],
@@ -220,7 +217,7 @@ export const KeyValue = {
   put: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', expect: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   putIfAbsent: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   once: [{ ns: 'string', key: 'string', options: { fields: { ttlSeconds: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
-  delete: [{ ns: 'string', key: 'string', 'options?': KvConditionShape }, 'Promise', narrowingOneKey],
+  delete: [{ ns: 'string', key: 'string', 'options?': KvConditionShape }, 'Promise', true],
   incr: [{ ns: 'string', key: 'string', delta: 'number', options: { fields: { ttlSeconds: 'number', min: 'number', max: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   watch: [{ ns: 'string', watched: { fields: { key: 'string', prefix: 'string' } }, 'options?': { fields: { signal: { has: ['addEventListener'] } } } }, 'AsyncGenerator'],
   run: [{ operations: { list: KvOperationBodyShape } }, 'Promise'],
@@ -242,9 +239,9 @@ export const Lock = {
 export const Locks = {
   acquire: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', limit: 'number', ttlSeconds: 'number' } } }, 'Promise'],
   renew: [{ name: 'string', options: { fields: { ttl: 'string', token: 'number', slot: 'number', owner: 'string', ttlSeconds: 'number' }, isOpen: true } }, 'Promise'],
-  release: [{ name: 'string', slot: LockSlotShape }, 'Promise', ['dryRun']],
+  release: [{ name: 'string', slot: LockSlotShape }, 'Promise'],
   get: [{ name: 'string' }, 'Promise'],
-  batch: [{ operations: { list: LockOperationBodyShape } }, 'Promise', narrowing],
+  batch: [{ operations: { list: LockOperationBodyShape } }, 'Promise', true],
 } satisfies Signatures;
 
 export const NamespaceV1 = {
@@ -279,11 +276,11 @@ export const QueenQueue = {
 
 export const QueenTransaction = {
   once: [{ ns: 'string', key: 'string', options: { fields: { ttlSeconds: 'number', required: 'boolean', value: 'any', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
-  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, 'status?': { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, 'options?': QueenAckContextShape }, undefined, ['dryRun']],
+  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, 'status?': { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, 'options?': QueenAckContextShape }],
   guard: [{ lock: { has: ['acquire'] } }],
   queue: [{ name: 'string' }],
   timer: [{ queue: 'string' }],
-  commit: [{ 'options?': CallOptionsShape }, 'Promise', ['dryRun']],
+  commit: [{ 'options?': CallOptionsShape }, 'Promise'],
 } satisfies Signatures;
 
 export const QueenTransactionQueue = {
@@ -312,7 +309,7 @@ export const QueueCalls = {
   subscriptionFrom: [{ time: 'string' }],
   keepPayloadText: [{}],
   conflation: [{ 'on?': 'boolean' }],
-  batch: [{ count: 'number' }, undefined, narrowing],
+  batch: [{ count: 'number' }, undefined, true],
   partitions: [{ count: 'number' }],
   autopilot: [{ 'on?': 'boolean' }],
   wait: [{ on: 'boolean' }],
@@ -328,7 +325,7 @@ export const QueueCalls = {
   renewLease: [{ 'on?': 'boolean', 'intervalMillis?': 'number' }],
   create: [{}, 'CallbackOperation'],
   configure: [{ 'options?': { fields: { accountSeparator: 'string', completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', forgetAfterSeconds: 'number', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxLeasedPartitionsPerAccount: 'number', maxPerSecond: 'number', maxPerSecondPerAccount: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxSizePerAccount: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: { or: 'string', words: ['backoff', 'immediate'] }, retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { or: 'boolean number string', list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'boolean number string', list: 'boolean number string' } } }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'boolean number string', list: 'boolean number string' } } } } }, fields: { queue: 'string', where: { or: 'string', list: { or: 'boolean number string', list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'boolean number string', list: 'boolean number string' } } }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'boolean number string', list: 'boolean number string' } } } } }, where: { or: 'string', list: { or: 'boolean number string', list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'boolean number string', list: 'boolean number string' } } }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'boolean number string', list: 'boolean number string' } } }, partitionBy: 'string', start: { or: 'string', words: ['all', 'now'] }, maxQueueSize: 'number', namespace: 'string', task: 'string' } }, 'settings?': ConfigureSettingsShape }, 'Promise'],
-  delete: [{ 'options?': { fields: { force: 'boolean', dryRun: 'boolean' } } }, 'CallbackOperation', narrowing],
+  delete: [{ 'options?': { fields: { force: 'boolean', dryRun: 'boolean' } } }, 'CallbackOperation', true],
   pop: [{ 'options?': CallOptionsShape }, 'Promise'],
   popResult: [{ 'options?': CallOptionsShape }, 'Promise'],
   consume: [{ handler: 'function', 'options?': ConsumeOptionsShape }, 'ConsumeOperation'],
@@ -340,13 +337,13 @@ export const QueueCalls = {
   dlq: [{ 'group?': 'string' }],
   seek: [{ target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: { or: 'string', words: ['end', 'resume'] }, timestamp: 'Date string', offset: 'number' } } }, 'Promise'],
   pause: [{ 'terms?': PauseTermsShape }, 'Promise'],
-  resume: [{}, 'Promise', narrowing],
+  resume: [{}, 'Promise', true],
   due: [{ 'filter?': DueFilterShape }, 'Promise'],
   moveDue: [{ id: 'string', time: { fields: { delayMs: 'number', dueAt: 'number string' } } }, 'Promise'],
-  cancelDue: [{ id: 'string' }, 'Promise', narrowing],
-  cancel: [{ id: 'string' }, 'CallbackOperation', narrowing],
-  truncate: [{ options: PartitionTruncationBodyShape }, 'CallbackOperation', narrowing],
-  rateLimit: [{ 'perSecond?': 'number' }, 'CallbackOperation', narrowing],
+  cancelDue: [{ id: 'string' }, 'Promise', true],
+  cancel: [{ id: 'string' }, 'CallbackOperation', true],
+  truncate: [{ options: PartitionTruncationBodyShape }, 'CallbackOperation', true],
+  rateLimit: [{ 'perSecond?': 'number' }, 'CallbackOperation', true],
   status: [{ id: 'string', 'options?': StatusOptionsShape }, 'CallbackOperation'],
   account: [{ name: 'string' }],
   accounts: [{ 'query?': AccountsQueryShape }, 'Promise'],
@@ -357,14 +354,14 @@ export const QueueV1 = {
   ensure: [{ 'settings?': QueueV1SettingsShape }, 'Promise'],
   describe: [{ 'options?': CallOptionsShape }, 'Promise'],
   partitions: [{ 'options?': CallOptionsShape }, 'Promise'],
-  enable: [{}, 'Promise', narrowing],
-  disable: [{}, 'Promise', narrowing],
-  delete: [{}, 'Promise', narrowing],
-  purge: [{}, 'Promise', narrowing],
+  enable: [{}, 'Promise', true],
+  disable: [{}, 'Promise', true],
+  delete: [{}, 'Promise', true],
+  purge: [{}, 'Promise', true],
   depth: [{ 'options?': CallOptionsShape }, 'Promise'],
   enqueue: [{ items: { list: EnqueueItemShape, fields: { key: 'string', seq: 'bigint number', value: 'any', dedupId: 'string' } } }, 'Promise'],
   poll: [{ partition: 'number', 'options?': PollOptionsShape }, 'Promise'],
-  commit: [{ partition: 'number', options: CommitPositionShape }, 'Promise', ['dryRun']],
+  commit: [{ partition: 'number', options: CommitPositionShape }, 'Promise'],
   consume: [{ handler: 'function', 'options?': ConsumeV1OptionsShape }, 'Promise'],
 } satisfies Signatures;
 
@@ -388,7 +385,7 @@ export const Stream = {
 
 export const TimerBuilder = {
   schedule: [{}, 'Promise'],
-  cancel: [{}, 'Promise', narrowing],
+  cancel: [{}, 'Promise', true],
   peek: [{}, 'Promise'],
   list: [{ 'page?': { fields: { after: 'string', limit: 'number' } } }, 'Promise'],
   key: [{ key: 'string' }],
@@ -402,7 +399,7 @@ export const TimerBuilder = {
 
 export const Timers = {
   schedule: [{ queue: { has: ['abortOnCancel'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: { or: 'string', words: ['all', 'once', 'skip'] }, cron: 'string', timeZone: 'string' } } }, 'Promise'],
-  cancel: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, 'Promise', narrowing],
+  cancel: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, 'Promise', true],
   get: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, 'Promise'],
   list: [{ queue: { has: ['abortOnCancel'] } }, 'AsyncGenerator'],
   count: [{ queue: { has: ['abortOnCancel'] }, 'prefix?': 'string' }, 'Promise'],
@@ -410,13 +407,13 @@ export const Timers = {
 } satisfies Signatures;
 
 export const Transaction = {
-  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, 'status?': { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, 'context?': AckContextShape }, undefined, ['dryRun']],
+  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true }, 'status?': { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, 'context?': AckContextShape }],
   push: [{ queue: { has: ['abortOnCancel'] }, value: 'any', 'options?': { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string', expectedOffset: 'number' } } }],
   link: [{ queue: { has: ['abortOnCancel'] }, message: { fields: { offset: 'number', transactionId: 'string', partitionId: 'string', queue: 'string', partition: 'string', consumerGroup: 'string', data: 'any' }, isOpen: true }, 'options?': { fields: { partition: 'string', headers: { fields: {}, values: 'string' } } } }],
   seek: [{ queue: { has: ['abortOnCancel'] }, offset: 'number' }],
   whileLeased: [{ message: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: { or: 'boolean string', words: ['completed', 'dlq', 'failed', 'retry'] }, _error: 'Error string', _result: 'any' }, isOpen: true } }],
   guard: [{ lock: { has: ['acquire'] } }],
-  commit: [{ 'options?': CommitOptionsShape }, 'Promise', ['dryRun']],
+  commit: [{ 'options?': CommitOptionsShape }, 'Promise'],
 } satisfies Signatures;
 
 export const TransactionKeys = {
@@ -425,7 +422,7 @@ export const TransactionKeys = {
   getMany: [{ ns: 'string', keys: { list: 'string' } }],
   put: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', expect: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
   putIfAbsent: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
-  delete: [{ ns: 'string', key: 'string', 'options?': { fields: { expect: 'number', required: 'boolean' } } }, undefined, narrowingOneKey],
+  delete: [{ ns: 'string', key: 'string', 'options?': { fields: { expect: 'number', required: 'boolean' } } }, undefined, true],
   incr: [{ ns: 'string', key: 'string', delta: 'number', options: { fields: { ttlSeconds: 'number', min: 'number', max: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
   check: [{ ns: 'string', key: 'string', options: { fields: { expect: 'number', required: 'boolean' } } }],
   getPrefix: [{}],
@@ -433,7 +430,7 @@ export const TransactionKeys = {
 
 export const TransactionTimerBuilder = {
   schedule: [{}],
-  cancel: [{}, undefined, narrowing],
+  cancel: [{}, undefined, true],
   key: [{ key: 'string' }],
   partition: [{ partition: 'string' }],
   delayMs: [{ delayMs: 'number' }],
@@ -445,7 +442,7 @@ export const TransactionTimerBuilder = {
 
 export const TransactionTimers = {
   schedule: [{ queue: { has: ['abortOnCancel'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: { or: 'string', words: ['all', 'once', 'skip'] }, cron: 'string', timeZone: 'string' } } }],
-  cancel: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, undefined, narrowing],
+  cancel: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, undefined, true],
 } satisfies Signatures;
 
 export const WindowedStream = {

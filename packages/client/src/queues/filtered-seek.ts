@@ -1,5 +1,5 @@
 /** A seek through a builder with `where()`, for a group that does not exist. The broker's seek would create it without a filter. */
-import type { SeekResult } from '@lanemq/protocol';
+import { parseDate, type SeekResult } from '@lanemq/protocol';
 import { type SeekTarget, seekGroup } from '../admin/groups.ts';
 import { type PopSettings, type PopTarget, popMessages } from '../consumer/pop.ts';
 import { popUntil } from '../consumer/pop-stop.ts';
@@ -14,7 +14,7 @@ function startOf(target: SeekTarget): Pick<PopSettings, 'subscriptionMode' | 'su
   if (name === 'toEnd') return { subscriptionMode: 'new', subscriptionFrom: null };
   if (name === 'toBeginning') return { subscriptionMode: 'all', subscriptionFrom: null };
   if (name !== 'timestamp') return null;
-  const time = new Date(value);
+  const time = new Date(typeof value === 'string' ? (parseDate(value) ?? Number.NaN) : value);
   return Number.isNaN(time.getTime()) ? null : { subscriptionMode: null, subscriptionFrom: time.toISOString() };
 }
 

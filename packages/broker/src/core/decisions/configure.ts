@@ -33,6 +33,8 @@ export interface ConfigureCommand {
   readonly reading?: ReadingChange;
   /** True: options that would do nothing or lose messages are refused. Queen MQ's clients get a warning. */
   readonly isStrict?: boolean;
+  /** As in Queen MQ, no option implies another. */
+  readonly isLiteral?: boolean;
 }
 
 /**
@@ -60,7 +62,8 @@ export function decideConfigure(
   sent: ConfigureCommand,
   faults: string[] = [],
 ): Queue | Refusal {
-  const command = withAccountDefaults(sent, findQueue(context, sent.queue));
+  const before = findQueue(context, sent.queue);
+  const command = withAccountDefaults(withImpliedOptions(sent, before), before);
   if (command.queue === '') return { ok: false, code: 'bad_request', message: 'queue is required' };
   const tooLong = nameRefusal(command.queueBytes, 0, 'partition');
   if (tooLong !== null) return tooLong;
@@ -149,6 +152,25 @@ export function decideConfigure(
   applyRoute(queue);
   if (labelKey(queue) !== labels) joinPools(context, queue);
   return queue;
+}
+
+/** A retention period turns retention on, and either name of the dead-letter queue turns it off or resets it, unless the command says otherwise. */
+function withImpliedOptions(command: ConfigureCommand, queue: Queue | undefined): ConfigureCommand {
+  if (command.isLiteral) return command;
+  const { options } = command;
+  const kept = command.mode === 'merge' ? queue?.options : undefined;
+  const periods = ['retentionSeconds', 'completedRetentionSeconds'] as const;
+  // A stored period that is not in effect must not begin to delete messages because of the other one.
+  const wakesOther = periods.some((name) => options[name] === undefined && kept?.[name]);
+  const isSuspended = kept?.retentionEnabled === false && queue?.isSet('retentionEnabled');
+  const retains = periods.some((name) => options[name]) && !wakesOther && !isSuspended;
+  const names = ['deadLetterQueue', 'dlqAfterMaxRetries'] as const;
+  const value = names.map((name) => options[name]).find((each) => each === false || each === null);
+  const implied = [
+    ...(retains ? [['retentionEnabled', true] as const] : []),
+    ...(value === undefined ? [] : names.map((name) => [name, value] as const)),
+  ].filter(([name]) => options[name] === undefined);
+  return { ...command, options: { ...options, ...Object.fromEntries(implied) } };
 }
 
 /** The separator stays unless the command names it, even in the mode `replace`. Removing it removes the limits per account. */

@@ -34,7 +34,7 @@ export function decideExtend(
 ): ExtendOutcome {
   const { state, nowUs } = context;
   const { cursors, partitions } = state;
-  const askedUs = nowUs + Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond;
+  const askedUs = nowUs + Math.ceil(Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond);
   const pids: number[] = [];
   const cancelled: { pid: number; offset: number }[] = [];
   const paused: number[] = [];

@@ -61,9 +61,13 @@ function fail(message: string): never {
   throw new BadSchema(message);
 }
 
-function object(value: unknown, what: string): Json {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Json;
-  return fail(`${what} must be an object`);
+/** @param declared the fields that it may have */
+function object(value: unknown, what: string, declared: readonly string[]): Json {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(`${what} must be an object`);
+  const [name] = Object.entries(value).find(([each, sent]) => sent !== null && !declared.includes(each)) ?? [];
+  return name === undefined
+    ? (value as Json)
+    : fail(`${what} has no field ${name.slice(0, 64)}: it takes ${declared.join(', ')}`);
 }
 
 function array(value: unknown, what: string): readonly unknown[] {
@@ -76,7 +80,10 @@ function comment(value: unknown, what: string): string {
 }
 
 function end(value: unknown, what: 'source' | 'target'): EdgeEnd {
-  const { type, comment: text } = object(value, `schema.${what}`) as { type?: unknown; comment?: unknown };
+  const { type, comment: text } = object(value, `schema.${what}`, ['type', 'comment']) as {
+    type?: unknown;
+    comment?: unknown;
+  };
   const upper = typeof type === 'string' ? type.toUpperCase() : '';
   if (upper !== 'LONG' && upper !== 'STRING') return fail(`schema.${what}.type must be LONG or STRING`);
   return { type: upper, comment: comment(text, what) };
@@ -85,7 +92,7 @@ function end(value: unknown, what: 'source' | 'target'): EdgeEnd {
 const fieldNameRule = /^[a-zA-Z][a-zA-Z0-9_-]{0,63}$/;
 
 function property(value: unknown): EdgeProperty {
-  const given = object(value, 'each property') as {
+  const given = object(value, 'each property', ['name', 'type', 'nullable', 'comment']) as {
     name?: unknown;
     type?: unknown;
     nullable?: unknown;
@@ -103,13 +110,13 @@ function property(value: unknown): EdgeProperty {
 }
 
 function index(value: unknown): EdgeIndex {
-  const given = object(value, 'each index') as { index?: unknown; fields?: unknown };
+  const given = object(value, 'each index', ['index', 'fields', 'comment']) as { index?: unknown; fields?: unknown };
   const { index: name } = given;
   if (typeof name !== 'string' || !fieldNameRule.test(name)) {
     return fail(`the name of an index must match ${fieldNameRule.source}`);
   }
   const fields = array(given.fields, `fields of index ${name}`).map((each) => {
-    const { field, order = 'ASC' } = object(each, `each field of index ${name}`) as {
+    const { field, order = 'ASC' } = object(each, `each field of index ${name}`, ['field', 'order']) as {
       field?: unknown;
       order?: unknown;
     };
@@ -134,7 +141,16 @@ export function readEdgeSchema(value: unknown): EdgeSchema | Refusal {
 }
 
 function schemaOf(value: unknown): EdgeSchema {
-  const given = object(value, 'schema') as { [Name in keyof EdgeSchema]?: unknown };
+  const given = object(value, 'schema', [
+    'type',
+    'source',
+    'target',
+    'direction',
+    'properties',
+    'indexes',
+    'groups',
+    'caches',
+  ]) as { [Name in keyof EdgeSchema]?: unknown };
   if (given.type !== 'IMMUTABLE_EDGE' && given.type !== 'immutableEdge')
     fail('schema.type must be IMMUTABLE_EDGE, the only type of table');
   const { direction } = given;
@@ -152,8 +168,9 @@ function schemaOf(value: unknown): EdgeSchema {
   }
   const indexes = array(given.indexes ?? [], 'schema.indexes').map(index);
   if (indexes.length > 1) fail('an immutable table has at most one index: each edge is stored once');
-  if (given.groups !== undefined && array(given.groups, 'schema.groups').length > 0) {
-    fail('schema.groups must be empty: groups are not offered');
+  for (const name of ['groups', 'caches']) {
+    if (array((given as Json)[name] ?? [], `schema.${name}`).length > 0)
+      fail(`schema.${name} must be empty: ${name} are not offered`);
   }
   const schema: EdgeSchema = {
     type: 'IMMUTABLE_EDGE',

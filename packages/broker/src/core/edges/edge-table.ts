@@ -60,6 +60,13 @@ class EdgeReader {
       throw new BadScan(`${this.#at}.properties must be an object`);
     }
     this.#properties = properties?.kind === 'object' ? properties.members : new Map();
+    // A scanned edge has a `context`, and may be inserted again.
+    refuseUndeclared(this.#at, edge.members, ['version', 'source', 'target', 'properties', 'context']);
+    refuseUndeclared(
+      `${this.#at}.properties`,
+      this.#properties,
+      schema.properties.map(({ name }) => name),
+    );
   }
 
   field(name: string): string | null {
@@ -74,6 +81,13 @@ class EdgeReader {
     const stored = type === undefined ? null : castEdgeValue(type, node);
     if (stored === null) throw new BadScan(`${path} must be of type ${type}`);
     return stored;
+  }
+}
+
+function refuseUndeclared(path: string, members: ReadonlyMap<string, JsonNode>, declared: readonly string[]): void {
+  for (const [name, { kind }] of members) {
+    if (kind !== 'null' && !declared.includes(name))
+      throw new BadScan(`${path} has no field ${name.slice(0, 64)}: it takes ${declared.join(', ')}`);
   }
 }
 
@@ -123,6 +137,7 @@ export function decideInsertEdges(
   try {
     mutations.forEach((mutation, number) => {
       const members = mutation.kind === 'object' ? mutation.members : new Map<string, JsonNode>();
+      refuseUndeclared(`mutations[${number}]`, members, ['type', 'edge']);
       const type = members.get('type');
       if (type?.kind !== 'string' || type.text !== 'INSERT') {
         throw new BadScan(`mutations[${number}].type must be INSERT: edges of an immutable table do not change`);

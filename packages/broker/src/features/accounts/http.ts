@@ -15,7 +15,6 @@ import { BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { type QueryParameters, shown } from '../../http/exchange/query-parameters.ts';
 import { type Answer, ok } from '../../http/exchange/read-route.ts';
-import { withHint } from '../../http/exchange/unknown-names.ts';
 import { pauseBody, pauseTerms } from '../groups/http-pause.ts';
 import { accountEndpoint } from './http-names.ts';
 import * as operations from './operations.ts';
@@ -92,7 +91,7 @@ const settingsBody = field.object(
   } satisfies field.Entries<AccountChanges>,
   {
     message: 'the body must be a JSON object with settings',
-    unknown: (name) => `an account has no setting ${withHint(name, Object.keys(accountSettingTable))}`,
+    unknown: (name) => `an account has no setting ${name}`,
   },
 );
 

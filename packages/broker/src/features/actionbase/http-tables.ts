@@ -2,7 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import * as v from 'valibot';
-import { checkJson, findDoubledKey } from '../../codec/mod.ts';
+import { checkJson, DeclaredFields, findDoubledKey } from '../../codec/mod.ts';
 import {
   type EdgeTableMode,
   edgeLimits,
@@ -43,9 +43,24 @@ const tableFields = {
   mode: v.nullish(v.picklist(modes, `mode must be ${modes.join(', ')}`)),
   schema: v.optional(v.unknown()),
 };
+/** A descriptor may be changed and sent back. A name, a type or a storage never changes. */
+const descriptor = {
+  extras: [
+    'tenant',
+    'database',
+    'table',
+    'type',
+    'storage',
+    'revision',
+    'createdAt',
+    'createdBy',
+    'updatedAt',
+    'updatedBy',
+  ],
+};
 const databaseName = v.string(({ input }) => (input == null ? 'database is missing' : field.string.message));
-const newDatabase = field.object({ ...databaseFields, database: databaseName });
-const newTable = field.object({ ...tableFields, table: field.string, storage: field.string });
+const newDatabase = field.object({ ...databaseFields, database: databaseName }, descriptor);
+const newTable = field.object({ ...tableFields, table: field.string, storage: field.string }, descriptor);
 
 /** A field that is null stays unchanged. */
 function changeOf<Body extends object>(body: Body) {
@@ -71,7 +86,7 @@ export const createDatabase = endpoint({
 /** PUT /graph/v3/databases/{database} */
 export const changeDatabase = endpoint({
   errors: actionbaseErrors,
-  body: { ...edgeBodyOptions, schema: field.object(databaseFields) },
+  body: { ...edgeBodyOptions, schema: field.object(databaseFields, descriptor) },
   input: ({ names: [name], body }) => ({ name, change: changeOf(body) }),
   operation: operations.changeDatabase,
   respond: (record, _, { times }) => ok(databaseJson(record, times)),
@@ -116,7 +131,7 @@ export const createTable = endpoint({
 /** PUT …/tables/{table} */
 export const changeTable = endpoint({
   errors: actionbaseErrors,
-  body: { ...edgeBodyOptions, schema: field.object(tableFields) },
+  body: { ...edgeBodyOptions, schema: field.object(tableFields, descriptor) },
   input: ({ names: [database, table], body }) => ({ database, table, change: changeOf(body) }),
   operation: operations.changeTable,
   respond: (record, _, { times }) => ok(tableJson(record, times)),
@@ -211,9 +226,13 @@ function bodyNode(body: Uint8Array): JsonNode {
   }
 }
 
+const insertFields = new DeclaredFields('an insert', ['mutations']);
+
 function mutationsOf(body: JsonNode): readonly JsonNode[] {
   const mutations = body.kind === 'object' ? body.members.get('mutations') : undefined;
   if (mutations?.kind !== 'array') throw new BadParameter('mutations must be an array');
+  const undeclared = insertFields.faultIn(body.kind === 'object' ? body.members : []);
+  if (undeclared !== null) throw new BadParameter(undeclared);
   if (mutations.items.length <= edgeLimits.mutationsMax) return mutations.items;
   throw new BadParameter(`more than ${edgeLimits.mutationsMax} mutations in one request`);
 }

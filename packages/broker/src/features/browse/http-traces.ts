@@ -50,7 +50,7 @@ const traceBody = field.object(
     messageId: text,
   },
   {
-    aliases: ['names'],
+    extras: ['names'],
     normalize: (sent) => ({
       ...sent,
       type: sent['eventType'] ? null : sent['type'],

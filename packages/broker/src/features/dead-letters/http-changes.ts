@@ -119,11 +119,6 @@ export function purgeDeadLetters(call: Call): void {
     exchange.answerValue(400, { success: false, error: 'queue is required', message, code: 'bad_request' });
     return;
   }
-  // A misspelt filter would delete more than was meant.
-  if (exchange.warnings.length > 0) {
-    exchange.fail('bad_request', `nothing was deleted: ${exchange.warnings.join('; ')}`);
-    return;
-  }
   supervisor.handedOver(exchange);
   const reply = replyWith<{ matched: number } | { deleted: number }>(exchange, (outcome) =>
     'matched' in outcome
@@ -138,10 +133,7 @@ function countAnswer(matched: number): Answer {
   return ok({ success: true, dryRun: true, matched } satisfies DeadLetterCount);
 }
 
-const toTime = field.convert(
-  (text: string) => (text === '' ? null : parseIsoTime(text)),
-  '{name} must be a time such as 2026-01-31T12:00:00Z',
-);
+const toTime = field.convert(parseIsoTime, '{name} must be a time such as 2026-01-31T12:00:00Z');
 const optionalTime = v.nullish(v.pipe(field.string, toTime), null);
 const optionalCount = v.nullish(field.range('{name} must be a whole number of at least 1', 1), null);
 const notARate = '{name} must be a number of at least 0.001';
@@ -152,10 +144,10 @@ const redriveBody = field.object(
     dryRun: v.optional(field.boolean, false),
     queue: field.requiredString('queue is required'),
     destination: v.nullish(field.object(place, { message: 'destination must be an object' }), {}),
-    partition: field.optionalString,
-    consumerGroup: field.optionalString,
-    error: field.optionalString,
-    cause: field.optionalString,
+    partition: field.filter,
+    consumerGroup: field.filter,
+    error: field.filter,
+    cause: field.filter,
     from: optionalTime,
     to: optionalTime,
     max: optionalCount,

@@ -1,8 +1,9 @@
 /** Routes about messages that wait for their due time: list, move, cancel. */
 
-import { type DueBody, limits } from '@lanemq/protocol';
+import { type DueBody, type DueMessage, limits } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { parseIsoTime, type Times } from '../../answers/mod.ts';
+import { namesOf } from '../../codec/mod.ts';
 import { type EndpointRequest, endpoint } from '../../http/endpoint.ts';
 import { BadBody, BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
@@ -61,12 +62,23 @@ const toDueUs = field.convert(
   (at: number | string) => (typeof at === 'number' ? at * usPerMs : parseIsoTime(at)),
   badDueAt,
 );
+/** A row of the list may be sent back with another `dueAt`. The path names the message. */
+const listedFields = namesOf<DueMessage>({
+  id: true,
+  transactionId: true,
+  queue: true,
+  partition: true,
+  partitionId: true,
+  offset: true,
+  createdAt: true,
+  dueAt: true,
+});
 export const dueBody = field.object(
   {
     dueAt: v.optional(v.pipe(v.union([milliseconds(badDueAt), v.string()], badDueAt), toDueUs)),
     delayMs: v.optional(milliseconds('delayMs must be a non-negative whole number of milliseconds')),
   } satisfies field.Entries<DueBody>,
-  { message: 'the body must be a JSON object with dueAt or delayMs' },
+  { message: 'the body must be a JSON object with dueAt or delayMs', extras: listedFields },
 );
 
 /** The message that a path names: by its id; by partition id and id; or by queue, partition and id. */

@@ -12,6 +12,7 @@ import type { Call } from '../../http/call.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { pieceBytes, pieceCapacity } from '../../http/exchange/answer-pieces.ts';
 import { BadBody } from '../../http/exchange/bad-input.ts';
+import { tolerating } from '../../http/exchange/body-schema.ts';
 import { parseBody } from '../../http/exchange/json-exchange.ts';
 import { writtenAnswer } from '../../http/exchange/read-route.ts';
 import { parseJson, SmallBodyExchange } from '../../http/exchange/small-body.ts';
@@ -63,7 +64,7 @@ abstract class ReadExchange<Request> extends SmallBodyExchange {
   protected received(body: Uint8Array): void {
     let request: Request;
     try {
-      request = this.read(parseJson(body));
+      [request, this.warnings] = tolerating(() => this.read(parseJson(body)));
     } catch (error) {
       if (!(error instanceof BadBody)) throw error;
       this.fail('bad_request', error.message);
@@ -230,8 +231,7 @@ const roomStepBytes = 64 * 1024;
 
 /** POST /api/v1/fetch/offsets */
 export const fetchOffsets = endpoint({
-  // Unknown fields get no warning, as in the other reads by offset.
-  body: { name: 'bad fetch body', schema: offsetsBody, reportsUnknown: true },
+  body: { name: 'bad fetch body', schema: offsetsBody },
   input: ({ body, times }) =>
     body.entries.map(({ timestamp, ...entry }) => ({ ...entry, stampUs: times.stampFrom(timestamp) })),
   operation: operations.fetchOffsets,

@@ -120,7 +120,7 @@ export const deleteGroup = endpoint({
   input: ({ names: [group, queue = null], query }) => ({
     group,
     queue,
-    keepRegistration: query.text('deleteMetadata') === 'false',
+    keepRegistration: query.text('deleteMetadata') !== null && !query.flag('deleteMetadata'),
     dryRun: query.flag('dryRun'),
   }),
   operation: operations.deleteGroup,
@@ -136,6 +136,8 @@ const filterBody = field.object({
 
 const startBody = field.object({ subscriptionTimestamp: field.isoTime } satisfies field.Entries<GroupStartBody>, {
   message: 'the body must be a JSON object with subscriptionTimestamp',
+  // The handler refuses these with a remedy.
+  extras: ['queue', 'partition'],
 });
 const subscriptionBody = v.pipe(
   v.unknown(),

@@ -1,17 +1,15 @@
 /** The routes of the key-value store. */
 import type { KvRefusalReason } from '@lanemq/protocol';
 import { kvLostText, kvResultText } from '../../answers/mod.ts';
-import { kvFields, type ScannedKv, scanKvBody, scanKvList, scanKvPath, scanKvWatch } from '../../codec/mod.ts';
+import { type ScannedKv, scanKvBody, scanKvList, scanKvPath, scanKvWatch } from '../../codec/mod.ts';
 import type { KvOperation } from '../../core/mod.ts';
 import type { Handler } from '../../http/call.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadBody } from '../../http/exchange/bad-input.ts';
 import { kvErrors } from '../../http/exchange/error-format.ts';
-import { type Exchange, exchangeOf } from '../../http/exchange/exchange.ts';
+import { exchangeOf } from '../../http/exchange/exchange.ts';
 import { ok } from '../../http/exchange/read-route.ts';
 import { kvErrorCode } from '../../http/exchange/refusal-words.ts';
-import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
-import { ignoredField, narrowsOneItem } from '../../http/ignored-scope.ts';
 import { kvChangesText, kvPageText, kvResultsText } from './http-json.ts';
 import { keyChanges, keyNamespaces, keyPage, runKeys } from './operations.ts';
 
@@ -23,16 +21,8 @@ function reject({ reason, message }: { readonly reason: KvRefusalReason; readonl
   throw new BadBody(message, { code: kvErrorCode(reason), reason });
 }
 
-function operationsOf(scanned: ScannedKv, exchange: Exchange): readonly KvOperation[] {
-  if (!scanned.ok) reject(scanned);
-  if (scanned.unread.length > 0) {
-    const ignored =
-      scanned.operations.some(({ op }) => op === 'delete' || op === 'put') &&
-      ignoredField(scanned.unread, narrowsOneItem);
-    if (ignored) reject({ reason: 'kv_bad_body', message: ignored });
-    exchange.warnings = unreadWarnings(scanned.unread, kvFields);
-  }
-  return scanned.operations;
+function operationsOf(scanned: ScannedKv): readonly KvOperation[] {
+  return scanned.ok ? scanned.operations : reject(scanned);
 }
 
 /** Rejects a request with a query string before its body is read. */
@@ -49,7 +39,7 @@ export const runKeyOperations = endpoint({
   errors: kvErrors,
   body: { ...bodyOptions, scan: scanKvBody },
   admission: 'sized',
-  input: ({ body, exchange }) => operationsOf(body, exchange),
+  input: ({ body }) => operationsOf(body),
   operation: runKeys,
   respond: (outcome, _, { times }) =>
     ok('lost' in outcome ? kvLostText(outcome) : kvResultsText(outcome.results, times)),
@@ -61,8 +51,7 @@ export function keyOperation(op: 'get' | 'put' | 'delete'): Handler {
     errors: kvErrors,
     ...(op !== 'get' && { body: { ...bodyOptions, scan: (bytes: Uint8Array): Uint8Array | undefined => bytes } }),
     admission: 'sized',
-    input: ({ names: [namespace, key], body = noBody, exchange }) =>
-      operationsOf(scanKvPath(op, namespace, key, body), exchange),
+    input: ({ names: [namespace, key], body = noBody }) => operationsOf(scanKvPath(op, namespace, key, body)),
     operation: runKeys,
     respond: (outcome, _, { exchange, times }) => {
       if ('lost' in outcome) return ok(kvLostText(outcome));

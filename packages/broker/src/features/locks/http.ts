@@ -1,13 +1,10 @@
 /** The routes of locks and semaphores. */
 import { limits } from '@lanemq/protocol';
-import { lockFields, scanLocksBody } from '../../codec/mod.ts';
+import { scanLocksBody } from '../../codec/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadBody } from '../../http/exchange/bad-input.ts';
 import { kvErrors } from '../../http/exchange/error-format.ts';
 import { clamped, ok } from '../../http/exchange/read-route.ts';
-import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
-import { ignoredField } from '../../http/ignored-scope.ts';
-import { isDryRun } from '../../http/parameter-names.ts';
 import { lockPageJson, lockResultsJson } from './http-json.ts';
 import { heldLocks, runLocks } from './operations.ts';
 
@@ -17,12 +14,8 @@ export const runLockOperations = endpoint({
   // The largest valid body has some ten kilobytes.
   body: { name: 'bad locks body', bytesMax: 256 * 1024, scan: scanLocksBody },
   admission: 'waiting',
-  input: ({ body, exchange }) => {
+  input: ({ body }) => {
     if (!body.ok) throw new BadBody(body.message, { reason: body.reason });
-    // The token names one grant, so no field can make a release do less.
-    const ignored = body.operations.some(({ op }) => op === 'release') && ignoredField(body.unread, isDryRun);
-    if (ignored) throw new BadBody(ignored, { reason: 'locks_bad_body' });
-    exchange.warnings = unreadWarnings(body.unread, lockFields);
     return body;
   },
   operation: runLocks,

@@ -9,7 +9,7 @@ import { headerOf } from '../../http/exchange/client-request.ts';
 import { withBody } from '../../http/exchange/json-exchange.ts';
 import { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { errorAnswer, ok, readPage, readPartitionPage, replyWith } from '../../http/exchange/read-route.ts';
-import { configureBody, forShards, ignoredNames, refuseWideOptions } from '../../http/operators/configure-body.ts';
+import { configureBody, forShards } from '../../http/operators/configure-body.ts';
 import { readingChange } from '../../http/operators/reading-options.ts';
 import {
   configuredJson,
@@ -25,24 +25,24 @@ import {
 import * as operations from './operations.ts';
 import type { ConfiguredQueue } from './views.ts';
 
-const bodyOptions = { name: 'bad configure body', reportsUnknown: true };
+const bodyOptions = { name: 'bad configure body' };
 
 /** POST /api/v1/configure */
-export const configure = withBody(configureBody, bodyOptions, (exchange, body, sent) => {
+export const configure = withBody(configureBody, bodyOptions, (exchange, body) => {
   const reading = readingChange(body.reading);
   if ('ok' in reading) {
     exchange.refuse(reading);
     return;
   }
   const isStrict = /\bhandling="?strict\b/i.test(headerOf(exchange.request, 'prefer') ?? '');
-  const request = { ...body.request, isStrict, ...(Object.keys(reading).length > 0 && { reading }) };
   const { options, supervisor } = exchange.services;
-  refuseWideOptions(request, sent, options.isQueenMode === true);
+  // A period that deletes nothing on Queen MQ must not delete messages after a migration. Only our own clients are strict.
+  const isLiteral = options.isQueenMode === true && !isStrict;
+  const request = { ...body.request, isStrict, isLiteral, ...(Object.keys(reading).length > 0 && { reading }) };
   // Only the coordinator may spread a queue, and only it sends an epoch.
   const shards = exchange.caller.epoch === 0 ? 1 : options.shards;
-  const warnings = ignoredNames(sent);
-  if (shards === 1 && request.options.spread)
-    warnings.push('spread has no effect: the broker has one shard (serve --shards)');
+  const isUnspread = shards === 1 && request.options.spread;
+  const warnings = isUnspread ? ['spread has no effect: the broker has one shard (serve --shards)'] : [];
   supervisor.handedOver(exchange);
   const reply = replyWith<ConfiguredQueue>(exchange, (queue) => ok(configuredJson(queue, warnings)));
   exchange.invoke(operations.configureQueue, forShards(request, shards), reply);

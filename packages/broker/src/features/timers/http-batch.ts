@@ -2,7 +2,7 @@
 
 import type { ErrorCode, TimerRefusalReason } from '@lanemq/protocol';
 import { timerResultJson } from '../../answers/mod.ts';
-import { type ScannedTimers, timerFields } from '../../codec/mod.ts';
+import type { ScannedTimers } from '../../codec/mod.ts';
 import type { Refusal, TimerOutcome } from '../../core/mod.ts';
 import { stampTimers } from '../../http/access/identity.ts';
 import type { Call } from '../../http/call.ts';
@@ -13,8 +13,6 @@ import { largeBodyBytes } from '../../http/exchange/large-bodies.ts';
 import { packedPayloadBytes } from '../../http/exchange/packed-payloads.ts';
 import { jsonAnswer, replyWith } from '../../http/exchange/read-route.ts';
 import { scanTimers } from '../../http/exchange/scan-body.ts';
-import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
-import { ignoredField, narrowsOneItem } from '../../http/ignored-scope.ts';
 import { runTimers } from './operations.ts';
 
 const tooLarge: readonly TimerRefusalReason[] = [
@@ -55,16 +53,9 @@ class OperationsExchange extends BodyExchange {
       this.#reject(scanned.reason, scanned.message);
       return;
     }
-    const { operations, unread } = scanned;
+    const { operations } = scanned;
     if (!this.authorize(operations)) return;
-    if (unread.length > 0) this.warnings = unreadWarnings(unread, timerFields);
     this.#hasCancels = operations.some(({ op }) => op === 'cancel');
-    const ignored = this.#hasCancels && ignoredField(unread, narrowsOneItem);
-    if (ignored) {
-      this.releaseBody();
-      this.#reject('timers_bad_body', ignored);
-      return;
-    }
     const { supervisor, times } = this.services;
     supervisor.handedOver(this);
     const reply = replyWith<readonly TimerOutcome[]>(this, (outcomes) =>

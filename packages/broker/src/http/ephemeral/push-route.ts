@@ -7,7 +7,6 @@ import type { SentPayloads } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
-import { unreadWarnings } from '../exchange/unknown-names.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
 import { routedPart } from './routed-part.ts';
 
@@ -37,8 +36,7 @@ class EphemeralPushExchange extends BodyExchange {
       this.badBody(scanned.message);
       return;
     }
-    const { slices, count, unread } = scanned;
-    if (unread.length > 0) this.warnings = unreadWarnings(unread, ['queue', 'partition', 'messages', 'payload']);
+    const { slices, count } = scanned;
     let queue: string;
     let partition: string;
     try {

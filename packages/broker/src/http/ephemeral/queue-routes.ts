@@ -6,13 +6,15 @@ import {
   type EphemeralAckStatus,
   type EphemeralConfigured,
   type EphemeralDeletion,
+  type EphemeralMessage,
   type EphemeralReset,
   type EphemeralSwitch,
   limits,
 } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { ephemeralPlace } from '../../answers/mod.ts';
-import { defaultGroup } from '../../core/mod.ts';
+import { ackStatusOf, DeclaredFields, namesOf } from '../../codec/mod.ts';
+import { ackStatus, defaultGroup } from '../../core/mod.ts';
 import type { EphemeralAckItem } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { BadBody } from '../exchange/bad-input.ts';
@@ -23,10 +25,7 @@ import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
 import { withBody } from '../exchange/json-exchange.ts';
 import { jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts';
 import { isObject } from '../exchange/small-body.ts';
-import { unknownName } from '../exchange/unknown-names.ts';
 import { switchEverywhere } from '../forwarding/shard-gate.ts';
-import { refuseIgnoredFields } from '../ignored-scope.ts';
-import { isDryRun } from '../parameter-names.ts';
 import { BadEphemeralRequest, ephemeralName, isName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
 import { routedPart } from './routed-part.ts';
@@ -46,7 +45,17 @@ function refusingBadRequests(exchange: Exchange, run: () => void): void {
   }
 }
 
-const statuses: readonly unknown[] = ['completed', 'failed', 'retry'] satisfies EphemeralAckStatus[];
+const ackFields = new DeclaredFields(
+  'an ack',
+  ['id', 'status', 'error'],
+  namesOf<EphemeralMessage>({ id: true, partition: true, attempts: true, payload: true }),
+);
+
+/** An ephemeral queue has no dead letters, so `dlq` fails the message as an unknown word does. */
+function statusOf(word: string): EphemeralAckStatus {
+  const status = ackStatusOf(word);
+  return status === ackStatus.completed ? 'completed' : status === ackStatus.retry ? 'retry' : 'failed';
+}
 
 /** Runs once per message, so it uses no schema. */
 function readAcks(acks: readonly unknown[]): { readonly id: string; readonly item: EphemeralAckItem }[] {
@@ -55,12 +64,13 @@ function readAcks(acks: readonly unknown[]): { readonly id: string; readonly ite
   }
   return acks.map((ack: unknown, i) => {
     if (!isObject(ack) || typeof ack['id'] !== 'string') throw new BadBody(`acks[${i}] has no id`);
-    const { id, status } = ack;
-    if (status !== undefined && status !== null && !statuses.includes(status)) {
-      throw new BadBody(`acks[${i}].status must be one of ${statuses.join(', ')}`);
-    }
+    const undeclared = ackFields.faultIn(Object.entries(ack));
+    if (undeclared !== null) throw new BadBody(`acks[${i}]: ${undeclared}`);
+    const { id } = ack;
+    const status = ack['status'] ?? '';
+    if (typeof status !== 'string') throw new BadBody(`acks[${i}].status must be one of completed, failed, retry`);
     const place = ephemeralPlace(id as string) ?? { incarnation: '', sequence: 0 };
-    return { id: id as string, item: { ...place, status: (status ?? 'completed') as EphemeralAckStatus } };
+    return { id: id as string, item: { ...place, status: statusOf(status) } };
   });
 }
 
@@ -73,13 +83,6 @@ const ackBody = field.object({
 /** POST /api/v1/ephemeral/ack */
 export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
   const acks = readAcks(body.acks);
-  // A misspelt status would complete the message.
-  const names = (body.acks as object[]).flatMap(Object.keys);
-  const unknown = unknownName(names, ['id', 'status', 'error']);
-  if (unknown !== null) {
-    refuseIgnoredFields((body.acks as object[]).flatMap(Object.entries), isDryRun);
-    exchange.warnings = [...exchange.warnings, `the field ${unknown} is ignored`];
-  }
   const { caller } = exchange;
   const { ephemeral } = exchange.services.engine;
   const items = acks.map(({ item }) => item);
@@ -95,7 +98,14 @@ export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
   else answer(acked);
 });
 
-const configureBody = field.object({ queue: ephemeralName, options: v.nullish(ephemeralOptions, {}) });
+const configureBody = field.object(
+  { queue: ephemeralName, options: v.nullish(ephemeralOptions, {}) },
+  {
+    // A response or a row of the list may be changed and sent back.
+    extras: (sent) =>
+      'tier' in sent ? ['tier', 'depth', 'bytes', 'partitions', 'groups', 'followers', 'drops'] : ['declared'],
+  },
+);
 
 /** POST /api/v1/ephemeral/configure */
 export const configureEphemeral = withBody(configureBody, bodyOptions, (exchange, { queue, options }) => {

@@ -4,8 +4,8 @@
  */
 import * as v from 'valibot';
 import { parseIsoTime } from '../../answers/mod.ts';
+import { undeclaredText, withHint } from '../../codec/mod.ts';
 import { isObject, type JsonObject } from './small-body.ts';
-import { unknownName, unreadWarnings } from './unknown-names.ts';
 
 /** One schema for each field of a wire type. */
 export type Entries<Body> = Record<keyof Body, v.GenericSchema>;
@@ -18,56 +18,52 @@ function after<Schema extends v.GenericSchema>(first: v.GenericSchema, schema: S
 interface ObjectOptions {
   /** The error for a value that is not an object. */
   readonly message?: string;
-  /** The error for an unknown field. Without it, unknown fields are ignored; see `noteIgnored`. */
+  /** The error for an undeclared field, given with a hint. With it, a route that only reads refuses such a field too. */
   readonly unknown?: (name: string, known: readonly string[]) => string;
   /** Resolves aliases before validation. */
   readonly normalize?: (sent: JsonObject) => JsonObject;
-  /** Names that `normalize` reads beside those of the fields. */
-  readonly aliases?: readonly string[];
+  /** Fields that are accepted beside the entries: aliases that `normalize` reads, and those of a returned object. */
+  readonly extras?: readonly string[] | ((sent: JsonObject) => readonly string[]);
 }
 
 const warningsMax = 5;
-/** Null outside of `noteIgnored`. Valibot gives a schema no other way to report what is not an error. */
-let ignored: IgnoredFields | null = null;
+/** Null outside of `tolerating`. Valibot gives a schema no other way to report what is not an error. */
+let warnings: string[] | null = null;
 
-interface IgnoredFields {
-  /** About the first few. */
-  readonly warnings: string[];
-  readonly fields: [name: string, value: unknown][];
-}
-
-/** Runs a parser, and returns its result with the fields that it ignored. */
-export function noteIgnored<Body>(parse: () => Body): [Body, IgnoredFields] {
-  const noted: IgnoredFields = { warnings: [], fields: [] };
-  ignored = noted;
+/** Runs a parser for a route that only reads. Its undeclared fields cause warnings instead of an error. */
+export function tolerating<Body>(parse: () => Body): [Body, warnings: string[]] {
+  const noted: string[] = [];
+  warnings = noted;
   try {
     return [parse(), noted];
   } finally {
-    ignored = null;
+    warnings = null;
   }
 }
 
-function warnOfIgnored(sent: JsonObject, known: readonly string[], aliases: readonly string[]): void {
-  for (const name in sent) {
-    if (ignored === null || known.includes(name) || aliases.includes(name)) continue;
-    if (ignored.fields.push([name, sent[name]]) <= warningsMax) ignored.warnings.push(...unreadWarnings([name], known));
-  }
-}
-
-/** Unlike `v.object`, rejects arrays, reports a misspelt field first, and gives a missing field its own message. */
+/**
+ * Declares the fields of an object, and refuses any other that is not null. Unlike `v.strictObject`, it rejects arrays,
+ * reports a misspelt field first, and gives a missing field its own message.
+ */
 export function object<const Fields extends Record<string, v.GenericSchema>>(
   entries: Fields,
-  { message = '{name} must be a JSON object', unknown, normalize = (sent) => sent, aliases = [] }: ObjectOptions = {},
+  { message = '{name} must be a JSON object', unknown, normalize = (sent) => sent, extras = [] }: ObjectOptions = {},
 ): v.GenericSchema<unknown, v.InferOutput<v.ObjectSchema<Fields, undefined>>> {
   const known = Object.keys(entries);
   const missing = ({ path }: v.BaseIssue<unknown>): string =>
     v.safeParse(entries[String(path?.[0].key)], undefined).issues?.[0].message ?? '{name} is required';
   const first = v.pipe(
     v.custom<JsonObject>(isObject, message),
-    v.rawTransform(({ dataset: { value }, addIssue }) => {
-      const name = unknown ? unknownName(Object.keys(value), known) : null;
-      if (name !== null) addIssue({ message: unknown?.(name, known) });
-      if (!unknown) warnOfIgnored(value, known, aliases);
+    v.rawTransform(({ dataset: { value }, addIssue, NEVER }) => {
+      for (const name in value) {
+        if (known.includes(name) || (value[name] === null && unknown === undefined)) continue;
+        if ((typeof extras === 'function' ? extras(value) : extras).includes(name)) continue;
+        if (warnings === null || unknown !== undefined) {
+          addIssue({ message: unknown?.(withHint(name, known), known) ?? undeclaredText('{path}', name, known) });
+          return NEVER;
+        }
+        if (warnings.length < warningsMax) warnings.push(`the field ${withHint(name, known)} is ignored`);
+      }
       return normalize(value);
     }),
   );
@@ -104,6 +100,9 @@ export const optionalString = v.nullish(
   ),
   null,
 );
+
+/** Null when missing or null. An empty one is usually a variable that was not set, and must not widen the request. */
+export const filter = v.nullish(v.pipe(string, v.nonEmpty('{name} is empty. Give it a value, or omit it')), null);
 
 export function nonEmpty(message: string) {
   return v.pipe(v.string(message), v.nonEmpty(message));

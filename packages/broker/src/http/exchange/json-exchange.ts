@@ -4,9 +4,9 @@ import type { ErrorCode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { authorizeBody } from '../access/authorize.ts';
 import type { Call, Handler } from '../call.ts';
-import { isDestructive, refuseWideBody } from '../ignored-scope.ts';
+import { changesState } from '../route-facts.ts';
 import { BadBody } from './bad-input.ts';
-import { noteIgnored } from './body-schema.ts';
+import { tolerating } from './body-schema.ts';
 import type { ClientRequest } from './client-request.ts';
 import type { ErrorFormat } from './error-format.ts';
 import { generalErrors } from './error-format.ts';
@@ -33,8 +33,6 @@ export interface BodyOptions {
   readonly errors?: ErrorFormat;
   /** Refuses a Content-Type other than JSON with 415. */
   readonly checksType?: boolean;
-  /** True: the route reports unknown fields itself. */
-  readonly reportsUnknown?: boolean;
   /** Default: `JSON.parse`, which rounds large integers. */
   readonly parse?: (text: string) => unknown;
 }
@@ -93,12 +91,10 @@ export function withBody<Body>(
 ): Handler {
   const validated = (exchange: Exchange, bytes: Uint8Array): void => {
     const sent = bytes.length === 0 ? undefined : (parseJson(bytes, options.parse) ?? null);
-    const [body, ignored] = noteIgnored(() => parseBody(schema, sent));
-    if (options.reportsUnknown !== true) {
-      const { route, request } = exchange.call;
-      if (route !== undefined && isDestructive(route)) refuseWideBody(route, sent ?? {}, ignored.fields, request.url);
-      exchange.warnings = ignored.warnings;
-    }
+    const { route } = exchange.call;
+    const parse = (): Body => parseBody(schema, sent);
+    const [body, warnings] = route === undefined || changesState(route) ? [parse(), []] : tolerating(parse);
+    exchange.warnings = warnings;
     if (authorizeBody(exchange, body)) run(exchange, body, (sent ?? {}) as JsonObject);
   };
   return Object.assign((call: Call) => new JsonExchange(call, options, validated).start(), { body: schema });

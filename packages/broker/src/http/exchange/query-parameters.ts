@@ -4,8 +4,8 @@
  * bounds.
  */
 
+import { withHint } from '../../codec/mod.ts';
 import { BadParameter } from './bad-input.ts';
-import { withHint } from './unknown-names.ts';
 
 const none: string[] = [];
 /** Most unknown parameters named in the warnings of one request. */

@@ -30,9 +30,10 @@ interface PopQuery {
 }
 
 /** Null for an invalid query, which a shard then explains. */
-function readQuery(query: string): PopQuery | null {
+function readQuery({ query, services }: Call): PopQuery | null {
   try {
     const parameters = new QueryParameters(query);
+    readStart(parameters, 'new', services.times);
     const timeoutMs = Math.min(parameters.integer('timeout') ?? limits.popTimeoutMsDefault, limits.popTimeoutMsMax);
     return {
       group: parameters.name('consumerGroup') ?? defaultGroup,
@@ -57,7 +58,7 @@ export function poppedPartition(spread: SpreadRequest): Way {
   const partition = call.names[1] || 'Default';
   describeQueue(call, tenant, queue);
   const shard = spread.shardOfLane(queue, partition);
-  const query = readQuery(call.query);
+  const query = readQuery(call);
   // Conflation or a filter is a setting of the whole group, so such a pop registers it as a pop of the queue would.
   const registered =
     query?.setsGroup && tenant.queues.get(queue)
@@ -81,7 +82,7 @@ export function poppedPartition(spread: SpreadRequest): Way {
 export function poppedQueue(spread: SpreadRequest): Way {
   const { call, tenant } = spread;
   if (call.names.length > 0) describeQueue(call, tenant, call.names[0]);
-  const query = call.names.length === 0 || tenant.queues.has(call.names[0]) ? readQuery(call.query) : null;
+  const query = call.names.length === 0 || tenant.queues.has(call.names[0]) ? readQuery(call) : null;
   if (query === null) return tenant.home;
   return () =>
     void pop(spread, query).catch((error) => failUnexpectedly(call.services, call.request, call.response, error));

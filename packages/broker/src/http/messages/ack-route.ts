@@ -2,7 +2,7 @@
 
 import { binaryForms } from '@lanemq/protocol';
 import { writeAckAnswer, writeAckCounts, writeAcked } from '../../answers/mod.ts';
-import { ackFields, isBinaryAck, meansFailure, type ScannedAck } from '../../codec/mod.ts';
+import { isBinaryAck, type ScannedAck } from '../../codec/mod.ts';
 import type { AckItems, AckOutcome, Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
@@ -12,13 +12,9 @@ import { prefers } from '../exchange/client-request.ts';
 import { jsonType } from '../exchange/exchange.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanAck } from '../exchange/scan-body.ts';
-import { unreadWarnings } from '../exchange/unknown-names.ts';
-import { ignoredField } from '../ignored-scope.ts';
-import { isDryRun } from '../parameter-names.ts';
 
 export function statusWarning(status: string): string {
-  const effect = meansFailure(status) ? 'failed' : 'completed, and the message is not redelivered';
-  return `the status ${status} is none of completed, failed, retry and dlq: it counts as ${effect}`;
+  return `the status ${status} is none of completed, failed, retry and dlq: it counts as failed`;
 }
 
 const noAnswer = new Uint8Array(0);
@@ -61,19 +57,12 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
       this.failBody(scanned.message);
       return;
     }
-    const ignored = ignoredField(scanned.unread, isDryRun);
-    if (ignored !== null) {
-      this.failBody(ignored);
-      return;
-    }
     const isPassed =
       body !== undefined &&
       placement?.passesAck(scanned.items, { exchange: this, body, answered: () => this.releaseBody() });
     if (isPassed) return;
-    const { unread, unknownStatuses } = scanned;
-    if (unread.length + unknownStatuses.length > 0) {
-      this.warnings = [...unknownStatuses.map(statusWarning), ...unreadWarnings(unread, ackFields)];
-    }
+    const { unknownStatuses } = scanned;
+    if (unknownStatuses.length > 0) this.warnings = unknownStatuses.map(statusWarning);
     if (unknownStatuses.length > 0) this.services.tellUnknownStatus(scanned.group, statusWarning(unknownStatuses[0]));
     this.#items = scanned.items;
     this.#wantsCounts = scanned.wantsCounts === true;

@@ -2,30 +2,27 @@
 
 import { type ExtendBody, limits } from '@lanemq/protocol';
 import { extendJson } from '../../answers/mod.ts';
+import { DeclaredFields } from '../../codec/mod.ts';
 import { type ExtendOutcome, leaseStampOf, type Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import { headerOf } from '../exchange/client-request.ts';
 import { isObject, parseJson, SmallBodyExchange, type Unread } from '../exchange/small-body.ts';
-import { unknownName } from '../exchange/unknown-names.ts';
 import { confirmName } from '../forwarding/headers.ts';
 
-/** Seconds in a body. A missing or unreadable body means the default. */
-function secondsOf(value: unknown): number {
-  const { seconds } = isObject(value) ? (value as Unread<ExtendBody>) : {};
-  if (typeof seconds !== 'number' || !Number.isInteger(seconds)) return limits.leaseSecondsDefault;
-  return Math.min(Math.max(seconds, 1), limits.leaseSecondsMax);
-}
+const bodyFields = new DeclaredFields('a lease extension', ['seconds'] satisfies (keyof ExtendBody)[]);
 
-/** What a body asks for that the lease does not get. */
-function warningsOf(value: unknown, seconds: number): string[] {
-  const { seconds: asked = null, ...others }: Unread<ExtendBody> = isObject(value) ? value : { seconds: value };
-  const unknown = unknownName(Object.keys(others), ['seconds']);
-  const range = `a whole number from 1 to ${limits.leaseSecondsMax}`;
-  return [
-    ...(unknown === null ? [] : [`the field ${unknown} is ignored`]),
-    ...(asked === null || asked === seconds ? [] : [`seconds must be ${range}, so ${seconds} is used`]),
-  ];
+/** The seconds that a body asks for. Throws BadBody. */
+function secondsOf(body: Uint8Array): number {
+  const sent = body.length === 0 ? null : parseJson(body);
+  if (sent === null) return limits.leaseSecondsDefault;
+  if (!isObject(sent)) throw new BadBody('the body must be a JSON object with seconds, or be left out');
+  const undeclared = bodyFields.faultIn(Object.entries(sent));
+  if (undeclared !== null) throw new BadBody(undeclared);
+  const seconds = (sent as Unread<ExtendBody>).seconds ?? limits.leaseSecondsDefault;
+  if (typeof seconds !== 'number') throw new BadBody('seconds must be a number');
+  return seconds;
 }
 
 export function extendLease(call: Call): void {
@@ -41,18 +38,18 @@ class ExtendExchange extends SmallBodyExchange implements Reply<ExtendOutcome> {
   }
 
   protected received(body: Uint8Array): void {
+    this.rejectingInvalid(() => this.#extend(secondsOf(body)));
+  }
+
+  #extend(asked: number): void {
     const { engine, supervisor } = this.services;
     supervisor.handedOver(this);
     const leaseId = Buffer.from(this.#leaseId);
-    const value = parseJson(body);
-    const seconds = secondsOf(value);
-    this.warnings = warningsOf(value, seconds);
+    const seconds = Math.min(Math.max(asked, 1), limits.leaseSecondsMax);
+    if (seconds !== asked)
+      this.warnings = [`seconds must be from 1 to ${limits.leaseSecondsMax}, so ${seconds} is used`];
     const confirms = headerOf(this.call.request, confirmName) !== undefined;
     engine.extendLease(leaseStampOf(engine.identity, leaseId, 0, leaseId.length), seconds, this, confirms);
-  }
-
-  protected override badBody(): void {
-    this.received(new Uint8Array(0));
   }
 
   encode(outcome: ExtendOutcome): void {

@@ -7,7 +7,7 @@ import type { PopRequest } from '../../engine/mod.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { QueryParameters, shown } from '../exchange/query-parameters.ts';
 
-/** A pop's request to the engine, options for its answer, and warnings about ignored parameters. */
+/** A pop's request to the engine and the options for its answer. */
 export interface PopParameters extends PopRequest {
   /** The answer says how long the lease lasts. */
   readonly tellsLease: boolean;
@@ -17,10 +17,13 @@ export interface PopParameters extends PopRequest {
   readonly isContinued: boolean;
   /** The client reads the binary answer. */
   readonly takesFrames: boolean;
-  readonly warnings: readonly string[];
 }
 
-const newModes: readonly string[] = ['new', 'new-only', 'new_only', 'newonly'];
+/** Queen MQ's spellings. Its examples send `timestamp` together with `subscriptionFrom`. */
+const modes = new Map<string, 'new' | 'all'>([
+  ...['new', 'new-only', 'new_only', 'newonly'].map((word) => [word, 'new'] as const),
+  ...['all', 'from_beginning', 'earliest', 'timestamp'].map((word) => [word, 'all'] as const),
+]);
 
 function clamped(value: number | null, min: number, max: number): number | null {
   return value === null ? null : Math.min(Math.max(value, min), max);
@@ -28,7 +31,9 @@ function clamped(value: number | null, min: number, max: number): number | null 
 
 function subscriptionMode(text: string | null, byDefault: 'new' | 'all'): 'new' | 'all' {
   if (text === null) return byDefault;
-  return newModes.includes(text.toLowerCase()) ? 'new' : 'all';
+  const mode = modes.get(text.toLowerCase());
+  if (mode === undefined) throw new BadParameter(`subscriptionMode must be new or all, got ${shown(text)}`);
+  return mode;
 }
 
 /** True for the policy `backoff`. */
@@ -38,13 +43,13 @@ function readsBackoff(text: string | null): boolean {
   throw new BadParameter(`retryPolicy must be immediate or backoff, got ${shown(text)}`);
 }
 
-/** An unreadable time counts as missing. */
 function subscriptionFrom(text: string | null, times: Times): number | 'now' | null {
   if (text === null) return null;
   if (text === 'now') return 'now';
   // A client that does not encode its query sends the `+` of a time zone as is, which decodes to a space.
-  const us = parseIsoTime(text.replace(/ (\d\d:\d\d)$/, '+$1'));
-  return us === undefined ? null : times.stampFrom(Math.max(us, 0));
+  const us = parseIsoTime(text.replace(/(?<=:\d\d(?:\.\d+)?) (\d\d:?\d\d)$/, '+$1'));
+  if (us === undefined) throw new BadParameter(`subscriptionFrom must be now or an ISO-8601 time, got ${shown(text)}`);
+  return times.stampFrom(Math.max(us, 0));
 }
 
 export function readStart(
@@ -96,7 +101,6 @@ export function readPopRequest(
   }
   const where = parameters.text('where');
   const mode = parameters.text('subscriptionMode');
-  const from = parameters.text('subscriptionFrom');
   if (where !== null && (target === null || group === defaultGroup)) {
     throw new BadParameter('where needs a queue and a consumerGroup');
   }
@@ -124,19 +128,7 @@ export function readPopRequest(
     ...(where !== null && { where: parseFilter(where) }),
     worker: { consumer, address },
     ...(continued !== null && continued > 0 ? { continuedUs: continued } : {}),
-    warnings: [...misreadStart(mode, from, start.subscriptionFrom), ...parameters.warnings()],
   };
-}
-
-/** Warnings about values that the contract reads as something else. */
-function misreadStart(mode: string | null, from: string | null, readFrom: number | 'now' | null): string[] {
-  const warnings: string[] = [];
-  if (mode !== null && mode.toLowerCase() !== 'all' && !newModes.includes(mode.toLowerCase())) {
-    warnings.push('subscriptionMode is neither new nor all: it counts as all');
-  }
-  if (from !== null && readFrom === null)
-    warnings.push('subscriptionFrom is neither now nor an ISO-8601 time: it is ignored');
-  return warnings;
 }
 
 function discoverTarget(parameters: QueryParameters): PopRequest['target'] {

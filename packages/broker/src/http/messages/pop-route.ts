@@ -67,8 +67,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     let request: PopParameters;
     try {
       const address = this.call.request.clientAddress;
-      const query = anyOf ? this.call.query.replace(/(^|&)anyOf=[^&]*/, '') : this.call.query;
-      request = readPopRequest(target, query, options.defaultSubscriptionMode, times, address);
+      request = readPopRequest(target, this.call.query, options.defaultSubscriptionMode, times, address);
     } catch (error) {
       this.send(
         error instanceof BadParameter
@@ -77,7 +76,6 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       );
       return;
     }
-    this.warnings = request.warnings;
     this.#tellsLease = request.tellsLease;
     this.#namesStart = request.namesStart;
     this.#takesFrames = request.takesFrames;

@@ -2,14 +2,7 @@
 
 import { binaryForms, errorTable, limits } from '@lanemq/protocol';
 import { conflictRefusal, pushCountsJson, writePushAnswer, writePushRuns } from '../../answers/mod.ts';
-import {
-  ByteWriter,
-  isBinaryPush,
-  pushFields,
-  type ScannedPush,
-  unpackedPushBytes,
-  wantsPushCounts,
-} from '../../codec/mod.ts';
+import { ByteWriter, isBinaryPush, type ScannedPush, unpackedPushBytes, wantsPushCounts } from '../../codec/mod.ts';
 import type { PushItems, PushOutcome, Refusal } from '../../core/mod.ts';
 import { largePushItems, type Reply } from '../../engine/mod.ts';
 import { refuseAccess } from '../access/challenge.ts';
@@ -21,7 +14,6 @@ import { jsonType } from '../exchange/exchange.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { PushingExchange, parsedItemBytes } from '../exchange/pushing-exchange.ts';
 import { scanPush } from '../exchange/scan-body.ts';
-import { unreadWarnings } from '../exchange/unknown-names.ts';
 import type { ReadRequest } from '../gates.ts';
 
 const nothingPushed: Uint8Array = Buffer.from('[]');
@@ -103,7 +95,6 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
     const { placement, supervisor, traffic } = this.services;
     placement?.describePush(this.call, scanned.items);
     if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) return;
-    if (scanned.unread.length > 0) this.warnings = unreadWarnings(scanned.unread, pushFields);
     if (scanned.items.count === 0) {
       this.releaseBody();
       if (this.#wantsCounts) this.answerValue(201, pushCountsJson({ count: 0, statuses: new Uint8Array(0) }));

@@ -6,20 +6,17 @@
 import { type ErrorCode, errorTable, idempotencyKeyHeader, replayedHeader } from '@lanemq/protocol';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { refusalOf } from '../../cluster/transport/peer/peer-headers.ts';
-import { splitTransactionBatch, transactionBatchFields } from '../../codec/mod.ts';
+import { splitTransactionBatch } from '../../codec/mod.ts';
 import type { Cancel } from '../../routing/transport.ts';
 import type { Call } from '../call.ts';
 import { headerOf } from '../exchange/client-request.ts';
 import { errorBody, jsonType, retryAfter } from '../exchange/exchange.ts';
 import { keyTextOf, partKey } from '../exchange/idempotency-key.ts';
 import { SmallBodyExchange } from '../exchange/small-body.ts';
-import { unreadWarnings } from '../exchange/unknown-names.ts';
 import { WholeRequest } from '../exchange/whole-request.ts';
 import { type BatchForward, batchForward } from '../forwarding/batch-forward.ts';
 import { forwardedHeaders, staleName } from '../forwarding/headers.ts';
 import { allTaken, LinkedResponse } from '../forwarding/linked-response.ts';
-import { ignoredField } from '../ignored-scope.ts';
-import { isDryRun } from '../parameter-names.ts';
 import { runWhole } from '../router.ts';
 
 const responsesStart = '{"responses":[';
@@ -76,17 +73,11 @@ class BatchExchange extends SmallBodyExchange {
       this.badBody(batch.message);
       return;
     }
-    const ignored = ignoredField(batch.unread, isDryRun);
-    if (ignored !== null) {
-      this.badBody(ignored);
-      return;
-    }
     this.#left = batch.transactions.length;
     const { transactions } = batch;
     this.#keys = batch.keys;
     const forward = batchForward(this.call, body);
     this.#forward = forward;
-    if (this.request.forwardedFor === null) this.warnings = unreadWarnings(batch.unread, transactionBatchFields);
     let cancel: Cancel | undefined;
     // A transaction that waits for a leader must not run after its client has given up.
     this.response.once('close', () => {

@@ -6,7 +6,6 @@ import {
   isBinaryTransaction,
   type ScannedTransaction,
   type TransactionItems,
-  transactionFields,
   unpackedTransactionBytes,
   wantsTransactionCounts,
 } from '../../codec/mod.ts';
@@ -20,9 +19,6 @@ import { packedPayloadBytes } from '../exchange/packed-payloads.ts';
 import { PushingExchange } from '../exchange/pushing-exchange.ts';
 import { kvErrorCode } from '../exchange/refusal-words.ts';
 import { scanTransaction } from '../exchange/scan-body.ts';
-import { unreadWarnings } from '../exchange/unknown-names.ts';
-import { ignoredField, narrowsOneItem } from '../ignored-scope.ts';
-import { isDryRun } from '../parameter-names.ts';
 import { statusWarning } from './ack-route.ts';
 
 /** Refusals that the contract answers as a rollback: the request will not succeed as it is. */
@@ -85,20 +81,10 @@ class TransactionExchange extends PushingExchange implements Reply<Committed | R
       }
       return;
     }
-    const { items, unread, unknownStatuses } = scanned;
+    const { items, unknownStatuses } = scanned;
     if (!this.authorize(items.request)) return;
-    if (unread.length + unknownStatuses.length > 0) {
-      const { kv, timers, positions } = items.request;
-      const destroys = positions.length > 0 || [...kv, ...timers].some(({ op }) => /^(put|delete|cancel)$/.test(op));
-      const ignored =
-        ignoredField(unread, isDryRun) ?? ignoredField(destroys ? scanned.unreadOfOthers : [], narrowsOneItem);
-      if (ignored !== null) {
-        this.failBody(ignored);
-        return;
-      }
-      this.warnings = [...unknownStatuses.map(statusWarning), ...unreadWarnings(unread, transactionFields)];
-    }
     if (unknownStatuses.length > 0) {
+      this.warnings = unknownStatuses.map(statusWarning);
       this.services.tellUnknownStatus(items.request.acks[0].group, statusWarning(unknownStatuses[0]));
     }
     if (items.request.push !== null) stamp(items.request.push, this.call.identity);

@@ -120,11 +120,11 @@ function handOverShard(exchange: Exchange, { view, node: owner, shard }: ShardOw
 
 const badHandOver =
   'the body must be an object, with the name of a broker in `to` and a number in `shard`, or without them';
-const handOverFields = { to: v.optional(v.string(badHandOver), ''), shard: v.optional(v.number(badHandOver), 0) };
+const handOverFields = { to: v.optional(field.nonEmpty(badHandOver)), shard: v.optional(v.number(badHandOver), 0) };
 const handOverBody = v.optional(field.object(handOverFields, { message: badHandOver }), {});
 
 /** POST /api/v1/raft/hand-over */
-export const handOver = withBody(handOverBody, { name: 'bad hand-over body' }, (exchange, { to, shard }) => {
+export const handOver = withBody(handOverBody, { name: 'bad hand-over body' }, (exchange, { to = '', shard }) => {
   const { cluster } = exchange.services;
   if (cluster === null) exchange.fail('conflict', alone);
   else if (cluster.owners[shard] !== undefined) handOverShard(exchange, cluster.owners[shard], to);

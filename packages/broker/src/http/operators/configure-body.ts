@@ -2,23 +2,20 @@
 
 import {
   type ConfigureBody,
+  type QueueConfiguration,
+  type QueueDetail,
   type QueueOptionName,
   type QueueOptionValue,
+  type QueueRow,
   queueOptionTable,
   readQueueOption,
 } from '@lanemq/protocol';
 import * as v from 'valibot';
+import { namesOf } from '../../codec/mod.ts';
 import type { ConfigureRequest } from '../../engine/mod.ts';
-import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { isObject, type JsonObject, type Unread } from '../exchange/small-body.ts';
-import { withHint } from '../exchange/unknown-names.ts';
-import { narrowingField } from '../ignored-scope.ts';
-import { isDryRun } from '../parameter-names.ts';
 import { readingEntries } from './reading-options.ts';
-
-/** Most ignored names of one body that are reported. */
-const warningsMax = 20;
 
 /** A client's value for an error message, shortened. */
 function shown(value: unknown): string {
@@ -53,12 +50,52 @@ const optionEntries = {
   ...readingEntries,
 };
 
-/** Options beside `options` are ignored, and a label inside it overrides the one beside it. */
-function preferNested(sent: JsonObject): JsonObject {
-  const { queue, mode, options = null } = sent;
+const returnedFields = namesOf<QueueDetail | QueueRow | QueueConfiguration>({
+  id: true,
+  name: true,
+  queue: true,
+  namespace: true,
+  task: true,
+  options: true,
+  setOptions: true,
+  storage: true,
+  segments: true,
+  retainedBytes: true,
+  createdAt: true,
+  paused: true,
+  pausedAt: true,
+  isTaskQueue: true,
+  route: true,
+  messages: true,
+  totals: true,
+  partitions: true,
+  partitionsTotal: true,
+  partitionsTruncated: true,
+  partitionsNext: true,
+  configured: true,
+  catchingUp: true,
+  queueId: true,
+  partitionId: true,
+  warnings: true,
+});
+
+/**
+ * A queue that the broker returned may be changed and sent back. In any other body, a field such as `partitions` would be
+ * meant to select a part of the queue, and so would a list of them that the client has shortened.
+ */
+function returnedIn(sent: JsonObject): readonly string[] {
+  const { partitions, partitionsTotal, partitionsTruncated } = sent;
+  const isShortened = Array.isArray(partitions) && !partitionsTruncated && partitions.length !== partitionsTotal;
+  if (isShortened) return returnedFields.filter((name) => name !== 'partitions');
+  return 'createdAt' in sent || 'configured' in sent ? returnedFields : [];
+}
+
+/** A label inside `options` overrides the one beside it. */
+function withLabels(sent: JsonObject): JsonObject {
+  const { options } = sent;
   if (!isObject(options)) return sent;
   const label = (name: string) => ((options[name] ?? '') === '' ? sent[name] : options[name]);
-  return { queue, mode, options, namespace: label('namespace'), task: label('task') };
+  return { ...sent, namespace: label('namespace'), task: label('task') };
 }
 
 const badMode = ({ input }: v.PicklistIssue) =>
@@ -71,13 +108,17 @@ export const configureBody = v.pipe(
       namespace: field.optionalString,
       task: field.optionalString,
       mode: v.nullish(v.picklist(['merge', 'replace'], badMode), 'merge'),
-      options: v.nullish(field.object(optionEntries, { message: 'options must be an object' })),
+      options: v.nullish(
+        field.object(optionEntries, { message: 'options must be an object', extras: ['namespace', 'task'] }),
+      ),
       ...optionEntries,
     },
-    { normalize: preferNested },
+    { normalize: withLabels, extras: returnedIn },
   ),
   v.rawTransform(({ dataset, addIssue }) => {
     const { queue, namespace, task, mode, options: nested, ...flat } = dataset.value;
+    const [beside] = Object.entries(nested ? flat : {}).find(([, value]) => value != null) ?? [];
+    if (beside !== undefined) addIssue({ message: `${beside} is beside "options": move it into them` });
     const { from, where, partitionBy, start, ...stored } = nested ?? flat;
     const { maxQueueSize, ...options } = stored as ConfigureRequest['options'] & {
       maxQueueSize?: number | null;
@@ -100,65 +141,6 @@ export function forShards(request: ConfigureRequest, shards: number): ConfigureR
   if (!spread) return request;
   const width = spread > 1 ? Math.min(spread, shards) : shards;
   return { ...request, options: { ...request.options, spread: shards === 1 ? 0 : width } };
-}
-
-const optionNames = Object.keys(optionEntries);
-const bodyFields: readonly (keyof ConfigureBody)[] = ['queue', 'namespace', 'task', 'mode', 'options'];
-
-/** Unknown names are ignored by contract, but reported, so that clients notice misspelt ones. */
-export function ignoredNames(body: JsonObject): string[] {
-  const { options = null }: Unread<ConfigureBody> = body;
-  const warnings: string[] = [];
-  const look = (source: JsonObject, known: readonly string[], isBeside: boolean): void => {
-    for (const name of Object.keys(source)) {
-      if (warnings.length === warningsMax) return;
-      if (known.includes(name)) continue;
-      const isOption = isBeside && optionNames.includes(name);
-      if (isOption) warnings.push(`${name} is ignored beside "options": move it into them`);
-      else warnings.push(`there is no option ${withHint(name, optionNames)}: it is ignored`);
-    }
-  };
-  if (isObject(options)) {
-    look(body, bodyFields, true);
-    look(options, [...optionNames, 'namespace', 'task'], false);
-  } else look(body, [...bodyFields, ...optionNames], false);
-  return warnings;
-}
-
-const expiringOptions = [
-  'ttl',
-  'maxWaitTimeSeconds',
-  'retentionEnabled',
-  'retentionSeconds',
-  'completedRetentionSeconds',
-  'forgetAfterSeconds',
-  'partitionIdleSeconds',
-] as const;
-
-/**
- * Throws for a dry run, and for a body that names a part of the queue and would expire the messages of all.
- *
- * @param allowsPartition as Queen MQ does
- */
-export function refuseWideOptions(
-  { queue, options }: ConfigureRequest,
-  sent: JsonObject,
-  allowsPartition: boolean,
-): void {
-  const nested = isObject(sent['options']) ? sent['options'] : null;
-  const isRead = (name: string, isOption: boolean): boolean =>
-    (bodyFields as readonly string[]).includes(name) || (isOption && optionNames.includes(name));
-  const unread = [
-    ...Object.entries(sent).filter(([name]) => !isRead(name, nested === null)),
-    ...Object.entries(nested ?? {}).filter(([name]) => !isRead(name, true)),
-  ].filter(([name]) => !(allowsPartition && name === 'partition'));
-  const expiring = expiringOptions.find((each) => options[each]);
-  const risky = expiring === undefined ? unread.filter(([each]) => isDryRun(each)) : unread;
-  const name = narrowingField(risky, `/queues/${encodeURIComponent(queue)}`);
-  if (name === undefined) return;
-  throw new BadBody(
-    `nothing was changed: ${expiring ?? 'the options'} would apply to the whole queue, whatever ${name} says`,
-  );
 }
 
 /** True when the body asks for a spread queue. */

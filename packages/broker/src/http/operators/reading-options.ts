@@ -32,7 +32,7 @@ const badSource = 'each source in from must be a queue name or {queue, where}';
 // A misspelt `where` would let every message through.
 const sourceFields = field.object(
   { queue: field.nonEmpty(badSource), where: readingEntries.where },
-  { unknown: () => badSource },
+  { unknown: (name) => `${badSource}, so it has no field ${name}` },
 );
 
 /** Rethrows other errors. */

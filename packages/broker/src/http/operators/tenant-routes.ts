@@ -3,6 +3,7 @@
 import { type ErrorBody, limits, type QuotaName, type TenantDeletion } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { tenantJson, tenantPageJson } from '../../answers/mod.ts';
+import { withHint } from '../../codec/mod.ts';
 import {
   defaultTenant,
   defaultTenantName,
@@ -21,7 +22,6 @@ import { exchangeOf } from '../exchange/exchange.ts';
 import { parseBody, withBody } from '../exchange/json-exchange.ts';
 import { clamped, errorAnswer, jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts';
 import type { JsonObject } from '../exchange/small-body.ts';
-import { withHint } from '../exchange/unknown-names.ts';
 
 const operatorsOnly: Refusal = {
   ok: false,
@@ -80,11 +80,10 @@ export function listTenants(call: Call): void {
 }
 
 const deletionFields = field.object(
-  { tenant: v.optional(v.string()) },
-  { aliases: ['tenantId'], normalize: ({ tenant, tenantId }) => ({ tenant: tenant ?? tenantId }) },
+  { tenant: v.optional(field.string) },
+  { extras: ['tenantId'], normalize: ({ tenant, tenantId }) => ({ tenant: tenant ?? tenantId }) },
 );
-/** An invalid body counts as empty, because the query may name the tenant. */
-const deletionBody = v.optional(v.fallback(deletionFields, {}), {});
+const deletionBody = v.optional(deletionFields, {});
 
 /** DELETE /api/v1/resources/tenant */
 export const deleteTenant = withBody(deletionBody, { name: 'bad tenant body' }, (exchange, body) => {
@@ -133,6 +132,7 @@ const kinds = Object.keys(quotaKinds);
 const quota = v.nullable(
   field.range('{name} must be a whole number, 0 for no limit, or null for the default of the broker', 0),
 );
+/** `quotaChange` refuses the undeclared fields, because it knows their other spellings. */
 const quotaBody = field.object(
   {
     tenant: v.string('tenant is required: the name of the tenant that gets the quota'),
@@ -142,10 +142,10 @@ const quotaBody = field.object(
     ),
     ...Object.fromEntries(quotaNames.map((name) => [name, v.optional(quota)])),
   },
-  { message: 'the body must be a JSON object with a tenant and its quotas', normalize: grantOf },
+  { message: 'the body must be a JSON object with a tenant and its quotas', normalize: grantOf, extras: Object.keys },
 );
 
-const quotaOptions = { name: 'bad quota body', reportsUnknown: true };
+const quotaOptions = { name: 'bad quota body' };
 
 /** The quotas in a body, by their canonical names. Names may be sent in snake case. */
 function quotaChange(sent: JsonObject, aliases: Readonly<Record<string, QuotaName>>): QuotaChange {

@@ -238,7 +238,8 @@ export const optionTable = {
     flag: '--data',
     variable: 'LANEMQ_DATA',
     default: './lanemq-data',
-    meaning: 'Data directory for the log, indexes and snapshots. Created if missing; used by one broker at a time.',
+    meaning:
+      'Data directory for the log, indexes and snapshots. Created if missing; used by one broker at a time. LANEMQ_DATA_DIR and QUEEN_RAFT_DIR name it too.',
   },
   newLog: {
     kind: 'choice',

@@ -9,6 +9,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { closestName, limits } from '@lanemq/protocol';
+import { dataVariableIn, dataVariables } from './data-variables.ts';
 import { cleanEnvironment, type Environment } from './environment.ts';
 import { isLoopback } from './loopback.ts';
 import { bufferDefaults } from './memory-limit.ts';
@@ -16,7 +17,7 @@ import { type BrokerConfig, type OptionFacts, type OptionName, optionTable } fro
 import { redactCredentials } from './redact.ts';
 import { decodeText, EncodingError } from './text-input.ts';
 import { tierErrors } from './tier-options.ts';
-import { authenticationErrors, mistypedVariables, secretLengthMin } from './unsafe-settings.ts';
+import { authenticationErrors, secretLengthMin, unknownVariables } from './unsafe-settings.ts';
 import { type GivenValue, parseValue } from './values.ts';
 
 export type ParsedConfig =
@@ -142,6 +143,21 @@ const variableNames = optionRows.flatMap(([, facts]) =>
   isInFile(facts) ? [facts.variable, fileVariable(facts)] : [facts.variable],
 );
 
+/** Applications use these names for their own keys, and whoever has such a key must not get access to the broker. */
+const sharedKeyVariables: readonly string[] = [
+  optionTable.jwtSecret,
+  optionTable.jwtPublicKey,
+  optionTable.jwtKeySetUrl,
+].map(({ alias }) => alias);
+
+/** The variables that are meant for the broker. Those of JWT keys without our prefix are only with `--compat queen`. */
+function brokerEnvironment(environment: Environment, compatFlag: Given | undefined): Environment {
+  const given = compatFlag ?? readVariable(optionTable.compat, environment);
+  const compat = given && parseValue(optionTable.compat, given.source, given.text);
+  if (compat?.ok && compat.value === 'queen') return environment;
+  return Object.fromEntries(Object.entries(environment).filter(([name]) => !sharedKeyVariables.includes(name)));
+}
+
 function checkPair(config: Partial<BrokerConfig>, first: OptionName, second: OptionName, errors: string[]): void {
   if ((config[first] === null) !== (config[second] === null))
     errors.push(`${optionTable[first].flag} and ${optionTable[second].flag} must be set together`);
@@ -265,10 +281,12 @@ export function parseConfig(
   variables: Environment,
   detectedMemoryBytes = Number.POSITIVE_INFINITY,
 ): ParsedConfig {
-  const environment = cleanEnvironment(variables);
-  const errors = mistypedVariables(environment, variableNames);
+  const errors: string[] = [];
   const warnings: string[] = [];
   const flags = readFlags(args, errors);
+  const environment = brokerEnvironment(cleanEnvironment(variables), flags.get('compat'));
+  errors.push(...unknownVariables(environment, [...variableNames, ...dataVariables]));
+  const dataVariable = flags.has('dataFolder') ? undefined : dataVariableIn(environment, errors);
   const values: Record<string, GivenValue | null> = {};
   const sources: string[] = [];
   const explicit = new Set<OptionName>();
@@ -278,7 +296,11 @@ export function parseConfig(
     const inFile = isInFile(facts) ? readFromFile(facts, flag, environment, errors) : undefined;
     const given = isInFile(facts)
       ? (inFile ?? readSecretVariable(facts, environment, errors))
-      : (flag ?? readVariable(facts, environment));
+      : (flag ??
+        readVariable(
+          name === 'dataFolder' && dataVariable ? { ...facts, variable: dataVariable } : facts,
+          environment,
+        ));
     if (given === undefined) continue;
     const parsed = parseValue(facts, given.source, given.text);
     if (!parsed.ok) {
@@ -316,6 +338,13 @@ export function parseConfig(
   }
   if (errors.length === 0) errors.push(...authenticationErrors(config, explicit, environment));
   if (errors.length > 0) return { ok: false, errors };
+  const unused = sharedKeyVariables.find((name) => variables[name] && !environment[name]);
+  if (
+    unused !== undefined &&
+    config.auth !== 'off' &&
+    config.jwtSecret + config.jwtPublicKey + config.jwtKeySetUrl === ''
+  )
+    warnings.push(`${unused} is read only with --compat queen: to accept its JWTs, set LANEMQ_${unused}`);
   if (config.eraseWithinMs > 0 && config.eraseWithinMs < limits.erasurePeriodMsMin) {
     warnings.push(
       `${optionTable.eraseWithinMs.flag} ${config.eraseWithinMs} cannot be met: erasure takes up to two minutes`,

@@ -13,34 +13,23 @@ const callerVariables: readonly string[] = [
   'LANEMQ_TOKEN',
   'LANEMQ_TOKEN_FILE',
   'LANEMQ_CAUGHT_ERRORS',
+  'LANEMQ_COMMAND',
   'LANEMQ_PROFILE',
   'LANEMQ_CLIENT_CA',
   'LANEMQ_CLIENT_CERT',
   'LANEMQ_CLIENT_KEY',
 ];
 
-/** A shorter name is within a few edits of unrelated ones, as `LANEMQ_HOST` is of `LANEMQ_HOME`. */
-const distinctiveLength = 'LANEMQ_'.length + 10;
-
-/** True if the names differ in one character, or only in the order of their characters. */
-function isTypo(given: string, name: string): boolean {
-  const sorted = (text: string): string => [...text].sort().join('');
-  return closestName(given, [name], 1) !== undefined || sorted(given) === sorted(name);
-}
-
-/** Errors for variables that nearly have one of the `names`. Deployments may use other `LANEMQ_` names for their own purposes. */
-export function mistypedVariables(environment: Environment, names: readonly string[]): string[] {
-  const distinctive = names.filter((name) => name.length >= distinctiveLength);
+/** Errors for the variables that have our prefix and none of the `names`. `LANEMQ_TEST_` is left to tests. */
+export function unknownVariables(environment: Environment, names: readonly string[]): string[] {
   return Object.entries(environment).flatMap(([variable, value]) => {
-    if (!value || !variable.startsWith('LANEMQ_') || names.includes(variable) || callerVariables.includes(variable))
-      return [];
-    // Without its issuer or audience, the check of a JWT would be weaker.
-    const isShortFor = (name: string): boolean => variable.startsWith('LANEMQ_JWT_') && name.startsWith(variable);
+    const isOurs = /^lane_?mq_/i.test(variable) && !variable.startsWith('LANEMQ_TEST_');
+    if (!value || !isOurs || names.includes(variable) || callerVariables.includes(variable)) return [];
+    const upper = variable.toUpperCase();
     const meant =
-      names.find((name) => isTypo(variable.toUpperCase(), name)) ??
-      closestName(variable, distinctive, 2) ??
-      names.find(isShortFor);
-    return meant === undefined ? [] : [`the variable ${variable} is not an option: write ${meant}, or unset it`];
+      closestName(upper, names, 2) ?? names.find((name) => name.startsWith(upper) || upper.startsWith(name));
+    const remedy = meant === undefined ? 'unset it, or give it another prefix' : `write ${meant}, or unset it`;
+    return [`the variable ${variable} is not an option: ${remedy}`];
   });
 }
 
@@ -51,8 +40,7 @@ function signOfAuthentication(config: BrokerConfig, environment: Environment): s
   // After an unclosed quote, most readers of env files make the following lines part of that value.
   const swallowed = new RegExp(`\\n\\s*(?:export\\s+)?(${variable}|${alias})=`);
   for (const [name, value = ''] of Object.entries(environment)) {
-    const isMeant = name.startsWith(variable) || [variable, alias].some((each) => isTypo(name.toUpperCase(), each));
-    if (value !== '' && isMeant) return `${name} is not an option`;
+    if (value !== '' && closestName(name.toUpperCase(), [alias], 1) !== undefined) return `${name} is not an option`;
     if (value !== '' && name.startsWith('LANEMQ_JWT_')) return `${name} is set`;
     const setting = swallowed.exec(value)?.[1];
     if (setting !== undefined) return `${setting} is inside the value of ${name}, which probably has an unclosed quote`;

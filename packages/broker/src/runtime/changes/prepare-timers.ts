@@ -55,7 +55,7 @@ function firstRun(session: Session, operation: SentTimerSchedule, index: number)
   });
   if (repeat === null) return refuse('it has no time');
   if (repeat.everyMs > 0) return -(repeat.everyMs * usPerMs + 1);
-  const pitfall = cronPitfall(repeat);
+  const pitfall = cronPitfall(repeat) ?? operation.cronFault ?? null;
   // A worker declares its stored cron jobs again at each start, which a refusal would prevent.
   if (pitfall !== null && !isStored(session, operation)) return refuse(pitfall);
   const nowMs = Math.floor((context.nowUs - state.timeline.aheadUs) / usPerMs);

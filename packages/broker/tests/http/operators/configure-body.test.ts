@@ -20,15 +20,15 @@ describe('the body of configure', () => {
     };
     assert.deepEqual(accepted({ queue: 'q', options: { leaseTime: 30, retryLimit: 5 } }), expected);
     assert.deepEqual(accepted({ queue: 'q', leaseTime: 30, retryLimit: 5 }), expected);
-    assert.deepEqual(accepted({ queue: 'q', leaseTime: 1, options: {} }).options, {});
+    assert.throws(() => accepted({ queue: 'q', leaseTime: 1, options: {} }), /leaseTime is beside/);
   });
 
   it('tells a missing option from one that is null', () => {
     assert.deepEqual(accepted({ queue: 'q', options: { leaseTime: null } }).options, { leaseTime: null });
   });
 
-  it('ignores unknown options and takes empty labels as not sent', () => {
-    const request = accepted({ queue: 'q', namespace: '', task: 't', mode: 'replace', options: { leasetime: 1 } });
+  it('takes empty labels as not sent', () => {
+    const request = accepted({ queue: 'q', namespace: '', task: 't', mode: 'replace', options: {} });
     assert.deepEqual(request, { queue: 'q', namespace: null, task: 't', mode: 'replace', options: {} });
   });
 

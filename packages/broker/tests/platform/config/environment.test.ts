@@ -32,6 +32,20 @@ describe('the environment', () => {
     assert.match(warnings.join(), /carriage return/);
   });
 
+  it('takes the data directory under its other names, unless the data may be elsewhere', (t) => {
+    const start = process.cwd();
+    t.after(() => process.chdir(start));
+    const errorsOf = (environment: Environment): string => JSON.stringify(parseConfig([], environment));
+    for (const name of ['LANEMQ_DATA_DIR', 'QUEEN_RAFT_DIR']) {
+      process.chdir(mkdtempSync(join(directory, 'cwd-')));
+      assert.equal(parsed({ [name]: '/volume' }).config.dataFolder, '/volume');
+      assert.equal(parsed({ [name]: '/volume/', LANEMQ_DATA: '/volume' }).config.dataFolder, '/volume');
+      assert.match(errorsOf({ [name]: '/volume', LANEMQ_DATA: '/data' }), /different data directories/);
+      mkdirSync('lanemq-data');
+      assert.match(errorsOf({ [name]: '/volume' }), /may hold the data/);
+    }
+  });
+
   it('ignores the variables of a Kubernetes Service', () => {
     const links = {
       LANEMQ_PORT: 'tcp://10.0.0.1:80',

@@ -23,7 +23,7 @@ function refused(args: readonly string[], environment: Readonly<Record<string, s
 describe('a path in the variable of a secret', () => {
   for (const variable of secretVariables) {
     it(`is refused in ${variable}, and the error names the documented _FILE variable`, () => {
-      const [error] = refused([], { [variable]: `${process.execPath}\n` });
+      const [error] = refused(['--compat', 'queen'], { [variable]: `${process.execPath}\n` });
       const [, named] = /names an existing file.* (LANEMQ_\w+_FILE) /.exec(error) ?? assert.fail(error);
       assert.ok(optionsHelp().includes(`${named} (the path)`));
       assert.ok(!error.includes(process.execPath));
@@ -135,7 +135,7 @@ describe('the configuration of a broker', () => {
           LANEMQ_JWT_SECRET_FILE: files.secret,
           JWT_ENABLED: 'true',
         }),
-        parseConfig([], { LANEMQ_ENCRYPTION_KEY: key, JWT_SECRET: secret, LANEMQ_AUTH: 'tokens' }),
+        parseConfig([], { LANEMQ_ENCRYPTION_KEY: key, LANEMQ_JWT_SECRET: secret, LANEMQ_AUTH: 'tokens' }),
       ]) {
         assert.ok(parsed.ok);
         assert.equal(parsed.config.auth, 'tokens');
@@ -174,12 +174,12 @@ describe('the configuration of a broker', () => {
   it('does not start with authentication off by mistake', () => {
     const secret = 'x'.repeat(32);
     for (const environment of [
-      { JWT_SECRET: secret },
-      { JWT_JWKS_URL: 'https://login.example/keys' },
-      { LANEMQ_AUTHENTICATION: 'tokens' },
+      { LANEMQ_JWT_SECRET: secret },
+      { JWT_SECRET: secret, LANEMQ_COMPAT: 'queen' },
+      { LANEMQ_JWT_JWKS_URL: 'https://login.example/keys' },
       { GREETING: 'hello\nJWT_ENABLED=true\nOTHER=' },
       { LANEMQ_JWT_AUDIENCE: 'lanemq' },
-      ...['lanemq_auth', 'LANE_MQ_AUTH', 'LANEMQ_JWT_ENABLED', 'JWT_ENABLE'].map((name) => ({ [name]: 'true' })),
+      { JWT_ENABLE: 'true' },
     ]) {
       assert.match(refused([], environment).join(), /enable it with --auth tokens, or confirm with --auth off/);
       for (const auth of ['off', 'tokens']) assert.equal(accepted(['--auth', auth], environment).auth, auth);
@@ -188,11 +188,18 @@ describe('the configuration of a broker', () => {
     assert.equal(accepted([], { JWT_ISSUER: 'app', JWT_EXPIRES_IN: '1h', LANEMQ_AUTH: '' }).auth, 'off');
   });
 
+  it("takes an application's JWT keys for its own only with --compat queen", () => {
+    const secret = 'x'.repeat(32);
+    const keys = { JWT_SECRET: './short', JWT_PUBLIC_KEY: 'key', JWT_JWKS_URL: 'keys' };
+    for (const args of [[], ['--auth', 'tokens']]) assert.deepEqual(accepted(args, keys), accepted(args, {}));
+    assert.equal(accepted(['--compat', 'queen'], { JWT_SECRET: secret, JWT_ENABLED: 'true' }).jwtSecret, secret);
+  });
+
   it('refuses a short secret, a value in quotes and a malformed URL', () => {
     const errors = (environment: Readonly<Record<string, string>>) => refused([], environment).join();
-    assert.match(errors({ JWT_SECRET: 'x'.repeat(31), JWT_ENABLED: 'true' }), /fewer than 32 characters/);
+    assert.match(errors({ LANEMQ_JWT_SECRET: 'x'.repeat(31), JWT_ENABLED: 'true' }), /fewer than 32 characters/);
     assert.match(errors({ LANEMQ_DATA: '"/data"' }), /quotes in LANEMQ_DATA.*remove them/);
-    assert.match(errors({ JWT_JWKS_URL: 'file:///keys' }), /--jwt-jwks-url must be a URL/);
+    assert.match(errors({ LANEMQ_JWT_JWKS_URL: 'file:///keys' }), /--jwt-jwks-url must be a URL/);
     assert.match(
       errors({ LANEMQ_TRACE_URL: 'https://traces.example.com/' }),
       /--trace-url must be an address with \{traceId\}/,
@@ -257,9 +264,12 @@ describe('the configuration of a broker', () => {
     }
   });
 
-  it('refuses a variable that nearly has the name of an option, and no other', () => {
+  it('refuses a variable that has its prefix and is not known', () => {
     for (const [typo, meant] of [
       ['LANEMQ_AUHT', 'LANEMQ_AUTH'],
+      ['lanemq_auth', 'LANEMQ_AUTH'],
+      ['LANE_MQ_AUTH', 'LANEMQ_AUTH'],
+      ['LANEMQ_AUTHENTICATION', 'LANEMQ_AUTH'],
       ['LANEMQ_PROT', 'LANEMQ_PORT'],
       ['LANEMQ_JWT_AUD', 'LANEMQ_JWT_AUDIENCE'],
       ['LANEMQ_JWT_ISS', 'LANEMQ_JWT_ISSUER'],
@@ -270,20 +280,11 @@ describe('the configuration of a broker', () => {
       ]);
       accepted([], { [typo]: '' });
     }
-    for (const name of [
-      'URL',
-      'TOKEN',
-      'TOKEN_FILE',
-      'PROFILE',
-      'CLIENT_CA',
-      'HOME',
-      'VERSION',
-      'IMAGE',
-      'QUEUE',
-      'TAG',
-      'HEALTH_URL',
-      'CLUSTER_SIZE',
-    ])
+    for (const { variable } of Object.values(optionTable)) {
+      for (const name of [`${variable}_X`, variable.replace('LANEMQ_', 'LANEMQ_MY_')])
+        assert.match(refused([], { [name]: '1' }).join(), new RegExp(`${name} is not an option`));
+    }
+    for (const name of ['URL', 'TOKEN', 'TOKEN_FILE', 'PROFILE', 'CLIENT_CA', 'COMMAND', 'TEST_SEED'])
       accepted([], { [`LANEMQ_${name}`]: 'x' });
   });
 

@@ -27,8 +27,16 @@ describe('value parsers', () => {
     ];
     for (const text of [...iso, '2027/03/04 00:00 UTC', new Date(ms).toUTCString(), new Date(ms).toString()])
       assert.equal(parseDate(text), ms, text);
-    assert.equal(parseDate('12/25/2027'), new Date(2027, 11, 25).getTime());
-    assert.equal(parseDate('2027-03-04T09:00'), new Date(2027, 2, 4, 9).getTime());
+    assert.equal(parseDate('12/25/2027'), Date.UTC(2027, 11, 25));
+  });
+
+  it('reads a time without a zone as UTC, whatever the zone of the machine', (t) => {
+    const zone = process.env['TZ'];
+    t.after(() => (zone === undefined ? delete process.env['TZ'] : Object.assign(process.env, { TZ: zone })));
+    process.env['TZ'] = 'Asia/Tokyo';
+    for (const text of ['2027-03-04T09:00', '2027-03-04 09:00:00', '2027/03/04 9:00', 'March 4, 2027 9:00 am'])
+      assert.equal(parseDate(text), Date.UTC(2027, 2, 4, 9), text);
+    assert.equal(parseDate('2027-03-03T24:00'), Date.UTC(2027, 2, 4));
   });
 
   it('refuse impossible and ambiguous dates', () => {

@@ -1,5 +1,5 @@
 /**
- * Power cuts, killed processes and failing operations at random times, by seed. LANEMQ_LOG_SEEDS sets the number of
+ * Power cuts, killed processes and failing operations at random times, by seed. LANEMQ_TEST_LOG_SEEDS sets the number of
  * seeds.
  */
 
@@ -12,9 +12,9 @@ import { SimulatedScheduler } from '../../simulation/host/simulated-scheduler.ts
 import { sized } from '../../sized.ts';
 import { append, openLog, readAll } from './log-driver.ts';
 
-const { LANEMQ_LOG_SEEDS = sized(150, 500), LANEMQ_LOG_FIRST_SEED = '1' } = process.env;
-const seeds = Number(LANEMQ_LOG_SEEDS);
-const firstSeed = Number(LANEMQ_LOG_FIRST_SEED);
+const { LANEMQ_TEST_LOG_SEEDS = sized(150, 500), LANEMQ_TEST_LOG_FIRST_SEED = '1' } = process.env;
+const seeds = Number(LANEMQ_TEST_LOG_SEEDS);
+const firstSeed = Number(LANEMQ_TEST_LOG_FIRST_SEED);
 
 /** Extreme options: segments of one entry, slabs that hold nothing, reads that cut headers. */
 function optionsFor(random: SimulatedRandom): Partial<LogOptions> {
@@ -83,7 +83,7 @@ async function live(seed: number): Promise<void> {
 test(`nothing durable is lost and nothing else appears, whatever a crash leaves (${seeds} seeds)`, async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     await live(seed).catch((error: Error) => {
-      error.message = `seed ${seed} (repeat with LANEMQ_LOG_FIRST_SEED=${seed} LANEMQ_LOG_SEEDS=1): ${error.message}`;
+      error.message = `seed ${seed} (repeat with LANEMQ_TEST_LOG_FIRST_SEED=${seed} LANEMQ_TEST_LOG_SEEDS=1): ${error.message}`;
       throw error;
     });
   }

@@ -1,21 +1,32 @@
 /**
  * Calls every method of the SDK against a server that records requests. One that reaches a destructive route must either
- * send each narrowing option and builder setting, for the broker to judge, or refuse it.
+ * send each option and builder setting, for the broker to judge, or refuse it.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, it, mock } from 'node:test';
 import { LaneClient, Queen } from '@lanemq/client';
-import { destructiveRoutes, isExact, keyOf, narrowing } from '../support/declared-api.ts';
+import { changingRoutes, keyOf } from '../support/declared-api.ts';
 import { answer, ScriptedServer } from '../support/scripted-server.ts';
 import { argumentsOf, methodsOf, parametersOf, time } from '../support/sdk-methods.ts';
+
+/** The other routes only add something, keep it alive, or end one delivery. */
+const destructiveRoutes = changingRoutes.filter(
+  (route) =>
+    !/^POST .*\/(push|extend|heartbeat|progress|log|traces|claim|messages|edges|sync|queues|databases|tables)$/.test(
+      keyOf(route),
+    ),
+);
+/** These name one message by its ID, and take whole messages. */
+const isExact = (route): boolean => /\/(ack|transaction|cycle)\b|^POST \S+\/due\//.test(keyOf(route));
+/** Options, arguments and builder settings by which some call selects what it acts on. */
+const selectors =
+  `account after before cause consumerGroup error expect from group id key limit max name namespace node offset
+  partition partitionId queue status task tenant timestamp to transactionId until where`.split(/\s+/);
 
 /** They run until they are stopped, or end the client. Their requests are those of pop and ack. */
 const endless = /^(consume|messages|follow|watch|run|close|constructor|(en|dis)ableGracefulShutdown)$/;
 /** They create or write, and remove nothing. */
 const creating = /^(create|ensure|readFrom|schedule|put|putIfAbsent|once|incr|acquire|renew|get\w*|list|count\w+)$/;
-
-/** Fields of an entry or of a write's options, which cannot narrow the deletion of one key. */
-const describesKey = /^(error|id|index|key|max|messageId|name|phase|status|text|timestamp|until)$/;
 
 const handles = {
   client: (client) => client,
@@ -99,18 +110,17 @@ for (const Client of [LaneClient, Queen]) {
       );
     });
 
-    it('sends or refuses every narrowing option', async () => {
-      const findings = await widened(({ label, make, method, values, parameters, plain }) => {
+    it('sends or refuses every option', async () => {
+      const findings = await widened(({ make, method, values, parameters, plain }) => {
         const [, last] = parameters.at(-1) ?? [];
         const takesOptions = last?.fields !== undefined && !last.list;
         const given = takesOptions ? values.slice(0, -1) : values;
         const options = takesOptions ? values.at(-1) : {};
-        // These take the object that an earlier call returned.
-        const names = isExact(plain.route) || /^(release|commit)$/.test(method) ? ['dryRun'] : narrowing;
+        const names =
+          isExact(plain.route) || /^(release|commit)$/.test(method) ? [] : ['customer', 'dryRun', ...selectors];
         return (
           names
             .filter((name) => !(takesOptions && name in last.fields))
-            .filter((name) => label !== 'kv.delete' || !describesKey.test(name))
             // The labels of a queue are settings, which an empty value leaves unset.
             .filter((name) => method !== 'configure' || !/^(namespace|task)$/.test(name))
             .map((name, i) => [
@@ -126,7 +136,7 @@ for (const Client of [LaneClient, Queen]) {
       const findings = await widened(({ make, method, values, parameters, plain }) =>
         parameters.flatMap(([, shape], at) =>
           Object.keys((!isExact(plain.route) && shape.fields) || {})
-            .filter((name) => narrowing.includes(name) && !(name in values[at]))
+            .filter((name) => selectors.includes(name) && !(name in values[at]))
             .flatMap((name) => ['', null].map((value) => [name, value]))
             // Null is no limit, and no dry run.
             .filter(([name, value]) => value !== null || !/^(max|dryRun)$/.test(name))
@@ -149,7 +159,7 @@ for (const Client of [LaneClient, Queen]) {
       const findings = [];
       for (const { label, make, method, values, parameters, plain } of calls) {
         for (const [at, [name, shape]] of parameters.entries()) {
-          if (typeof shape !== 'string' || !narrowing.includes(name)) continue;
+          if (typeof shape !== 'string' || !selectors.includes(name)) continue;
           for (const value of ['', null, undefined]) {
             const sent = await requestOf(() => make(client)[method](...values.with(at, value)));
             const isSent = sent?.route === plain.route && /""|\/Default\//.test(sent.text);
@@ -160,14 +170,14 @@ for (const Client of [LaneClient, Queen]) {
       assert.deepEqual(findings, []);
     });
 
-    it('sends or refuses every narrowing setting of a builder, also an empty one', async () => {
+    it('sends or refuses every selecting setting of a builder, also an empty one', async () => {
       const valid = { where: 'data.n = 1', limit: 1, offset: 1, from: time, to: time };
       const findings = await widened(({ label, make, method, values }) => {
         const [handle] = label.split('.');
         const chains = { dlq: (queue) => queue.dlq(), account: (queue) => queue.account('a') };
         const settingsOf = (builder) =>
           methodsOf(builder)
-            .filter((name) => narrowing.includes(name) && !/^(status|account|key)$/.test(name) && name !== handle)
+            .filter((name) => selectors.includes(name) && !/^(status|account|key)$/.test(name) && name !== handle)
             // Labels select queues only where none is named. They and limit() belong to pops.
             .filter((name) => builder.dlq === undefined || !/^(namespace|task|limit)$/.test(name));
         const cases = (builder, finish) =>
