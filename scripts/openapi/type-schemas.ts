@@ -58,7 +58,8 @@ class Converter {
 
   #union(members: readonly Type[], field: string): Schema {
     const options: Schema[] = [];
-    for (const member of members.filter(({ flags }) => !(flags & TypeFlags.Undefined))) {
+    // In JSON, a `bigint` is a number.
+    for (const member of members.filter(({ flags }) => !(flags & (TypeFlags.Undefined | TypeFlags.BigInt)))) {
       const schema = this.#convert(member, field);
       const same = options.find(({ type, enum: values }) => type === schema.type && (values ?? schema.enum));
       if (same === undefined) options.push(schema);

@@ -1,4 +1,5 @@
 /** Message filters: their text and JSON forms. */
+import { parseJson } from './exact-json.ts';
 import {
   type FieldPath,
   fieldToken,
@@ -12,15 +13,15 @@ import {
   unquoted,
 } from './field-paths.ts';
 
-/** A literal in a filter. */
-export type FilterValue = string | number | boolean | null;
+/** A literal in a filter. Give an integer beyond `Number.MAX_SAFE_INTEGER` as a `bigint`. */
+export type FilterValue = string | number | bigint | boolean | null;
 
 const operators = ['=', '!=', '<', '<=', '>', '>=', 'in', 'exists', 'prefix', '!prefix'] as const;
 
 /** How a condition compares. `==` and `<>` are parsed as `=` and `!=`. */
 export type FilterOperator = (typeof operators)[number] | '==' | '<>';
 
-/** One condition. A message without the field never matches, and types are not coerced. */
+/** One condition. A message without the field never matches. Types are not coerced, but a name or header can be compared with a number. */
 export interface FilterCondition {
   /** `queue`, `partition`, `transactionId`, `headers.<name>`, `data` or `data.<path>`, such as `data.labels["app.kind"]`. */
   readonly field: string;
@@ -78,8 +79,10 @@ function operatorOf(sent: unknown): FilterOperator | undefined {
   return operators.find((each) => each === name);
 }
 
+const isNumber = (value: unknown): boolean => Number.isFinite(typeof value === 'bigint' ? Number(value) : value);
+
 function isValue(value: unknown): value is FilterValue {
-  return value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+  return value === null || typeof value === 'string' || typeof value === 'boolean' || isNumber(value);
 }
 
 function valueFault(op: FilterOperator, value: unknown): string | null {
@@ -91,7 +94,7 @@ function valueFault(op: FilterOperator, value: unknown): string | null {
   if (!isValue(value)) return `${op} needs a finite number, a string, a boolean or null`;
   if (op === '=' || op === '!=' || typeof value === 'string') return null;
   if (op.endsWith('prefix')) return `${op} needs a string`;
-  return typeof value === 'number' ? null : `${op} needs a number or a string`;
+  return isNumber(value) ? null : `${op} needs a number or a string`;
 }
 
 function conditionOf(path: FieldPath, op: FilterOperator, value: unknown): FilterCondition {
@@ -175,7 +178,7 @@ class TextParser {
 
   #value(): FilterValue {
     const word = this.#take(/(true|false|null|-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?)(?![\w.])/iy);
-    if (word !== null) return JSON.parse(word.toLowerCase()) as FilterValue;
+    if (word !== null) return parseJson(word.toLowerCase()) as FilterValue;
     return (
       this.#quoted("'") ?? this.#quoted('"') ?? this.#fail('expected a number, a quoted string, true, false or null')
     );
@@ -195,7 +198,7 @@ class TextParser {
 /** Validates a {@link Filter} and returns its conditions. Text that starts with `[` is read as JSON. Throws {@link FilterError}. */
 export function parseFilter(filter: unknown): FilterCondition[] {
   if (typeof filter === 'string') {
-    if (filter.trimStart().startsWith('[')) return parseFilter(parseJson(filter));
+    if (filter.trimStart().startsWith('[')) return parseFilter(readJson(filter));
     if (filter.length > filterLimits.characters) throw new FilterError(tooLong, filterLimits.characters);
     return new TextParser(filter).conditions();
   }
@@ -207,9 +210,9 @@ export function parseFilter(filter: unknown): FilterCondition[] {
   return conditions;
 }
 
-function parseJson(text: string): unknown {
+function readJson(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseJson(text);
   } catch (error) {
     throw new FilterError('invalid JSON', Number(/at position (\d+)/.exec((error as Error).message)?.[1] ?? 0));
   }

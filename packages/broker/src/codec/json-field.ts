@@ -1,5 +1,5 @@
 /** Reads one field of JSON text that is known to be valid, without parsing the rest. */
-import { type FieldValue, structured } from '../core/mod.ts';
+import { type FieldValue, numberOf, structured } from '../core/mod.ts';
 import { ascii } from './json-scanner.ts';
 import { sameBytes } from './json-text.ts';
 import { textOf } from './utf8.ts';
@@ -126,7 +126,7 @@ export function findField(bytes: Uint8Array, start: number, end: number, path: r
   return at;
 }
 
-/** The value at a position. With `asKey`, a number is returned as it was written, so that large integers stay exact. */
+/** The value at a position. With `asKey`, a number is returned as it was written. */
 export function fieldAt(bytes: Uint8Array, at: number, end: number, asKey = false): FieldValue {
   const first = bytes[at];
   if (first === ascii.braceOpen || first === ascii.bracketOpen) return structured;
@@ -137,5 +137,5 @@ export function fieldAt(bytes: Uint8Array, at: number, end: number, asKey = fals
   if (first === ascii.lowerN) return null;
   if (first === ascii.lowerT || first === ascii.lowerF) return first === ascii.lowerT;
   const text = shortText(bytes, at, skipValue(bytes, at, end));
-  return asKey ? text.trimEnd() : Number(text);
+  return asKey ? text.trimEnd() : numberOf(text);
 }

@@ -397,12 +397,13 @@ export type { JsonKind } from './json-kinds.ts';
 export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
 export { dutiesOf, kindUseOf } from './kinds/state-kinds.ts';
 export { hasRepeatingTimer } from './kinds/timers.ts';
+export { type Condition, exactCondition, readConditions } from './links/conditions.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
 export type { Conditions, OriginPlace } from './links/link-records.ts';
 export { cancelAt, LinkRelease, linksInProgress, type Place, removeDeadLetters } from './links/link-release.ts';
 export type { Route } from './links/link-state.ts';
-export { type FieldValue, predicateOf, structured } from './links/predicates.ts';
+export { type FieldValue, numberOf, predicateOf, structured } from './links/predicates.ts';
 export {
   backfillRefusal,
   decideReplaceFilter,

@@ -101,7 +101,7 @@ export type FilterField<T, Field extends string> = [FieldValue<T, Field>] extend
   : Field;
 
 type Literal<Value> = unknown extends Value ? FilterValue : Extract<Value, FilterValue>;
-type Ordered<Value> = Value extends string ? string : Value extends number ? number : never;
+type Ordered<Value> = Value extends string ? string : Value extends number | bigint ? number | bigint : never;
 
 /** The operators and operands that can match a field of the type `Value`. */
 export type FilterTest<Value> =

@@ -1,5 +1,5 @@
 /** Validates filters. */
-import { type FilterCondition, FilterError, filterText, parseFilter } from '@lanemq/protocol';
+import { type FilterCondition, FilterError, filterText, parseFilter, stringifyJson } from '@lanemq/protocol';
 import { LaneError } from '../errors.ts';
 
 /** @throws LaneError `bad_where`, with the position of the error in its message. */
@@ -14,5 +14,5 @@ export function withConditions(earlier: readonly FilterCondition[] | null, filte
 /** The `where` of a pop. A URL cannot carry an unpaired surrogate, which JSON escapes. */
 export function filterParameter(conditions: readonly FilterCondition[]): string {
   const text = filterText(conditions);
-  return /\p{Cs}/u.test(text) ? JSON.stringify(conditions) : text;
+  return /\p{Cs}/u.test(text) ? (stringifyJson(conditions) as string) : text;
 }

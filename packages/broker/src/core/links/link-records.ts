@@ -1,8 +1,8 @@
 /** Records of reading queues and links. The links themselves are stored in blocks: see docs/internals/links.md. */
-import type { FilterCondition } from '@lanemq/protocol';
+import type { Condition } from './conditions.ts';
 
 /** Null = no filter. */
-export type Conditions = readonly FilterCondition[] | null;
+export type Conditions = readonly Condition[] | null;
 
 export interface RouteSource {
   readonly queue: number;

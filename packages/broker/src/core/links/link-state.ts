@@ -1,8 +1,9 @@
 /** The part of the state that connects queues: routes, holds and pins. */
-import { filterText } from '@lanemq/protocol';
+
 import { assert } from '../assert.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import type { Queue } from '../state/queue.ts';
+import { conditionsText } from './conditions.ts';
 import type { BackfillRecord, Conditions, HoldRecord, PinRecord, RouteRecord } from './link-records.ts';
 import { type Predicate, predicateOf } from './predicates.ts';
 
@@ -62,7 +63,7 @@ export class LinkState {
       const queue = this.queue(source.queue);
       queue.readers = [...queue.readers, reader].sort((a, b) => a.number - b.number);
       this.#state.observer?.expiryChanged(queue);
-      return { queue, where, text: where && filterText(where), predicates: where?.map(predicateOf) ?? [] };
+      return { queue, where, text: where && conditionsText(where), predicates: where?.map(predicateOf) ?? [] };
     });
     reader.route = { record, sources };
   }

@@ -1,12 +1,13 @@
 /** Decisions that create and change reading queues and filtered groups. */
 
-import { type FilterCondition, filterLimits, filterText, isDefaultOption, type QueueOptions } from '@lanemq/protocol';
+import { type FilterCondition, filterLimits, isDefaultOption, type QueueOptions } from '@lanemq/protocol';
 import { type DecisionContext, findQueue } from '../decisions/decision.ts';
 import { type Refusal, refusal } from '../decisions/outcomes.ts';
 import { tooManyRefusal } from '../decisions/quota.ts';
 import { isKnown } from '../grants.ts';
 import { type Queue, usPerSecond } from '../state/queue.ts';
 import { writeRoute } from './bracket-routes.ts';
+import { conditionsText } from './conditions.ts';
 import type { Conditions, RouteRecord, RouteSource } from './link-records.ts';
 
 /** The reading options of a configure. Missing = unchanged. */
@@ -272,7 +273,7 @@ export function ensureFilter(
     return refusal('queue_not_found', `queue ${name} does not exist: a filtered pop does not create it`);
   const known = source.forGroup(group);
   if (known.subscription(group) !== undefined) {
-    if (known.where === filterText(where)) return known;
+    if (known.where === conditionsText(where)) return known;
     const has = known.where === null ? 'without a filter' : `with another filter: ${known.where}`;
     return refusal('where_mismatch', `group ${group} consumes queue ${name} ${has}`);
   }
@@ -293,7 +294,7 @@ export function decideReplaceFilter(context: DecisionContext, { queue, group, wh
   if (hidden?.group !== group || hidden.route === null) {
     return refusal('not_found', `queue ${queue} has no filtered group ${group}`);
   }
-  if (hidden.where === filterText(where)) return null;
+  if (hidden.where === conditionsText(where)) return null;
   const record = { ...hidden.route.record, where };
   const refused = hidden.backfill === null ? admit(context, record) : backfillRefusal(hidden, 'conflict');
   if (refused === null) writeRoute(context, record);

@@ -1,10 +1,11 @@
 /** Routes about consumer groups: list, detail, lagging partitions, positions, delete, seek. */
 
 import type { GroupFilterSet } from '@lanemq/protocol';
-import { type GroupStartBody, limits, type PositionsBody, parseFilter, type SeekBody } from '@lanemq/protocol';
+import { type GroupStartBody, limits, type PositionsBody, type SeekBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { groupMissing, isoTime } from '../../answers/mod.ts';
 import type { SeekTarget } from '../../core/mod.ts';
+import { readConditions } from '../../core/mod.ts';
 import type { SeekRequest } from '../../engine/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadBody } from '../../http/exchange/bad-input.ts';
@@ -14,6 +15,7 @@ import type { Exchange } from '../../http/exchange/exchange.ts';
 import { withBody } from '../../http/exchange/json-exchange.ts';
 import { clamped, errorAnswer, ok, readPage, replyWith } from '../../http/exchange/read-route.ts';
 import { isObject } from '../../http/exchange/small-body.ts';
+import { parseWithFilters } from '../../http/exchange/where-parameter.ts';
 import { filterRefusal } from '../../http/operators/reading-options.ts';
 import {
   groupDeletionCountJson,
@@ -139,13 +141,14 @@ const startBody = field.object({ subscriptionTimestamp: field.isoTime } satisfie
   // The handler refuses these with a remedy.
   extras: ['queue', 'partition'],
 });
+const subscriptionOptions = { ...groupOptions, parse: parseWithFilters };
 const subscriptionBody = v.pipe(
   v.unknown(),
   v.lazy((sent) => (isObject(sent) && 'where' in sent ? filterBody : startBody)),
 );
 
 /** POST /api/v1/consumer-groups/{group}/subscription: with `where` it replaces the group's filter, else its start. */
-export const startGroupFrom = withBody(subscriptionBody, groupOptions, (exchange, body, sent) => {
+export const startGroupFrom = withBody(subscriptionBody, subscriptionOptions, (exchange, body, sent) => {
   const [group] = exchange.call.names;
   if ('where' in body) {
     replaceFilter(exchange, group, body);
@@ -166,7 +169,7 @@ export const startGroupFrom = withBody(subscriptionBody, groupOptions, (exchange
 
 function replaceFilter(exchange: Exchange, group: string, { queue, where }: v.InferOutput<typeof filterBody>): void {
   try {
-    const filter = { queue, group, where: parseFilter(where) };
+    const filter = { queue, group, where: readConditions(where) };
     const done: GroupFilterSet = { success: true, consumerGroup: group, queueName: queue, where: 'set' };
     const reply = replyWith<object>(exchange, () => ok(done));
     exchange.services.supervisor.handedOver(exchange);

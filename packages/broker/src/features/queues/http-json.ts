@@ -3,6 +3,7 @@
 import type * as Json from '@lanemq/protocol';
 import { type QueueOptions, shownField } from '@lanemq/protocol';
 import type { Times } from '../../answers/mod.ts';
+import { type Condition, exactCondition } from '../../core/mod.ts';
 import type { DeleteQueueOutcome, RouteReaderView, RouteView } from '../../engine/mod.ts';
 import type {
   ConfiguredQueue,
@@ -173,6 +174,12 @@ export function queueSizesText(sizes: QueueSizes): string {
   return `{"queue":${JSON.stringify(sizes.queue)},"partitions":{${members.join(',')}},${JSON.stringify(end).slice(1)}`;
 }
 
+function conditionJson(stored: Condition): Json.FilterCondition {
+  const { field, op, value } = exactCondition(stored);
+  const exact = (each: unknown): unknown => (typeof each === 'bigint' ? Object(JSON).rawJSON(String(each)) : each);
+  return { field: shownField(field), op, value: (Array.isArray(value) ? value.map(exact) : exact(value)) as never };
+}
+
 function routeJson({ from, partitionBy, catchUp, readers, holders }: RouteView, times?: Times): Json.QueueRoute {
   const readerJson = ({ oldestUs, ...facts }: RouteReaderView): Json.RouteReader =>
     oldestUs === undefined ? facts : { ...facts, oldestUnconsumedAt: times?.textOrNull(oldestUs) ?? null };
@@ -180,7 +187,7 @@ function routeJson({ from, partitionBy, catchUp, readers, holders }: RouteView, 
   return {
     from: from.map((source) => ({
       ...source,
-      conditions: source.conditions.map((each) => ({ ...each, field: shownField(each.field) })),
+      conditions: source.conditions.map(conditionJson),
     })),
     partitionBy: shownField(partitionBy),
     group: null,

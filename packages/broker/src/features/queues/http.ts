@@ -9,6 +9,7 @@ import { headerOf } from '../../http/exchange/client-request.ts';
 import { withBody } from '../../http/exchange/json-exchange.ts';
 import { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { errorAnswer, ok, readPage, readPartitionPage, replyWith } from '../../http/exchange/read-route.ts';
+import { parseWithFilters } from '../../http/exchange/where-parameter.ts';
 import { configureBody, forShards } from '../../http/operators/configure-body.ts';
 import { readingChange } from '../../http/operators/reading-options.ts';
 import {
@@ -25,7 +26,7 @@ import {
 import * as operations from './operations.ts';
 import type { ConfiguredQueue } from './views.ts';
 
-const bodyOptions = { name: 'bad configure body' };
+const bodyOptions = { name: 'bad configure body', parse: parseWithFilters };
 
 /** POST /api/v1/configure */
 export const configure = withBody(configureBody, bodyOptions, (exchange, body) => {

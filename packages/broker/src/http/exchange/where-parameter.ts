@@ -1,4 +1,5 @@
-import { type FilterCondition, FilterError, parseFilter } from '@lanemq/protocol';
+import { type FilterCondition, FilterError, parseJson, stringifyJson } from '@lanemq/protocol';
+import { readConditions } from '../../core/mod.ts';
 import { BadParameter } from './bad-input.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
@@ -9,8 +10,20 @@ export function readWhere(parameters: QueryParameters): { readonly where?: reado
 
 export function parseWhere(text: string | null): { readonly where?: readonly FilterCondition[] } {
   try {
-    return text === null ? {} : { where: parseFilter(text) };
+    return text === null ? {} : { where: readConditions(text) };
   } catch (error) {
     throw error instanceof FilterError ? new BadParameter(error.message, { code: 'bad_where' }) : error;
   }
+}
+
+/** As `JSON.parse`, for a body with filters. Each `where` that needs it becomes text, in which no integer is rounded. */
+export function parseWithFilters(text: string): unknown {
+  if (!/\d{16}/.test(text)) return JSON.parse(text);
+  const convert = (part: unknown, key?: string): unknown => {
+    if (typeof part !== 'object' || part === null) return typeof part === 'bigint' ? Number(part) : part;
+    if (key === 'where') return stringifyJson(Array.isArray(part) ? part : [part]);
+    if (Array.isArray(part)) return part.map((item) => convert(item));
+    return Object.fromEntries(Object.entries(part).map(([name, item]) => [name, convert(item, name)]));
+  };
+  return convert(parseJson(text));
 }

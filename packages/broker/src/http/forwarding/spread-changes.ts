@@ -13,6 +13,7 @@ import { scopedContext } from '../../routing/transport.ts';
 import { authorizeBody, scopeOf } from '../access/authorize.ts';
 import { fingerprintOf, keyTextOf } from '../exchange/idempotency-key.ts';
 import { isObject, type JsonObject, parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
+import { parseWithFilters } from '../exchange/where-parameter.ts';
 import type { OtherShards } from '../gates.ts';
 import { asksForSpread, configureBody, forShards } from '../operators/configure-body.ts';
 import { Forward, noBody } from './forward.ts';
@@ -90,7 +91,7 @@ export class ConfigureEverywhere extends SpreadChange {
   protected received(read: Uint8Array): void {
     // The exchange frees its own copy when this returns.
     const body = Buffer.from(read);
-    const sent = parseJson(body) as JsonObject;
+    const sent = parseJson(body, parseWithFilters) as JsonObject;
     const { routing, tenant } = this.spread;
     const parsed = v.safeParse(configureBody, sent, { abortEarly: true });
     if (parsed.success && !authorizeBody(this, parsed.output)) return;

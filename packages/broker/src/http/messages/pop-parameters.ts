@@ -1,8 +1,8 @@
 /** Query parameters of a pop, with the defaults and bounds of the contract. */
 
-import { limits, parseFilter } from '@lanemq/protocol';
+import { limits } from '@lanemq/protocol';
 import { parseIsoTime, type Times } from '../../answers/mod.ts';
-import { defaultGroup } from '../../core/mod.ts';
+import { defaultGroup, readConditions } from '../../core/mod.ts';
 import type { PopRequest } from '../../engine/mod.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { QueryParameters, shown } from '../exchange/query-parameters.ts';
@@ -125,7 +125,7 @@ export function readPopRequest(
     namesStart: mode !== null || start.subscriptionFrom !== null,
     isContinued: continued !== null,
     takesFrames,
-    ...(where !== null && { where: parseFilter(where) }),
+    ...(where !== null && { where: readConditions(where) }),
     worker: { consumer, address },
     ...(continued !== null && continued > 0 ? { continuedUs: continued } : {}),
   };

@@ -1,8 +1,9 @@
 /** The options of configure that make a reading queue. */
 
-import { FilterError, filterLimits, normalField, parseFilter, type ReadingOptions, readField } from '@lanemq/protocol';
+import { FilterError, filterLimits, normalField, type ReadingOptions, readField } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Conditions, ReadingChange, Refusal } from '../../core/mod.ts';
+import { readConditions } from '../../core/mod.ts';
 import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { parseBody } from '../exchange/json-exchange.ts';
@@ -42,7 +43,7 @@ export function filterRefusal(error: unknown): Refusal {
 }
 
 function conditionsOf(where: unknown): Conditions {
-  return where === undefined || where === null ? null : parseFilter(where);
+  return where === undefined || where === null ? null : readConditions(where);
 }
 
 function readSources(from: unknown): NonNullable<ReadingChange['from']> | Refusal {
