@@ -80,3 +80,23 @@ test("spans name their task and job, and report only the task's own errors", asy
     assert.equal(run.links[0].context.spanId, send.spanContext().spanId);
   }
 });
+
+test('a worker that is started inside a span takes no job into that trace', async (t) => {
+  const broker = await BrokerProcess.pooled();
+  const app = new App({ url: broker.url, logger: null, tracing: api });
+  const traceOf = () => api.trace.getActiveSpan().spanContext().traceId;
+  const task = app.queue('booted').task({ name: 'trace' }, traceOf);
+  const worker = new Worker(app);
+  t.after(async () => {
+    await worker.stop();
+    await app.close();
+    await broker.dispose();
+  });
+  const boot = await api.trace.getTracer('test').startActiveSpan('boot', () => worker.start().then(traceOf));
+  const traces = [await (await task.enqueue()).result(), await (await task.enqueue()).result()];
+  assert.equal(new Set([boot, ...traces]).size, 3);
+  assert.deepEqual(
+    exporter.getFinishedSpans().flatMap((span) => (span.spanContext().traceId === boot ? span.name : [])),
+    [],
+  );
+});

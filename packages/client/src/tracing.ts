@@ -148,6 +148,12 @@ export class Tracing {
     });
   }
 
+  /** Runs work outside the active span. */
+  detached<Result>(run: () => Result): Result {
+    const { context, trace } = this.#api;
+    return context.with(trace.setSpan(context.active(), undefined), run);
+  }
+
   /** Runs a handler. */
   process(subject: Subject, messages: readonly TracedMessage[], run: () => unknown): Promise<unknown> {
     return this.#span('process', 'process', subject, messages, async () => await run());
@@ -214,6 +220,11 @@ export class Tracing {
       span.end();
     }
   }
+}
+
+/** A consumer outlives the span in which it is started, so its work is no part of that trace. */
+export function outsideTrace<Result>({ tracing }: { readonly tracing: Tracing | null }, run: () => Result): Result {
+  return tracing === null ? run() : tracing.detached(run);
 }
 
 function fail(span: TracingSpan, type: string, message = ''): void {

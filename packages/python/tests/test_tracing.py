@@ -1,3 +1,4 @@
+import asyncio
 import os
 from urllib.parse import urlsplit
 
@@ -8,7 +9,7 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from servers import beside, until
 
-from lanemq import App, Client, DeadLetter, Job, LaneError, Push, RetryLater
+from lanemq import App, Client, DeadLetter, Job, LaneError, Push, RetryLater, Worker
 from lanemq._transport.transport import TEST_BROKER
 
 
@@ -72,3 +73,25 @@ def test_spans_name_the_server_and_the_code_of_an_error(lanemq, spans, monkeypat
     monkeypatch.delenv(TEST_BROKER)
     Client([lanemq.url, lanemq.url + "/"], token=token, tracing=True).push("docs", 3)
     assert "server.address" not in spans()[-1].attributes
+
+
+@pytest.mark.parametrize("tracing", [True, False])
+def test_a_worker_that_is_started_inside_a_span_takes_no_job_into_that_trace(spans, tracing):
+    app = App(tracing=tracing)
+
+    def trace_id() -> str:
+        return str(trace.get_current_span().get_span_context().trace_id)
+
+    async def atrace_id() -> str:
+        return trace_id()
+
+    refs, found = [app.queue("docs").task(each).enqueue() for each in (trace_id, atrace_id)], []
+
+    async def serve():
+        async with Worker(app):
+            found.extend([await ref.aresult(60) for ref in refs])
+
+    with trace.get_tracer("test").start_as_current_span("boot"):
+        boot = trace_id()
+        asyncio.run(serve())
+    assert len(found) == 2 and boot not in found

@@ -28,6 +28,7 @@
 import { accountOf, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import type { StandardSchema } from '../queues/schema.ts';
+import { outsideTrace } from '../tracing.ts';
 import { freshContexts } from '../transport/async-context.ts';
 import { AccountSlots, type AccountTask } from './account-slots.ts';
 import { BusyPartitions } from './busy-partitions.ts';
@@ -111,13 +112,13 @@ const unreservedMillis = 25;
 export async function runConsumer<T>(job: ConsumerJob<T>): Promise<void> {
   const { signal } = job.options;
   if (signal?.aborted) return;
-  const consumer = new Consumer(job);
+  const consumer = outsideTrace(job.context, () => new Consumer(job));
   const stop = () => consumer.stop();
   const late = { hurry: () => consumer.hurry(), leave: () => consumer.leave() };
   const untrack = job.context.track((closesAtMs) => consumer.close(closesAtMs), late);
   signal?.addEventListener('abort', stop, { once: true });
   try {
-    await consumer.run();
+    await outsideTrace(job.context, () => consumer.run());
   } finally {
     signal?.removeEventListener('abort', stop);
     untrack();

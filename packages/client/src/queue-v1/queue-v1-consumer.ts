@@ -16,6 +16,7 @@ import { isRetryLater } from '../consumer/retry-later.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, reasonText } from '../log.ts';
+import { outsideTrace } from '../tracing.ts';
 import { badArgument } from '../transport/answers.ts';
 import { freshContexts } from '../transport/async-context.ts';
 import { pause } from '../transport/transport.ts';
@@ -68,13 +69,16 @@ export async function runConsumerV1<T>(
     throw badArgument(`share must name a worker in 1..of, got ${share.worker} of ${share.of}`);
   }
   const retryDelayMillis = atLeast('retryDelayMillis', options.retryDelayMillis ?? 1000, 0);
-  const consumer = new ConsumerV1(context, queue, handler, { ...options, retryDelayMillis });
+  const consumer = outsideTrace(
+    context,
+    () => new ConsumerV1(context, queue, handler, { ...options, retryDelayMillis }),
+  );
   const stop = () => consumer.stop();
   const untrack = context.track(stop, { leave: () => consumer.leave() });
   signal?.addEventListener('abort', stop, { once: true });
   if (signal?.aborted) stop();
   try {
-    await consumer.run();
+    await outsideTrace(context, () => consumer.run());
   } finally {
     signal?.removeEventListener('abort', stop);
     untrack();

@@ -2,6 +2,7 @@
  * Runs a stream: reads messages, gives them to cycles (cycles.ts), and looks after keys to which nothing comes
  * (closer.ts). Only one of them changes a key at a time (concurrency.ts). The next messages are fetched meanwhile.
  */
+
 import type { GroupProgress, StreamBody, StreamRegistration } from '@lanemq/protocol';
 import { beginDelay } from '../consumer/retry-later.ts';
 import { checkStart } from '../consumer/start-check.ts';
@@ -9,6 +10,7 @@ import { suspectPause } from '../consumer/suspects.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText } from '../log.ts';
+import { outsideTrace } from '../tracing.ts';
 import { badArgument, objectIn, pathSegment } from '../transport/answers.ts';
 import { pause } from '../transport/transport.ts';
 import type { Frontier } from './closer.ts';
@@ -55,7 +57,8 @@ export async function startStream(plan: Plan, shape: string, options: RunOptions
       await checkStart(context, { ...source.target, group: settings.group }, pop, { signal, callerRepeats: true });
     }
   };
-  return new Runner(plan, settings, options, body, await register(context, body, signal, checkStarts)).start();
+  const registered = await register(context, body, signal, checkStarts);
+  return outsideTrace(context, () => new Runner(plan, settings, options, body, registered).start());
 }
 
 async function register(

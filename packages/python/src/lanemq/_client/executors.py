@@ -31,6 +31,15 @@ class Executor(Protocol):
     def close(self) -> None: ...
 
 
+def _context_of_jobs() -> contextvars.Context:
+    """A worker outlives the span in which it is started, so its jobs are no part of that trace."""
+    context = contextvars.copy_context()
+    if trace := sys.modules.get("opentelemetry.trace"):
+        outside = trace.set_span_in_context(trace.INVALID_SPAN)
+        context.run(sys.modules["opentelemetry.context"].attach, outside)
+    return context
+
+
 class LoopExecutor:
     """Create it in the application's event loop."""
 
@@ -38,7 +47,7 @@ class LoopExecutor:
         self._loop = asyncio.get_running_loop()
         track_thread_calls(self._loop)
         self._thread_id = threading.get_ident()
-        self._context = contextvars.copy_context()
+        self._context = _context_of_jobs()
         self._inbox = Mailbox(self._loop)
         self._outbox = runtime().mailbox
         self._on_done = on_done
@@ -106,7 +115,7 @@ class ThreadExecutor:
 
     def __init__(self, on_done: OnDone) -> None:
         self._work: queue.SimpleQueue[tuple[Handler, Message] | None] = queue.SimpleQueue()
-        self._context = contextvars.copy_context()
+        self._context = _context_of_jobs()
         self._outbox = runtime().mailbox
         self._on_done = on_done
         self._threads = 0
