@@ -162,6 +162,10 @@ test('a worker without the manage grant starts only if the queue has its options
     return start();
   };
   const declared = { limits: { concurrency: 1, backlog: 0 }, options: { retryLimit: 3 } };
+  await assert.rejects(start(), /or run: lanemq configure \S+ forgetAfterSeconds=3600 accountSeparator=:$/);
+  await open(t).app.client.queue(name).configure({ forgetAfterSeconds: 3600 });
+  await assert.rejects(start(), /or run: lanemq configure \S+ accountSeparator=:$/);
+  await open(t).app.client.queue(name).configure({ accountSeparator: ':' });
   await start();
   await assert.rejects(
     start(declared),

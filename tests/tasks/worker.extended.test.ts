@@ -186,10 +186,10 @@ test('a refused separator leaves the other options, and a failure queue gets its
   await start();
   const leaseOf = async (name: string) => (await app.client.queue(name).configure()).options.leaseTime;
   assert.deepEqual([await leaseOf('spread'), await leaseOf('spread.on-failure')], [7, 8]);
-  assert.match(warnings.join(), /accounts in queue spread were not applied/);
+  assert.match(warnings.join(), /accounts in queue spread are off/);
   const limited = setUp(t);
   limited.app.queue('spread', { perAccount: { backlog: 1 } }).task({ name: 'one' }, () => 1);
-  await assert.rejects(limited.start(), /lacks the declared maxSizePerAccount=1.*use a new queue/);
+  await assert.rejects(limited.start(), /lacks maxSizePerAccount=1.*use a new queue/);
 });
 
 test('an application that boots again gets its new handlers, and other code cannot take a name', async (t) => {

@@ -47,6 +47,9 @@ class Site:
 
     def work(self, language, queue, grants):
         command = worker_command(language)
+        # Without the manage grant, the worker cannot apply its defaults.
+        is_spread = self.admin.configure(queue, forgetAfterSeconds=3600)["options"].get("spread")
+        self.admin.configure(queue, **{} if is_spread else {"accountSeparator": ":"})
         env = {"LANEMQ_URL": self.url, "LANEMQ_TOKEN": token(grants)}
         self.workers.append(self.own(Process([*command, "--queues", queue, "--concurrency", 50], env, cwd=PROGRAMS)))
         return self.workers[-1]

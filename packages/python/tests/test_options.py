@@ -215,8 +215,8 @@ def test_a_refused_separator_leaves_the_other_options(own, tmp_path, caplog):
     app.client.configure("old", spread=2)
     declare(app.queue("old", lease=7, per_account=Limits()))
     assert app.client.configure("old")["options"].items() >= {"leaseTime": 7, "forgetAfterSeconds": 3600}.items()
-    assert "the accounts of queue 'old' were not applied" in caplog.text
-    with pytest.raises(LaneError, match=r"lacks the declared maxSizePerAccount=1.*use a new queue"):
+    assert "queue 'old' ignores the accounts of jobs" in caplog.text
+    with pytest.raises(LaneError, match=r"lacks maxSizePerAccount=1.*use a new queue"):
         declare(app.queue("old", per_account=Limits(backlog=1)))
     app.queue("new", options={"spread": 2}).task(account="a")(lambda: None)
     declare(app.queue("new"))

@@ -455,14 +455,16 @@ def test_a_client_follows_rotated_tls_files(tmp_path, own):
     assert client.push("docs", 1).offset == 0
 
 
-def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
+def test_tokens_and_mutual_tls(tmp_path, own, monkeypatch):
     cert, key, token_file = tmp_path / "cert.pem", tmp_path / "key.pem", tmp_path / "token"
     create_certificate(cert, key)
     broker = own(
         Broker(tmp_path / "data", "--auth", "tokens", "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", cert)
     )
     url, tls = broker.url, TLS(ca=cert, cert=cert, key=key)
-    token = cli("token", "create", "--data", broker.data, "--grant", "push:docs", "--grant", "consume:docs")
+    token = cli(
+        "token", "create", "--data", broker.data, *(f"--grant={each}:docs" for each in ("push", "consume", "manage"))
+    )
 
     for incomplete, reason in [(TLS(), "certificate"), (TLS(ca=cert), "no response")]:
         with pytest.raises(LaneError, match=reason):
@@ -482,7 +484,6 @@ def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
     token_file.write_text(f"{token}\n")
     job = task.enqueue()
     assert beside([Worker(app)], lambda: job.result(60)) == "done"
-    assert "the defaults of queue 'docs' were not applied" in caplog.text
 
     @app.queue("docs").task(retries=1, backoff=0)
     def fail(job: Job):

@@ -50,8 +50,11 @@ export class Declarations {
     if (forget > window && window >= dedupSecondsDefault && !('dedupWindowSeconds' in declared))
       ({ options } = await this.#require(name, { dedupWindowSeconds: forget }));
     if (!retentionOptions.some(isSet)) {
-      const apply = () => control.queue(name).configure({ forgetAfterSeconds: forgetSecondsDefault });
-      options = (await this.#attempt(`the defaults of queue ${name}`, apply))?.options ?? options;
+      const defaults = { forgetAfterSeconds: forgetSecondsDefault };
+      // One command then gives the queue all that it lacks.
+      const lacked = { ...defaults, ...(canGetAccounts({ options, setOptions }) && { accountSeparator: separator }) };
+      options =
+        (await this.#applyDefault(name, lacked, () => control.queue(name).configure(defaults)))?.options ?? options;
     }
     const retryLimit = isSet('retryLimit')
       ? options.retryLimit
@@ -62,7 +65,8 @@ export class Declarations {
   async applyAccountsAndCrons(queue: Queue, current: string | undefined): Promise<void> {
     const { control, crons, log, whenAvailable } = this.#context;
     const accounts = `the fair shares of accounts in queue ${queue.name}`;
-    const found = current || (await this.#attempt(accounts, () => applyAccounts(control, queue.name)));
+    const apply = (): Promise<string> => applyAccounts(control, queue.name);
+    const found = current || (await this.#applyDefault(queue.name, { accountSeparator: separator }, apply));
     if ((found ?? separator) !== separator)
       log('warn', `${accounts} are off, since its accountSeparator is not '${separator}'`);
     if (crons !== null) await whenAvailable(() => crons.schedule(queue));
@@ -95,28 +99,38 @@ export class Declarations {
       stored ??= await whenAvailable(() => readOptions(control, name));
       const missing = differences(declared, stored);
       if (missing.length > 0) {
-        const remedy =
-          cause.status === 403
-            ? `Give the worker the manage grant, or run: lanemq configure ${name} ${missing.join(' ')}`
-            : 'Remove those options, or use a new queue';
-        const message = `queue ${name} lacks the declared ${missing.join(', ')}: ${cause.message}. ${remedy}`;
-        throw new LaneError({ code: cause.code, status: cause.status, message, cause });
+        throw lackOf(name, missing, cause);
       }
       if (spread && !stored.options.spread) log('warn', `queue ${name} is not spread: ${cause.message}`);
       return stored;
     }
   }
 
-  /** For what the code does not declare. Resolves with undefined if the broker refuses it. */
-  async #attempt<T>(what: string, apply: () => Promise<T>): Promise<T | undefined> {
+  /** For what the code does not declare. Resolves with undefined if the queue cannot get it any more. */
+  async #applyDefault<T>(name: string, options: object, apply: () => Promise<T>): Promise<T | undefined> {
     try {
       return await this.#context.whenAvailable(apply);
     } catch (error) {
       if (!isRefusal(error) || this.#context.stopping.aborted) throw error;
-      this.#context.log('warn', `${what} were not applied, and the worker goes on without them: ${error.message}`);
+      const missing = Object.entries(options).map(([option, value]) => `${option}=${value}`);
+      if (error.status === 403) throw lackOf(name, missing, error);
+      this.#context.log(
+        'warn',
+        `queue ${name} cannot get ${missing[0]}, and the worker goes on without it: ${error.message}`,
+      );
       return undefined;
     }
   }
+}
+
+/** `missing` has options as `NAME=VALUE`. */
+function lackOf(name: string, missing: readonly string[], cause: LaneError): LaneError {
+  const remedy =
+    cause.status === 403
+      ? `Give the worker the manage grant, or run: lanemq configure ${name} ${missing.join(' ')}`
+      : 'Remove those options, or use a new queue';
+  const message = `queue ${name} lacks ${missing.join(', ')}: ${cause.message}. ${remedy}`;
+  return new LaneError({ code: cause.code, status: cause.status, message, cause });
 }
 
 /** A queue that is missing or hidden counts as one with the defaults. */
@@ -141,11 +155,15 @@ function differences(declared: QueueOptionChanges, { options, setOptions = [] }:
     .map(([name, value]) => `${name}=${value}`);
 }
 
+/** An operator's choice stays, and the separator of a spread queue is fixed. */
+const canGetAccounts = ({ options, setOptions = [] }: Stored): boolean =>
+  !(setOptions.includes('accountSeparator') || options.accountSeparator || options.spread);
+
 /** Any job can name an account, whether or not its task does. Resolves with the separator that the queue has. */
 async function applyAccounts(client: LaneClient, name: string): Promise<string> {
   const queue = client.queue(name);
-  const { options, setOptions = [] } = await queue.configure();
-  if (setOptions.includes('accountSeparator') || options.accountSeparator) return options.accountSeparator ?? '';
+  const stored = await queue.configure();
+  if (!canGetAccounts(stored)) return stored.options.accountSeparator ?? '';
   await queue.configure({ accountSeparator: separator });
   return separator;
 }

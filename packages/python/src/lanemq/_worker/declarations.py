@@ -51,14 +51,30 @@ async def declare_options(queue: Queue) -> dict[str, Any]:
         configure = functools.partial(
             queue.app.client.aconfigure, queue.name, forgetAfterSeconds=FORGET_SECONDS_DEFAULT
         )
-        stored = await _attempt(f"the defaults of queue {queue.name!r}", configure) or stored
+        # One command then gives the queue all that it lacks.
+        lacked = [f"forgetAfterSeconds={FORGET_SECONDS_DEFAULT}"]
+        lacked += [f"accountSeparator={SEPARATOR}"] if _can_get_accounts(stored) else []
+        stored = await _apply_default(queue, lacked, configure) or stored
     options = {name: stored["options"].get(name) for name in stored["setOptions"]}
     policies = [task._handler.retry_policy for task in queue.tasks.values()]
     raised = None if "retryLimit" in declared else raised_limit(policies)
     for policy in policies:
         policy.worker_started(options, raised)
-    await _attempt(f"the accounts of queue {queue.name!r}", lambda: _apply_accounts(queue, options))
+    if _can_get_accounts(stored):
+        # Any `enqueue` may name an account, so accounts are on by default.
+        configure = functools.partial(queue.app.client.aconfigure, queue.name, accountSeparator=SEPARATOR)
+        if await _apply_default(queue, [f"accountSeparator={SEPARATOR}"], configure):
+            options["accountSeparator"] = SEPARATOR
+    if options.get("accountSeparator") == SEPARATOR:
+        await _when_available(lambda: _apply_priorities(queue))
+    else:
+        log.warning("queue %r ignores the accounts of jobs: its accountSeparator is not %r", queue.name, SEPARATOR)
     return options
+
+
+def _can_get_accounts(stored: dict[str, Any]) -> bool:
+    """An operator's choice stays, and the separator of a spread queue is fixed."""
+    return "accountSeparator" not in stored["setOptions"] and not stored["options"].get("spread")
 
 
 async def declare_crons(queue: Queue, crons: Crons) -> None:
@@ -72,15 +88,26 @@ async def _when_available[T](apply: Callable[[], Awaitable[T]]) -> T:
     return await through_outage(apply, log_outage, pause=1)
 
 
-async def _attempt[T](what: str, apply: Callable[[], Awaitable[T]]) -> T | None:
-    """For what the code does not declare. Returns None if the broker refuses it."""
+async def _apply_default[T](queue: Queue, missing: list[str], apply: Callable[[], Awaitable[T]]) -> T | None:
+    """For what the code does not declare. Returns None if the queue cannot get it any more."""
     try:
         return await _when_available(apply)
     except LaneError as error:
-        if error.status not in _REFUSALS:
+        if error.status == 403:
+            raise _lack_of(queue, missing, error) from error
+        if error.status != 409:
             raise
-        log.warning("%s were not applied, and the worker goes on without them: %s", what, error)
+        log.warning("queue %r cannot get %s, and the worker goes on without it: %s", queue.name, missing[0], error)
         return None
+
+
+def _lack_of(queue: Queue, missing: list[str], refusal: LaneError) -> LaneError:
+    """`missing` has options as `NAME=VALUE`."""
+    remedy = f"Give the worker the manage grant, or run: lanemq configure {queue.name} {' '.join(missing)}"
+    if refusal.status == 409:
+        remedy = "Remove those options, or use a new queue"
+    text = f"queue {queue.name!r} lacks {', '.join(missing)}: {refusal}. {remedy}"
+    return LaneError(text, refusal.code, refusal.status)
 
 
 @contextlib.contextmanager
@@ -117,11 +144,7 @@ async def _require(queue: Queue, declared: dict[str, Any]) -> dict[str, Any]:
         if name not in LAYOUT_OPTIONS and not _is_stored(name, value, stored)
     ]
     if missing:
-        remedy = f"Give the worker the manage grant, or run: lanemq configure {queue.name} {' '.join(missing)}"
-        if refusal.status == 409:
-            remedy = "Remove those options, or use a new queue"
-        text = f"queue {queue.name!r} lacks the declared {', '.join(missing)}: {refusal}. {remedy}"
-        raise LaneError(text, refusal.code, refusal.status) from refusal
+        raise _lack_of(queue, missing, refusal) from refusal
     if declared.get("spread") and not stored["options"].get("spread"):
         log.warning("queue %r is not spread: %s", queue.name, refusal)
     return stored
@@ -134,15 +157,9 @@ def _is_stored(name: str, value: Any, stored: dict[str, Any]) -> bool:
     return bool((stored["options"].get(name) or 0) == (list(value) if isinstance(value, tuple) else value or 0))
 
 
-async def _apply_accounts(queue: Queue, options: dict[str, Any]) -> None:
-    """Any `enqueue` may name an account, so accounts are on by default. Keeps what an operator has set."""
+async def _apply_priorities(queue: Queue) -> None:
+    """Keeps what an operator has set."""
     client = queue.app.client
-    if "accountSeparator" not in options:
-        await client.aconfigure(queue.name, accountSeparator=SEPARATOR)
-        options["accountSeparator"] = SEPARATOR
-    elif options["accountSeparator"] != SEPARATOR:
-        log.warning("queue %r ignores the accounts of jobs: its accountSeparator is not %r", queue.name, SEPARATOR)
-        return
 
     async def apply(account: str, priority: int) -> None:
         found = await client.arequest("GET", path("resources/queues/{}/accounts/{}", queue.name, account))
