@@ -389,6 +389,7 @@ export type {
   TenantRow,
   TenantUse,
 } from './tenants.ts';
+export { durationMsOf, epochMsOf, type PointInTime, type TemporalDuration } from './time-values.ts';
 export type {
   FeatureSwitches,
   FeatureSwitchesBody,

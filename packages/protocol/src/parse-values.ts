@@ -11,9 +11,12 @@ const durationUnits: readonly (readonly [RegExp, number])[] = [
   [/^(w|weeks?)$/i, 604_800_000],
 ];
 
-/** Milliseconds in `250ms`, `1.5h`, `1h30m` or `2 weeks`. Units must descend. */
+/** ISO 8601, without years and months, whose lengths vary. */
+const isoDuration = /^P((?:[\d.]+[WD])*)(?:T((?:[\d.]+[HMS])+))?$/;
+
+/** Milliseconds in `250ms`, `1.5h`, `1h30m`, `2 weeks` or `PT1H30M`. Units must descend. */
 export function parseDuration(text: string): number | undefined {
-  let rest = text.trim();
+  let rest = text.trim().replace(isoDuration, (_, days: string, time = '') => (days + time).toLowerCase());
   let total = 0;
   let previousMs = Number.POSITIVE_INFINITY;
   do {

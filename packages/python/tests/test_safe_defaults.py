@@ -15,7 +15,7 @@ from pydantic import BaseModel
 from servers import beside
 from test_deployed_steps import Site, token
 
-from lanemq import App, Every, Job, JobFailed, LaneError, Limits, Worker
+from lanemq import App, Every, Job, LaneError, Limits, Worker
 
 user: ContextVar[str] = ContextVar("user", default="nobody")
 contexts = App().queue("contexts")
@@ -75,6 +75,9 @@ def test_a_worker_without_the_manage_grant_starts_only_if_the_queue_has_its_opti
     with pytest.raises(LaneError, match=r"or run: lanemq configure docs maxLeasedPartitions=1 retryLimit=3$"):
         Worker(app_with(**declared)).run()
     site.admin.configure("docs", maxLeasedPartitions=1, retryLimit=3)
+    with pytest.raises(LaneError, match=r"or run: lanemq configure docs forgetAfterSeconds=3600 accountSeparator=:$"):
+        Worker(app_with(**declared)).run()
+    site.admin.configure("docs", forgetAfterSeconds=3600, accountSeparator=":")
     app = app_with(**declared)
     assert beside([Worker(app)], lambda: app.queues["docs"].tasks["work"].enqueue().result(60)) == "done"
 
@@ -161,13 +164,6 @@ def test_a_value_without_an_exact_type_arrives_equal(lanemq, app, value):
     ref.send("event", value)
     assert lanemq.drain(app, skip_sleeps=True).errors == []
     assert [*seen, ref.result(0)] == [value] * 9
-
-
-def test_a_result_without_a_place_for_its_type_asks_for_an_annotation(lanemq, app):
-    ref = app.queue("docs").task(lambda: AT).enqueue()
-    lanemq.drain(app)
-    with pytest.raises(JobFailed, match="Declare its exact type"):
-        ref.result(0)
 
 
 class Upload(BaseModel):

@@ -26,8 +26,7 @@ from pydantic.alias_generators import to_pascal
 from releases import RELEASES
 from servers import IS_SOAK, PROGRAMS, ROOT
 
-from lanemq import App, DeadLetter, Job, JobFailed, Push
-from lanemq._values.zones import with_zones
+from lanemq import App, DeadLetter, Job, Push
 
 
 class Colour(enum.Enum):
@@ -160,7 +159,7 @@ def test_a_value_arrives_as_it_was_sent_or_the_call_raises(data):
 
     def as_result(value):
         stored = json.loads(text := signature.encode_result(value))
-        return with_zones(signature.decode_result(stored), stored, getattr(text, "hint", None))
+        return signature.decode_result(stored, getattr(text, "hint", None))
 
     def as_step(value):
         stored = json.loads(b"{%s}" % signature._result.encode_returned(value, "step", "step"))
@@ -467,7 +466,7 @@ def test_numbers_keep_their_type_and_precision_at_the_broker(lanemq, app):
     assert described(job.result()) == described(values)
 
 
-def test_bytes_arrive_whole_or_are_refused_with_the_cure(lanemq, app):
+def test_bytes_arrive_whole(lanemq, app):
     half, text, binary = (
         create_model("File", __config__=ConfigDict(**dict.fromkeys(options, "base64")), content=bytes)
         for options in (["ser_json_bytes"], [], ["ser_json_bytes", "val_json_bytes"])
@@ -478,9 +477,7 @@ def test_bytes_arrive_whole_or_are_refused_with_the_cure(lanemq, app):
     bare = echo_task(app, str | bytes).enqueue(b"abc")
     lanemq.drain(app)
     assert [job.result() for job in jobs] == [value for _, value in cases]
-    # This result has no object for its hint.
-    with pytest.raises(JobFailed, match="Declare bytes as"):
-        bare.result()
+    assert bare.result() == b"abc"
 
 
 def test_a_result_that_would_arrive_changed_is_refused():
@@ -489,8 +486,6 @@ def test_a_result_that_would_arrive_changed_is_refused():
     for kind, value in [
         (user, user(password="hidden")),
         (user, user(key="hidden")),
-        (UUID | str, str(uuid4())),
-        (Any, uuid4()),
         (TypedDict("Named", {"name": str}), {"name": "a", "password": "hidden"}),
         (rounded, rounded(score=0.25)),
     ]:

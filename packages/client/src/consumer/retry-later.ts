@@ -1,5 +1,13 @@
 /** How a handler asks for a delay. */
-import { limits, parseDuration, type WireMessage } from '@lanemq/protocol';
+import {
+  durationMsOf,
+  epochMsOf,
+  limits,
+  type PointInTime,
+  type TemporalDuration,
+  unixSecondsMistake,
+  type WireMessage,
+} from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import { errorText } from '../log.ts';
 import { badArgument, pathSegment, shown } from '../transport/answers.ts';
@@ -30,24 +38,19 @@ export class RetryLater extends Error {
   readonly pause: 'account' | 'queue' | undefined;
 
   /**
-   * @param delayMs milliseconds, or a duration such as `30s`. It is rounded up, and clamped to its range, since it often
+   * @param delayMs milliseconds, a duration such as `30s`, a time, or the text of a `Retry-After` header, in which `'120'` means seconds. It is rounded up, and clamped to its range, since it often
    * comes from another service. Below 100 ms, it grows with each further delivery of the message, up to a minute. With `pause`, it starts at a second
    * @param reason shown as the last error by `status()` and `why`
    * @param options `pause` also pauses the message's account or queue, for all groups. A step's pause also begins if another error fails the run. In a task, the caught error of a step as `cause` makes the next run repeat that step
-   * @throws LaneError `bad_argument` when `delayMs` is neither, or is a timestamp.
+   * @throws LaneError `bad_argument` when `delayMs` is none of these, or is a number that is a timestamp.
    */
   constructor(
-    delayMs: number | string,
+    delayMs: number | TemporalDuration | PointInTime,
     reason = 'the handler asked for a delay',
     options?: { readonly cause?: unknown; readonly pause?: 'account' | 'queue' | undefined },
   ) {
     super(reason, options);
-    const ms = typeof delayMs === 'string' ? parseDuration(delayMs) : delayMs;
-    if (typeof ms !== 'number' || Number.isNaN(ms)) {
-      throw badArgument(`RetryLater needs a number of milliseconds or a duration such as '30s', got ${shown(delayMs)}`);
-    }
-    if (Math.abs(ms - Date.now()) < limits.dueDelayMsMax && ms > limits.dueDelayMsMax)
-      throw badArgument(`the delay ${ms} is a timestamp: subtract Date.now()`);
+    const ms = delayOf(delayMs);
     const { cause: _, pause, ...others } = options ?? {};
     if (![undefined, 'account', 'queue'].includes(pause) || Object.keys(others).length > 0)
       throw badArgument("the only options of RetryLater are cause, and pause with 'account' or 'queue'");
@@ -57,6 +60,23 @@ export class RetryLater extends Error {
     this.delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(ms)));
     Object.defineProperty(this, brand, { value: true });
   }
+}
+
+function delayOf(given: unknown): number {
+  const atMs = epochMsOf(given);
+  const mistake = atMs === undefined ? undefined : unixSecondsMistake('the time of RetryLater', atMs);
+  if (mistake !== undefined) throw badArgument(mistake);
+  if (atMs !== undefined) return atMs - Date.now();
+  const isSeconds = typeof given === 'string' && /^\s*\d+(\.\d+)?\s*$/.test(given);
+  const ms = isSeconds ? 1000 * Number(given) : durationMsOf(given);
+  if (ms === undefined) {
+    const forms = "a number of milliseconds, a duration such as '30s' or a time with its zone";
+    throw badArgument(`RetryLater needs ${forms}, got ${shown(given)}`);
+  }
+  const isTimestamp = (value: number): boolean => Math.abs(value - Date.now()) < limits.dueDelayMsMax;
+  if (ms > limits.dueDelayMsMax && (isTimestamp(ms) || isTimestamp(ms / 1000)))
+    throw badArgument(`the delay ${given} is a timestamp: subtract Date.now(), or pass a Date`);
+  return ms;
 }
 
 export function isRetryLater(error: unknown): error is RetryLater {

@@ -264,10 +264,14 @@ def test_sqlalchemy_and_sqlmodel(tmp_path, as_step, everywhere):
         assert session.scalars(sqlalchemy.select(Bill.total)).all() == [1]
 
 
-def test_django(tmp_path, app, as_step, everywhere):
-    settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": tmp_path / "db"}})
+@pytest.fixture(scope="module")
+def django_database(tmp_path_factory):
+    file = tmp_path_factory.mktemp("django") / "db"
+    settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": file}})
     django.setup()
 
+
+def test_django(django_database, app, as_step, everywhere):
     class Order(models.Model):
         total = models.DecimalField(max_digits=5, decimal_places=2)
         day = models.DateField()
@@ -294,3 +298,50 @@ def test_django(tmp_path, app, as_step, everywhere):
     for send in (take.enqueue, partial(take.enqueue(1).send, "e")):
         with pytest.raises(ValueError, match="type Order: pass its primary key"):
             send(row)
+
+
+def test_django_keeps_the_changes_of_related_rows(as_step, django_database):
+    class Customer(models.Model):
+        name = models.TextField()
+        password = models.TextField(default="secret")
+
+        class Meta:
+            app_label = "shop"
+
+    class Profile(models.Model):
+        customer = models.OneToOneField(Customer, models.CASCADE)
+        visits = models.IntegerField(default=0)
+
+        class Meta:
+            app_label = "shop"
+
+    class Sale(models.Model):
+        customer = models.ForeignKey(Customer, models.CASCADE)
+
+        class Meta:
+            app_label = "shop"
+
+    with connection.schema_editor() as editor:
+        for model in (Customer, Profile, Sale):
+            editor.create_model(model)
+    Sale.objects.create(customer=Profile.objects.create(customer=Customer.objects.create(name="old")).customer)
+
+    def load(name: str, visits: int) -> list[Sale]:
+        sale = Sale.objects.select_related("customer").get()
+        sale.customer.name, sale.customer.profile.visits = name, visits
+        return [sale]
+
+    for name, visits in [("old", 0), ("old", 1), ("new", 1), ("newer", 2)]:
+        copies = as_step(load, name, visits)
+        for [sale] in copies:
+            # No column is stored that has not changed.
+            assert "password" not in vars(sale._state.fields_cache.get("customer", sale))
+            assert (sale.customer.name, sale.customer.password, sale.customer.profile.visits) == (
+                name,
+                "secret",
+                visits,
+            )
+        sale.customer.save()
+        sale.customer.profile.save()
+        stored = Profile.objects.values_list("customer__name", "customer__password", "visits").get()
+        assert stored == (name, "secret", visits)

@@ -32,7 +32,7 @@ import type { Child, GatherOptions, WaitOptions } from '../tasks/steps.ts';
 import { copyOf, type Stored } from '../values/hints.ts';
 import { isValidator, read, withNumbers } from '../values/json.ts';
 import { checkBooleans, checkOptions } from '../values/options.ts';
-import { type Duration, millis, sleep, timeOfDate } from '../values/time.ts';
+import { type Duration, millisLeft, sleep, timeOf, type When } from '../values/time.ts';
 import { AwaitProbe } from './await-probe.ts';
 import { BlockedWaits, type Suspension } from './blocked-waits.ts';
 import { CaughtErrors, isRetryLater } from './caught-errors.ts';
@@ -167,11 +167,8 @@ export class StepRunner {
     });
   }
 
-  sleep(name: string, until: Duration | Date, options: WaitOptions = {}): Promise<unknown> {
-    const time = (): object =>
-      typeof until === 'object' && until !== null
-        ? { until: this.#checked(() => timeOfDate('the end of a sleep', until)) }
-        : { ms: this.#millis('a sleep', until) };
+  sleep(name: string, until: When, options: WaitOptions = {}): Promise<unknown> {
+    const time = (): object => this.#checked(() => timeOf('a sleep', until));
     return this.#call(name, true, (call) => {
       this.#checked(() => checkOptions('sleep()', options, ['signal']));
       return this.#wait(call, options, () => checkSleep(this.#log, name, time));
@@ -351,7 +348,7 @@ export class StepRunner {
   /** A duration that is computed from a deadline is negative once that has passed. */
   #millis(name: string, duration: Duration, storedMs?: number): number {
     try {
-      return millis(name, Number.isFinite(duration) ? Math.max(0, Number(duration)) : duration);
+      return millisLeft(name, duration);
     } catch (error) {
       if (storedMs === undefined) throw this.#misused((error as Error).message);
       return storedMs;

@@ -1,7 +1,7 @@
 /** The errors of tasks. */
 import { RetryLater } from '@lanemq/client';
 import { shareClass } from '../values/classes.ts';
-import { type Duration, millisLeft } from '../values/time.ts';
+import type { When } from '../values/time.ts';
 import type { JobStatus } from './job-format.ts';
 import type { ChildOutcome } from './steps.ts';
 
@@ -16,9 +16,9 @@ export class Retry extends Error {
   override readonly name = 'Retry';
   readonly delayMs: number;
 
-  constructor(delay: Duration, reason = 'the task asked for a retry', options?: ErrorOptions) {
+  constructor(delay: When, reason = 'the task asked for a retry', options?: ErrorOptions) {
     super(reason, options);
-    this.delayMs = new RetryLater(millisLeft('the delay of Retry', delay)).delayMs;
+    this.delayMs = new RetryLater(delay).delayMs;
   }
 }
 shareClass(Retry, 'Retry');

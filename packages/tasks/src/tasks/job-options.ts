@@ -3,7 +3,7 @@ import type { MessageHeaders } from '@lanemq/client';
 import { jobHeaders, jobPriorityMax, queueOptionTable } from '@lanemq/protocol';
 import { isObject } from '../values/hints.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
-import { type Duration, millis, millisLeft, timeOfDate } from '../values/time.ts';
+import { type Duration, millis, timeOf, type When } from '../values/time.ts';
 import { currentHeader } from './current-job.ts';
 import { escapeAccount, idHeaders, separator } from './job-format.ts';
 
@@ -44,9 +44,9 @@ export interface JobDefaults<Key> {
 
 export interface JobOptions<Key = JobKey> extends Omit<JobDefaults<Key>, 'expires'> {
   /** A job that has not started by then ends as `expired`. */
-  readonly expires?: Duration | Date;
+  readonly expires?: When;
   /** Also holds back the later jobs of the lane. */
-  readonly delay?: Duration | Date;
+  readonly delay?: When;
   /** In place of the task's own. */
   readonly retries?: number;
   readonly backoff?: Duration;
@@ -66,10 +66,10 @@ const retriesHeader = 'lanemq-retries';
 const backoffHeader = 'lanemq-backoff';
 const timeoutHeader = 'lanemq-timeout';
 
-export function timingOf(name: string, time: Duration | Date | undefined): Timing {
+export function timingOf(name: string, time: When | undefined): Timing {
   if (time === undefined) return {};
-  if (typeof time !== 'object') return { delayMs: Math.ceil(millisLeft(name, time)) };
-  return { dueAt: timeOfDate(name, time) };
+  const found = timeOf(name, time);
+  return 'ms' in found ? { delayMs: Math.ceil(found.ms) } : { dueAt: found.until };
 }
 
 export function positiveMillis(name: string, duration: Duration): number {
@@ -118,7 +118,7 @@ function debounceHeaders(debounce: Debounce<AnyKey>): MessageHeaders {
   return { [jobHeaders.uniqueMode]: 'debounce', [jobHeaders.maxWait]: String(maxWaitMs) };
 }
 
-function expiryHeaders(expires: Duration | Date, start: Timing, isSentLater: boolean): MessageHeaders {
+function expiryHeaders(expires: When, start: Timing, isSentLater: boolean): MessageHeaders {
   const { delayMs = 0, dueAt } = timingOf('expires', expires);
   const nowMs = Date.now();
   const endMs = dueAt ?? nowMs + delayMs;

@@ -1,4 +1,5 @@
 /** A job as the code that enqueued it sees it. */
+
 import {
   type LaneClient,
   LaneError,
@@ -14,6 +15,7 @@ import { encodeMarked } from '../values/encoder.ts';
 import { unmarked } from '../values/hints.ts';
 import { read } from '../values/json.ts';
 import { checkBooleans, checkOptions } from '../values/options.ts';
+import type { When } from '../values/time.ts';
 import { type Duration, millisLeft, sleep, startTimer } from '../values/time.ts';
 import { holdsLane, ownLaneError } from './current-job.ts';
 import { JobFailed, TimeoutError } from './errors.ts';
@@ -286,7 +288,7 @@ export class JobRef<Result = unknown> {
    *
    * @throws LaneError `not_found` if the job is unknown, or `bad_request` if it would expire first.
    */
-  async reschedule(time: Duration | Date): Promise<boolean> {
+  async reschedule(time: When): Promise<boolean> {
     if (time === undefined) throw new TypeError('reschedule() needs a duration or a Date');
     const timing = timingOf('the time of reschedule()', time);
     return await this.#app.calls.track(() => this.#change('POST', '/reschedule', timing));

@@ -1,7 +1,7 @@
 /** `@lanemq/tasks`: declares tasks, enqueues jobs and follows them. It uses nothing of Node, and has no worker. */
 export { RetryLater, type StandardSchema } from '@lanemq/client';
 export { type Json, type JsonValue, typed } from '../values/json.ts';
-export type { Duration } from '../values/time.ts';
+export type { Duration, When } from '../values/time.ts';
 export { App, type EnqueueHook, type Hook, type WorkerInfo } from './app.ts';
 export {
   ChildProcessError,

@@ -1,7 +1,8 @@
 /** What a running job can do to survive retries and waits. */
+
 import type { StandardSchema } from '@lanemq/client';
 import type { Json } from '../values/json.ts';
-import type { Duration } from '../values/time.ts';
+import type { Duration, When } from '../values/time.ts';
 import type { PreparedJob } from './task.ts';
 
 /** How a child of `gather` has ended. */
@@ -57,7 +58,7 @@ export interface Steps {
   /** An idempotency key for an outside API, which is the same in every run of this job. */
   stepKey(name: string): string;
   /** Waits without a worker. The end is fixed on the first run. */
-  sleep(name: string, until: Duration | Date, options?: WaitOptions): Promise<void>;
+  sleep(name: string, until: When, options?: WaitOptions): Promise<void>;
   /** Waits without a worker for the value of `ref.send(name, value)`. Throws `EventTimeout`. */
   waitFor<Value = unknown>(
     name: string,

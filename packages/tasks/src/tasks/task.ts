@@ -163,7 +163,7 @@ export interface EnqueueOptions extends JobOptions {
    * The key is stored as `TASK:KEY`, so the key `b:c` of a task `a` would equal the key `c` of a task `a:b`. The SDK
    * prevents that only in an app that declares both tasks, so declare such a pair in every app.
    */
-  readonly key?: string;
+  readonly key?: JobKey;
   /** In place of the task's own. */
   readonly account?: JobKey;
   readonly lane?: JobKey;
@@ -438,10 +438,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     checkOptions('a job', options, jobOptionNames);
     const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil));
     const hasLane = this.#hasLane(options);
-    const { key } = options;
-    if (key !== undefined && (typeof key !== 'string' || key === '')) {
-      throw new TypeError('a deduplication key must be a string that is not empty');
-    }
+    const key = options.key === undefined ? undefined : keyText('a deduplication key', options.key);
     const [json, checking] = this.#encode(input);
     const placed = andThen(this.#build(json, checking, options, route, encoded, hasLane), (built) =>
       key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
@@ -476,7 +473,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const { queue } = this;
     const { timing, isUnique } = options;
     return andThen(checking, (args) => {
-      const key = given === undefined ? newTransactionId() : storedKey(this.name, given, queue.tasks.keys());
+      const key = given === undefined ? newTransactionId() : storedKey(this.name, String(given), queue.tasks.keys());
       const ownAccount = this.#nameOf('account', account, args);
       const prefix = escapeAccount(ownAccount) + separator;
       const own = options.headersFor(this.name, args);

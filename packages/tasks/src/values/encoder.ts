@@ -1,6 +1,6 @@
 /** Converts a value to JSON and its hints. */
 import { LaneError, type StandardSchema } from '@lanemq/client';
-import { partsAt, stringifyJson } from '@lanemq/protocol';
+import { parseJson, partsAt, stringifyJson } from '@lanemq/protocol';
 import { define, escapedKey, firstObject, type Hint, isObject, markKey, type Path, type Stored } from './hints.ts';
 import { isValidator } from './json.ts';
 
@@ -19,6 +19,11 @@ function tagOf(value: unknown): string {
   const text = Object.prototype.toString.call(value);
   return text === '[object Object]' ? 'Object' : text.slice(8, -1);
 }
+
+const isRawJson = (value: unknown): value is { readonly rawJSON: string } => Object(JSON).isRawJSON?.(value) === true;
+
+/** `1.50e3` and `1500` both have the digits `15`. */
+const digitsOf = (number: string): string => number.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
 
 /** Also works for the objects of another realm, as under Jest. */
 const isInstance = (value: object): boolean => Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) !== null;
@@ -146,6 +151,7 @@ class Encoder {
   }
 
   #convert(value: unknown, path: Path): unknown {
+    if (isRawJson(value)) return this.#raw(value.rawJSON, path);
     const tag = tagOf(value);
     const item =
       typeof Object(value).toJSON === 'function' ? Object(value).toJSON.call(value, String(path.at(-1) ?? '')) : value;
@@ -163,7 +169,7 @@ class Encoder {
       return item || 0;
     } else if (item === undefined || !isObject(value) || (this.#allowsToJson && item !== null)) {
       // As in JSON.stringify, the result of toJSON is not converted again.
-      return tagOf(item) === 'Object'
+      return tagOf(item) === 'Object' && !isRawJson(item)
         ? this.#members(item, path)
         : this.encode(item, path.slice(0, -1), path.at(-1) ?? undefined);
     }
@@ -182,6 +188,14 @@ class Encoder {
       if (!(key in Object(data))) this.#getter(value as Error, key, path, !isObject(Object(value)[key]));
     }
     return data;
+  }
+
+  /** The receiver parses the text, so a number must survive that. */
+  #raw(text: string, path: Path): unknown {
+    const parsed = parseJson(text);
+    if (typeof parsed !== 'number' || digitsOf(String(parsed)) === digitsOf(text)) return parsed;
+    this.#lose(path, 'a number with more digits than a double', undefined, '. Pass it as a string');
+    return undefined;
   }
 
   #members(value: object, path: Path): unknown {

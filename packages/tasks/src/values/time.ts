@@ -1,30 +1,33 @@
 /** Durations and timers. */
-import { parseDuration, unixSecondsMistake } from '@lanemq/protocol';
+import { durationMsOf, epochMsOf, type PointInTime, type TemporalDuration, unixSecondsMistake } from '@lanemq/protocol';
 
-/** Milliseconds, or a string such as `250ms`, `15m` or `1h30m`. */
-export type Duration = number | string;
+/** Milliseconds, a `Temporal.Duration`, or a string such as `250ms`, `15m` or `1h30m`. */
+export type Duration = number | string | TemporalDuration;
+
+/** A duration from now, or a point in time: a `Date`, an instant of `Temporal`, or an ISO string with its zone. */
+export type When = Duration | PointInTime;
 
 const yearMs = 366 * 86_400_000;
 
-export function millis(name: string, duration: Duration): number {
+export function millis(name: string, duration: Duration, forms = ''): number {
   if (typeof duration === 'number' && duration > yearMs && Math.abs(duration - Date.now()) < 10 * yearMs)
     throw new TypeError(`${name} is a duration, but looks like a timestamp: subtract Date.now()`);
-  const value = typeof duration === 'string' ? parseDuration(duration) : duration;
+  const value = durationMsOf(duration);
   if (value !== undefined && Number.isFinite(value) && value >= 0) return value;
-  throw new TypeError(`${name} must be milliseconds or a duration such as '1h30m', got ${String(duration)}`);
+  throw new TypeError(`${name} must be milliseconds or a duration such as '1h30m'${forms}, got ${String(duration)}`);
 }
 
 /** For a time that is often computed, as in `due - Date.now()`: one that has passed counts as 0. */
-export const millisLeft = (name: string, duration: Duration): number =>
-  millis(name, typeof duration === 'number' ? Math.max(0, duration) : duration);
+export const millisLeft = (name: string, duration: Duration, forms = ''): number =>
+  Number(durationMsOf(duration)) < 0 ? 0 : millis(name, duration, forms);
 
-export function timeOfDate(name: string, date: Date): number {
-  const timeMs = date?.getTime?.();
-  const mistake = Number.isFinite(timeMs)
-    ? unixSecondsMistake(name, timeMs)
-    : `${name} must be a duration or a valid Date`;
+export function timeOf(name: string, when: When): { readonly ms: number } | { readonly until: number } {
+  const until = epochMsOf(when);
+  if (until === undefined)
+    return { ms: millisLeft(name, when as Duration, ', a valid Date, or an ISO time with its zone') };
+  const mistake = unixSecondsMistake(name, until);
   if (mistake !== undefined) throw new TypeError(mistake);
-  return timeMs;
+  return { until };
 }
 
 interface Host {

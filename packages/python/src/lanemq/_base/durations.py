@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import re
 import time
 from datetime import datetime, timedelta
+from email.utils import parsedate_to_datetime
 
 Duration = float | str | timedelta
-"""Seconds, a `timedelta`, or a string such as `250ms`, `1h30m` or `2 hours`."""
+"""Seconds, a `timedelta`, or a string such as `250ms`, `1h30m`, `2 hours` or `PT2H`."""
 _UNITS = {
     "ms|milliseconds?": 0.001,
     "s|secs?|seconds?": 1,
@@ -21,6 +23,8 @@ _UNITS = {
 _YEAR = 366 * 86_400
 _NOT_A_DURATION = "is not a duration: use seconds, a timedelta, or a string such as '1h30m'"
 _PART = r"(\d+(?:\.\d+)?)\s*([a-zA-Z]+)\s*"
+# ISO 8601, without years and months, whose lengths vary.
+_ISO = re.compile(r"^P((?:[\d.]+[WD])*)(?:T((?:[\d.]+[HMS])+))?$")
 
 
 def _unit_seconds(unit: str) -> float:
@@ -34,6 +38,8 @@ def _is_timestamp(value: float) -> bool:
 
 def seconds(duration: Duration, *, clamp: bool = False) -> float:
     """With `clamp`, a negative duration counts as zero."""
+    if isinstance(duration, str):
+        duration = _ISO.sub(lambda iso: (iso[1] + (iso[2] or "")).lower() or iso[0], duration)
     if isinstance(duration, timedelta):
         value = duration.total_seconds()
     elif not isinstance(duration, str):
@@ -57,11 +63,27 @@ def whole_seconds(duration: Duration) -> int:
     return math.ceil(seconds(duration))
 
 
+def _as_time(delay: Duration | datetime) -> Duration | datetime:
+    """Reads an ISO 8601 or HTTP date. Other strings may be durations."""
+    if isinstance(delay, str) and ":" in delay:
+        for parse in (datetime.fromisoformat, parsedate_to_datetime):
+            with contextlib.suppress(ValueError):
+                return parse(delay.strip())
+    return delay
+
+
+def seconds_until(delay: Duration | datetime) -> float:
+    """Zero for a time that has passed."""
+    if isinstance(delay := _as_time(delay), datetime):
+        return max(0.0, timing(delay)["dueAt"] / 1000 - time.time())
+    return seconds(delay, clamp=True)
+
+
 def timing(delay: Duration | datetime | None) -> dict[str, int]:
     """The fields that delay a message. A delay is often computed, so one that has passed counts as zero."""
     if delay is None:
         return {}
-    if not isinstance(delay, datetime):
+    if not isinstance(delay := _as_time(delay), datetime):
         return {"delayMs": math.ceil(seconds(delay, clamp=True) * 1000)}
     if delay.utcoffset() is None:
         raise ValueError(f"{delay!r} needs a time zone")

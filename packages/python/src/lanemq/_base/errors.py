@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Literal, NamedTuple
 
-from .durations import Duration, seconds
+from .durations import Duration, seconds_until
 
 # The 5xx codes that promise that the request had no effect.
 NOT_APPLIED = frozenset(
@@ -54,6 +55,7 @@ def _restore(kind: type[Exception], args: tuple[Any, ...]) -> Exception:
 class RetryLater(PicklableError):
     """Raise it to run the job again after `delay`. The job keeps its place in its lane, and uses no retry.
 
+    `delay` may also be a datetime, or the text of a `Retry-After` header.
     With `pause`, no other job of its account or queue starts until then either, on any worker.
     A delay below 0.1 seconds grows with each further run of the job, up to a minute.
     With `pause`, it starts at a second.
@@ -63,7 +65,7 @@ class RetryLater(PicklableError):
 
     def __init__(
         self,
-        delay: Duration,
+        delay: Duration | datetime,
         reason: str = "the task asked for a delay",
         *,
         pause: Literal["account", "queue"] | None = None,
@@ -71,7 +73,7 @@ class RetryLater(PicklableError):
         if pause not in (None, "account", "queue"):
             raise ValueError(f"pause must be 'account' or 'queue', got {pause!r}")
         super().__init__(reason)
-        self.delay = seconds(delay, clamp=True)
+        self.delay = seconds_until(delay)
         self.pause = pause
 
 
@@ -83,9 +85,9 @@ def strongest(delays: Iterable[RetryLater]) -> RetryLater:
 class Retry(PicklableError):
     """Raise it to fail with a delay of your choice. Unlike `RetryLater`, it uses a retry. `retry_on` does not apply."""
 
-    def __init__(self, delay: Duration, reason: str = "the task asked for a retry") -> None:
+    def __init__(self, delay: Duration | datetime, reason: str = "the task asked for a retry") -> None:
         super().__init__(reason)
-        self.delay = seconds(delay, clamp=True)
+        self.delay = seconds_until(delay)
 
 
 class DeadLetter(PicklableError):

@@ -81,6 +81,15 @@ def _all_waiters(task: asyncio.Task[Any], main: object) -> list[asyncio.Future[A
     return found
 
 
+_guarded_waiters: Any = _false_on_error(cast(Any, _all_waiters))
+
+
+def waiters_of(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> list[asyncio.Future[Any]]:
+    """The task, and the tasks and futures between it and `main`."""
+    found: Any = _guarded_waiters(task, main) or [task]
+    return [each for each in found if each is not None and each is not main]
+
+
 @_false_on_error
 def is_awaited(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
     """`main` is sure to wait for the task. A callback that is not known, such as a tracer's, proves nothing."""

@@ -18,12 +18,12 @@ from typing import Any, Literal, Protocol
 from .._base import orm
 from .._base.clock import EventLoop, is_frozen, monotonic
 from .._base.drivers import run_blocking
-from .._base.errors import DeadLetter, Retry, RetryLater, Suspended, Wait, strongest
+from .._base.errors import DeadLetter, LaneError, Retry, RetryLater, Suspended, Wait, strongest
 from .._base.leftovers import end_leftovers
 from .._base.runtime import log, on_io_thread, runtime
 from .._base.thread_calls import ThreadCalls, current_calls, track_thread_calls
 from .._values.encoding import to_json, with_field
-from .._values.zones import WithZones
+from .._values.logged_hint import WithHint
 
 type RunIn = Literal["loop", "thread", "process"]
 type StopReason = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
@@ -190,7 +190,7 @@ class Message:
     async def _after_hooks(self) -> None:
         self._is_in_hooks = False
 
-    async def _store_zones(self, result: WithZones) -> None:
+    async def _store_hint(self, result: WithHint) -> None:
         """Only the result of a task can have any."""
 
     def _after_own_ack(self, is_applied: bool) -> None:
@@ -378,8 +378,8 @@ class Handler:
             ack = self._completed(message, value)
         if self.hooks:
             ack = run_blocking(self._end_hooks(message, ack))
-        if isinstance(ack.result, WithZones):
-            run_blocking(message._store_zones(ack.result))
+        if isinstance(ack.result, WithHint):
+            ack.result = run_blocking(_with_stored_hint(message, ack.result))
         while message._has_busy_threads(ack):
             if runner is None:
                 time.sleep(THREAD_POLL_SECONDS)
@@ -407,8 +407,8 @@ class Handler:
             ack = self._completed(message, value)
         if self.hooks:
             ack = await self._end_hooks(message, ack)
-        if isinstance(ack.result, WithZones):
-            await message._store_zones(ack.result)
+        if isinstance(ack.result, WithHint):
+            ack.result = await _with_stored_hint(message, ack.result)
         return ack
 
     async def _end_hooks(self, message: Message, ack: Ack) -> Ack:
@@ -464,9 +464,22 @@ class Handler:
         try:
             result = None if value is None else within(self.encode_result(message, value), message._result_bytes_max)
         except BaseException as error:
-            log.error("the result of %s was not stored: %s", message, error)
-            result = to_json({RESULT_ERROR: ascii(error)[:500]})
+            result = _unstored(message, error)
         return Ack("completed", result=result)
+
+
+def _unstored(message: Message, error: BaseException) -> bytes:
+    log.error("the result of %s was not stored: %s", message, error)
+    return to_json({RESULT_ERROR: ascii(error)[:500]})
+
+
+async def _with_stored_hint(message: Message, result: WithHint) -> bytes:
+    """Without its hint the result would arrive changed, so an error then takes its place."""
+    try:
+        await message._store_hint(result)
+    except (LaneError, DeadLetter, asyncio.CancelledError) as error:
+        return _unstored(message, error)
+    return result
 
 
 def _exit_without_suppressing(manager: AbstractContextManager[object], *exception: Any) -> None:

@@ -10,7 +10,7 @@ from .._base.durations import Duration, whole_seconds
 from .._base.errors import LaneError
 from .._transport.transport import Request, Transport
 from .._values.encoding import result_seconds, to_json
-from .._values.zones import WithZones
+from .._values.logged_hint import WithHint
 from .message import Ack, Message, within
 from .push import Push, SendSpan, require_encryption
 
@@ -54,7 +54,7 @@ class Transaction:
         self._client = client
         self._messages: list[Message] = []
         self._acks: list[bytes] = []
-        self._zones: list[tuple[Message, WithZones]] = []
+        self._hinted: list[tuple[Message, WithHint]] = []
         self._pushes: list[Push] = []
         self._keys: list[bytes] = []
 
@@ -66,8 +66,8 @@ class Transaction:
         ttl = None if result_ttl is None else result_seconds(result_ttl)
         self._acks.append(ack.encode(message, ttl, type="ack", consumerGroup=message._wire["consumerGroup"]))
         self._messages.append(message)
-        if isinstance(ack.result, WithZones):
-            self._zones.append((message, ack.result))
+        if isinstance(ack.result, WithHint):
+            self._hinted.append((message, ack.result))
         return self
 
     def push(self, *pushes: Push) -> Self:
@@ -115,8 +115,8 @@ class Transaction:
         try:
             for message in self._messages:
                 await message._before_own_ack()
-            for message, result in self._zones:
-                await message._store_zones(result)
+            for message, result in self._hinted:
+                await message._store_hint(result)
             response = await self._client._transport.send(
                 Request("POST", "/api/v1/transaction", body, is_repeatable=False)
             )

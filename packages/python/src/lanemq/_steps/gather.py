@@ -27,11 +27,11 @@ from .._values.conversion import Converter, well_formed, without_values
 from .._values.encoding import to_json
 from .._values.job_format import ID_HEADER, SEPARATOR, JobAddress, account_of, escape_account
 from .._values.job_options import MODE_HEADER, PRIORITY_HEADER, UNIQUE_HEADER
+from .._values.logged_hint import may_lack_hint
 from .._values.unset import parts_of
-from .._values.zones import may_lack_zone, with_zones
 from .child_ranges import store_child_ranges
 from .job_log import ENTRIES_MAX, JobLog, log_route
-from .logged_zones import copied_zones, copy_zones, with_event_zones
+from .logged_hints import copied_hints, copy_hints, event_hint
 from .parents import (
     ANCESTORS_HEADER,
     ANCESTORS_MAX,
@@ -83,7 +83,7 @@ class ChildrenFailed(DeadLetter):
 class ChildJob[R](Push):
     """What `gather` needs of a `PreparedJob`."""
 
-    _decode_result: Callable[[Any], R]
+    _decode_result: Callable[..., R]
     _arguments: dict[str, Any]
     _converter: Converter
     _random_key: str | None
@@ -444,16 +444,16 @@ class Gather:
             await self._log.refresh()
             self._read_log()
         ended = {index: each for index, each in ended.items() if index not in self._outcomes}
-        zoned = {at: (self._child(at).name, rows[at]) for at in ended if self._may_lack_zone(at, rows[at])}
-        await copy_zones(self._log, self._id, zoned)
+        hinted = {at: (self._child(at).name, rows[at]) for at in ended if self._may_lack_hint(at, rows[at])}
+        await copy_hints(self._log, self._id, hinted)
         await self._store({index: each for index, each in ended.items() if each[0] != "failed"})
         return {index: each for index, each in ended.items() if each[0] == "failed"}
 
-    def _may_lack_zone(self, index: int, status: dict[str, Any]) -> bool:
+    def _may_lack_hint(self, index: int, status: dict[str, Any]) -> bool:
         if not status.get("log") or status.get("result") is None:
             return False
         try:
-            return may_lack_zone(self._jobs[index]._decode_result(status["result"]))
+            return may_lack_hint(self._jobs[index]._decode_result(status["result"]))
         except ValueError:
             # A deploy may correct the type.
             return True
@@ -494,8 +494,8 @@ class Gather:
                 await Parents(self._log.client).cancel(children.values(), (name_of(self._parent).id,))
 
     async def _results(self, ended: dict[int, tuple[str, Any]], *, return_outcomes: bool) -> list[Any]:
-        zones = copied_zones(self._log, self._id)
-        outcomes = [self._outcome(index, *ended[index], zones.get(index)) for index in range(len(self._jobs))]
+        hints = copied_hints(self._log, self._id)
+        outcomes = [self._outcome(index, *ended[index], hints.get(index)) for index in range(len(self._jobs))]
         if return_outcomes:
             return outcomes
         if failures := [each for each in outcomes if not each.succeeded]:
@@ -506,7 +506,7 @@ class Gather:
             raise ChildrenFailed(f"{summary}\nChild: {failures[0].id}", outcomes)
         return [each.result for each in outcomes]
 
-    def _outcome(self, index: int, outcome: str, value: Any, zones: Any) -> ChildOutcome[Any]:
+    def _outcome(self, index: int, outcome: str, value: Any, hint: Any) -> ChildOutcome[Any]:
         address = self._address(index)
         job_id = (address.dated(self._prepared_ms) if self._jobs[index]._is_dated else address).encode()
         if outcome != "succeeded":
@@ -514,8 +514,8 @@ class Gather:
         if isinstance(value, dict) and value.keys() == {RESULT_ERROR}:
             return ChildOutcome(job_id, False, outcome, error=f"its result was not stored: {value[RESULT_ERROR]}")
         try:
-            result = with_event_zones(self._log, f"{self._id}:{index}", value, self._jobs[index]._decode_result(value))
-            return ChildOutcome(job_id, True, outcome, with_zones(result, value, zones) if zones else result)
+            hint = hint or event_hint(self._log, f"{self._id}:{index}", value)
+            return ChildOutcome(job_id, True, outcome, self._jobs[index]._decode_result(value, hint))
         except ValueError as error:
             if value is None:
                 return ChildOutcome(job_id, False, outcome, error="its result was not stored or has expired")

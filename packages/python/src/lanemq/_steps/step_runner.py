@@ -52,6 +52,7 @@ from .._values.encoding import UnfitValue, to_json
 from .._values.hints import rows_in
 from .._values.libraries import has_unsaved
 from .._values.parts import is_json, loaded
+from .._values.relations import related_to, with_changed_relations
 from .caught_errors import CaughtErrors
 from .endings import GRACE_SECONDS, POLL_SECONDS, Call, Endings, current_branch, current_task, settle
 from .gather import Gather, release_children
@@ -59,6 +60,7 @@ from .grace_clock import GraceClock
 from .job_log import VALUE_BYTES_MAX, Appender, JobLog, LogEntry
 from .output_writer import CHUNK_BYTES_MAX, Writer
 from .step_output import StepOutput
+from .stray_errors import StrayErrors
 from .waits import Over
 
 _NAME_BYTES_MAX = 200
@@ -153,6 +155,7 @@ class Steps:
         """Those of the steps that have failed."""
         self._unwinding: set[asyncio.Task[Any]] = set()
         """The asyncio tasks whose last call was such a step."""
+        self._strays = StrayErrors(main_task)
         self._unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self._late_steps: set[str] = set()
         """Those whose coroutine started only after the task had ended, so that they never ran."""
@@ -193,6 +196,7 @@ class Steps:
 
         ending = self._begin(name, step.outer, is_wait=False)
         self._caught.add_work(ending, is_step=True)
+        was_awaited = self._strays.is_awaited()
         try:
             entry = await self._in_turn(ending, run)
         except BaseException as error:
@@ -200,6 +204,7 @@ class Steps:
             self._names.difference_update([name, *step.inner_names])
             if isinstance(error, Exception):
                 self._errors.append(error)
+                self._strays.note(was_awaited=was_awaited)
                 for each in () if ending.is_replayed else leaves(error):
                     if isinstance(each, RetryLater) and each.pause:
                         reason = (Ack.of(each).error or "")[:4096]
@@ -296,6 +301,8 @@ class Steps:
             rows = [] if is_json(value) else list(rows_in(value, set()))
             if has_unsaved(rows):
                 raise UnfitValue("the row, or a related one, is new or has unsaved changes")
+            if related := related_to(rows):
+                value = await _call(step.name, functools.partial(with_changed_relations, value, related))
             return encode(converter)
         except Exception as error:
             cure, reason = "Return up to 1 MiB of the type that its function declares", without_values(error)
@@ -644,6 +651,9 @@ class Steps:
         place = self._endings.calls_outside_steps
         self._misuse = self._misuse or self._caught.late_class()
         await self._finish_calls()
+        has_returned = error is None and self._state is _State.ENDING and self._job._stop_reason is None
+        stray = await self._strays.unretrieved() if has_returned else None
+        error = error or stray
         causes = [] if error is None else [error, *leaves(error)]
         # A failed step is retried now, and not after a wait that may depend on it.
         suspends = self._state is _State.SUSPENDED and not any(
@@ -661,6 +671,8 @@ class Steps:
         self.raise_if_misused()
         if suspends:
             self.raise_if_suspended()
+        if stray is not None:
+            raise stray
 
     async def _finish_calls(self) -> None:
         with self._lock:

@@ -12,7 +12,7 @@ from .._base.errors import DeadLetter, EventTimeout, Wait
 from .._values.conversion import Converter, without_values
 from .._values.encoding import to_json
 from .job_log import JobLog
-from .logged_zones import with_event_zones
+from .logged_hints import event_hint
 
 type Length = Callable[[], dict[str, int]]
 
@@ -53,7 +53,7 @@ async def _event_value(log: JobLog, name: str, sent: Any, converter: Converter, 
     corrected = log.get(reopened, "event")
     if corrected is None or not corrected.is_outside:
         try:
-            value = with_event_zones(log, name, sent, converter.decode(sent))
+            value = converter.decode(sent, hint=event_hint(log, name, sent))
         except ValueError as error:
             if not log.get(Prefix.ENDED.of(name)):
                 await log.put(reopened, b"null")

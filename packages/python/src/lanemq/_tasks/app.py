@@ -142,7 +142,7 @@ class App:
         address = JobAddress.decode(job_id)
         if address.queue not in self.queues:
             raise ValueError(f"the job belongs to the queue {address.queue!r}, which this app does not declare")
-        return JobRef(self.client, address, lambda result: result)
+        return JobRef(self.client, address, lambda result, _hint=None: result)
 
     async def aworkers(self) -> list[WorkerInfo]:
         """The live workers of both SDKs, in all queues that the token may read."""

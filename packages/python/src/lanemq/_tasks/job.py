@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from contextvars import ContextVar
 
 from .._steps.job_log import JobLog
-from .._steps.logged_zones import store_result_zones
+from .._steps.logged_hints import store_result_hint
 from .._steps.step_calls import StepCalls
 from .._values.job_format import JobAddress, account_of, address_of
 from .._values.job_options import Headers
-from .._values.zones import WithZones
+from .._values.logged_hint import WithHint
 
 current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 
@@ -53,9 +53,9 @@ class Job(StepCalls):
         """
         return max(0, int(self._wire.get("retryLimit", 0)) - self.failures)
 
-    async def _store_zones(self, result: WithZones) -> None:
+    async def _store_hint(self, result: WithHint) -> None:
         if not self._is_acked_by_handler:
-            await store_result_zones(self, JobLog(self, self._appender), result)
+            await store_result_hint(self, JobLog(self, self._appender), result)
 
     def __repr__(self) -> str:
         return f"task {self.task!r} (job {self.id} in partition {self.partition!r} of queue {self.queue!r})"

@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, cast
+from typing import Any
 
 from .._base.clock import monotonic
 from .._base.drivers import blocking, driver, run_blocking
@@ -18,7 +18,7 @@ from .._base.runtime import log
 from .._client.client import Client
 from .._client.status import Status
 from .._steps.job_log import log_route
-from .._steps.logged_zones import event_entries, with_result_zones
+from .._steps.logged_hints import event_entries, result_hint
 from .._steps.parents import blocked_lanes, lane_digest
 from .._steps.step_runner import check_name
 from .._transport.resend import through_outage
@@ -49,9 +49,7 @@ class JobRef[R]:
     _takes_message_id = False
     """A later job may have the same key, so the ID should have the message ID, unless it has been read already."""
 
-    def __init__(
-        self, client: Client, address: JobAddress, decode: Callable[[Any], R], task: str | None = None
-    ) -> None:
+    def __init__(self, client: Client, address: JobAddress, decode: Callable[..., R], task: str | None = None) -> None:
         self._client = client
         self._address = address
         self._decode = decode
@@ -133,10 +131,12 @@ class JobRef[R]:
             raise self._failure(f"the job completed, but its result was not stored: {status.result_error}", status)
         try:
             value = self._decode(status.result)
+            if hint := await result_hint(self._client, self._address, status, value):
+                value = self._decode(status.result, hint)
         except ValueError as error:
             reason = "was not stored or has expired" if status.result is None else f"has another type: {error}"
             raise self._failure(f"the job completed, but its result {reason}", status) from error
-        return cast(R, await with_result_zones(self._client, self._address, status, value))
+        return value
 
     def _failure(self, message: str, status: Status) -> JobFailed:
         return JobFailed(f"{message}\nJob ID: {self.id}", status)

@@ -175,7 +175,7 @@ class Queue:
 
     def job(self, partition: str, key: str) -> JobRef[Any]:
         """A job that another language or SQL has enqueued, by its partition and `transactionId`."""
-        return JobRef(self.app.client, JobAddress(self.name, partition, key), lambda result: result)
+        return JobRef(self.app.client, JobAddress(self.name, partition, key), lambda result, _hint=None: result)
 
     async def acounts(self, **filters: Unpack[AccountFilter]) -> dict[Phase, int]:
         """The number of jobs in each phase."""

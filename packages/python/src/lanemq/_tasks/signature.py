@@ -130,5 +130,5 @@ class Signature:
             return Converter(Any).encode_returned(value, f"task {self._name!r}", "result")
         return self.encode_result(value)
 
-    def decode_result(self, data: Any) -> Any:
-        return self._result.decode(data, "result")
+    def decode_result(self, data: Any, hint: Any = None) -> Any:
+        return self._result.decode(data, "result", hint)

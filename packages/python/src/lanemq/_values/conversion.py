@@ -26,9 +26,9 @@ from .coercion import FORM_ADVICE, forms_in, refuse_repeated_fields, wants_stric
 from .differences import Difference, differences, dropped_keys
 from .encoding import JSON_CONFIG, UnfitValue, to_json
 from .libraries import is_row
+from .logged_hint import WithHint
 from .parts import has_fields, loaded, parts
 from .schemas import adapter_for, as_parameters, decode_json, is_adjusted, nodes
-from .zones import WithZones
 
 # JSON keeps every string, boolean and finite number, but Python's parsers refuse a number with more digits.
 DIGITS_MAX = 4000
@@ -45,8 +45,6 @@ class Encoded:
     text: bytes
     found: list[Difference]
     """What differs for a receiver that has the hint and the unset fields."""
-    found_without: list[Difference] = field(default_factory=list)
-    """The same for one that has only the text."""
     hint: hints.Hint = field(default_factory=dict)
     unset: list[tuple[_unset.Located, list[str]]] = field(default_factory=list)
     data: Any = None
@@ -146,24 +144,24 @@ class Converter:
             # The session of an ORM row refuses the copy for as long as the original lives.
             before = [Difference("converted", place, f"does not fit its type: {without_values(error)}")]
             with contextlib.suppress(Exception):
-                encoded = self._with_hints(value, json.loads(text), Encoded(text, before), use, place, call)
+                encoded = self._with_hints(value, json.loads(text), text, use, place, call)
                 if encoded.hint and not _has_changes(encoded.found):
                     return encoded
             raise
         if before:
             with contextlib.suppress(ValueError):
-                return self._with_hints(value, received, Encoded(text, before), use, place, call)
-        return Encoded(text, before, before)
+                return self._with_hints(value, received, text, use, place, call)
+        return Encoded(text, before)
 
-    def _with_hints(self, value: Any, received: Any, plain: Encoded, use: Use, place: str, call: Any) -> Encoded:
-        data = json.loads(plain.text)
+    def _with_hints(self, value: Any, received: Any, text: bytes, use: Use, place: str, call: Any) -> Encoded:
+        data = json.loads(text)
         if hint := hints.describe(value, received, data, self._classes(use, call)):
             received = self.read(data, hint, use, call)
         unset = list(_unset.find(value, received, data))
         for located, names in unset:
             _unset.restore(located.model, names)
         found = list(differences(value, received, place))
-        return Encoded(plain.text, found, plain.found, hint, unset, data if hint or unset else None)
+        return Encoded(text, found, hint, unset, data if hint or unset else None)
 
     def read(self, data: Any, hint: Any, use: Use, call: Any = None) -> Any:
         text = pydantic_core.to_json(data)
@@ -213,7 +211,7 @@ class Converter:
             return start + text
         valid = self.validate(value)
         encoded = self.encode(valid, use, "result", call)
-        found, end, zones = encoded.found, b"", None
+        end, logged = b"", None
         if encoded.hint and use == "step":
             end = b',"types":' + to_json(encoded.hint)
         elif encoded.hint:
@@ -223,13 +221,11 @@ class Converter:
             hosts = _unset.objects_in(encoded.data) if takes_any else _unset.records_in(valid, encoded.data)
             if (host := next(hosts, None)) is not None:
                 _unset.mark(host, [encoded.hint])
-            elif hints.has_class(encoded.hint):
-                found = encoded.found_without
             else:
-                zones = encoded.hint
+                logged = encoded.hint
         text = encoded.marked() + end
-        refuse(owner, [*found, *(dropped_keys(value, valid) if "typed-dict" in self._node_types else ())])
-        return WithZones.of(text, zones) if zones else start + text
+        refuse(owner, [*encoded.found, *(dropped_keys(value, valid) if "typed-dict" in self._node_types else ())])
+        return WithHint.of(text, logged) if logged else start + text
 
 
 def _has_changes(found: list[Difference]) -> bool:
@@ -359,7 +355,7 @@ def encode_event(name: str, value: Any) -> bytes:
     if hint and host is not None:
         _unset.mark(host, [hint])
     elif hint:
-        return WithZones.of(text, hint)
+        return WithHint.of(text, hint)
     return _unset.escaped(pydantic_core.to_json(data) if models or hint else text)
 
 

@@ -17,6 +17,7 @@ from .parts import SCALARS, has_fields, is_json, parts
 
 _LOSES_ZONE = "would lose its time zone inside a set or key. Convert it to UTC first."
 _EXCLUDED = "is excluded from JSON. Use a model without that field."
+_PRIVATE = "is a private attribute, which is not sent, and would arrive as its default. Make it a field."
 _COLLECTIONS = (list, tuple, deque, set, frozenset)
 _BYTES_ADVICE = (
     "Declare bytes as `bytes`, outside a union with `str`. In a model, set both ser_json_bytes and val_json_bytes, "
@@ -111,7 +112,7 @@ def _of_objects(sent: Any, received: Any, place: str) -> Iterator[Difference]:
 
     if not issubclass(kind, BaseModel):
         for field in dataclasses.fields(kind):
-            # Like the private attributes of a model, such a field is not a part of the value.
+            # `==` ignores such a field too.
             if field.compare or not field.name.startswith("_"):
                 # The class computes a field without `init` again.
                 yield from (each if field.init else each._replace(kind="converted") for each in of_field(field.name))
@@ -120,6 +121,9 @@ def _of_objects(sent: Any, received: Any, place: str) -> Iterator[Difference]:
         for each in of_field(name):
             yield Difference("changed", f"{place}.{name}", _EXCLUDED) if info.exclude else each
     yield from differences(_extra(sent), _extra(received), place)
+    for name in kind.__private_attributes__:
+        if any(each.kind != "equal" for each in of_field(name)):
+            yield Difference("changed", f"{place}.{name}", _PRIVATE)
     if (sent.model_fields_set ^ received.model_fields_set) & kind.model_fields.keys():
         yield Difference("converted", place, "would arrive with all its fields set. Pass them all, or move the model.")
 

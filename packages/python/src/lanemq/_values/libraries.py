@@ -10,6 +10,9 @@ from typing import Any
 
 from pydantic import BaseModel
 
+RELATED = "related:"
+"""Begins the name of a column that holds a related Django row."""
+
 
 def origin_of(kind: type) -> Any:
     """Pydantic makes a subclass for each parametrization of a generic model."""
@@ -30,6 +33,10 @@ def is_of_api_client(kind: Any) -> bool:
 
 def _is_django(kind: type, name: str, module: str = "django.db.models") -> bool:
     return issubclass(kind, getattr(sys.modules.get(module), name, ()))
+
+
+def is_django_row(value: Any) -> bool:
+    return _is_django(type(value), "Model")
 
 
 def is_row(kind: type) -> bool:
@@ -124,7 +131,11 @@ def build_row(kind: Any, columns: dict[str, Any], database: str | None, changed:
         return row
     names = [field.attname for field in kind._meta.concrete_fields if field.attname in columns]
     row = kind.from_db(database, names, [columns[name] for name in names])
-    vars(row).update(columns)
+    for name, value in columns.items():
+        if name.startswith(RELATED):
+            row._state.fields_cache[name.removeprefix(RELATED)] = value
+        else:
+            vars(row)[name] = value
     row._state.adding = database is None
     return row
 

@@ -1,4 +1,4 @@
-"""The zones of a result or event whose JSON has no object to hold them. They go into an entry of the job's log."""
+"""The hint of a result or event whose JSON has no object to hold it. It goes into an entry of the job's log."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from .parts import parts
 from .unset import without_result_keys
 
 
-class WithZones(bytes):
+class WithHint(bytes):
     """JSON text, with the hint that it lacks."""
 
     hint: hints.Hint
 
     @staticmethod
-    def of(text: bytes, hint: hints.Hint) -> WithZones:
-        made = WithZones(text)
+    def of(text: bytes, hint: hints.Hint) -> WithHint:
+        made = WithHint(text)
         made.hint = hint
         return made
 
@@ -34,11 +34,12 @@ def entry_name(owner: str, data: Any) -> str:
     return Prefix.VALUE_ZONES.of(hashlib.sha256(text.encode()).hexdigest()[:32])
 
 
-def may_lack_zone(value: Any) -> bool:
+def may_lack_hint(value: Any) -> bool:
+    """A string or list may stand for another standard type."""
+    return type(value) in (str, list) or _may_lack_zone(value)
+
+
+def _may_lack_zone(value: Any) -> bool:
     if isinstance(value, datetime):
         return value.tzinfo is not None and not hasattr(value.tzinfo, "key")
-    return any(map(may_lack_zone, parts(value).values()))
-
-
-def with_zones(value: Any, data: Any, hint: Any) -> Any:
-    return hints.restore(value, without_result_keys(data), hint, None)
+    return any(map(_may_lack_zone, parts(value).values()))

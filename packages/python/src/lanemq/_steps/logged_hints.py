@@ -1,8 +1,7 @@
-"""Writes and reads the log entries that hold the zones of a result or event."""
+"""Writes and reads the log entries that hold the hint of a result or event."""
 
 from __future__ import annotations
 
-import asyncio
 import functools
 import itertools
 from collections.abc import Iterator
@@ -10,40 +9,36 @@ from typing import Any
 from uuid import uuid4
 
 from .._base.entry_names import Prefix
-from .._base.errors import DeadLetter, LaneError
-from .._base.runtime import log as logger
 from .._client.client import Client
 from .._client.message import Message
 from .._client.status import Status
 from .._values.encoding import to_json
 from .._values.job_format import JobAddress
-from .._values.zones import WithZones, entry_name, may_lack_zone, with_zones
+from .._values.logged_hint import WithHint, entry_name, may_lack_hint
 from .job_log import JobLog, encode_entry, log_route
 from .parents import EVENT_HEADER, parent_of
-from .watches import JobName
+from .watches import JobName, unless_refused
 
 
-async def store_result_zones(job: Message, log: JobLog, result: WithZones) -> None:
+async def store_result_hint(job: Message, log: JobLog, result: WithHint) -> None:
     """As output without chunks, which every reader of the result may read."""
     value: dict[str, Any] = {"step": None, "chunks": [], "of": result.entry_name(""), "types": result.hint}
     parent, place = parent_of(job.headers), job.headers.get(EVENT_HEADER)
-    try:
-        await log.append([encode_entry("output", Prefix.VALUE_ZONES.of(uuid4()), to_json(value))])
-        if parent and place:
-            entries = [{"name": result.entry_name(place), "value": result.hint}]
+    await log.append([encode_entry("output", Prefix.VALUE_ZONES.of(uuid4()), to_json(value))])
+    if parent and place:
+        entries = [{"name": result.entry_name(place), "value": result.hint}]
+        with unless_refused():
             await log.client.arequest("POST", log_route(*parent), {"entries": entries})
-    except (LaneError, DeadLetter, asyncio.CancelledError) as error:
-        # The work is done, so the job must not run again.
-        logger.warning("the time zones in the result of %s were not stored: %r", job, error)
 
 
-async def with_result_zones(client: Client, address: JobAddress, status: Status, value: Any) -> Any:
-    if status.log is None or not may_lack_zone(value):
-        return value
-    return with_zones(value, status.result, await _read_zones(client, JobName(*address[:3]), status.log, status.result))
+async def result_hint(client: Client, address: JobAddress, status: Status, value: Any) -> Any:
+    """`value` is the result as it is without a hint."""
+    if status.log is None or not may_lack_hint(value):
+        return None
+    return await _read_hint(client, JobName(*address[:3]), status.log, status.result)
 
 
-async def _read_zones(client: Client, job: JobName, counts: Any, result: Any) -> Any:
+async def _read_hint(client: Client, job: JobName, counts: Any, result: Any) -> Any:
     """`counts` is the member `log` of the job's status."""
     # Only events from outside can follow the entry.
     start, name, hint = max(0, counts["length"] - counts["events"] - 1), entry_name("", result), None
@@ -56,11 +51,11 @@ async def _read_zones(client: Client, job: JobName, counts: Any, result: Any) ->
             return hint
 
 
-async def copy_zones(log: JobLog, gather: str, children: dict[int, tuple[JobName, dict[str, Any]]]) -> None:
-    """Copies to a parent's log the zones of the results that it has read from its children's statuses."""
+async def copy_hints(log: JobLog, gather: str, children: dict[int, tuple[JobName, dict[str, Any]]]) -> None:
+    """Copies to a parent's log the hints of the results that it has read from its children's statuses."""
     groups: dict[bytes, list[int]] = {}
     for index, (child, status) in children.items():
-        read = functools.partial(_read_zones, log.client, child, status["log"], status["result"])
+        read = functools.partial(_read_hint, log.client, child, status["log"], status["result"])
         if hint := await log.through_outage(read):
             groups.setdefault(to_json(hint), []).append(index)
     free_names = (name for name in _copy_names(gather) if not log.get(name))
@@ -68,13 +63,13 @@ async def copy_zones(log: JobLog, gather: str, children: dict[int, tuple[JobName
         await log.put(next(free_names), b'{"types":%s,"children":%s}' % (text, to_json(indexes)))
 
 
-def copied_zones(log: JobLog, gather: str) -> dict[int, Any]:
+def copied_hints(log: JobLog, gather: str) -> dict[int, Any]:
     """By the index of the child."""
-    zones: dict[int, Any] = {}
+    found: dict[int, Any] = {}
     names = _copy_names(gather)
     while entry := log.get(next(names)):
-        zones |= dict.fromkeys(entry.value["children"], entry.value["types"])
-    return zones
+        found |= dict.fromkeys(entry.value["children"], entry.value["types"])
+    return found
 
 
 def _copy_names(gather: str) -> Iterator[str]:
@@ -83,12 +78,12 @@ def _copy_names(gather: str) -> Iterator[str]:
 
 def event_entries(name: str, text: bytes) -> bytes:
     entries = [encode_entry("event", name, text)]
-    if isinstance(text, WithZones):
+    if isinstance(text, WithHint):
         entries.append(encode_entry("event", text.entry_name(name), to_json(text.hint)))
     return b",".join(entries)
 
 
-def with_event_zones(log: JobLog, owner: str, data: Any, value: Any) -> Any:
+def event_hint(log: JobLog, owner: str, data: Any) -> Any:
     """`owner` is the name of an event, or the place of a child in its gather."""
-    entry = log.get(entry_name(owner, data), "event") if may_lack_zone(value) else None
-    return value if entry is None else with_zones(value, data, entry.value)
+    entry = log.get(entry_name(owner, data), "event")
+    return entry and entry.value
