@@ -85,7 +85,7 @@ const withoutUnused = {
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/](start-check|binary-pop)\.js$/ }, () => ({
       contents:
-        'function unused() { throw new Error("the dashboard does not pop") } export { unused as checkStart, unused as startMistake, unused as readPopped }',
+        'function unused() { throw new Error("the dashboard does not pop") } export { unused as defaultStartMistake, unused as startMistake, unused as readPopped }',
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]producer[\\/]buffer\.js$/ }, ({ path }) => ({
       contents: `${readFileSync(path, 'utf8').replace('new MessageBuffer(', 'unused(')}

@@ -114,7 +114,7 @@ test('a new group names its start if there is something to skip', async () => {
   const queue = (await filled(1, 2)).wait(false).batch(10);
   await queue.namespace(queue.name).create();
   const group = queue.group('g');
-  const choices = refused(/group g is new on queue .*which has 2 messages: .*'all'.*'new'/);
+  const choices = refused(/group g is new on queue .*which has messages: .*'all'.*'new'/);
   for (const call of [
     () => group.pop(),
     () => group.pop(),
@@ -216,10 +216,10 @@ test('a transaction in a batch handler must not pass a message', async () => {
 test('a nack for a message that the cursor has passed is refused', async () => {
   const [first, second, third] = await (await filled(1, 2, 3)).batch(10).pop();
   await client.ack(second);
-  assert.equal((await client.ack(first, 'failed')).success, false);
+  await assert.rejects(client.ack(first, 'failed'), { code: 'conflict' });
   await client.ack(third, 'dlq');
   for (const status of ['failed', 'retry', 'dlq'] as const)
-    assert.equal((await client.ack(first, status)).success, false, 'after the end of the lease');
+    await assert.rejects(client.ack(first, status), { code: 'conflict' }, 'after the end of the lease');
   assert.equal((await client.ack(first)).success, true);
   assert.equal((await client.ack(third, 'dlq')).success, true, 'a repeat');
 });
@@ -230,7 +230,8 @@ test('a late nack is refused on a queue without dead letters too', async () => {
   const [completed, dropped] = await queue.batch(10).pop();
   await client.ack(completed);
   for (const time of ['first', 'repeated']) assert.equal((await client.ack(dropped, 'failed')).success, true, time);
-  for (const status of ['failed', 'retry'] as const) assert.equal((await client.ack(completed, status)).success, false);
+  for (const status of ['failed', 'retry'] as const)
+    await assert.rejects(client.ack(completed, status), { code: 'conflict' });
 });
 
 test('follow() throws at a gap, unless it has onMissed', async () => {
@@ -478,7 +479,6 @@ test('an option or word that a call does not declare is refused, with what to wr
     [() => client.admin.listMessages({ queu: 'orders' }), /queu/],
     [() => new LaneClient({ url: broker.url, retry429: { attempts: 1 } } as never), /no option attempts/],
     [() => minutes.aggregate({ maxPrice: () => 1 }), /write \{ maxPrice: \{ sum: fn \} \}, or min, max or avg/],
-    [() => Stream.from(queue).to(queue.partition('p')), /use \.to\(queue, \{ partition \}\)/],
   ];
   for (const [call, says] of cases) await assert.rejects(async () => await call(), refused(says), String(says));
   assert.deepEqual([await stored(queue.name), await client.timers.count(queue)], [[1], 0]);

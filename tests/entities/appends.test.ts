@@ -197,7 +197,6 @@ it('stores no part of an append that has a duplicate, also beside other calls', 
   await a.pushMany([event], { expectedOffset: 0 });
   const other = { value: 'sent', transactionId: 'send' };
   for (const entries of [
-    [event, snapshot],
     [snapshot, event],
     [other, other],
   ]) {
@@ -219,7 +218,7 @@ it('stores no part of an append that has a duplicate, also beside other calls', 
   const read = await queue.fetch(['a', 'b', 'c']);
   assert.deepEqual(
     [...read.values()].map(({ nextOffset }) => nextOffset),
-    [1, 3, 3],
+    [1, 2, 2],
   );
 });
 

@@ -39,6 +39,11 @@ function callsOn(queue) {
       seen.last = records.at(-1) ?? seen.last;
       return { data: records.map(({ payload }) => payload), nextOffset, restarted };
     },
+    async missed({ missed: offset }) {
+      const told = [];
+      const read = await queue.fetch('a', { offsets: { a: offset }, onMissed: (...facts) => told.push(...facts) });
+      return [...told, ...read.get('a').records.map(({ payload }) => payload)];
+    },
     async changedSince() {
       const { partitions, reset, safeTime } = await queue.changedSince(seen.since);
       seen.since = safeTime;

@@ -238,7 +238,7 @@ describe('consumer groups', () => {
       [false, 'Queue not found or has no partitions', 0, group],
     );
     await client.configure(queue);
-    assert.equal((await askSeek(client, group, queue)).status, 404);
+    assert.equal((await askSeek(client, group, queue)).status, 200);
     await client.pushAll(queue, 'p', ['a']);
     const partition = await askSeek(client, group, queue, { toEnd: true }, 'nobody');
     assert.deepEqual([partition.status, partition.body.error], [404, 'Partition not found']);
@@ -259,12 +259,11 @@ describe('consumer groups', () => {
     assert.equal(long.status, 413);
   });
 
-  it('gives a group that never existed positions by a seek, and leaves its start to its first pop', async () => {
+  it('gives a group that never existed positions by a seek, and registers it', async () => {
     const { client } = broker;
     const [queue, group] = [freshName('q'), freshName('g')];
     await client.pushAll(queue, 'old', ['a', 'b']);
     await seek(client, group, queue, { offset: 1 });
-    assert.equal((await groupRow(client, group, queue))?.subscriptionMode, null);
     await client.pushAll(queue, 'young', ['x']);
     assert.deepEqual(dataOf(await drain(client, queue, group, 'all')).sort(), ['b', 'x']);
     assert.equal((await groupRow(client, group, queue))?.subscriptionMode, 'all');

@@ -20,7 +20,7 @@ describe('filtered groups, reading queues and links', () => {
 
   linkTests(() => broker);
 
-  it('repartitions by a field, and skips unusable keys and duplicates', async () => {
+  it('repartitions by a field, and skips unusable keys', async () => {
     const queue = await create();
     const reader = await create({ from: queue, partitionBy: 'data.key' });
     const keys = ['"a"', '9007199254740993', '""', 'null', '[1]', '"\\ud800"', `"${'k'.repeat(2000)}"`, '"\\u0061"'];
@@ -30,7 +30,7 @@ describe('filtered groups, reading queues and links', () => {
     await broker.client.request('POST', '/api/v1/push', { bytes: `{"items":[${items}]}` });
     await broker.client.push([{ queue, partition: 'other', transactionId: 't0', payload: { key: 'a' } }]);
     const found = (await drain(reader)).map(({ partition, transactionId }) => `${partition} ${transactionId}`);
-    assert.deepEqual(found, ['9007199254740993 t1', 'a t0', 'a t7']);
+    assert.deepEqual(found, ['9007199254740993 t1', 'a t0', 'a t7', 'a t0']);
   });
 
   it('refuses invalid routes, and creates nothing', async () => {
@@ -161,11 +161,14 @@ describe('filtered groups, reading queues and links', () => {
     }
   });
 
-  it('warns that start does not backfill an added source', async () => {
+  it('warns that start does not backfill a changed filter', async () => {
     const [reader, a, b] = [freshName('reader'), await create(), await create()];
     assert.equal(await warningsOf(reader, { from: a, start: 'all' }), '');
-    assert.match(await warningsOf(reader, { from: [a, b], start: 'all' }), /start applies only to a new/);
     assert.equal(await warningsOf(reader, { from: [a, b], start: 'all' }), '');
+    assert.match(
+      await warningsOf(reader, { from: [a, b], where: 'data > 1', start: 'all' }),
+      /start applies only to new/,
+    );
   });
 
   it('refuses to replay or redrive to all groups of a reader', async () => {

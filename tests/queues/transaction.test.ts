@@ -137,7 +137,7 @@ describe('transaction', () => {
     assert.equal(refused.failedIndex, 1);
     assert.match(refused.error, /^QTXN .*invalid or expired lease/);
     assert.deepEqual(await endsAfter(broker, 1500, waiting), []);
-    assert.equal(await broker.client.queueExists(queue), false);
+    assert.deepEqual((await broker.client.queueDetail(queue)).partitions, []);
     const still = await broker.client.extend(live.leaseId, 30);
     assert.equal(still.renewed, 1);
     const other = await leased(1);

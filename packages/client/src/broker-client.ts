@@ -125,7 +125,6 @@ export abstract class BrokerClient {
       ),
       leases: new LeaseBook(),
       autopilotDefault: parseBoolean(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? '') ?? true,
-      checkedStarts: new Set(),
       configured: new Set(),
       track,
     };
@@ -199,7 +198,7 @@ export abstract class BrokerClient {
    * `delayMs`, a returned message and its partition wait that long. A refusal of single messages is in the outcome, not thrown. Safe to repeat, and repeated like a push.
    *
    * @throws LaneError `bad_argument` when a message has no partitionId or transactionId, or the messages are of two
-   * groups.
+   * groups. `conflict` for a nack of a message that is already completed, as by the ack of a later one.
    *
    * @example
    * const { success, error } = await client.ack(message, 'failed', { error: 'card declined' });

@@ -39,8 +39,6 @@ export interface ClientContext {
   readonly leases: LeaseBook;
   /** Whether pops use autopilot unless `autopilot()` was called. */
   readonly autopilotDefault: boolean;
-  /** See `checkStart`. */
-  readonly checkedStarts: Set<string>;
   /** The queues that this client has created or configured. */
   readonly configured: Set<string>;
   /**

@@ -91,6 +91,9 @@ export interface ProgressBody {
 /** The `resultError` of a cancelled message. */
 export const cancelledText = 'the message was cancelled';
 
+/** The `error` of an ack whose message is unknown, and of a nack whose message is already completed. */
+export const staleAckText = 'transaction is unresolvable, already committed, or acknowledgment is stale';
+
 /** Response to a progress report. */
 export interface ProgressResult {
   /** As in the message's status. */

@@ -24,6 +24,11 @@ export const errorTable = {
     retriable: false,
     meaning: 'The consumer group exists with another filter, or without one.',
   },
+  start_required: {
+    status: 400,
+    retriable: false,
+    meaning: 'A strict pop of a new group names no start, and would skip stored messages.',
+  },
   reading_queue: {
     status: 400,
     retriable: false,

@@ -25,7 +25,7 @@ export type {
   ProgressBody,
   ProgressResult,
 } from './ack.ts';
-export { cancelledText } from './ack.ts';
+export { cancelledText, staleAckText } from './ack.ts';
 export type { Activity, ActivityEvent, ActivityKind } from './activity.ts';
 export type {
   DeadLetterCauses,

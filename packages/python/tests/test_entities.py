@@ -48,6 +48,11 @@ class Calls:
         data = [each.data for each in read.records]
         return {"data": data, "nextOffset": read.next_offset, "restarted": read.restarted}
 
+    def missed(self, step):
+        told = []
+        read = self.client.fetch("q", "a", offsets={"a": step["missed"]}, on_missed=lambda *facts: told.extend(facts))
+        return told + [each.data for each in read["a"].records]
+
     def changedSince(self, _):
         changes = self.client.changed_since("q", self.since)
         self.since = changes.safe_time
@@ -88,6 +93,36 @@ def test_scenario(lanemq, name):
         except LaneError as error:
             given = error.code if error.next_offset is None else f"{error.code} {error.next_offset}"
         assert given == step["gives"], step
+
+
+def test_an_append_is_a_duplicate_only_of_itself(lanemq):
+    def append(offset, *events):
+        pushes = [Push("q", data, partition="a", key=key) for data, key in events]
+        return [each.is_duplicate for each in lanemq.client.push_many(pushes, expected_offset=offset)]
+
+    assert append(0, ("opened", "w-0")) == [False]
+    with pytest.raises(LaneError) as lost:
+        append(0, ("rival", "w-0"))
+    assert lost.value.code == "offset_conflict"
+    assert append(0, ("opened", "w-0")) == [True]
+    assert append(1, ("opened", "w-0"), ("snapshot", None)) == [True, True]
+    with pytest.raises(ValueError, match="expected_offset needs a push"):
+        append(77)
+
+
+def test_a_group_that_a_seek_has_created_needs_no_start(lanemq):
+    client, seen = lanemq.client, []
+    client.push("q", "old", partition="a")
+    client.seek("q", "g", "beginning")
+    client.push("q", "new", partition="b")
+    consumer = client.consume("q", lambda message: seen.append(message.data), group="g")
+    beside([consumer], lambda: until(lambda: len(seen) == 2, lambda: seen))
+
+
+def test_a_schedule_does_not_replace_that_of_another_partition(lanemq):
+    lanemq.client.schedule("q", "report", 1, cron="0 9 * * *", partition="anna")
+    with pytest.raises(LaneError, match="another partition"):
+        lanemq.client.schedule("q", "report", 2, cron="0 9 * * *", partition="ben")
 
 
 def test_fetch_reads_many_and_large_partitions_whole(lanemq):

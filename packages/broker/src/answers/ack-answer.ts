@@ -1,6 +1,6 @@
 /** The answer of an ack: one element per item, in input order. */
 
-import { cancelledText } from '@lanemq/protocol';
+import { cancelledText, staleAckText } from '@lanemq/protocol';
 import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
 import { type AckItems, type AckOutcome, ackError } from '../core/mod.ts';
 
@@ -18,7 +18,7 @@ errorTexts[ackError.none] = null;
 errorTexts[ackError.notAPartitionId] = 'partitionId is not a partition id';
 errorTexts[ackError.noPartition] = 'no partition';
 errorTexts[ackError.lease] = 'invalid or expired lease';
-errorTexts[ackError.stale] = 'transaction is unresolvable, already committed, or acknowledgment is stale';
+errorTexts[ackError.stale] = staleAckText;
 errorTexts[ackError.unsuspendable] =
   'only the first unacked message of a lease can be suspended, and not in a group with conflation';
 const verdicts = errorTexts.map((error) => asciiBytes(`,"success":${error === null},"error":${JSON.stringify(error)}`));

@@ -157,6 +157,7 @@ export class HistoryImport {
       offsets: { [partition]: originalOffset },
       once: true,
       maxBytes: 1,
+      onMissed: () => {},
     });
     const [original] = read.get(partition)?.records ?? [];
     const originalIndex = original?.offset === originalOffset ? this.#indexOf(original) : null;

@@ -2,6 +2,7 @@
  * Reads block records in place, without copying or allocating. One reader serves many blocks: `open` selects a block,
  * `select` one of its records.
  */
+import { linkFingerprint } from '../core/mod.ts';
 import { block, blockFlag, originBytes, readU64, recordFlag } from './format.ts';
 
 const noBytes = new Uint8Array(0);
@@ -137,13 +138,17 @@ export function hasLinks(view: DataView, at: number): boolean {
 
 const keyReader = new BlockReader();
 
-/** Passes on the fingerprint of each message id that the block at `at` stores beside another transactionId. */
+/**
+ * Passes on the second fingerprints of the block at `at`: those of the message ids that it stores beside another
+ * transactionId, and those of the links that were made after their origin's push.
+ */
 export function visitMessageKeys(
   bytes: Uint8Array,
   view: DataView,
   at: number,
   visit: (index: number, hashHigh: number, hashLow: number) => void,
 ): void {
+  if (hasLinks(view, at)) visitLateLinks(keyReader.open(bytes, view, at), visit);
   if ((view.getUint16(at + 6, true) & blockFlag.hasMessageKeys) === 0) return;
   const reader = keyReader.open(bytes, view, at);
   for (let index = 0; index < reader.count; index++) {
@@ -152,6 +157,17 @@ export function visitMessageKeys(
     const high = view.getUint32(messageIdStart + 16, true);
     const low = view.getUint32(messageIdStart + 20, true);
     if (high !== 0 || low !== 0) visit(index, high, low);
+  }
+}
+
+function visitLateLinks(reader: BlockReader, visit: (index: number, hashHigh: number, hashLow: number) => void): void {
+  for (let index = 0; index < reader.count; index++) {
+    const { bytes, messageIdStart: at, originUs, stampUs } = reader.select(index);
+    const high = reader.hashHigh(index);
+    const low = reader.hashLow(index);
+    // An erased or lost link has no fingerprint at all.
+    if (originUs === stampUs || at < 0 || (high === 0 && low === 0)) continue;
+    visit(index, linkFingerprint(high, bytes, at), linkFingerprint(low, bytes, at));
   }
 }
 

@@ -271,7 +271,7 @@ class FieldReader {
       min: this.#integer('min') ?? Number.MIN_SAFE_INTEGER,
       max: this.#integer('max') ?? Number.MAX_SAFE_INTEGER,
       ttlSeconds: this.#ttlSeconds(),
-      isRequired: this.#flag('required'),
+      isRequired: this.#required(),
     };
   }
 
@@ -279,8 +279,12 @@ class FieldReader {
     if (this.#fields.has('expect')) throw new Fault('kv_bad_expect', `${op} takes no expect`);
   }
 
-  #condition(): { readonly expect: number | null; readonly isRequired: boolean } {
-    const isRequired = this.#flag('required');
+  #required(): boolean | null {
+    return (this.#fields.get('required') ?? null) === null ? null : this.#flag('required');
+  }
+
+  #condition(): { readonly expect: number | null; readonly isRequired: boolean | null } {
+    const isRequired = this.#required();
     if (!this.#fields.has('expect')) return { expect: null, isRequired };
     const expect = this.#fields.get('expect');
     if (typeof expect === 'number' && Number.isSafeInteger(expect) && expect >= 0) return { expect, isRequired };

@@ -61,6 +61,7 @@ export {
   timerGroup,
   timerRetryUs,
 } from './decisions/fire-timers.ts';
+export { decideArrival, skipRefusal } from './decisions/first-pop.ts';
 export { decideGiveUp } from './decisions/give-up.ts';
 export { type GroupStart, groupStart } from './decisions/group-start.ts';
 export {
@@ -235,6 +236,7 @@ export {
   streamNumbered,
   writeStream,
 } from './decisions/streams.ts';
+export { registerBySeek } from './decisions/subscribe.ts';
 export {
   closeTenant,
   decideQuota,
@@ -400,6 +402,7 @@ export { hasRepeatingTimer } from './kinds/timers.ts';
 export { type Condition, exactCondition, readConditions } from './links/conditions.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
+export { linkFingerprint, offsetOfLinked } from './links/link-identity.ts';
 export type { Conditions, OriginPlace } from './links/link-records.ts';
 export { cancelAt, LinkRelease, linksInProgress, type Place, removeDeadLetters } from './links/link-release.ts';
 export type { Route } from './links/link-state.ts';

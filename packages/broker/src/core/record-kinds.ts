@@ -97,8 +97,10 @@ export interface SubscriptionRecord {
   /** Start time of modes `new` and `timestamp`, microseconds; 0 for `all`. */
   readonly sinceUs: number;
   readonly conflation: boolean;
-  /** False while only pinned pops have named the group: such a group takes its start from each request. */
+  /** False while only requests about single partitions have named the group. A pop may then name another start: see `startOf`. */
   readonly registered: boolean;
+  /** A seek has registered the group, so its first pop still chooses `conflation`. Release 0.10 ignores it. */
+  readonly awaitsPop?: true;
   readonly createdAtUs: number;
   /** Stamp since when the group is paused on the queue and gets nothing; 0 = not paused, missing = unchanged. */
   readonly pausedAtUs?: number;

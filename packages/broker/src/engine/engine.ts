@@ -55,6 +55,8 @@ export interface Caller {
   readonly epoch?: number;
   /** Set by the shard once the request has passed the fence and begun to take effect, or to wait. It may then finish. */
   isAdmitted?: boolean;
+  /** Set only with `--compat queen`, for a request that asks for LaneMQ's own rules. */
+  readonly isStrict?: boolean;
 }
 
 /** Caller of requests without credentials, and of the broker's own work. */
@@ -118,6 +120,14 @@ export interface PopRequest {
   readonly registersOn?: readonly string[];
   /** If the group does not exist, the pop ends empty instead of creating it. */
   needsGroup?: boolean;
+  /** False: `subscriptionMode` is only the broker's default. Missing = true. */
+  readonly namesStart?: boolean;
+  /** The pop is refused if it would skip messages although nobody has chosen that. */
+  refusesSkips?: boolean;
+  /** The pop only checks that, and ends empty. */
+  isTrial?: boolean;
+  /** An empty response has a note if the queue did not exist. */
+  tellsMissingQueue?: boolean;
   readonly autopilot: boolean;
   /** Arrival stamp of an earlier pop that this pop continues, as if the earlier one had kept waiting. */
   readonly continuedUs?: number;

@@ -10,6 +10,8 @@ const newFeatures = [
   'sealed-texts',
   // Erases a trace with the origin of its link.
   'trace-origins',
+  // Continues the backfill of a source that was added to a reading queue with other sources, or with readers.
+  'added-sources',
 ] as const;
 
 /** What this release announces in `NodeFacts`. Names are never reused. */

@@ -27,6 +27,8 @@ export interface PopAttempt {
   readonly failsFast: boolean;
   /** The group was in every shard when the pop began to wait. A shard without it has deleted it since, and ends the wait. */
   readonly needsGroup?: boolean;
+  /** Only asks whether the shard would refuse the start of the group. */
+  readonly isTrial?: boolean;
   /** For a pop by labels: since when the group has been polling them; '0' asks for that. */
   readonly continues?: string | undefined;
 }
@@ -51,6 +53,8 @@ export interface PopSource<Response> {
   readonly shards: readonly number[];
   readonly waitMs: number;
   readonly commitsOnDelivery: boolean;
+  /** A shard may refuse the group as new. No other shard must have registered it then. */
+  readonly needsTrial?: boolean;
   /** The client takes turns among the shards itself, and has sent the pop to this one. */
   readonly firstShard?: number;
   tenant(): SpreadTenant;
@@ -146,12 +150,10 @@ export class RoutedPop<Response> {
     const { home, name, turns } = this.#source.tenant();
     if (turns.has(this.#source.key)) return null;
     const { isByLabels } = this.#source;
-    const probe = async (shard: number, continues?: string): Promise<Popped<Response>> => {
-      const failsFast = router.isDown(shard);
-      const popped = await this.#attempt(shard, { isProbe: true, waitMs: 0, failsFast, continues });
-      await this.#release(popped);
-      return popped;
-    };
+    const shards = [...new Set([home, ...this.#source.shards])];
+    const refused = await this.tryStart(shards);
+    if (refused !== null) return refused;
+    const probe = (shard: number, continues?: string) => this.#probe(shard, { continues });
     // The home shard knows all groups, even without partitions. It goes first if it may refuse a new one, and to
     // tell the others which queues were created after the group began to poll their labels.
     const view = router.isDown(home) ? null : await router.call(home, 'showTenant', name);
@@ -159,13 +161,26 @@ export class RoutedPop<Response> {
       view !== null && !isRefused(view) && view.quota.maxGroups > 0 && view.use.groups >= view.quota.maxGroups;
     const first = isFull || isByLabels ? await probe(home, isByLabels ? '0' : undefined) : null;
     if (first?.kind === 'refused') return first;
-    const shards = [...new Set([home, ...this.#source.shards])];
     const probes = await Promise.all(shards.map((shard) => probe(shard, first?.pollingSince)));
     if (probes.every(({ kind }) => kind === 'delivered' || kind === 'empty')) {
       if (turns.size >= turnsMax) turns.clear();
       if (!turns.has(this.#source.key)) turns.set(this.#source.key, new ShardTurns());
     }
     return probes.find(({ kind }) => kind === 'refused') ?? null;
+  }
+
+  /** Resolves with the refusal of a shard in which the group would skip messages, or null. */
+  async tryStart(shards: readonly number[]): Promise<Popped<Response> | null> {
+    if (!this.#source.needsTrial) return null;
+    const trials = await Promise.all(shards.map((shard) => this.#probe(shard, { isTrial: true })));
+    return trials.find(({ kind }) => kind === 'refused') ?? null;
+  }
+
+  async #probe(shard: number, how: Pick<PopAttempt, 'continues' | 'isTrial'>): Promise<Popped<Response>> {
+    const failsFast = this.#routing.router.isDown(shard);
+    const popped = await this.#attempt(shard, { isProbe: true, waitMs: 0, failsFast, ...how });
+    await this.#release(popped);
+    return popped;
   }
 
   /** Until the group is registered in all shards, nothing is remembered. */
@@ -300,15 +315,22 @@ function isFinal({ kind }: Popped<unknown>): boolean {
 
 /**
  * Before a group's first pop of a single partition, makes it known to all shards of the queue. Resolves with a refusal
- * if it exceeds `maxGroups`. Null = nothing to wait for.
+ * if it exceeds `maxGroups`, or `tryStart` has one. Null = nothing to wait for. With `needsPartition`, a pop of a partition that
+ * does not exist creates no group.
  */
-export function registerGroup(
+export function registerGroup<Response>(
   { map, router }: Routing,
   tenant: SpreadTenant,
-  { queue, group, partition, waits }: GroupOnQueue & { readonly partition: string; readonly waits: boolean },
+  {
+    queue,
+    group,
+    partition,
+    needsPartition,
+  }: GroupOnQueue & { readonly partition: string; readonly needsPartition: boolean },
   popped: number,
   startOf: () => GroupStart,
-): Promise<Refusal | null> | null {
+  tryStart?: () => Promise<Popped<Response> | null>,
+): Promise<Response | Refusal | null> | null {
   const { home, introduced, queues } = tenant;
   const key = `${queue}\n${group}`;
   const width = queues.get(queue);
@@ -319,10 +341,11 @@ export function registerGroup(
     const call = router.call(shard, 'introduce', { queue, group, start }, context);
     return router.isDown(shard) ? null : await call;
   };
-  const register = async (): Promise<Refusal | null> => {
-    // A pop of a partition that does not exist creates no group.
+  const register = async (): Promise<Response | Refusal | null> => {
+    const refused = await tryStart?.();
+    if (refused) return refused.response;
     const trial = { queue, group, partition, target: { kind: 'end' }, until: null, dryRun: true } as const;
-    const found = waits || router.isDown(popped) ? null : await router.call(popped, 'seek', trial, context);
+    const found = !needsPartition || router.isDown(popped) ? null : await router.call(popped, 'seek', trial, context);
     if (found !== null && (isRefused(found) || found.missing !== null)) return null;
     const atHome = await introduce(home);
     if (isRefused(atHome) && atHome.code === 'quota_exceeded') return atHome;

@@ -1,7 +1,15 @@
 /** Acks and lease renewals. */
-import type { AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from '@lanemq/protocol';
+import {
+  type AckItem,
+  type AckResult,
+  type AckStatus,
+  type ExtendBody,
+  type ExtendResult,
+  staleAckText,
+} from '@lanemq/protocol';
 import { refuseMistake } from '../arguments/mistakes.ts';
 import type { ClientContext } from '../context.ts';
+import { LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
 import { badArgument, objectIn, pathSegment } from '../transport/answers.ts';
 import type { Call, Transport } from '../transport/transport.ts';
@@ -109,6 +117,7 @@ export async function ackMessages(
   const answered = client.transport.calls.add(ownAcks(client, items)?.then(send) ?? send());
   for (const item of items) client.leases.find(item.leaseId)?.ackedByProgram(item, answered);
   const outcome = await answered;
+  if (client.conventions.isOutspoken) refuseLateNack(items, outcome.results);
   warnOfRefused(client, group, items, outcome.results);
   // A caller that sets the limit expects the dead letter.
   const dead = items.filter(
@@ -137,6 +146,16 @@ export function ownAcks(client: ClientContext, items: readonly AckItem[]): Promi
     if (result !== undefined) pending.push(result);
   }
   return pending.length === 0 ? undefined : Promise.all(pending);
+}
+
+/** Any other refused nack is harmless, because its message comes again. This one does not. @throws LaneError `conflict` */
+function refuseLateNack(items: readonly AckItem[], results: readonly AckResult[]): void {
+  const late = items.find(({ status }, index) => status !== 'completed' && results[index].error === staleAckText);
+  if (late === undefined) return;
+  const message =
+    `the ack '${late.status}' of message ${late.transactionId} has no effect: the message is already completed, or was not delivered. ` +
+    'An ack also completes the earlier messages of its partition, so ack them in order, or in one call';
+  throw new LaneError({ code: 'conflict', status: 200, message, body: { results } });
 }
 
 /** Logs refused acks: programs need not look at the outcome, and refused messages are delivered again. */

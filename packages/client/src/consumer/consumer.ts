@@ -209,8 +209,6 @@ class Consumer<T> implements PoolMember {
 
   async run(): Promise<void> {
     if (this.#state.left <= 0) return;
-    // The check would make the members join in any order.
-    if (!this.#pool.isShared) await this.#fetcher.checkStart();
     this.#pool.join(this);
     this.#lastMessageAtMs = performance.now();
     await new Promise<void>((resolve) => {

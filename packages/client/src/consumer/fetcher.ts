@@ -14,7 +14,6 @@ import { type AutopilotChoice, type PopSettings, type PopTarget, popMessages } f
 import { PopSizer } from './pop-sizer.ts';
 import { PopStop } from './pop-stop.ts';
 import type { SlotPool } from './slot-pool.ts';
-import { checkStart } from './start-check.ts';
 
 /** The messages of one pop, and the facts of their lease. */
 export interface Fetched {
@@ -111,28 +110,6 @@ export class Fetcher<T> {
   /** True until a response has shown that the queue has nothing more to deliver. */
   get mayHaveBacklog(): boolean {
     return this.#credits > 0 || this.#promptPolls > 0;
-  }
-
-  async checkStart(): Promise<void> {
-    const check = new PopStop(false);
-    this.polls.add(check);
-    const { context, target, pop } = this.#job;
-    try {
-      for (;;) {
-        try {
-          return await checkStart(context, target, pop, { signal: check.signal, callerRepeats: true });
-        } catch (error) {
-          if (!(error instanceof LaneError) || !error.retriable) throw error;
-          this.#voice.unanswered(error);
-          await pause(unreachablePauseMillis, check.signal);
-        }
-      }
-    } catch (error) {
-      if (!isLaneError(error, 'aborted')) throw error;
-    } finally {
-      check.hold();
-      this.polls.delete(check);
-    }
   }
 
   /** Acks have released partitions, which only a poll that waits at the broker would notice. */

@@ -10,12 +10,14 @@ import { type StandardSchema, validated } from '../queues/schema.ts';
 import { arrayIn, badArgument, objectIn, pathSegment } from '../transport/answers.ts';
 import { textsIn } from '../transport/json-text.ts';
 import { hasNoMessages, waitInQuery } from '../transport/long-poll.ts';
-import type { BinaryForm, Call } from '../transport/transport.ts';
+import { strictHeaders } from '../transport/strict.ts';
+import type { Answer, BinaryForm, Call } from '../transport/transport.ts';
 import { sendAcks } from './ack.ts';
 import { readPopped } from './binary-pop.ts';
 import { consumerName } from './consumer-name.ts';
 import { Message } from './message.ts';
-import type { PopStop } from './pop-stop.ts';
+import { type PopStop, popUntil } from './pop-stop.ts';
+import { defaultStartMistake } from './start-check.ts';
 import { confirmHeaders } from './start-window.ts';
 import { admitSuspect } from './suspects.ts';
 
@@ -125,6 +127,8 @@ export async function popMessages(
 ): Promise<PopAnswer> {
   const { signal, cut } = stop;
   const { wait, timeoutMillis, anyOf } = settings;
+  const mistake = context.conventions.isOutspoken ? defaultStartMistake(target.group, settings) : undefined;
+  if (mistake !== undefined) throw badArgument(mistake);
   const route = anyOf ? '/api/v1/pop/queues' : popPath(target);
   const path = `${route}?${popQuery(target, settings, isConsumer, context.conventions.namesItself)}`;
   const longPoll = {
@@ -136,8 +140,9 @@ export async function popMessages(
   const { shards } = context.transport;
   const [firstShard, shard = shards.ofPartition(queue, partition ?? '')] =
     partition === null ? shards.takeTurn(queue, group) : [];
-  const confirming = settings.confirms ? confirmHeaders : undefined;
-  const headers = firstShard === undefined ? confirming : { ...confirming, [firstShardName]: String(firstShard) };
+  // A task worker pops as the default group, which has no start to choose.
+  const own = settings.confirms ? confirmHeaders : strictHeaders(context.log);
+  const headers = firstShard === undefined ? own : { ...own, [firstShardName]: String(firstShard) };
   const call: Call = {
     method: 'GET',
     path,
@@ -148,12 +153,17 @@ export async function popMessages(
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
     shard,
-    ...(headers && { headers }),
+    headers,
     ...(anyOf && { handlesError: () => true }),
     ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   };
-  const answer = await (settings.where === null ? context.transport.send(call) : sendFiltered(context, target, call));
+  let answer: Answer;
+  try {
+    answer = await (settings.where === null ? context.transport.send(call) : sendFiltered(context, target, call));
+  } catch (error) {
+    throw isLaneError(error, 'start_required') ? badArgument(String(error.body['error'])) : error;
+  }
   const name = answer.headers.get('lanemq-pop');
   if (anyOf === undefined) shards.learn(queue, answer);
   if (answer.body === null) return { messages: [], autopilot: null, leaseMillis: null, name };
@@ -186,6 +196,18 @@ export async function popMessages(
     isRateLimited: body.rateLimited === true,
     accountSeparator: answer.headers.get('lanemq-account-separator'),
   };
+}
+
+/** Has the broker register the group, or refuse it as new, and keeps no message. */
+export async function registerGroup(
+  context: ClientContext,
+  target: PopTarget,
+  settings: PopSettings,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const probe = { ...settings, batch: 1, partitions: 1, wait: false, commitOnDelivery: false };
+  const { messages } = await popUntil(signal, false, (stop) => popMessages(context, target, probe, stop, true));
+  if (messages.length > 0) await release(context, target, messages);
 }
 
 async function sendFiltered(context: ClientContext, target: PopTarget, call: Call) {

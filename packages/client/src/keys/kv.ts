@@ -446,14 +446,14 @@ export class KeyValue {
   }
 
   /**
-   * Several operations at one moment, as the API has them. When one with `required: true` does not apply, nothing is done, and
-   * the answer says which it was.
+   * Several operations at one moment, as the API has them. When the condition of one fails, nothing is done, and
+   * the answer says which it was. An operation with `required: false` lets the others apply.
    *
    * @throws LaneError `kv_bad_request` when an operation is none, `payload_too_large`, `kv_quota_exceeded`.
    *
    * @example
    * const outcome = await client.kv.run([
-   *   { op: 'incr', ns: 'stock', key: 'tea', delta: -1, min: 0, forever: true, required: true },
+   *   { op: 'incr', ns: 'stock', key: 'tea', delta: -1, min: 0, forever: true },
    *   { op: 'put', ns: 'baskets', key: 'customer-42', value: ['tea'], ttlSeconds: 3600 },
    * ]);
    * if ('results' in outcome) console.log('reserved');

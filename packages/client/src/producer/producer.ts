@@ -185,7 +185,7 @@ export class Producer {
     const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
     try {
       const verdicts = unsent.length === 0 ? [] : await this.#verdicts(unsent, options);
-      const results = verdicts.map((result, index) => outcomeOf(unsent[index], result));
+      const results = outcomesOf(unsent, verdicts);
       if (results.some(isRefusal)) this.#noteStored(unsent, results);
       if (unsent.length === items.length) return results;
       let next = 0;
@@ -256,6 +256,18 @@ export class Producer {
 /** Only an earlier attempt can have stored a generated ID. The broker knows that only if it honours the idempotency key. */
 function outcomeOf({ hasGeneratedId }: OutgoingItem, result: PushResult): PushResult {
   return hasGeneratedId && result.status === 'duplicate' ? { ...result, status: 'queued' } : result;
+}
+
+/** A conditional append that is a duplicate is so as a whole, also in the items whose IDs were generated. */
+function outcomesOf(items: readonly OutgoingItem[], results: readonly PushResult[]): PushResult[] {
+  const repeated: OutgoingItem['item'][] = [];
+  return results.map((result, index) => {
+    const { item } = items[index];
+    if (repeated.some(({ queue, partition }) => queue === item.queue && partition === item.partition)) return result;
+    const outcome = outcomeOf(items[index], result);
+    if (outcome.status === 'duplicate' && isConditional(items[index])) repeated.push(item);
+    return outcome;
+  });
 }
 
 /** Merged calls may exceed the broker's largest log entry although each of them fits. */

@@ -40,7 +40,8 @@ export interface AppendOptions {
   /**
    * Stores only if the partition's next offset is this number: 0 for a new partition, otherwise the `nextOffset` of a
    * `fetch`. If it is not, nothing is stored, and the call throws `offset_conflict` with the real `nextOffset`.
-   * A known `transactionId` counts as a retry instead, so derive that from the command, and not from the version.
+   * A repeat is a `duplicate` instead: the same values with the same `transactionId`s, or a first `transactionId` that the
+   * partition has before this offset.
    */
   readonly expectedOffset?: number;
 }
@@ -269,17 +270,19 @@ export async function runPush(
   open: OpenPush,
   callbacks: PushCallbacks,
   signal: AbortSignal | undefined,
+  checkEmpty?: () => Promise<void>,
 ): Promise<PushResult[] | null> {
   const items = open.items.map(({ item }) => item);
   let results: PushResult[];
   try {
+    if (items.length === 0) await checkEmpty?.();
     results = await context.producer.send(open.items, signal);
     context.order.endPush(open);
     discard(open.items);
   } catch (error) {
     context.order.endPush(open);
     if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
-    if (error.results.length === items.length) {
+    if (items.length > 0 && error.results.length === items.length) {
       await report(items, error.results, callbacks, error);
       return [...error.results];
     }
@@ -317,13 +320,18 @@ function refusalOf(items: readonly SentItem[], results: readonly PushResult[]): 
   const refused = results.filter((result) => !isStored(result) && result.status !== 'duplicate').length;
   if (refused === 0) return null;
   const nextOffset = results.find(({ status }) => status === 'conflict')?.nextOffset;
-  if (nextOffset !== undefined) {
-    const [{ queue, partition, expectedOffset }] = items;
-    const message = `the next offset of ${queue}/${partition} is ${nextOffset}, not ${expectedOffset}: nothing was stored`;
-    return new LaneError({ code: 'offset_conflict', status: 409, message, results, body: { nextOffset } });
-  }
+  if (nextOffset !== undefined) return offsetConflict(items[0], nextOffset, results);
   const message = `${refused} of ${results.length} pushed items were not stored: they exceed the broker's --max-entry-bytes`;
   return new LaneError({ code: 'items_refused', status: 201, message, results });
+}
+
+export function offsetConflict(
+  { queue, partition, expectedOffset }: Pick<SentItem, 'queue' | 'partition' | 'expectedOffset'>,
+  nextOffset: number,
+  results: readonly PushResult[] = [],
+): LaneError {
+  const message = `the next offset of ${queue}/${partition} is ${nextOffset}, not ${expectedOffset}: nothing was stored`;
+  return new LaneError({ code: 'offset_conflict', status: 409, message, results, body: { nextOffset } });
 }
 
 function isStored(result: PushResult | undefined): boolean {

@@ -11,14 +11,18 @@ import {
   isUuid,
   type MessageOptions,
   type OutgoingItem,
+  offsetConflict,
   outgoingItem,
   PushOperation,
+  pushesBefore,
   withCondition,
 } from '../producer/push.ts';
 import { transactionIdSeries } from '../producer/transaction-id.ts';
 import { badArgument } from '../transport/answers.ts';
+import { endOrAbort } from '../transport/end-or-abort.ts';
 import { checkGroupFilter, refuseWidening } from './builder-scope.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from './queue-calls.ts';
+import { fetchPartitions } from './reads.ts';
 import type { StandardSchema } from './schema.ts';
 
 /** A value for `pushMany`, with the options of its message. */
@@ -99,11 +103,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
         const { value, ...options } = entry;
         return this.#outgoing(value, options, newId);
       });
-    return this.pushed(
-      () => this.#conditional(make(), options),
-      signal,
-      (results) => results,
-    );
+    return this.#pushedMany(make, options, signal);
   }
 
   /**
@@ -125,11 +125,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
         const outgoing = this.#outgoing(null as In, options, newId);
         return { ...outgoing, item: { ...outgoing.item, payload }, payloadText: value };
       });
-    return this.pushed(
-      () => this.#conditional(make(), options),
-      signal,
-      (results) => results,
-    );
+    return this.#pushedMany(make, options, signal);
   }
 
   /**
@@ -193,6 +189,31 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
       if ((await checkGroupFilter(this.context, this.name, this.settings, rule)) === 'missing')
         refuseWidening(`${rule.call} cannot create a group with its filter: pop first`);
     };
+  }
+
+  #pushedMany<Result>(
+    make: () => OutgoingItem[],
+    options: AppendOptions,
+    signal: AbortSignal | undefined,
+  ): PushOperation<Result> {
+    const { expectedOffset } = options;
+    return this.pushed(
+      () => this.#conditional(make(), options),
+      signal,
+      (results) => results,
+      expectedOffset === undefined ? undefined : () => this.#checkEnd(expectedOffset, signal),
+    );
+  }
+
+  /** A push without values has no item to carry its condition. @throws LaneError `offset_conflict` */
+  async #checkEnd(expectedOffset: number, signal: AbortSignal | undefined): Promise<void> {
+    const partition = this.settings.partition ?? 'Default';
+    const earlier = pushesBefore(this.context, [outgoingItem(this.name, partition, null, {})]);
+    if (earlier !== undefined) await endOrAbort(earlier, signal);
+    const read = await fetchPartitions(this.context, this.name, partition, { last: 0, ...(signal && { signal }) });
+    const nextOffset = read.get(partition)?.highWatermark ?? 0;
+    if (nextOffset !== expectedOffset)
+      throw offsetConflict({ queue: this.name, partition, expectedOffset }, nextOffset);
   }
 
   #conditional(items: OutgoingItem[], options: AppendOptions): OutgoingItem[] {

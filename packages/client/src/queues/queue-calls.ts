@@ -55,7 +55,7 @@ import {
 } from '../consumer/pop.ts';
 import { popUntil } from '../consumer/pop-stop.ts';
 import { type ResultOptions, resultSettings } from '../consumer/results.ts';
-import { checkStart, startMistake } from '../consumer/start-check.ts';
+import { startMistake } from '../consumer/start-check.ts';
 import type { ClientContext } from '../context.ts';
 import type { RetryPolicy } from '../conventions.ts';
 import { CONSUME_DEFAULTS } from '../defaults.ts';
@@ -715,7 +715,6 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       this.checkScope({ ...rule, ignores: ['limit'] });
     }
     this.#refuseUnsentConfig();
-    await checkStart(this.context, this.#target(), this.settings, { signal });
     const pop = () =>
       popUntil(signal, this.settings.wait, (stop) => popMessages(this.context, this.#target(), this.settings, stop));
     const { messages: wire, autopilot } = await (this.context.tracing?.receive(this.#target(), pop) ?? pop());
@@ -789,10 +788,11 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
 
   /**
    * Reads partitions by offset, up to where each ended when it was first read. Needs no group, leases nothing and moves
-   * no position. A partition that was never written has no records; one whose start retention removed is read from its
+   * no position. A partition that was never written has no records. Without an offset, one whose start was removed is read from its
    * oldest record.
    *
-   * @throws LaneError `bad_argument`, `bad_answer`.
+   * @throws LaneError `messages_missed` for an offset that was removed or lies beyond the end, unless `onMissed` is given;
+   * `bad_argument`, `bad_answer`.
    *
    * @example
    * const read = await client.queue<Order>('orders').fetch('customer-42');
@@ -805,7 +805,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     this.#refuseFilter('fetch');
     const { offsets = {}, after = {} } = options;
     const names = [partitions].flat().map((name) => (typeof name === 'number' ? String(name) : name));
-    const given = { ...options, ...snapshot({ offsets, after }) };
+    // `queen-mq` reads on after a gap.
+    const tolerant = this.context.conventions.isOutspoken ? {} : { onMissed: () => {} };
+    const given = { ...tolerant, ...options, ...snapshot({ offsets, after }) };
     return await fetchPartitions<In>(this.context, this.name, names, given);
   }
 
@@ -1078,12 +1080,13 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
 
   /**
    * @internal `make` runs at once and takes the JSON of the pushed values: the program may change its objects
-   * afterwards.
+   * afterwards. `checkEmpty` checks the condition of a push without values.
    */
   protected pushed<Result>(
     make: () => readonly OutgoingItem[],
     signal: AbortSignal | undefined,
     resultOf: (results: PushResult[]) => unknown,
+    checkEmpty?: () => Promise<void>,
   ): PushOperation<Result> {
     const { context, schema, settings } = this;
     const { buffer } = settings;
@@ -1106,7 +1109,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
         );
         if (turn !== undefined) await turn;
         if (buffer === null) {
-          const results = await runPush(context, open, callbacks, signal);
+          const results = await runPush(context, open, callbacks, signal, checkEmpty);
           return (results === null ? null : resultOf(results)) as Result;
         }
         added = context.buffers.add(this.name, context.producer.withTraceContext(outgoing), buffer, callbacks, signal);

@@ -20,7 +20,7 @@ import { type AskedEntry, entriesPerCall, fetchBytesDefault, type ReadEntry } fr
 
 /** Limits of a fetch. */
 export interface FetchOptions {
-  /** First offset to read, by partition. Default 0 each. */
+  /** First offset to read, by partition. Default: the oldest that is kept. */
   readonly offsets?: Readonly<Record<string, number>> | ReadonlyMap<string | number, number>;
   /**
    * Last record that was read, by partition; takes precedence over `offsets`. Unlike a bare offset it is checked, with one more request:
@@ -40,6 +40,11 @@ export interface FetchOptions {
    * read in pages. Default false: read on to where the lane ended.
    */
   readonly once?: boolean;
+  /**
+   * Called when records that were asked for are gone (`removed`), or an offset lies beyond the partition's end, as after a
+   * restore (`restarted`). The read then goes on at the oldest record. Without it, the call throws.
+   */
+  readonly onMissed?: (reason: MissedEvent['reason'], partition: string) => unknown;
   /** Ends the read. */
   readonly signal?: AbortSignal;
 }
@@ -90,6 +95,13 @@ interface Progress<T> {
   nextOffset: number;
   /** High watermark of the first answer: the read ends there, and does not follow records written meanwhile. */
   end: number | null;
+  /** False while the read is to begin wherever the partition does. */
+  isPositioned: boolean;
+  missed: MissedEvent['reason'] | null;
+}
+
+interface Read<T> extends FetchedPartition<T> {
+  readonly missed: Progress<T>['missed'];
 }
 
 export async function fetchPartitions<T>(
@@ -102,17 +114,37 @@ export async function fetchPartitions<T>(
   const offsets = { ...options.offsets, ...Object.fromEntries(after.map(([name, { offset }]) => [name, offset + 1])) };
   const read = await fetchFromOffsets<T>(context, queue, partitions, { ...options, offsets });
   // Checked after the read: a record that is still there was there during it.
-  if (after.length === 0) return read;
-  const lost = await lostPositions(
-    context.transport,
-    queue,
-    after.filter(([name]) => read.has(name)),
-  );
-  if (lost.size === 0) return read;
+  const known = after.filter(([name]) => read.has(name));
+  const lost = known.length === 0 ? new Map<string, number>() : await lostPositions(context.transport, queue, known);
   const again = { ...options, offsets: Object.fromEntries(lost), waitMillis: 0 };
-  for (const [name, found] of await fetchFromOffsets<T>(context, queue, [...lost.keys()], again))
-    read.set(name, { ...found, restarted: true });
-  return read;
+  if (lost.size > 0)
+    for (const [name, anew] of await fetchFromOffsets<T>(context, queue, [...lost.keys()], again)) read.set(name, anew);
+  const found = new Map<string, FetchedPartition<T>>();
+  for (const [name, { missed, ...partition }] of read) {
+    if (missed !== null) {
+      if (options.onMissed === undefined) throw missedError(queue, partition, missed);
+      options.onMissed(missed, name);
+    }
+    found.set(name, lost.has(name) ? { ...partition, restarted: true } : partition);
+  }
+  return found;
+}
+
+function missedError(
+  queue: string,
+  { partition, logStartOffset, highWatermark }: FetchedPartition,
+  reason: MissedEvent['reason'],
+): LaneError {
+  const fault =
+    reason === 'restarted'
+      ? `ends before the offset, at ${highWatermark}`
+      : `has lost its records before offset ${logStartOffset}`;
+  const message = `fetch() has missed messages: ${queue}/${partition} ${fault}. Pass onMissed to continue at its oldest record`;
+  return new LaneError({
+    code: 'messages_missed',
+    message,
+    body: { reason, partition, logStartOffset, highWatermark },
+  });
 }
 
 /** Partitions that no longer have their last read record for another reason than retention, each with the offset of its first newer one. */
@@ -142,7 +174,7 @@ async function fetchFromOffsets<T>(
   queue: string,
   partitions: string | readonly string[],
   options: FetchOptions,
-): Promise<Map<string, FetchedPartition<T>>> {
+): Promise<Map<string, Read<T>>> {
   const names = [...new Set(typeof partitions === 'string' ? [partitions] : partitions)];
   const { maxBytes = fetchBytesDefault, last, signal } = options;
   const offsets = options.offsets as Readonly<Record<string, number>>;
@@ -156,6 +188,8 @@ async function fetchFromOffsets<T>(
         logStartOffset: 0,
         nextOffset: Object.hasOwn(offsets, name) ? offsets[name] : 0,
         end: null,
+        isPositioned: Object.hasOwn(offsets, name),
+        missed: null,
       },
     ]),
   );
@@ -179,9 +213,9 @@ async function fetchFromOffsets<T>(
     pending = options.once === true ? [] : again;
   }
   return new Map(
-    [...progress].map(([partition, { records, highWatermark, logStartOffset, nextOffset }]) => [
+    [...progress].map(([partition, { records, highWatermark, logStartOffset, nextOffset, missed }]) => [
       partition,
-      { partition, records, highWatermark, logStartOffset, nextOffset },
+      { partition, records, highWatermark, logStartOffset, nextOffset, missed },
     ]),
   );
 }
@@ -222,13 +256,17 @@ function takeEntries<T>(
     if (state === undefined) continue;
     state.highWatermark = entry.highWatermark;
     state.logStartOffset = entry.logStartOffset;
-    if (entry.error === 'OFFSET_OUT_OF_RANGE' && state.nextOffset < entry.logStartOffset) {
-      // Retention removed the start: the remaining records begin here.
+    // With `last`, the records before the newest ones are not asked for.
+    const wanted = Math.max(state.nextOffset, last === undefined ? 0 : entry.highWatermark - last);
+    if (state.nextOffset > entry.highWatermark) state.missed = 'restarted';
+    else if (state.isPositioned && wanted < entry.logStartOffset) state.missed ??= 'removed';
+    if (entry.error === 'OFFSET_OUT_OF_RANGE' || entry.error === 'UNKNOWN_TOPIC_OR_PARTITION') {
+      const isInside = state.nextOffset >= entry.logStartOffset && state.nextOffset <= entry.highWatermark;
+      if (isInside) continue;
       state.nextOffset = entry.logStartOffset;
-      again.push(name);
+      if (entry.logStartOffset < entry.highWatermark) again.push(name);
       continue;
     }
-    if (entry.error === 'OFFSET_OUT_OF_RANGE' || entry.error === 'UNKNOWN_TOPIC_OR_PARTITION') continue;
     if (entry.error !== undefined) {
       throw new LaneError({ code: 'bad_answer', status: 200, message: `${queue}/${name}: ${entry.error}` });
     }
@@ -244,6 +282,7 @@ function takeEntries<T>(
           : { ...record, ...(headers && { headers }), ...(dueAt && { dueAt }), ...(cancelled && { cancelled }) },
       );
       state.nextOffset = offset + 1;
+      state.isPositioned = true;
     }
     // After a request that has read nothing at all, another would read as little.
     if (state.nextOffset < state.end && hasProgress) (entry.records.length > 0 ? again : starved).push(name);

@@ -4,8 +4,8 @@
  */
 
 import type { GroupProgress, StreamBody, StreamRegistration } from '@lanemq/protocol';
+import { registerGroup } from '../consumer/pop.ts';
 import { beginDelay } from '../consumer/retry-later.ts';
-import { checkStart } from '../consumer/start-check.ts';
 import { suspectPause } from '../consumer/suspects.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
@@ -51,10 +51,13 @@ export async function startStream(plan: Plan, shape: string, options: RunOptions
     ...(plan.branches.length > 1 && { joined_queue: plan.branches[1].source.target.queue }),
   };
   const signal = options.abortSignal;
+  // A group that starts with new messages must exist when `run` resolves, and a refusal of its start must reject `run`.
   const checkStarts = async (): Promise<void> => {
     for (const { source } of plan.branches) {
       const pop = { ...source.pop, ...settings.pop };
-      await checkStart(context, { ...source.target, group: settings.group }, pop, { signal, callerRepeats: true });
+      const startsNow = (pop.subscriptionFrom ?? 'now') === 'now' && pop.subscriptionMode?.toLowerCase() !== 'all';
+      if (startsNow && context.conventions.isOutspoken)
+        await registerGroup(context, { ...source.target, group: settings.group }, pop, signal);
     }
   };
   const registered = await register(context, body, signal, checkStarts);

@@ -92,7 +92,8 @@ export interface StreamResults<T, Context> extends RunnableStream {
   flatMap<Result>(run: (value: T, context: Context) => Awaitable<Iterable<Result>>): StreamResults<Result, Context>;
   /**
    * Pushes each value as a message, in one step with the ack of the messages from which it comes: it is there once, also after a
-   * crash. Of a message its payload is pushed; a scalar or an array as `{ value }`.
+   * crash. Of a message its payload is pushed; a scalar or an array as `{ value }`. The partition is that of `options`,
+   * or else the one that `queue` names, or else that of the value.
    */
   to(queue: QueueFor<Stored<T>>, options?: SinkOptions<T, Context>): RunnableStream;
   /** Calls a function with each value. After a crash it may be called again with the same ones. */
@@ -369,8 +370,10 @@ class Chain {
   to(queue: { readonly name: string; source?(): SourceQueue }, options: SinkOptions<never, never> = {}): Chain {
     checkName('the name of the queue', queue?.name);
     if (queue.name === '') throw badArgument('.to() needs a queue with a name');
-    const partition = (options.partition ?? null) as (Sink & { kind: 'queue' })['partition'];
     const { target, schema = null } = queue.source?.() ?? {};
+    // `queen-mq` ignores the partition of the queue.
+    const named = this.log.toleratesMistakes ? null : target?.partition;
+    const partition = (options.partition ?? named ?? null) as (Sink & { kind: 'queue' })['partition'];
     if (partition === null && target?.partition)
       refuseMistake(this.log, `.to() cannot honour partition() of ${queue.name}: use .to(queue, { partition })`);
     return this.#ended({ kind: 'queue', queue: queue.name, partition, schema }, `to ${queue.name}`);

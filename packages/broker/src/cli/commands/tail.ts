@@ -42,7 +42,9 @@ class Follower {
           return last === undefined ? [] : [[lane, last] as const];
         }),
       );
-      const read = await this.#queue.fetch(behind, { offsets, after, once: true, ...(wait ? { waitMillis } : {}) });
+      // A tail shows what is there.
+      const options = { offsets, after, once: true, onMissed: () => {}, ...(wait ? { waitMillis } : {}) };
+      const read = await this.#queue.fetch(behind, options);
       behind = [];
       for (const { partition, records, nextOffset, highWatermark, restarted } of read.values()) {
         const last = records.at(-1);

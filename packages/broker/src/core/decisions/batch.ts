@@ -41,6 +41,8 @@ export class Batch {
   #last = 0;
   #expiredBeforeUs = 0;
   #skipped = 0;
+  /** Fingerprints of the IDs in the batch; null = they may repeat. */
+  #ids: Set<number> | null = null;
 
   constructor(context: DecisionContext, response: PopResponse) {
     this.#context = context;
@@ -77,8 +79,15 @@ export class Batch {
     return this.missingAt < 0 && this.heldUntilUs === 0 && this.#skipped === 0 && this.#next <= this.#last;
   }
 
-  /** Collects up to `max` messages from the front. Those in memory are delivered without waiting for more. */
-  collect(max: number): void {
+  /**
+   * Collects up to `max` messages from the front. Those in memory are delivered without waiting for more.
+   *
+   * @param isLeased links may share a `transactionId`, so their lease ends before the second: an ack then names one message
+   */
+  collect(max: number, isLeased = false): void {
+    // A filtered group has the IDs of its queue's partitions.
+    const hasLinks = this.#queue.base.origins.length > 0;
+    this.#ids = isLeased && hasLinks && max > 1 ? new Set() : null;
     while (this.#next <= this.#last && this.count < max) {
       const end = Math.min(this.#skipCancelled(), this.#last + 1);
       if (end <= this.#next || this.isUnfinished) return;
@@ -174,9 +183,21 @@ export class Batch {
       this.#removeUpTo(view.firstOffset + kept);
       return true;
     }
-    const to = this.#fit(view, from, wanted);
+    const to = this.#fit(view, from, this.#firstRepeatedId(view, from, wanted));
     if (to > from) this.#add(view, from, to);
     return to === available;
+  }
+
+  /** The first index in [from, to) of a message whose ID the batch has already; else `to`. */
+  #firstRepeatedId(view: BlockView, from: number, to: number): number {
+    const ids = this.#ids;
+    for (let index = from; ids !== null && index < to; index++) {
+      // A false match only shortens the batch.
+      const id = (view.hashHigh(index) >>> 11) * 2 ** 32 + view.hashLow(index);
+      if (id !== 0 && ids.has(id)) return index;
+      ids.add(id);
+    }
+    return to;
   }
 
   /** The first index in [from, to) of a link that is gone, or of a message that is not; else `to`. */

@@ -95,7 +95,7 @@ export class Claimer {
     if (state.cursors.isPlaced(this.#row)) return true;
     const { logStart, nextOffset, lastStampUs } = state.partitions;
     const slot = this.#slot;
-    const { mode, sinceUs } = startOf(this.#subscription, this.#command);
+    const { mode, sinceUs } = startOf(this.#context, this.#subscription, this.#command);
     let first = mode === 'all' ? logStart[slot] : nextOffset[slot];
     if (mode !== 'all' && lastStampUs[slot] >= sinceUs) first = ids.firstFrom(slot, this.#cursor.pid, sinceUs);
     if (first === idLookup.missing) {
@@ -153,7 +153,8 @@ export class Claimer {
   #fillBatch(isolation: Isolation): boolean {
     const batch = this.#batch;
     const cursor = this.#cursor;
-    if (!batch.isConflated) batch.collect(isolation === 'none' ? this.#batchSize() : 1);
+    if (!batch.isConflated)
+      batch.collect(isolation === 'none' ? this.#batchSize() : 1, !this.#command.commitOnDelivery);
     if (batch.missingAt >= 0 && batch.removedThrough < 0) return false;
     cursor.committed = Math.max(cursor.committed, batch.removedThrough);
     this.#move.pass(cursor.committed, batch.hasExpired ? 'expired' : 'removed');

@@ -86,6 +86,8 @@ export interface ItemLinks {
   readonly identity: BrokerIdentity;
   /** By item; undefined = not a link. */
   readonly origins: readonly (Origin | undefined)[];
+  /** By item: the message that it copies in place of a link. */
+  readonly copied?: readonly (Origin | undefined)[] | undefined;
 }
 
 /** The message that has a link's payload. */

@@ -35,6 +35,8 @@ export interface ConfigureCommand {
   readonly isStrict?: boolean;
   /** As in Queen MQ, no option implies another. */
   readonly isLiteral?: boolean;
+  /** See `planRoute`. */
+  readonly canExtendReaders?: () => boolean;
 }
 
 /**

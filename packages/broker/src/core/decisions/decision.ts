@@ -12,6 +12,7 @@ import type { Schedule } from '../readiness/schedule.ts';
 import type { Journal } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { implicitOptions, labelsOf, type Queue } from '../state/queue.ts';
+import type { PushItems } from './commands.ts';
 import { formerFilters } from './deleted-filters.ts';
 import type { NewestIds } from './newest-ids.ts';
 import type { Refusal } from './outcomes.ts';
@@ -136,6 +137,13 @@ export interface DecisionContext {
      */
     findUnfinished(slot: number, hashHigh: number, hashLow: number, windowUs: number, uniqueKey: () => number): number;
   };
+  /**
+   * True when the selected record has the payload and headers of an item. `isEncrypted` is about the item. Without it, a
+   * conditional append is recognised by its IDs alone.
+   */
+  readonly hasSameContent?: (record: BlockView, items: PushItems, item: number, isEncrypted: boolean) => boolean;
+  /** See `followsQueen`. */
+  readonly isStrict?: boolean;
   /** Number of the tenant whose command it is: the names in it are those of this tenant. */
   readonly tenant: number;
   /** Missing unless the command comes with a scoped token. */
@@ -144,6 +152,11 @@ export interface DecisionContext {
   readonly request?: { shownPlaces: string[] | null } | undefined;
   /** Stamp of this command, greater than every stamp given before. */
   readonly nowUs: number;
+}
+
+/** True when the command must have the effect that Queen MQ documents, where that is less safe than LaneMQ's. */
+export function followsQueen({ state, isStrict }: Pick<DecisionContext, 'state' | 'isStrict'>): boolean {
+  return state.isQueenMode && isStrict !== true;
 }
 
 /** The decision needs data from disk; nothing was changed. */

@@ -13,7 +13,7 @@ import { type KvEntry, kvPlace, kvWeight, namesOfPlace, textBytes } from '../sta
 import { usPerSecond } from '../state/queue.ts';
 import { referencedValueLengthMin } from '../state/request-values.ts';
 import { isSealed, opened, unreadableValue } from '../state/sealing.ts';
-import type { DecisionContext } from './decision.ts';
+import { type DecisionContext, followsQueen } from './decision.ts';
 import { clientResult, type Namespaced, storedOperation } from './kv-scope.ts';
 import type { Refusal } from './outcomes.ts';
 import { kindQuotaRefusal } from './quota.ts';
@@ -26,8 +26,8 @@ interface KeyOperation extends Namespaced {
 interface Condition {
   /** The version that the key must have; 0 = it must not exist; null = any. */
   readonly expect: number | null;
-  /** True: the whole command is undone when the operation does not apply. */
-  readonly isRequired: boolean;
+  /** True: the whole command is undone when the operation does not apply. Null = not sent: see `undoesCommand`. */
+  readonly isRequired: boolean | null;
 }
 
 interface Lifetime {
@@ -62,7 +62,7 @@ export interface KvIncrementOperation extends KeyOperation, Lifetime {
   /** Bounds of the sum, both inclusive. */
   readonly min: number;
   readonly max: number;
-  readonly isRequired: boolean;
+  readonly isRequired: boolean | null;
 }
 
 export type KvWriteOperation = Exclude<KvOperation, { readonly op: 'get' | 'getMany' | 'getPrefix' }>;
@@ -187,11 +187,29 @@ function noteShown({ request, tenant }: DecisionContext, namespace: string, show
   request.shownPlaces.push(kvPlace(tenant, namespace, shown.key));
 }
 
-/** Plans operations on keys. Changes nothing but `planned`. */
+/** Whether an operation that did not apply undoes its command. Unless it says otherwise, a failed condition does. */
+function undoesCommand(
+  context: DecisionContext,
+  operation: KvWriteOperation,
+  { version }: KvWriteResult,
+  isAlone: boolean,
+): boolean {
+  if (operation.isRequired !== null) return operation.isRequired;
+  // The deletion of a missing key does not apply either, but no condition has failed.
+  const hasFailed = operation.op !== 'delete' || (operation.expect ?? version) !== version;
+  return hasFailed && !isAlone && !followsQueen(context);
+}
+
+/**
+ * Plans operations on keys. Changes nothing but `planned`.
+ *
+ * @param isAlone the command has nothing that a failed condition could undo
+ */
 export function planKv(
   context: DecisionContext,
   operations: readonly KvOperation[],
   planned: PlannedKeys,
+  isAlone = false,
 ): readonly KvResult[] | KvLost | Refusal {
   const isOff = operations.length > 0 && kvOffRefusal(context);
   if (isOff) return isOff;
@@ -234,7 +252,8 @@ export function planKv(
         isUnreadable ||= isSealed(result.value);
         if (isUnreadable) return unreadableValue;
         noteShown(context, operation.namespace, result);
-        if (reason !== null && operation.isRequired) return { item, lost: clientResult(sent, { ...result, reason }) };
+        if (reason !== null && undoesCommand(context, operation, result, isAlone))
+          return { item, lost: clientResult(sent, { ...result, reason }) };
         results.push(result);
       }
     }
@@ -266,7 +285,9 @@ export function decideKv(
   operations: readonly KvOperation[],
 ): { readonly results: readonly KvResult[] } | KvLost | Refusal {
   const planned = new PlannedKeys();
-  const outcome = planKv(context, operations, planned);
+  const changes = operations.filter(({ op }) => !op.startsWith('get'));
+  const isAlone = changes.length === 1 || changes.every(({ op }) => op === 'check');
+  const outcome = planKv(context, operations, planned, isAlone);
   if ('lost' in outcome || 'ok' in outcome) return outcome;
   emitKv(context, planned);
   return { results: outcome };

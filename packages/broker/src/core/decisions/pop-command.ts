@@ -27,6 +27,10 @@ export interface PopCommand {
   readonly leaseSeconds: number | null;
   readonly subscriptionMode: 'new' | 'all';
   readonly subscriptionFrom: number | 'now' | null;
+  /** False: `subscriptionMode` is only the broker's default. Missing = true. */
+  readonly namesStart?: boolean | undefined;
+  /** See `skipRefusal`. */
+  readonly refusesSkips?: boolean | undefined;
   readonly commitOnDelivery: boolean;
   readonly conflation: boolean;
   /** True when the lease has the retry policy `backoff`. */

@@ -281,7 +281,7 @@ class Pop {
     const { missing, unfinished } = this.#response;
     const row = schedule.rowOf(subscription, slot);
     if (state.cursors.isPlaced(row) || missing.length > 0 || unfinished) return;
-    const { mode, sinceUs } = startOf(subscription, this.#command);
+    const { mode, sinceUs } = startOf(this.#context, subscription, this.#command);
     // A position would give it the messages from before that start.
     if (sinceUs > this.#context.nowUs) return;
     const start: SeekTarget = mode === 'all' ? { kind: 'beginning' } : { kind: 'time', stampUs: sinceUs };

@@ -14,6 +14,7 @@ import { offsetOfJob, uniqueKeyIn } from '../job-options/unique-jobs.ts';
 import { type Declarations, declareTaskQueue, takeDeclarations } from '../jobs/task-queues.ts';
 import type { PlannedLinks, Run } from '../links/fan-out.ts';
 import { holdOrigins } from '../links/holds.ts';
+import { haveSameSource, offsetOfLinked } from '../links/link-identity.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
 import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, messageKeyOf, newMessageKey } from '../message-key.ts';
 import { totalDepth } from '../state/limit-gate.ts';
@@ -22,9 +23,11 @@ import { missingKeyRefusal, sealedExtraBytes, sealsPayload } from '../state/seal
 import { accountFullRefusal } from './accounts.ts';
 import { type PushItems, pushHash, pushSlice } from './commands.ts';
 import {
+  type BlockView,
   type DecisionContext,
   ensureQueue,
   findQueue,
+  followsQueen,
   idLookup,
   type NeedsLoad,
   nameRefusal,
@@ -147,7 +150,7 @@ export class PushDecider {
     const complete = this.#findDuplicates(context, items, grouped, overlay);
     if (!complete) return needsLoad;
     const full =
-      (items.expectedOffsets ? this.#findConflicts(context, items.expectedOffsets, grouped) : null) ??
+      (items.expectedOffsets ? this.#findConflicts(context, items, items.expectedOffsets, grouped) : null) ??
       this.#planOptions(context, items, grouped, overlay) ??
       (items.ignoresMaxSize ? null : this.#refuseFull(context, grouped, overlay)) ??
       this.#refuseFullAccount(context, items, grouped, overlay) ??
@@ -168,19 +171,25 @@ export class PushDecider {
   }
 
   /**
-   * Withdraws the new items of each partition that does not end where they expect it to. A partition whose items are all
-   * duplicates has no conflict: that is the retry of an append which has succeeded.
+   * Gives each conditional append one verdict, because its items were decided together, such as an event and the snapshot
+   * that includes it.
    *
-   * The items of an append were decided together, such as an event and the snapshot that includes it. If only some of them are
-   * duplicates, the push is refused. A conflict would make the caller try the same again.
+   *   The partition ends where the append expects. It is stored, unless it begins with a known ID: its command has run before.
+   *   The partition ends elsewhere. The append is a duplicate if it is stored as it was sent, and else has lost to another.
    */
-  #findConflicts({ state, nowUs }: DecisionContext, expectedOffsets: Float64Array, groups: number): Refusal | null {
+  #findConflicts(
+    context: DecisionContext,
+    items: PushItems,
+    expectedOffsets: Float64Array,
+    groups: number,
+  ): Refusal | NeedsLoad | null {
     const { statuses } = this.#outcome;
+    let isComplete = true;
     for (let group = 0; group < groups; group++) {
+      const members: number[] = [];
       let expected = Number.NaN;
-      let duplicate = -1;
-      for (let item = this.#groupHead[group], before = 0; item >= 0; item = this.#nextOfGroup[item], before++) {
-        if (statuses[item] === itemStatus.duplicate || this.#repeats[item] >= 0) duplicate = item;
+      for (let item = this.#groupHead[group]; item >= 0; item = this.#nextOfGroup[item]) {
+        const before = members.push(item) - 1;
         if (Number.isNaN(expected)) expected = expectedOffsets[item] - before;
         const needed = expected + before;
         if (expectedOffsets[item] !== needed && !Number.isNaN(expectedOffsets[item])) {
@@ -188,22 +197,86 @@ export class PushDecider {
           return { ok: false, code: 'bad_body', message };
         }
       }
+      if (Number.isNaN(expected)) continue;
       const slot = this.#groupSlot[group];
-      const nextOffset = slot < 0 ? 0 : state.partitions.nextOffset[slot];
-      if (Number.isNaN(expected) || this.#groupFresh[group] === 0) continue;
+      const nextOffset = slot < 0 ? 0 : context.state.partitions.nextOffset[slot];
       if (expected === nextOffset) {
-        if (duplicate < 0) continue;
-        const message = `item ${duplicate} of a conditional append is a duplicate, but others are new: nothing was stored. Each event needs a transactionId of its own`;
-        return { ok: false, code: 'conflict', message };
+        const refusal = this.#answerKnownCommand(group, members, expectedOffsets);
+        if (refusal !== null) return refusal;
+        continue;
       }
-      if (this.conflict !== 'early') this.conflict = expected >= nextOffset ? 'early' : 'stale';
+      const isStored = statuses[members[0]] === itemStatus.duplicate && this.#isStored(context, items, group, members);
+      if (isStored === undefined) isComplete = false;
       this.#groupFresh[group] = 0;
-      for (let item = this.#groupHead[group]; item >= 0; item = this.#nextOfGroup[item]) {
-        if (statuses[item] === itemStatus.queued)
-          fillUnstored(this.#outcome, item, itemStatus.conflict, nextOffset, nowUs);
+      if (isStored !== false) continue;
+      if (this.conflict !== 'early') this.conflict = expected >= nextOffset ? 'early' : 'stale';
+      for (const item of members) {
+        fillUnstored(this.#outcome, item, itemStatus.conflict, nextOffset, context.nowUs);
+        this.#outcome.messageIds?.fill(0, item * messageIdBytes, (item + 1) * messageIdBytes);
       }
     }
+    return isComplete ? null : needsLoad;
+  }
+
+  /**
+   * For an append whose condition holds. If its first item is a duplicate, the others get that answer too, unless one has a
+   * condition of its own. Any other mix of known and new IDs is refused: a conflict would make the caller try the same again.
+   */
+  #answerKnownCommand(group: number, members: readonly number[], expectedOffsets: Float64Array): Refusal | null {
+    const { statuses } = this.#outcome;
+    const isKnown = (item: number): boolean => statuses[item] === itemStatus.duplicate || this.isRepeat(item);
+    const known = members.findLast(isKnown);
+    if (known === undefined || this.#groupFresh[group] === 0) return null;
+    const fresh = members.filter((item) => !isKnown(item));
+    if (!isKnown(members[0]) || fresh.some((item) => !Number.isNaN(expectedOffsets[item]))) {
+      const message = `item ${known} of a conditional append is a duplicate, but others are new: nothing was stored. Each event needs a transactionId of its own`;
+      return { ok: false, code: 'conflict', message };
+    }
+    for (const item of fresh) this.#repeats[item] = members[0];
+    this.#groupFresh[group] = 0;
     return null;
+  }
+
+  /**
+   * Whether an append whose first ID is known is stored with the same content. An item without a known ID, such as a snapshot,
+   * must follow the one before it in the same block. Undefined when blocks must be loaded.
+   */
+  #isStored(
+    context: DecisionContext,
+    items: PushItems,
+    group: number,
+    members: readonly number[],
+  ): boolean | undefined {
+    const { state, blocks, hasSameContent } = context;
+    const outcome = this.#outcome;
+    const { statuses, offsets, stamps } = outcome;
+    const slot = this.#groupSlot[group];
+    const pid = state.partitions.pid[slot];
+    const stampUs = stamps[members[0]];
+    if (hasSameContent === undefined || this.#retriedAt?.includes(stampUs)) return this.#groupFresh[group] === 0;
+    const isEncrypted = this.#groupQueue[group]?.options.encryptionEnabled === true;
+    // The blocks that were compared may have left memory by the next decision.
+    const searchKey = `append:${pid}:${offsets[members[0]]}:${members[0]}`;
+    const compared = blocks.searches.get(searchKey)?.next ?? 0;
+    let offset = -1;
+    for (const [position, item] of members.entries()) {
+      if (this.isRepeat(item)) continue;
+      const isKnown = statuses[item] === itemStatus.duplicate;
+      offset = isKnown ? offsets[item] : offset + 1;
+      // A removed record cannot be compared. After the conflict, the caller's next try is a duplicate.
+      if (offset < state.partitions.logStart[slot] || offset >= state.partitions.nextOffset[slot]) return false;
+      if (isKnown && position < compared) continue;
+      const record = blocks.open(slot, pid, offset);
+      if (record === undefined) {
+        blocks.searches.set(searchKey, { next: position, offsets: new Float64Array(0) });
+        return undefined;
+      }
+      const index = offset - record.firstOffset;
+      record.select(index);
+      if ((!isKnown && record.stampUs !== stampUs) || !hasSameContent(record, items, item, isEncrypted)) return false;
+      if (!isKnown) fillDuplicate(outcome, item, offset, pid, stampUs, index);
+    }
+    return true;
   }
 
   #planOptions(context: DecisionContext, items: PushItems, groups: number, overlay: Overlay | null): Refusal | null {
@@ -493,7 +566,7 @@ export class PushDecider {
           const high = hashes[item * pushHash.stride + pushHash.idHigh];
           const low = hashes[item * pushHash.stride + pushHash.idLow];
           if (!single) {
-            const first = this.#firstWithId(items, item, high, low, mask);
+            const first = this.#firstWithId(context, items, item, high, low, mask);
             if (first >= 0) {
               this.#repeats[item] = first;
               continue;
@@ -581,7 +654,14 @@ export class PushDecider {
   }
 
   /** The earlier item of the group with the same id; −1 when there is none, and this item is then remembered. */
-  #firstWithId(items: PushItems, item: number, high: number, low: number, mask: number): number {
+  #firstWithId(
+    context: DecisionContext,
+    items: PushItems,
+    item: number,
+    high: number,
+    low: number,
+    mask: number,
+  ): number {
     let bucket = low & mask;
     for (;;) {
       const other = this.#idTable[bucket] - 1;
@@ -592,7 +672,8 @@ export class PushDecider {
       if (
         items.hashes[other * pushHash.stride + pushHash.idLow] === low &&
         items.hashes[other * pushHash.stride + pushHash.idHigh] === high &&
-        sameSlice(items, other, item, pushSlice.idStart)
+        sameSlice(items, other, item, pushSlice.idStart) &&
+        (items.links === undefined || followsQueen(context) || !areOtherMessages(items, other, item))
       ) {
         return other;
       }
@@ -622,6 +703,7 @@ export class PushDecider {
     if (block === undefined) return idLookup.missing;
     const index = offset - block.firstOffset;
     if (!hasId(block, index, bytes, slices[s + pushSlice.idStart], slices[s + pushSlice.idEnd])) return idLookup.absent;
+    if (isLink(items, item) && !followsQueen(context) && !isLinkTo(items, item, block, offset)) return idLookup.absent;
     const headers = textDecoder.decode(bytes.subarray(headersStart, headersEnd));
     const follows = headers && JSON.parse(headers)[followsHeader];
     if (follows === idText(state.identity, block.stampUs, block.pid, index)) return idLookup.absent;
@@ -651,7 +733,9 @@ export class PushDecider {
     const high = items.hashes[h + pushHash.idHigh];
     const low = items.hashes[h + pushHash.idLow];
     let known = offsetOfId(context, slot, pid, high, low, sinceUs, items.bytes, idStart, idEnd);
-    if (items.links?.origins[item] !== undefined) known = unlessOrphan(context, slot, known);
+    const isByOrigin = isLink(items, item) && !followsQueen(context);
+    if (isByOrigin) known = offsetOfLinked(context, slot, items, item, known, sinceUs);
+    else if (items.links?.origins[item] !== undefined) known = unlessOrphan(context, slot, known);
     if (known === idLookup.missing) return known;
     if (known >= 0) {
       fillDuplicate(outcome, item, known, pid, ids.found.stampUs, ids.found.index);
@@ -839,6 +923,19 @@ export class PushDecider {
 /** In a transaction, only links bring their message IDs. */
 export function isLink({ links, messageIds }: PushItems, item: number): boolean {
   return links !== undefined && messageIds != null && hasMessageId(messageIds, item);
+}
+
+/** True for two items with one `transactionId` that are both stored, because a link is identified by its origin. */
+function areOtherMessages(items: PushItems, a: number, b: number): boolean {
+  if (!isLink(items, a) || !isLink(items, b)) return isLink(items, a) || isLink(items, b);
+  return !haveSameSource(items, a, b);
+}
+
+/** True when the selected record, at `offset`, is the origin of the item or another link to it. */
+function isLinkTo({ links }: PushItems, item: number, record: BlockView, offset: number): boolean {
+  const origin = links?.origins[item];
+  const [pid, at] = record.originPid === 0 ? [record.pid, offset] : [record.originPid, record.originOffset];
+  return origin?.originPid === pid && origin.originOffset === at;
 }
 
 /** Answers a duplicate with the position and id of the stored record. */

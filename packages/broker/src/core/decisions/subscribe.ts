@@ -1,10 +1,11 @@
-/** The first pop of a group on a queue subscribes it, and chooses where it starts. */
+/** The first request that names a group on a queue stores where it starts. A pop or seek of the whole queue also registers it. */
 
 import type { SubscriptionMode } from '../record-kinds.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
-import { type DecisionContext, ensureQueue } from './decision.ts';
+import { type DecisionContext, ensureQueue, followsQueen } from './decision.ts';
 import { deletedFilterRefusal } from './deleted-filters.ts';
 import { type GroupStart, groupStart, resolveStart } from './group-start.ts';
+import type { SeekTarget } from './groups.ts';
 import type { PopNotes, Refusal } from './outcomes.ts';
 import type { PopCommand } from './pop-command.ts';
 import { tooManyRefusal } from './quota.ts';
@@ -22,6 +23,10 @@ export function register(
   const existing = queue?.subscription(command.group);
   const deleted = deletedFilterRefusal(context, name, queue, command.group);
   if (deleted !== null) return deleted;
+  if (existing?.awaitsPop) {
+    const { awaitsPop: _, ...record } = existing.record();
+    context.journal.subscription({ ...record, conflation: command.conflation });
+  }
   if (existing?.registered) return existing;
   const tooMany = tooManyRefusal(context.state.tenants, context.tenant, {
     queues: queue === undefined ? 1 : 0,
@@ -44,7 +49,7 @@ export function subscribe(
 ): Subscription {
   const { state, journal, nowUs } = context;
   const existing = queue.subscription(command.group);
-  const start = startOf(existing, command);
+  const start = startOf(context, existing, command);
   const number = existing?.number ?? state.nextSubscriptionNumber;
   journal.subscription({
     number,
@@ -61,11 +66,42 @@ export function subscribe(
   return state.subscriptions.get(number) as Subscription;
 }
 
-/** Where a group starts in a partition in which it has no position. */
-export function startOf(subscription: Subscription | undefined, command: PopCommand): Required<GroupStart> {
+/** Registers a group that a seek moves in all partitions, so that it also gets those which are created later. */
+export function registerBySeek(
+  { journal, nowUs }: DecisionContext,
+  subscription: Subscription,
+  target: SeekTarget | null,
+): void {
+  if (subscription.registered) return;
+  let start: GroupStart = subscription;
+  if (target?.kind === 'end') start = { mode: 'new' };
+  else if (target?.kind === 'time') start = { mode: 'timestamp', sinceUs: Math.min(target.stampUs, nowUs) };
+  else if (target !== null) start = { mode: 'all' };
+  const { mode, sinceUs } = resolveStart(subscription.group, start, nowUs);
+  const restarted = mode === 'new' && subscription.queue.lastWriteUs >= sinceUs;
+  const changes = { mode, sinceUs, registered: true, awaitsPop: true, createdAtUs: nowUs } as const;
+  journal.subscription({ ...subscription.record(), ...changes, ...(restarted && { restarted }) });
+}
+
+/**
+ * Where a group starts in a partition in which it has no position. Until it is registered, a pop may name another start, but
+ * "new" then means since the group exists. Queen MQ counts it from each pop.
+ */
+export function startOf(
+  context: DecisionContext,
+  subscription: Subscription | undefined,
+  command: PopCommand,
+): Required<GroupStart> {
   if (subscription?.registered) return subscription;
-  const { mode, sinceUs } = requestedStart(command);
-  return { mode, sinceUs: Math.min(sinceUs, subscription?.positionDroppedUs ?? sinceUs) };
+  const asked = requestedStart(command);
+  if (subscription === undefined) return asked;
+  let start = asked;
+  if (asked.mode === 'new' && !followsQueen(context)) {
+    const existsSinceUs = subscription.mode === 'new' ? subscription.sinceUs : subscription.createdAtUs;
+    const isStored = command.namesStart === false && subscription.mode !== 'new';
+    start = isStored ? subscription : { mode: 'new', sinceUs: Math.min(asked.sinceUs, existsSinceUs) };
+  }
+  return { mode: start.mode, sinceUs: Math.min(start.sinceUs, subscription.positionDroppedUs) };
 }
 
 export function requestedStart(command: PopCommand): { mode: SubscriptionMode; sinceUs: number } {

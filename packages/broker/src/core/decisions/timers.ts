@@ -1,5 +1,5 @@
 /**
- * Timers: messages that are pushed later. A timer is named by its queue and key. To schedule it again replaces it; once it has
+ * Timers: messages that are pushed later. A timer is named by its queue and key. To schedule it again for its partition replaces it; once it has
  * fired or was cancelled, nothing is left of it.
  *
  * Operations are planned first and then written, alone or in a transaction. Payloads arrive as they are to be stored, and the
@@ -16,7 +16,7 @@ import { scopedTimerKey } from '../state/scoped-names.ts';
 import { missingKeyRefusal } from '../state/sealing.ts';
 import { timerRowBytes } from '../state/timer-table.ts';
 import type { NewTimer, SwitchesRecord, TimerRepeat, TimerTexts } from '../timer-records.ts';
-import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
+import { type DecisionContext, findQueue, followsQueen, nameRefusal } from './decision.ts';
 import { stampOfDue } from './due.ts';
 import type { Refusal } from './outcomes.ts';
 import { kindQuotaRefusal, queueElsewhere } from './quota.ts';
@@ -172,7 +172,7 @@ export function planTimers(
     const isNew = row < 0;
     const isSchedule = isScheduleTimer(operation);
     if (isSchedule) taskQueues.push(queue);
-    const conflict = isSchedule && !isNew && scheduleConflict(timerKey, state.timers.partitionOf(row), partition);
+    const conflict = !isNew && partitionConflict(context, operation, state.timers.partitionOf(row), index);
     if (conflict) return { ok: false, code: 'conflict', message: conflict };
     const keepsRun = !isNew && isSameSchedule(context, operation, row);
     const askedUs = stampOfDue(context, operation.due);
@@ -196,6 +196,19 @@ export function planTimers(
   }
   const refusal = quotaRefusal(context, bytes) ?? kindQuotaRefusal(state, timerQuota, tenant, added);
   return refusal ?? new PlannedTimers(outcomes, scheduled, cancelled, taskQueues);
+}
+
+/** Why a timer may not replace the one with its key in the partition `stored`. A task's schedule may move within its account. */
+function partitionConflict(
+  context: DecisionContext,
+  timer: TimerSchedule,
+  stored: string,
+  index: number,
+): string | undefined {
+  if (isScheduleTimer(timer)) return scheduleConflict(timer.timerKey, stored, timer.partition);
+  if (stored === timer.partition || followsQueen(context)) return undefined;
+  const advice = 'put the partition into the key, or cancel that timer first';
+  return `operation ${index} has the key of a timer of another partition, so nothing was done: ${advice}`;
 }
 
 /** True when a repeating timer is declared again with the same interval or cron expression, and no new start time. */

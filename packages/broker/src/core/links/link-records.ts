@@ -26,6 +26,8 @@ export interface BackfillProgress {
   readonly nextUs: number;
   readonly read: number;
   readonly total: number;
+  /** For sources that were added to a reader: its earlier sources, which were routed live below the stamp `untilUs`. */
+  readonly routed?: { readonly queues: readonly number[]; readonly untilUs: number };
 }
 
 /** Starts, advances or ends a backfill. It shares an entry with the links that it accounts for. */

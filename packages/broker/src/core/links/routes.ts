@@ -80,16 +80,39 @@ function passOnOptions({ journal }: DecisionContext, changed: Queue): void {
   }
 }
 
-function startBackfill({ journal }: DecisionContext, queue: Queue, nextUs: number): void {
-  const sources = sourcesOf(queue).filter(({ lastWriteUs }) => lastWriteUs >= nextUs);
+/** @param kept the sources whose messages so far were routed to the queue */
+function startBackfill(
+  { journal, nowUs }: DecisionContext,
+  queue: Queue,
+  nextUs: number,
+  kept: readonly Queue[] = [],
+): void {
+  const sources = sourcesOf(queue).filter((source) => source.lastWriteUs >= nextUs && !kept.includes(source));
   const total = sources.reduce((sum, { retainedRecords }) => sum + retainedRecords, 0);
-  if (total > 0) journal.backfill({ queue: queue.number, progress: { nextUs, read: 0, total } });
+  const routed = kept.length > 0 && { routed: { queues: kept.map(({ number }) => number), untilUs: nowUs } };
+  if (total > 0) journal.backfill({ queue: queue.number, progress: { nextUs, read: 0, total, ...routed } });
+}
+
+/** Refuses the backfill of a source that is added to a reading queue. */
+function addedSourceRefusal(reader: Queue, hasKept: boolean, { canExtendReaders }: RouteCommand): Refusal | null {
+  // Such a backfill goes by stamps, and would pass over the older links that are about to arrive.
+  const busy = levels(reader.readers, ({ readers }) => [...readers])
+    .flat()
+    .find(({ backfill }) => backfill !== null);
+  if (busy !== undefined) return backfillRefusal(busy, 'retry');
+  if ((!hasKept && reader.readers.length === 0) || canExtendReaders?.() !== false) return null;
+  return refusal(
+    'conflict',
+    `queue ${reader.name} can read the history of an added source once all brokers are upgraded`,
+  );
 }
 
 interface RouteCommand {
   readonly queue: string;
   readonly options: { readonly [Name in keyof QueueOptions]?: QueueOptions[Name] | null };
   readonly reading?: ReadingChange;
+  /** The feature gate `added-sources`. Missing = it is open. */
+  readonly canExtendReaders?: () => boolean;
 }
 
 /** Checks the reading options of a configure. Returns the function that applies them. `faults`: see option-faults.ts. */
@@ -130,7 +153,10 @@ export function planRoute(
       `every source of ${command.queue} has its own filter, so where has no effect: ${advice}`,
     );
   }
-  const startUs = before === undefined && reading.start === 'all' ? 0 : context.nowUs;
+  const startUs = reading.start === 'all' ? 0 : context.nowUs;
+  // A queue that was created again has another number, so it is a new source.
+  const kept = sources.filter(({ number }) => before?.from?.some(({ queue }) => queue === number));
+  const backfills = reading.start === 'all' && kept.length < sources.length;
   const sourceOf = ({ number }: Queue, where: Conditions): RouteSource => ({
     ...(before?.from?.find(({ queue }) => queue === number) ?? { queue: number, where, sinceUs: startUs }),
     where,
@@ -153,15 +179,16 @@ export function planRoute(
       sources,
     ) ??
     optionsRefusal(command, sources) ??
+    (backfills && existing?.route ? addedSourceRefusal(existing, kept.length > 0, command) : null) ??
     (isChanged ? admit(context, record) : null);
   if (refused !== null) return refused;
-  if (isChanged && before !== undefined && reading.start === 'all')
+  if (isChanged && reading.start === 'all' && !backfills)
     faults.push(
-      'start applies only to a new reading queue: omit it to change later pushes, or create a new one to backfill',
+      'start applies only to new sources: omit it to change later pushes, or create a new reading queue to backfill',
     );
   return (queue) => {
     if (isChanged) writeRoute(context, record);
-    if (before === undefined && reading.start === 'all') startBackfill(context, queue, 0);
+    if (backfills) startBackfill(context, queue, 0, kept);
     passOnOptions(context, queue);
   };
 }

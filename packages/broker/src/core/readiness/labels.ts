@@ -63,6 +63,10 @@ interface Note extends Polling {
   wasDeleted: boolean;
 }
 
+function noteKey(scope: Viewer['scope'], group: string, { namespace, task }: Labels): string {
+  return JSON.stringify([group, namespace, task, scope?.grants.plain.list]);
+}
+
 const notesMax = 10_000;
 const keyLengthMax = 1024;
 
@@ -82,7 +86,7 @@ export class LabelPolls {
     queues: readonly Queue[],
     arrivedUs: number,
   ): Polling {
-    const key = JSON.stringify([group, labels.namespace, labels.task, scope?.grants.plain.list]);
+    const key = noteKey(scope, group, labels);
     let before: Polling | undefined = this.#notes.get(tenant, key);
     if (before === undefined || this.#notes.get(tenant, key)?.wasDeleted) {
       const registered = queues.flatMap((queue) => queue.subscription(group) ?? []).filter((each) => each.registered);
@@ -95,6 +99,12 @@ export class LabelPolls {
     const note = { group, sinceUs: before.sinceUs, lastUs: nowUs, wasDeleted: false };
     if (key.length <= keyLengthMax) this.#notes.set(tenant, key, note);
     return before;
+  }
+
+  /** The stamp of the group's last pop by these labels, unless it was deleted since. */
+  lastUs({ tenant, scope }: Viewer, group: string, labels: Labels): number | undefined {
+    const note = this.#notes.get(tenant, noteKey(scope, group, labels));
+    return note?.wasDeleted ? undefined : note?.lastUs;
   }
 
   groupDeleted(tenant: number, group: string): void {

@@ -456,6 +456,7 @@ export class Subscription {
   sinceUs: number;
   conflation: boolean;
   registered: boolean;
+  awaitsPop: boolean;
   /** Time of the registration; before that, time of the first request that named the group. */
   createdAtUs: number;
   /**
@@ -509,6 +510,7 @@ export class Subscription {
     this.sinceUs = record.sinceUs;
     this.conflation = record.conflation;
     this.registered = record.registered;
+    this.awaitsPop = record.awaitsPop === true;
     this.pausedAtUs = record.pausedAtUs ?? 0;
     this.pauseTerms = record.pauseTerms ?? null;
     this.restarted = record.restarted ?? false;
@@ -538,6 +540,7 @@ export class Subscription {
     this.sinceUs = record.sinceUs;
     this.conflation = record.conflation;
     this.registered = record.registered;
+    this.awaitsPop = record.awaitsPop === true;
     this.createdAtUs = record.createdAtUs;
     this.#noteStart();
     return !isSame;
@@ -572,6 +575,7 @@ export class Subscription {
       ...(Number.isFinite(this.positionDroppedUs) ? { positionDroppedUs: this.positionDroppedUs } : {}),
       ...(this.droppedNameHashes !== null ? { droppedNameHashes: this.droppedNameHashes } : {}),
       ...(this.pools.length > 0 ? { pools: this.pools } : {}),
+      ...(this.awaitsPop ? { awaitsPop: true } : {}),
     };
   }
 

@@ -79,7 +79,7 @@ class LaneEvents extends EventStream implements FetchReply {
       const [unknown] = parameters.warnings();
       if (unknown !== undefined) throw new BadParameter(unknown);
       if (from === 'new' || from === 'all') return from;
-      this.#isContinued = Number(from) > 0;
+      this.#isContinued = true;
       if (offsetForm.test(from)) return Number(from);
       throw new BadParameter('from must be new, all or an offset');
     } catch (error) {

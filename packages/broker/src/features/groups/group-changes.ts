@@ -26,6 +26,7 @@ import {
   positionOf,
   Queue,
   type Refusal,
+  registerBySeek,
   type SubscriptionRecord,
   streamGroupRefusal,
   tooManyRefusal,
@@ -156,9 +157,10 @@ export class SeekOperation extends SlicedOperation<SeekOutcome> {
     if (partition === null) {
       const isFiltered = queue.group === group || queue.deletedFilters.includes(group);
       if (dryRun !== true) markDeletedFilter(this.#session.context, queue, group, false);
-      // A filtered group without matches has nothing to move.
-      if (queue.slotCount === 0) return isFiltered ? this.#outcome() : { missing: 'queue', ...nothingMoved };
-      this.#lastPid = state.partitions.pid[queue.slots[queue.slotCount - 1]];
+      // For Queen MQ, a queue without partitions is missing. A shard cannot tell that of a spread queue.
+      const isEmpty = queue.slotCount === 0;
+      if (isEmpty && !isFiltered && state.isQueenMode && queue.spread < 2) return { missing: 'queue', ...nothingMoved };
+      this.#lastPid = isEmpty ? 0 : state.partitions.pid[queue.slots[queue.slotCount - 1]];
     } else {
       const slot = slotOfName(this.#session, queue, partition);
       if (slot < 0 && slotOfName(this.#session, queue.base, partition) >= 0) return this.#outcome();
@@ -169,6 +171,14 @@ export class SeekOperation extends SlicedOperation<SeekOutcome> {
     const tooMany = dryRun === true ? null : this.#tooManyRefusal(queue);
     if (tooMany !== null) return tooMany;
     this.#queueNumber = queue.number;
+    if (partition !== null || dryRun === true) return null;
+    const refusal = this.#streamRefusal();
+    if (refusal !== null) return refusal;
+    const { context } = this.#session;
+    this.changed ||= queue.subscription(group)?.registered !== true;
+    // A replay leaves the group where it was.
+    const start = until === null ? target : until.after === 'end' ? ({ kind: 'end' } as const) : null;
+    registerBySeek(context, ensureSubscription(context, queue, group), start);
     return null;
   }
 

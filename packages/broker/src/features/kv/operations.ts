@@ -5,6 +5,7 @@ import {
   isSealed,
   type KvChanges,
   type KvOperation,
+  type KvResult,
   type KvWatchCommand,
   kvOffRefusal,
   listKeys,
@@ -13,6 +14,7 @@ import {
   storesKeys,
   unreadableValue,
 } from '../../core/mod.ts';
+import { refuseLateGrant } from '../../runtime/changes/late-grants.ts';
 import type { Operation } from '../operation.ts';
 import { KeyWatch } from './key-watch.ts';
 import type { KvListed, KvListRequest, KvNamespaceRow, KvOutcome } from './views.ts';
@@ -29,12 +31,37 @@ export const runKeys: Operation<readonly KvOperation[], KvOutcome> = {
   run(session, operations, reply) {
     const { context, host } = session;
     if (!storesKeys(operations) && operations.every(({ op }) => op !== 'delete')) reply.caller.request?.ignore();
-    session.decide<KvOutcome>(() => {
+    let expiresUs = Number.POSITIVE_INFINITY;
+    const decide = (): KvOutcome | Refusal => {
       if (storesKeys(operations) && host.isDiskFull()) return storageFull;
-      return decideKv(context, operations);
-    }, reply);
+      const outcome = decideKv(context, operations);
+      if ('results' in outcome) expiresUs = context.nowUs + claimLifetimeUs(operations, outcome.results);
+      return outcome;
+    };
+    const send = (failure: Refusal | null): void => {
+      if (failure !== null || host.clock.nowUs() < expiresUs) reply.send(failure);
+      else refuseLateGrant(session, reply.caller, (refusal) => reply.send(refusal));
+    };
+    session.decide<KvOutcome>(decide, { caller: reply.caller, encode: (outcome) => reply.encode(outcome), send });
   },
 };
+
+/**
+ * For a call that has claimed keys by a conditional put: the time after which nothing is left of it. Infinity for other calls,
+ * and for one with a write that lasts, which a retry would repeat.
+ */
+function claimLifetimeUs(operations: readonly KvOperation[], results: readonly KvResult[]): number {
+  let seconds = 0;
+  let hasClaim = false;
+  for (const [index, operation] of operations.entries()) {
+    const result = results[index];
+    if (!('reason' in result) || result.reason !== null || operation.op === 'check') continue;
+    if (!('value' in operation) || operation.ttlSeconds === 0) return Number.POSITIVE_INFINITY;
+    seconds = Math.max(seconds, operation.ttlSeconds);
+    hasClaim ||= operation.expect !== null;
+  }
+  return hasClaim ? seconds * 1_000_000 : Number.POSITIVE_INFINITY;
+}
 
 /**
  * Responds with the changes since a version, or waits up to `waitMs` for one. Refuses with `kv_history_gone` when not all

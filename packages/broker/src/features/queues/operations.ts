@@ -14,6 +14,7 @@ import { existing, groupBy, sum } from '../../routing/merge/combine.ts';
 import type { Listed } from '../../routing/merge/listed.ts';
 import { gathering, replyInPieces } from '../../routing/merge/listed.ts';
 import { kernelCalls } from '../../routing/operations.ts';
+import { requireFeature } from '../../runtime/loop/feature-gate.ts';
 import { isRefusal } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8Length } from '../../runtime/loop/text.ts';
@@ -82,7 +83,9 @@ export const configureQueue: Operation<ConfigureRequest, ConfiguredQueue> = {
         if (sources.some(({ queue }) => caller.scope?.grants.allows('read', queue.name) === false))
           return sourcesDenied;
         warnings = [];
-        const queue = decideConfigure(context, { ...request, queueBytes: utf8Length(request.queue) }, warnings);
+        const canExtendReaders = (): boolean => requireFeature(session, 'added-sources');
+        const command = { ...request, queueBytes: utf8Length(request.queue), canExtendReaders };
+        const queue = decideConfigure(context, command, warnings);
         if (isRefusal(queue)) return queue;
         backfills.start();
         // The shards of a spread queue are configured in turn, and nobody can use it meanwhile.

@@ -10,7 +10,7 @@ import { AuditNote, type Caller, defaultCaller, strangerCaller } from '../../eng
 import { fenced } from '../../routing/operation.ts';
 import { ownerMoved } from '../../routing/shard-owner.ts';
 import type { Call, Route } from '../call.ts';
-import type { ClientRequest } from '../exchange/client-request.ts';
+import { type ClientRequest, prefersStrict } from '../exchange/client-request.ts';
 import { errorsBeforeRouting } from '../exchange/error-format.ts';
 import { Exchange, exchangeByPath } from '../exchange/exchange.ts';
 import { requestNoteOf } from '../exchange/idempotency-key.ts';
@@ -93,7 +93,8 @@ export function runForTenant(call: Call, route: Route, known: Caller, name: stri
 function handle(call: Call, route: Route, known: Caller): void {
   const { audit } = route;
   const request = requestNoteOf(call, route);
-  const scoped = scopedCaller(call, known);
+  const isStrict = call.services.options.isQueenMode === true && prefersStrict(call.request);
+  const scoped = scopedCaller(call, isStrict ? { ...known, isStrict } : known);
   const caller = request === null ? scoped : Object.assign({}, scoped, { request });
   if (audit !== 'traffic' && audit !== 'reading') {
     route.handler({ ...call, caller: { ...caller, audit: noteOf(call, audit) } });

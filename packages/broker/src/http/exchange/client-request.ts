@@ -59,6 +59,11 @@ export function prefers(request: Pick<ClientRequest, 'rawHeaders'>, type: string
   return headerOf(request, 'accept')?.startsWith(type) === true;
 }
 
+/** LaneMQ's own clients send this preference: they would rather be refused than get a result that may be wrong. */
+export function prefersStrict(request: Pick<ClientRequest, 'rawHeaders'>): boolean {
+  return /\bhandling="?strict\b/i.test(headerOf(request, 'prefer') ?? '');
+}
+
 /** The value of a header; undefined when there is none. `lowerCase`: its name. */
 export function headerOf({ rawHeaders }: Pick<ClientRequest, 'rawHeaders'>, lowerCase: string): string | undefined {
   for (let i = 0; i < rawHeaders.length; i += 2) {

@@ -13,7 +13,7 @@ import { changing, changingRefusal, type SpreadTenant } from '../../routing/shar
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 import { errorsOfPath } from '../exchange/error-format.ts';
-import type { SpreadRequest } from './spread-request.ts';
+import type { FollowUp, SpreadRequest } from './spread-request.ts';
 
 export interface NamedPartition {
   readonly queue: string;
@@ -83,8 +83,8 @@ export abstract class BodyTarget extends BodyExchange {
     return this.isSmall ? this.services.smallPushBudget : this.services.pushBudget;
   }
 
-  protected pass(body: Uint8Array, shard: number | Refusal): void {
-    if (typeof shard === 'number') this.spread.pass(this, shard, body, () => this.releaseBody());
+  protected pass(body: Uint8Array, shard: number | Refusal, followUp?: FollowUp): void {
+    if (typeof shard === 'number') this.spread.pass(this, shard, body, () => this.releaseBody(), followUp);
     else {
       this.releaseBody();
       this.refuse(shard);

@@ -19,6 +19,9 @@ export const confirmName = 'lanemq-confirm';
 /** A long poll that a router sends with this header does not create its group. */
 export const needsGroupName = 'lanemq-needs-group';
 
+/** A pop that a router sends with this header only checks the start of its group, and changes nothing. */
+export const trialName = 'lanemq-trial';
+
 const content: ReadonlySet<string> = new Set([
   'accept',
   'content-type',
@@ -27,6 +30,7 @@ const content: ReadonlySet<string> = new Set([
   'prefer',
   confirmName,
   needsGroupName,
+  trialName,
 ]);
 const hopByHop: ReadonlySet<string> = new Set([
   'connection',

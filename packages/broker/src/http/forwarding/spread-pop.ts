@@ -8,13 +8,13 @@ import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
 import type { Call, Way } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
-import { headerOf } from '../exchange/client-request.ts';
+import { headerOf, prefersStrict } from '../exchange/client-request.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { listedQueues } from '../messages/pop-any.ts';
 import { readStart } from '../messages/pop-parameters.ts';
-import { deliveryName, isStale, needsGroupName, numberIn } from './headers.ts';
+import { deliveryName, isStale, needsGroupName, numberIn, trialName } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { describeQueue } from './shard-hints.ts';
 import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
@@ -26,6 +26,7 @@ interface PopQuery {
   readonly waitMs: number;
   readonly commitsOnDelivery: boolean;
   readonly setsGroup: boolean;
+  readonly namesStart: boolean;
   readonly labels: string;
 }
 
@@ -40,6 +41,7 @@ function readQuery({ query, services }: Call): PopQuery | null {
       waitMs: parameters.flag('wait') ? timeoutMs : 0,
       commitsOnDelivery: parameters.flag('autoAck') || parameters.flag('commitOnDelivery'),
       setsGroup: parameters.flag('conflation') || parameters.text('where') !== null,
+      namesStart: (parameters.text('subscriptionMode') ?? parameters.text('subscriptionFrom')) !== null,
       labels: labelKey({ namespace: parameters.name('namespace'), task: parameters.name('task') }),
     };
   } catch (error) {
@@ -50,6 +52,11 @@ function readQuery({ query, services }: Call): PopQuery | null {
 
 function startOf({ query, services }: Call): GroupStart {
   return groupStart(readStart(new QueryParameters(query), services.options.defaultSubscriptionMode, services.times));
+}
+
+/** As in `decideArrival`. */
+function storesStart({ services, request }: Call, { group }: PopQuery): boolean {
+  return group !== defaultGroup && (services.options.isQueenMode !== true || prefersStrict(request));
 }
 
 export function poppedPartition(spread: SpreadRequest): Way {
@@ -66,8 +73,13 @@ export function poppedPartition(spread: SpreadRequest): Way {
           .register()
           .then((refused) => refused?.response ?? null)
       : query &&
-        registerGroup(routing, tenant, { queue, partition, group: query.group, waits: query.waitMs > 0 }, shard, () =>
-          startOf(call),
+        registerGroup(
+          routing,
+          tenant,
+          { queue, partition, group: query.group, needsPartition: query.waitMs === 0 && !storesStart(call, query) },
+          shard,
+          () => startOf(call),
+          () => routedPop(spread, queue, query).tryStart([shard]),
         );
   if (registered === null) return shard;
   const to = spread.destination(shard);
@@ -100,7 +112,7 @@ const changingWaitMs = 250;
 function routedPop(
   spread: SpreadRequest,
   queue: string,
-  { group, waitMs, commitsOnDelivery, labels }: PopQuery,
+  { group, waitMs, commitsOnDelivery, labels, namesStart }: PopQuery,
 ): RoutedPop<ShardAnswer> {
   const isByLabels = queue === '';
   const labelsWaitMs = spread.call.services.options.isQueenMode
@@ -115,6 +127,7 @@ function routedPop(
     shards: isByLabels ? spread.shards : spread.laneShards(queue),
     waitMs: isByLabels ? Math.min(waitMs, labelsWaitMs) : waitMs,
     commitsOnDelivery,
+    needsTrial: !namesStart && group !== defaultGroup && prefersStrict(spread.call.request),
     firstShard: Number(headerOf(spread.call.request, firstShardName)),
     tenant: () => spread.tenant,
     attempt: (shard, how) => attempt(spread, shard, how, commitsOnDelivery && !how.isProbe),
@@ -161,7 +174,7 @@ function attempt(
   const isKept = how.continues === '0' && /(^|&)continues=/.test(spread.call.query);
   const continues = how.continues === undefined || isKept ? {} : { continues: how.continues };
   const query = changed(spread.call.query, how.isProbe ? { ...probe, ...wait, ...continues } : wait);
-  const headers = how.needsGroup ? [needsGroupName, '1'] : [];
+  const headers = how.isTrial ? [trialName, '1'] : how.needsGroup ? [needsGroupName, '1'] : [];
   const { answer, withdraw } = spread.ask(shard, { query, headers, failsFast: how.failsFast });
   const classify = (response: ShardAnswer): Popped<ShardAnswer> => {
     const leaseStamp = 'code' in response ? -1 : numberIn(response, deliveryName);

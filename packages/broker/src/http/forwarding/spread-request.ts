@@ -25,6 +25,9 @@ export function mayHaveApplied(answer: ShardAnswer): boolean {
   return answer.status >= 500 && Buffer.concat(answer.body).includes('"outcome_unknown"');
 }
 
+/** Never rejects. */
+export type FollowUp = (response: ShardAnswer) => Promise<unknown>;
+
 export class SpreadRequest {
   readonly routing: Routing;
   readonly call: Call;
@@ -80,14 +83,21 @@ export class SpreadRequest {
     return { answer, withdraw };
   }
 
-  /** Relays the request, whose body `exchange` has read. The body must stay valid until `done` is called. */
-  pass(exchange: Exchange, shard: number | 'coordinator', body: Uint8Array, done?: () => void): void {
+  /** Relays the request, whose body `exchange` has read. The body must stay valid until `done` is called. The response waits for `followUp`. */
+  pass(
+    exchange: Exchange,
+    shard: number | 'coordinator',
+    body: Uint8Array,
+    done?: () => void,
+    followUp?: FollowUp,
+  ): void {
     const { answer, withdraw } = this.ask(shard, { body });
     if (this.route.access === 'read-only') exchange.cancelWith(withdraw);
     else exchange.services.supervisor.handedOver(exchange);
     void answer.then((response) => {
       done?.();
-      respond(exchange, response);
+      if (followUp === undefined) respond(exchange, response);
+      else void followUp(response).then(() => respond(exchange, response));
     });
   }
 }

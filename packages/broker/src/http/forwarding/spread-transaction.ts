@@ -2,13 +2,17 @@
 
 import { isBinaryTransaction, type ScannedTransaction, unpackedTransactionBytes } from '../../codec/mod.ts';
 import { anyShard, pushSlice } from '../../core/mod.ts';
+import type { GroupOnQueue } from '../../engine/mod.ts';
+import { registerGroup } from '../../routing/pop.ts';
 import type { Way } from '../call.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanTransaction } from '../exchange/scan-body.ts';
 import { BodyTarget, type NamedPartition, soleShard } from './body-target.ts';
-import type { SpreadRequest } from './spread-request.ts';
+import type { ShardAnswer, SpreadRequest } from './spread-request.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+const isCommitted = /^\{"transactionId":"[^"]*","success":true/;
 
 export function transactionShard(spread: SpreadRequest): Way {
   return () => new SpreadTransaction(spread).start();
@@ -56,6 +60,22 @@ class SpreadTransaction extends BodyTarget {
       if (typeof source === 'number') pids.push(source);
       else named.push(source);
     }
-    this.pass(body, soleShard(this.spread, named, pids));
+    const set = positions.filter(({ offset }) => offset !== null);
+    const followUp = set.length === 0 ? undefined : (response: ShardAnswer) => this.#introduce(set, response);
+    this.pass(body, soleShard(this.spread, named, pids), followUp);
+  }
+
+  /** A position creates its group, which must get the later messages of the other shards too. */
+  async #introduce(
+    positions: readonly (GroupOnQueue & { readonly partition: string })[],
+    response: ShardAnswer,
+  ): Promise<void> {
+    if ('code' in response || !isCommitted.test(Buffer.concat(response.body).toString('latin1', 0, 100))) return;
+    const { routing, tenant } = this.spread;
+    const groups = new Map(positions.map((each) => [`${each.queue}\n${each.group}`, each]));
+    for (const { queue, group, partition } of groups.values()) {
+      const place = { queue, group, partition, needsPartition: false };
+      await registerGroup(routing, tenant, place, this.spread.shardOfLane(queue, partition), () => ({ mode: 'new' }));
+    }
   }
 }

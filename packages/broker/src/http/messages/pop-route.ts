@@ -11,10 +11,17 @@ import type { PopOutcome, Refusal } from '../../core/mod.ts';
 import type { PopRequest, ReadReply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
-import { headerOf, prefers } from '../exchange/client-request.ts';
+import { headerOf, prefers, prefersStrict } from '../exchange/client-request.ts';
 import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
-import { asksFor, confirmName, deliveryName, deliveryShardName, needsGroupName } from '../forwarding/headers.ts';
+import {
+  asksFor,
+  confirmName,
+  deliveryName,
+  deliveryShardName,
+  needsGroupName,
+  trialName,
+} from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
 import { badQueueList, listedQueues, popAny } from './pop-any.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
@@ -87,6 +94,11 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       this.#arrivedUs = engine.nowUs();
     }
     if (request.wait && headerOf(this.call.request, needsGroupName) !== undefined) request.needsGroup = true;
+    if (prefersStrict(this.call.request)) {
+      request.tellsMissingQueue = true;
+      request.refusesSkips = !request.namesStart && options.isSubscriptionModeSet !== true;
+      request.isTrial = headerOf(this.call.request, trialName) !== undefined;
+    }
     const cancel = anyOf ? popAny(engine, anyOf, request, this) : engine.pop(request, this);
     if (this.answered) return;
     this.#cancel = cancel;
@@ -115,6 +127,9 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     else if (outcome.runs.length > 0) this.#name = null;
     if (outcome.notes !== null) {
       const texts = popWarnings(outcome.group, outcome.notes, this.#namesStart, this.services.times);
+      const { missing } = outcome.notes;
+      if (missing !== undefined && outcome.runs.length === 0)
+        texts.push(`${missing} did not exist, and has had no message yet. Is the name spelled right?`);
       this.warnings = [...texts, ...this.warnings];
     }
     if (outcome.runs.length === 0 && !outcome.conflation && !outcome.conflationConflict && !outcome.isFiltered) return;
@@ -183,8 +198,9 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
         this.answerBytes(200, this.#answerType, answer);
       }
     } else if (errorTable[failure.code].status === 400) {
-      const hasFilter = failure.code === 'where_mismatch' || /(^|&)where=/.test(this.call.query);
-      this.failWith(400, refusalBody(failure.message, hasFilter ? { code: failure.code, ...failure.facts } : {}));
+      const hasCode =
+        ['where_mismatch', 'start_required'].includes(failure.code) || /(^|&)where=/.test(this.call.query);
+      this.failWith(400, refusalBody(failure.message, hasCode ? { code: failure.code, ...failure.facts } : {}));
     } else {
       this.refuse(failure);
     }

@@ -19,7 +19,10 @@ import { isRefusal, type Operation, SimpleOperation } from '../loop/operations.t
 import { Wait } from '../loop/parked.ts';
 import type { Session } from '../loop/session.ts';
 import { FetchedFacts } from '../store/store-access.ts';
+import { refuseLateGrant } from './late-grants.ts';
 import { lineOf } from './lock-lines.ts';
+
+type Grant = Extract<LockResult, { readonly isRepeat: boolean }>;
 
 export class LockCall implements Operation {
   readonly caller: Caller;
@@ -107,27 +110,49 @@ export class LockCall implements Operation {
   }
 
   release(failure: Refusal | null): void {
+    if (failure === null && !this.#clientIsGone && this.#hasExpiredGrant()) {
+      const send = (refusal: Refusal): void => {
+        this.#takeUnsent();
+        this.#reply.send(refusal);
+      };
+      refuseLateGrant(this.#session, this.caller, send, () => this.#free(this.#takeUnsent()));
+      return;
+    }
     if (failure === null && this.#clientIsGone) this.#giveBack();
     else for (const { holder } of this.#grants()) this.#session.parkedLocks.unsentTokens.delete(holder.token);
     this.#reply.send(failure ?? this.refusal);
   }
 
-  #grants() {
+  #grants(): Grant[] {
     return this.#results.flatMap((result) => ('isRepeat' in result ? [result] : []));
+  }
+
+  #hasExpiredGrant(): boolean {
+    const nowUs = this.#session.host.clock.nowUs();
+    return this.#results.some(
+      (result) => 'holder' in result && result.holder.expiresUs > 0 && result.holder.expiresUs <= nowUs,
+    );
+  }
+
+  /** The new grants that no response has carried. */
+  #takeUnsent(): Grant[] {
+    return this.#grants().filter(({ holder }) => this.#session.parkedLocks.unsentTokens.delete(holder.token));
+  }
+
+  #free(grants: readonly Grant[]): void {
+    const { context, parkedLocks } = this.#session;
+    for (const { name, holder } of grants) {
+      decideLocks(context, [{ op: 'release', name, slot: holder.slot, token: holder.token }], () => false);
+      parkedLocks.serve(lineOf(this.caller, name));
+    }
   }
 
   /** Releases what nobody knows to hold. A client that has acquired again meanwhile keeps its slot. */
   #giveBack(): void {
-    const { context, parkedLocks } = this.#session;
-    const grants = this.#grants();
-    if (grants.length === 0) return;
+    if (this.#grants().length === 0) return;
     const decide = (): null => {
-      const unsent = grants.filter(({ holder }) => parkedLocks.unsentTokens.delete(holder.token));
-      if (unsent.length === 0 || !this.#session.idempotency.undo(this.caller)) return null;
-      for (const { name, holder } of unsent) {
-        decideLocks(context, [{ op: 'release', name, slot: holder.slot, token: holder.token }], () => false);
-        parkedLocks.serve(lineOf(this.caller, name));
-      }
+      const unsent = this.#takeUnsent();
+      if (unsent.length > 0 && this.#session.idempotency.undo(this.caller)) this.#free(unsent);
       return null;
     };
     const caller = { ...this.caller, request: undefined };

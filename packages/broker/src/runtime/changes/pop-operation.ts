@@ -13,16 +13,20 @@
 import { limits } from '@lanemq/protocol';
 import {
   assert,
+  decideArrival,
   decidePop,
   decideRegistration,
+  findQueue,
   handBack,
   type PopCommand,
   type PopDecision,
   type PopNotes,
   type PopOutcome,
   type Queue,
+  queuesWith,
   type Refusal,
   type Subscription,
+  skipRefusal,
   smallestBurst,
 } from '../../core/mod.ts';
 import type { Caller, PopRequest, ReadReply } from '../../engine/mod.ts';
@@ -109,9 +113,11 @@ export class PopOperation extends Waiter implements Operation {
     }
     if (this.#closing) return this.#answerEmpty();
     if (this.#command === null) {
-      this.#command = commandOf(this.#session, this.#request, this.queueName);
-      const refusal = this.#registerOnOthers(this.#command);
-      if (refusal !== null) return this.#refuse(refusal);
+      const command = commandOf(this.#session, this.#request, this.queueName);
+      const refusal = this.#arrive(command);
+      if (refusal !== null) return this.#isBorrowing ? 'needs-load' : this.#refuse(refusal);
+      if (this.#request.isTrial) return this.#answerEmpty();
+      this.#command = command;
     }
     if (this.#waits && !this.#hasBegunWaiting && this.#beginWaiting()) return 'parked';
     const decision = this.#decideShare(this.#command);
@@ -121,10 +127,45 @@ export class PopOperation extends Waiter implements Operation {
     return decision.outcome.runs.length > 0 ? this.#answer(decision) : this.#withoutMessages(decision, wasWoken);
   }
 
-  #registerOnOthers(command: PopCommand): Refusal | null {
-    for (const queue of this.#request.registersOn ?? []) {
-      const own: PopCommand = { ...command, target: { kind: 'queue', queue }, queueBytes: utf8Length(queue) };
-      const refusal = decideRegistration(this.#session.context, own, queue);
+  /** Settles where the group starts, on all queues of the pop. */
+  #arrive(command: PopCommand): Refusal | null {
+    const { context } = this.#session;
+    const { isTrial, registersOn = [] } = this.#request;
+    if (isTrial) return skipRefusal(context, command);
+    this.#noteMissingQueue(command);
+    const onQueue = (queue: string): PopCommand => ({
+      ...command,
+      target: { kind: 'queue', queue },
+      queueBytes: utf8Length(queue),
+    });
+    for (const queue of registersOn) {
+      const skipped = skipRefusal(context, onQueue(queue));
+      if (skipped !== null) return skipped;
+    }
+    return decideArrival(context, command) ?? this.#registerOnOthers(registersOn, onQueue);
+  }
+
+  /** A consumer of a misspelt queue would wait in silence. A pop by labels says so only when it begins to poll them. */
+  #noteMissingQueue({ target, group, continuedUs }: PopCommand): void {
+    const { context, state, schedule } = this.#session;
+    if (!this.#request.tellsMissingQueue || state.tenants.isGuest(context.tenant)) return;
+    const isMissing =
+      target.kind === 'discover'
+        ? continuedUs === undefined &&
+          schedule.labelPolls.lastUs(context, group, target) === undefined &&
+          queuesWith(state, context, target).length === 0
+        : findQueue(context, target.queue) === undefined;
+    if (!isMissing) return;
+    const missing =
+      target.kind === 'discover'
+        ? `a queue labelled ${target.namespace ?? '*'}.${target.task ?? '*'}`
+        : `queue ${target.queue}`;
+    this.#note({ givenUp: [], passedOver: null, leftOut: null, missing });
+  }
+
+  #registerOnOthers(queues: readonly string[], onQueue: (queue: string) => PopCommand): Refusal | null {
+    for (const queue of queues) {
+      const refusal = decideRegistration(this.#session.context, onQueue(queue), queue);
       // The queue's own pop waits for a share of a limit that other shards hold.
       if (refusal !== null && !this.#isBorrowing) return refusal;
     }
@@ -386,6 +427,8 @@ function commandOf({ context, hasher }: Session, request: PopRequest, queueName:
     leaseSeconds: request.leaseSeconds,
     subscriptionMode: request.subscriptionMode,
     subscriptionFrom: request.subscriptionFrom,
+    namesStart: request.namesStart,
+    refusesSkips: request.refusesSkips,
     commitOnDelivery: request.commitOnDelivery,
     conflation: request.conflation,
     backoff: request.backoff,

@@ -8,7 +8,7 @@ import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { bucketUnreadable } from '../reads/failed-read.ts';
 import { UpkeepSteps } from '../upkeep/upkeep-steps.ts';
-import { LinkPlan } from './link-plan.ts';
+import { downstreamOf, LinkPlan } from './link-plan.ts';
 import { type Batch, type ScanStep, SourceScan } from './source-scan.ts';
 import { linkItems } from './stored-messages.ts';
 
@@ -35,7 +35,10 @@ class Attempt {
     this.#session = session;
     this.#queue = queue;
     this.scan = new SourceScan(session, () => !upkeep.isStopped && queue.backfill !== null);
-    this.#steps = this.scan.steps(queue.route?.sources.map((each) => each.queue) ?? [], queue.backfill?.nextUs ?? 0);
+    const { nextUs = 0, routed } = queue.backfill ?? {};
+    const fromUs = ({ number }: Queue): number =>
+      Math.max(nextUs, routed?.queues.includes(number) ? routed.untilUs : 0);
+    this.#steps = this.scan.steps(queue.route?.sources.map((each) => each.queue) ?? [], fromUs);
   }
 
   /** Scans until it needs the disk or has done `workMax`. True when nothing is left. */
@@ -81,7 +84,8 @@ class Attempt {
       read += batch.messages.length;
     }
     turns.addWork(this.#work);
-    const progress = isAtEnd && stop === null ? null : { nextUs, read, total: Math.max(read, backfill.total) };
+    const progress =
+      isAtEnd && stop === null ? null : { ...backfill, nextUs, read, total: Math.max(read, backfill.total) };
     if (progress?.nextUs !== backfill.nextUs) context.journal.backfill({ queue: number, progress });
     return stop;
   }
@@ -95,7 +99,8 @@ class Attempt {
     });
     const live = runs.map((run) => ({ ...run, items: run.items.filter((item) => !isGone(state, messages[item])) }));
     const plan = new LinkPlan(this.#session, { ...linkItems(this.#session, messages), due }, stampUs);
-    const stop = plan.plan(live, [this.#queue], { bytes: 0, partitions: 0, positions: 0, delayed: 0 });
+    const readers = [this.#queue, ...downstreamOf([{ queue: this.#queue }])];
+    const stop = plan.plan(live, readers, { bytes: 0, partitions: 0, positions: 0, delayed: 0 });
     if (stop === null) plan.emit();
     return stop;
   }

@@ -9,6 +9,7 @@ import {
   nameRefusal,
   needsLoad,
   type Origin,
+  offsetOfLinked,
   type PlannedLinks,
   type PushItems,
   type Queue,
@@ -37,7 +38,7 @@ export interface Besides {
 }
 
 /** The queues that read from these, each after its sources. Backfills find new messages by themselves. */
-export function downstreamOf(runs: readonly Run[]): Queue[] {
+export function downstreamOf(runs: readonly Pick<Run, 'queue'>[]): Queue[] {
   const found = new Set<Queue>();
   const visit = ({ readers }: Queue): void => {
     for (const reader of readers) {
@@ -154,27 +155,37 @@ export class LinkPlan implements PlannedLinks {
     });
   }
 
+  /** A duplicate is a message that arrives by two routes. For Queen MQ it is any message with a known `transactionId`. */
   #withoutDuplicates(run: Run): number[] {
-    // Without a dedup window, only a message that arrives by two routes is a duplicate.
-    if (run.queue.dedupUs === 0) return [...new Set(run.items)];
-    const { access, context, hasher, state } = this.#session;
-    const { pid, logStart, lastStampUs } = state.partitions;
+    const { context, state } = this.#session;
+    const { origins, copied } = this.#items.links as ItemLinks;
+    const hasWindow = run.queue.dedupUs > 0;
+    const isById = state.isQueenMode && hasWindow;
     const slot = this.#slotOf(run);
     const sinceUs = this.#stampUs - run.queue.dedupWindowUs(state.partitions, slot, this.#stampUs);
-    const mayKnow = slot >= 0 && lastStampUs[slot] >= sinceUs;
+    const mayKnow = hasWindow && slot >= 0 && state.partitions.lastStampUs[slot] >= sinceUs;
     const seen = new Set<string>();
     return run.items.filter((item) => {
-      const text = this.#fields.transactionId(item);
-      if (seen.has(text)) return false;
-      seen.add(text);
-      if (!mayKnow) return true;
-      const id = utf8(text);
-      hasher.hash(id, 0, id.length);
-      const known = access.find(slot, pid[slot], hasher.high, hasher.low, sinceUs, logStart[slot], id, 0, id.length);
-      const found = unlessOrphan(context, slot, known);
+      const { originPid, originOffset, originUs } = (copied?.[item] ?? origins[item]) as Origin;
+      const key = isById ? this.#fields.transactionId(item) : `${originPid}.${originOffset}`;
+      if (seen.has(key)) return false;
+      seen.add(key);
+      // No partition has a link to a message that is being pushed.
+      if (!mayKnow || (!isById && originUs === context.nowUs)) return true;
+      const found = this.#find(slot, item, sinceUs);
       if (found === idLookup.missing) this.#needsLoad = true;
       return found < 0;
     });
+  }
+
+  #find(slot: number, item: number, sinceUs: number): number {
+    const { access, context, hasher, state } = this.#session;
+    const { pid, logStart } = state.partitions;
+    const id = utf8(this.#fields.transactionId(item));
+    hasher.hash(id, 0, id.length);
+    const known = access.find(slot, pid[slot], hasher.high, hasher.low, sinceUs, logStart[slot], id, 0, id.length);
+    if (state.isQueenMode) return unlessOrphan(context, slot, known);
+    return offsetOfLinked(context, slot, this.#items, item, known, sinceUs);
   }
 
   emit(): void {

@@ -31,7 +31,8 @@ export function pushFanOut(session: Session): FanOut {
         if (dues?.[item]) besides.delayed++;
       }
       const due = dues && items.due ? items.due.map((sent, item) => (sent >= 0 ? dues[item] : -dues[item])) : null;
-      const plan = new LinkPlan(session, { ...items, due, links: { identity: state.identity, origins } }, nowUs);
+      const links = { identity: state.identity, origins, copied: items.links?.copied };
+      const plan = new LinkPlan(session, { ...items, due, links }, nowUs);
       const emit = (): void => {
         for (const run of runs) session.backfills.appended(run.queue, pids[run.items[0]], offsets[run.items[0]]);
         plan.emit();

@@ -67,8 +67,8 @@ export class SourceScan {
   }
 
   /** Yields promises only for data that is not in memory, so the last steps can run within one decision. */
-  *steps(sources: readonly Queue[], fromUs: number): Generator<ScanStep, never> {
-    for (const queue of sources) yield* this.#addPartitions(queue, fromUs);
+  *steps(sources: readonly Queue[], fromUs: (source: Queue) => number): Generator<ScanStep, never> {
+    for (const queue of sources) yield* this.#addPartitions(queue, fromUs(queue));
     let batch: Batch | null = null;
     for (;;) {
       const unplaced = this.#unplaced.pop();

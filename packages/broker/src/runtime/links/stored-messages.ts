@@ -82,6 +82,7 @@ export function linkItems(
   const links = {
     identity: state.identity,
     origins: messages.map((message) => (message?.isCopy ? undefined : message)),
+    copied: messages.map((message) => (message?.isCopy ? message : undefined)),
   };
   const encrypted = Uint8Array.from({ length: count }, (_, item) => Number(messages[item]?.isEncrypted ?? false));
   const items = { ...sent, bytes: writer.bytes, count, slices, hashes, messageIds, traceIds, links, encrypted };

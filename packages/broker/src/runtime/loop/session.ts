@@ -29,6 +29,7 @@ import { KeyWrites } from '../changes/key-writes.ts';
 import { LockLines } from '../changes/lock-lines.ts';
 import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
+import { contentComparer } from '../changes/same-content.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
 import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { JobIndexes } from '../jobs/job-indexes.ts';
@@ -189,10 +190,12 @@ export class Session {
       ids: this.access,
       newestIds: this.journal.newestIds,
       fanOut: pushFanOut(this),
+      hasSameContent: contentComparer(host),
       jobKeys: this.jobKeys,
       tenant: nobody,
       scope: undefined,
       request: undefined,
+      isStrict: false,
       nowUs: 0,
     };
     this.context = context;

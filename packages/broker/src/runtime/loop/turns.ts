@@ -78,6 +78,7 @@ interface MutableContext {
   tenant: number;
   scope: GrantScope | undefined;
   request: RequestNote | undefined;
+  isStrict: boolean;
   nowUs: number;
 }
 
@@ -299,6 +300,7 @@ export class Turns {
     this.#context.tenant = tenant;
     this.#context.scope = caller.scope;
     this.#context.request = caller.request;
+    this.#context.isStrict = caller.isStrict === true;
     // What has ended by this operation's time has ended for all of it, whoever looks.
     if (schedule.deadlines.minKey <= nowUs) schedule.advance(nowUs, turnLimits.deadlines);
     else schedule.nowUs = nowUs;

@@ -227,15 +227,24 @@ export class GroupAudit {
 
   /** True when a seek or a moved start explains a subscription that no pop made. */
   explains(queue: ExpectedQueue, group: string, facts: ExpectedSubscription): boolean {
-    if (facts.registered) {
-      return (
-        facts.mode === 'timestamp' && this.#moves.some((move) => move.group === group && move.sinceUs === facts.sinceUs)
-      );
-    }
-    const { mode, sinceUs, conflation } = facts;
+    const { mode, sinceUs, conflation, registered, awaitsPop } = facts;
+    if (
+      registered &&
+      mode === 'timestamp' &&
+      this.#moves.some((move) => move.group === group && move.sinceUs === sinceUs)
+    )
+      return true;
     return [...this.#seeks].some(({ request, submittedUs, isDecided, isOver }) => {
-      if (request.group !== group || request.queue !== queue.name || (isDecided && !isOver) || conflation) return false;
+      if (request.group !== group || request.queue !== queue.name || (isDecided && !isOver)) return false;
+      if (registered !== (request.partition === null) || (conflation && (awaitsPop || !registered))) return false;
       if (group === queueMode) return mode === 'all' && sinceUs === 0;
+      const { target, until } = request;
+      const known = queue.subscriptions.get(group);
+      if (until?.after === 'resume' && known?.mode === mode && known.sinceUs === sinceUs) return true;
+      if (registered && until === null && target.kind !== 'end') {
+        if (target.kind !== 'time') return mode === 'all';
+        return mode === 'timestamp' && sinceUs <= target.stampUs && sinceUs >= Math.min(target.stampUs, submittedUs);
+      }
       return mode === 'new' && sinceUs >= submittedUs && sinceUs <= facts.seenAtUs;
     });
   }

@@ -60,7 +60,10 @@ export class OpenPops {
 
   /** True when an open pop creates the queue. */
   mayCreate(queue: string): boolean {
-    return [...this.#pops].some(({ request: { target } }) => target.kind === 'queue' && target.queue === queue);
+    return [...this.#pops].some(
+      ({ request: { target, group } }) =>
+        target.kind !== 'discover' && target.queue === queue && (target.kind === 'queue' || group !== '__QUEUE_MODE__'),
+    );
   }
 
   /** True when an open pop may have made the group known to the queue with exactly these facts. */
@@ -77,10 +80,17 @@ export class OpenPops {
       if (target.kind === 'discover' && start.mode === 'new' && facts.mode === 'all') return true;
       if (start.mode !== facts.mode) return false;
       if (facts.sinceUs === queue.subscriptions.get(group)?.positionDroppedUs) return true;
+      // New messages are those since the group exists.
+      const sinceUs = Math.min(submittedUs, queue.subscriptions.get(group)?.existsSinceUs ?? submittedUs);
       return start.mode === 'new'
-        ? facts.sinceUs >= submittedUs && facts.sinceUs <= nowUs
+        ? facts.sinceUs >= sinceUs && facts.sinceUs <= nowUs
         : start.sinceUs === facts.sinceUs;
     });
+  }
+
+  /** True when an open pop of the group asks for conflation. */
+  asksConflation(group: string): boolean {
+    return [...this.#pops].some(({ request }) => request.group === group && request.conflation);
   }
 
   /** True when the group has popped by labels that the queue has, and so is registered without an open pop. */

@@ -123,7 +123,8 @@ export class Positions {
       if (pinned.key !== key) continue;
       // Once the group is registered, the registration decides.
       if (subscription?.registered && pinned.sentAtUs > subscription.seenAtUs) continue;
-      const sinceUs = noLaterThanDrop(subscription, pinned.sinceUs);
+      const existsSinceUs = pinned.mode === 'new' ? subscription?.existsSinceUs : undefined;
+      const sinceUs = noLaterThanDrop(subscription, Math.min(pinned.sinceUs, existsSinceUs ?? pinned.sinceUs));
       if (pinned.mode === 'all' || sinceUs < pinned.sentAtUs) {
         starts.add(startOf(partition, pinned.mode, sinceUs));
         continue;

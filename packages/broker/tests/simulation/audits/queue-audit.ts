@@ -177,11 +177,16 @@ export class QueueAudit {
   }
 
   #takeOverSubscription(queue: ExpectedQueue, subscription: Subscription, nowUs: number): void {
-    const { number, group, mode, sinceUs, conflation, registered, positionDroppedUs } = subscription;
-    const before = queue.subscriptions.get(group);
+    const { number, group, mode, sinceUs, conflation, registered, positionDroppedUs, awaitsPop } = subscription;
+    let before = queue.subscriptions.get(group);
     const isPaused = subscription.pausedAtUs > 0;
     if (before !== undefined) {
       ensure(isPaused === (before.isPaused === true), `${group} on ${queue.name} is paused when it was`);
+      if (before.awaitsPop && !awaitsPop) {
+        ensure(!conflation || this.#host.openPops.asksConflation(group), `a pop has made ${group} conflate`);
+        before = { ...before, awaitsPop, conflation };
+        this.#host.expected.changes.set(queue.subscriptions, group, before);
+      }
       const isSame =
         before.mode === mode &&
         before.sinceUs === sinceUs &&
@@ -199,6 +204,8 @@ export class QueueAudit {
       conflation,
       registered,
       positionDroppedUs,
+      existsSinceUs: mode === 'new' ? sinceUs : subscription.createdAtUs,
+      awaitsPop,
       seenAtUs: nowUs,
       isPaused,
       resumedAtUs: before === undefined ? nowUs : (before.resumedAtUs ?? 0),

@@ -133,6 +133,10 @@ export class ExpectedPartition {
 export interface ExpectedSubscription {
   readonly number: number;
   readonly registered: boolean;
+  /** From when on messages are new to the group, while it is not registered. */
+  readonly existsSinceUs: number;
+  /** A seek has registered it, and no pop has chosen `conflation` yet. */
+  readonly awaitsPop: boolean;
   readonly mode: 'all' | 'new' | 'timestamp';
   readonly sinceUs: number;
   readonly conflation: boolean;

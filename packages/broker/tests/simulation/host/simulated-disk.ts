@@ -62,6 +62,8 @@ export class SimulatedDisk implements Disk {
   /** Operations asked for so far, as text: `write segments/x 0 100`. */
   operations = 0;
   readonly trace: string[] = [];
+  /** Added to the latency of each operation. */
+  stallMs = 0;
   readonly #random: SimulatedRandom;
   readonly #scheduler: SimulatedScheduler | undefined;
   readonly #latencyMsMax: number;
@@ -439,7 +441,7 @@ export class SimulatedDisk implements Disk {
     if (scheduler === undefined) return Promise.resolve();
     const delayMs = this.#random.integer(this.#latencyMsMax * 1000 + 1) / 1000;
     return new Promise((resolve) => {
-      scheduler.after(delayMs, resolve);
+      scheduler.after(delayMs + this.stallMs, resolve);
     });
   }
 }

@@ -144,7 +144,7 @@ describe('filters and links with other features', () => {
     await broker.configure('reader', { from: 'source' });
     await forward(9);
     await push('source', 9, { partition: 'other' });
-    assert.deepEqual([await drain('reader'), await drain('target')], [[9], [9]]);
+    assert.deepEqual([await drain('reader'), await drain('target')], [[9, 9], [9]]);
   });
 
   it('erases the dead letters and IDs that a link target and a detached reader have of a deleted queue', async () => {

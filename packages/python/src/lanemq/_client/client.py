@@ -29,6 +29,7 @@ from .message import DEFAULT_GROUP, Handler, Hook, Message
 from .push import Push, SendSpan, push_all
 from .queue_options import QUEUE_OPTIONS
 from .status import Status, status_of
+from .strict import STRICT_HEADERS
 from .transaction import Namespace, Transaction, incr_operation, key_operation, put_operation
 
 _STATUS_WAIT_MAX = 60.0
@@ -121,7 +122,7 @@ class Client:
 
         With `expected_offset`, it stores only if that is the partition's next offset: 0 for a new one, otherwise the
         `next_offset` of a fetch. If not, it raises LaneError with the code `offset_conflict` and `next_offset`.
-        A known `key` counts as a retry instead, so derive that from the command, and not from the version.
+        A repeat is a duplicate instead: the same data with the same `key`, or a `key` from before that offset.
         """
         push = Push(queue, data, partition=partition, key=key, delay=delay, headers=headers)
         return (await self.apush_many([push], expected_offset=expected_offset))[0]
@@ -159,7 +160,7 @@ class Client:
         many messages of one partition.
 
         A batch handler may return a list of the messages' results. If the broker has `--default-subscription-mode`,
-        `subscription_mode` may be omitted, and is then "all".
+        `subscription_mode` may be omitted, and that setting applies.
         """
         if where is not None and not (isinstance(where, str) and where and group != DEFAULT_GROUP):
             raise ValueError(f"a filter is a text such as 'data.total > 100', and needs group=; got {where!r}")
@@ -250,10 +251,14 @@ class Client:
         offsets: Mapping[str, int] | None = None,
         after: Mapping[str, reads.Record] | None = None,
         last: int | None = None,
+        on_missed: Callable[[str, str], object] | None = None,
     ) -> dict[str, reads.FetchedPartition]:
         """Reads partitions without a group: whole, from `offsets`, or only their `last` records.
 
         `after` has the last record that was read from each. Unlike `offsets`, it notices a restore or a deletion.
+
+        For an offset that was removed or lies beyond the end, it raises LaneError, or calls `on_missed` with "removed"
+        or "restarted" and the partition, and goes on at the oldest record.
         """
         names = dict.fromkeys(reads.names_in(partitions))
         known = {name: record for name, record in (after or {}).items() if name in names}
@@ -262,6 +267,7 @@ class Client:
         if lost := await reads.lost_positions(self._transport, queue, known):
             for name, found in (await reads.fetch(self._transport, queue, lost, lost, last)).items():
                 read[name], found.restarted = found, True
+        reads.report_gaps(queue, read, on_missed)
         return read
 
     async def achanged_since(self, queue: str, since: datetime | str | None = None) -> reads.Changes:
@@ -297,7 +303,7 @@ class Client:
         check_names(queue, name, partition)
         timer = {"op": "schedule", "queue": queue, "timerKey": name, "txn": name, "partition": partition}
         timer |= {"cron": cron, "timeZone": tz, "payload": base64.b64encode(to_json(data)).decode()}
-        await self._transport.send(Request("POST", "/api/v1/timers", to_json({"operations": [timer]})))
+        await self._transport.send(Request("POST", "/api/v1/timers", to_json({"operations": [timer]}), headers=STRICT_HEADERS))
 
     async def aunschedule(self, queue: str, name: str, *, partition: str | None = None) -> bool:
         """False if there was no such schedule. A spread queue needs `partition`."""
@@ -311,7 +317,7 @@ class Client:
         """Sets options under their names in the HTTP API, such as `leaseTime`. Others stay, and None resets one."""
         check_options(options, QUEUE_OPTIONS)
         body = to_json({"queue": queue, "mode": "merge", "options": options})
-        request = Request("POST", "/api/v1/configure", body, headers={"prefer": "handling=strict"})
+        request = Request("POST", "/api/v1/configure", body, headers=STRICT_HEADERS)
         response: dict[str, Any] = await self._transport.send(request)
         for warning in response.get("warnings") or ():
             log.warning("queue %r: %s", queue, warning)

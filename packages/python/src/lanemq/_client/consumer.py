@@ -18,12 +18,9 @@ from concurrent.futures import Future
 from typing import Self
 
 from .._base.durations import Duration, seconds
-from .._base.errors import LaneError
 from .._base.runtime import log, new_future, runtime, until
-from .._transport.resend import through_outage
 from .._transport.transport import Transport
 from .executors import Executor, LoopExecutor, ThreadExecutor
-from .group_start import check_start
 from .message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
 from .pools import Slots
 from .scheduler import Scheduler
@@ -55,8 +52,8 @@ class Consumer(Scheduler):
         batch: int | None = None,
     ) -> None:
         slots = self._divide_slots(queues, concurrency)
-        super().__init__(transport, slots, route, group, result_ttl, subscription_mode or "all", where, batch)
-        self._group_without_start = None if subscription_mode or group == DEFAULT_GROUP else group
+        mode = "all" if group == DEFAULT_GROUP else subscription_mode
+        super().__init__(transport, slots, route, group, result_ttl, mode, where, batch)
         self._grace = seconds(grace)
         self._ended: Future[None] | None = None
         self._exit: Callable[[int], object] | None = None
@@ -205,15 +202,7 @@ class Consumer(Scheduler):
         return {"loop": self._loop_executor, "thread": ThreadExecutor(self._handler_ended)}
 
     async def _prepare(self) -> None:
-        if (group := self._group_without_start) is None:
-            return
-
-        def report(error: LaneError) -> None:
-            for pool in self._pools:
-                pool.fetcher.report_outage(error)
-
-        for queue in self._pool_of:
-            await through_outage(functools.partial(check_start, self._transport, queue, group), report)
+        """Runs before the first pop."""
 
 
 @contextlib.contextmanager

@@ -126,7 +126,9 @@ async def push_all(
     is_conditional = expected_offset is not None or any(push.expected_offset is not None for push in pushes)
     if expected_offset is not None:
         check_offset("expected_offset", expected_offset)
-        if pushes and pushes[0].expected_offset not in (None, expected_offset):
+        if not pushes:
+            raise ValueError("expected_offset needs a push, which names the partition: without one, compare a fetch")
+        if pushes[0].expected_offset not in (None, expected_offset):
             raise ValueError("the first push has another expected_offset than the call")
     if is_conditional and len({(push.queue, push.partition) for push in pushes}) > 1:
         raise ValueError("with expected_offset, all pushes must go to one partition: use a transaction for several")
@@ -178,8 +180,9 @@ async def _push_items(
         has_lost_response |= request.has_lost_response
         for index, row in zip(indexes, rows, strict=True):
             if row["status"] != "error":
-                # Without an idempotency key, the broker takes a retry for a duplicate.
-                is_duplicate = row["status"] == "duplicate" and not (has_lost_response and is_new[index])
+                # Without an idempotency key, the broker takes a retry for a duplicate. An append is one as a whole.
+                is_retry = has_lost_response and is_new[0 if options.endswith(b'"appends"') else index]
+                is_duplicate = row["status"] == "duplicate" and not is_retry
                 stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
                 pushes[index]._id = row.get("message_id")
         if all(stored[index] is None for index in indexes):

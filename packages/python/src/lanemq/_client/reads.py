@@ -42,6 +42,7 @@ class FetchedPartition:
     """The oldest offset that is retained."""
     restarted: bool = False
     """The record given in `after` was lost to a restore or deletion. `records` begin with the first one since."""
+    _missed: str | None = field(default=None, init=False, repr=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,16 +109,21 @@ async def fetch(
             if page_wait is not None and entry.get("error") == "UNKNOWN_TOPIC_OR_PARTITION":
                 raise LaneError(f"queue {queue!r} does not exist", "not_found", 404)
             end = ends.setdefault(name, entry["highWatermark"])
-            _take(entry, read[name], 0 if last is None else end - last)
+            is_positioned = name in offsets or bool(read[name].records)
+            _take(entry, read[name], 0 if last is None else end - last, is_positioned)
             if page_wait is None and read[name].next_offset < min(end, entry["highWatermark"]):
                 pending.append(name)
     return read
 
 
-def _take(entry: dict[str, Any], into: FetchedPartition, first: int) -> None:
+def _take(entry: dict[str, Any], into: FetchedPartition, first: int, is_positioned: bool) -> None:
     if entry.get("error") not in (None, "UNKNOWN_TOPIC_OR_PARTITION", "OFFSET_OUT_OF_RANGE"):
         raise LaneError(f"{entry['queue']}/{entry['partition']}: {entry['error']}", "data_corrupt", 409)
     into.log_start_offset, into.high_watermark = entry["logStartOffset"], entry["highWatermark"]
+    if into.next_offset > into.high_watermark:
+        into._missed, into.next_offset = "restarted", 0
+    elif is_positioned and max(into.next_offset, first) < into.log_start_offset:
+        into._missed = into._missed or "removed"
     into.next_offset = max(into.next_offset, into.log_start_offset, first)
     for row in entry["records"]:
         if row["offset"] >= into.next_offset:
@@ -127,6 +133,21 @@ def _take(entry: dict[str, Any], into: FetchedPartition, first: int) -> None:
             )
             into.records.append(record)
             into.next_offset = record.offset + 1
+
+
+def report_gaps(
+    queue: str, read: Mapping[str, FetchedPartition], on_missed: Callable[[str, str], object] | None
+) -> None:
+    for name, found in read.items():
+        if found._missed is None:
+            continue
+        if on_missed is None:
+            fault = f"has lost its records before offset {found.log_start_offset}"
+            if found._missed == "restarted":
+                fault = f"ends before the offset, at {found.high_watermark}"
+            advice = "Pass on_missed to continue at its oldest record"
+            raise LaneError(f"fetch() has missed messages: {queue}/{name} {fault}. {advice}", "messages_missed")
+        on_missed(found._missed, name)
 
 
 async def lost_positions(transport: Transport, queue: str, after: Mapping[str, Record]) -> dict[str, int]:
@@ -186,7 +207,7 @@ class Follower:
             check_offset("start, unless it is 'all' or 'new',", start)
         self._transport, self._queue, self._partition, self._on_missed = transport, queue, partition, on_missed
         self._start = start
-        self._next_offset = start if isinstance(start, int) and start > 0 else None
+        self._next_offset = start if isinstance(start, int) else None
         self._last: Record | None = None
 
     def __iter__(self) -> Iterator[Record]:

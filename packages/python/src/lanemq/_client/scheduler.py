@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Any
 
 from .._base.clock import monotonic
+from .._base.errors import LaneError
 from .._base.runtime import Runtime, log
 from .._transport.transport import Transport
 from .acks import Acks
@@ -23,6 +24,7 @@ from .message import Ack, Handler, Message, RunIn, StopReason
 from .pools import Pool, Slots, StrictPool
 from .retry_later import begin_pause, step_pauses, with_backoff
 from .start_window import CONFIRM_HEADERS, StartWindow
+from .strict import STRICT_HEADERS
 
 _TICK_SECONDS = 0.1
 _IDLE_TICK_SECONDS = 1.0
@@ -50,7 +52,7 @@ class Scheduler:
         route: Callable[[Message], Handler | Ack],
         group: str,
         result_ttl: int,
-        subscription_mode: str,
+        subscription_mode: str | None,
         where: str | None,
         batch: int | None,
     ) -> None:
@@ -80,13 +82,19 @@ class Scheduler:
         self._error: Exception | None = None
 
     def _create_pool(self, slots: Slots, group: str) -> Pool:
+        query, headers = {"consumerGroup": group}, CONFIRM_HEADERS if self._confirms_starts else {}
+        if self._subscription_mode is None:
+            # The broker then refuses a new group that would skip messages.
+            headers = headers | STRICT_HEADERS
+        else:
+            query["subscriptionMode"] = self._subscription_mode
         fetcher = Fetcher(
             self._transport,
             slots.queues,
-            {"consumerGroup": group, "subscriptionMode": self._subscription_mode},
+            query,
             where=self._where,
             batch=self._batch,
-            headers=CONFIRM_HEADERS if self._confirms_starts else None,
+            headers=headers or None,
             on_messages=self._accept,
             on_pop_ended=self._schedule,
             on_fatal=self._fail,
@@ -102,6 +110,9 @@ class Scheduler:
             self._io.loop.call_soon_threadsafe(self._stop_requested.set)
 
     def _fail(self, error: Exception) -> None:
+        if isinstance(error, LaneError) and error.code == "start_required":
+            fault = str(error.body["error"]).rpartition(": set ")[0]
+            error = ValueError(f'{fault}: pass subscription_mode="all" to start with the oldest, or "new" to skip them')
         if self._error is None:
             log.error("the worker stops: %s", error)
             self._error = error
