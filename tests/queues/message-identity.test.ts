@@ -223,11 +223,15 @@ for (const start of ['now', 'all']) {
     const options = { from: source, partitionBy: 'data.to', start };
     const early = start === 'now' ? await create(options) : null;
     for (const partition of ['a', 'b']) await push(source, partition, { to: 'p', partition }, id);
-    const read = await payloads(early ?? (await create(options)), 'p');
-    assert.deepEqual(
-      read?.map(({ partition }) => partition),
-      ['a', 'b'],
-    );
+    const reader = early ?? (await create(options));
+    for (const expected of ['a', 'b']) {
+      const messages = await stage.broker.client.pop(reader);
+      assert.deepEqual(
+        messages.map(({ data }) => data.partition),
+        [expected],
+      );
+      await stage.broker.client.ack(messages);
+    }
   });
 }
 

@@ -75,6 +75,12 @@ export class BlockReader {
     return this.view.getUint32(row, true) - (index === 0 ? 0 : this.view.getUint32(row - block.rowBytes, true));
   }
 
+  /** In a stored block with links: true for a link with the stamp of its origin. That is a link's last field, so nothing is parsed. */
+  isRoutedLink(index: number): boolean {
+    const end = this.#dataAt + this.view.getUint32(this.at + block.tableAt + index * block.rowBytes, true);
+    return readU64(this.view, end - 8) === this.stampUs;
+  }
+
   /** Selects record `index` (0 … count − 1). */
   select(index: number): this {
     const view = this.view;
@@ -162,11 +168,12 @@ export function visitMessageKeys(
 
 function visitLateLinks(reader: BlockReader, visit: (index: number, hashHigh: number, hashLow: number) => void): void {
   for (let index = 0; index < reader.count; index++) {
-    const { bytes, messageIdStart: at, originUs, stampUs } = reader.select(index);
+    if (reader.isRoutedLink(index)) continue;
+    const { bytes, messageIdStart: at } = reader.select(index);
     const high = reader.hashHigh(index);
     const low = reader.hashLow(index);
     // An erased or lost link has no fingerprint at all.
-    if (originUs === stampUs || at < 0 || (high === 0 && low === 0)) continue;
+    if (at < 0 || (high === 0 && low === 0)) continue;
     visit(index, linkFingerprint(high, bytes, at), linkFingerprint(low, bytes, at));
   }
 }

@@ -99,7 +99,7 @@ export interface SubscriptionRecord {
   readonly conflation: boolean;
   /** False while only requests about single partitions have named the group. A pop may then name another start: see `startOf`. */
   readonly registered: boolean;
-  /** A seek has registered the group, so its first pop still chooses `conflation`. Release 0.10 ignores it. */
+  /** A seek has registered the group, so its first pop still chooses `conflation`. */
   readonly awaitsPop?: true;
   readonly createdAtUs: number;
   /** Stamp since when the group is paused on the queue and gets nothing; 0 = not paused, missing = unchanged. */

@@ -1,5 +1,6 @@
 /** Finds the messages of one partition that can be delivered now. It reads blocks, and changes nothing in the state. */
 import { assert } from '../assert.ts';
+import { mergesPartitions } from '../links/link-identity.ts';
 import type { Queue } from '../state/queue.ts';
 import type { BlockView, DecisionContext } from './decision.ts';
 import type { DeliveredPiece } from './outcomes.ts';
@@ -86,8 +87,7 @@ export class Batch {
    */
   collect(max: number, isLeased = false): void {
     // A filtered group has the IDs of its queue's partitions.
-    const hasLinks = this.#queue.base.origins.length > 0;
-    this.#ids = isLeased && hasLinks && max > 1 ? new Set() : null;
+    this.#ids = isLeased && max > 1 && mergesPartitions(this.#queue.base) ? new Set() : null;
     while (this.#next <= this.#last && this.count < max) {
       const end = Math.min(this.#skipCancelled(), this.#last + 1);
       if (end <= this.#next || this.isUnfinished) return;

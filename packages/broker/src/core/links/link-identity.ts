@@ -5,6 +5,7 @@
 import { type Origin, type PushItems, pushHash } from '../decisions/commands.ts';
 import { type DecisionContext, idLookup } from '../decisions/decision.ts';
 import { fillMessageKey, messageIdBytes, newMessageKey } from '../message-key.ts';
+import type { Queue } from '../state/queue.ts';
 
 /**
  * One half of the fingerprint under which the index also has a link that was made after its origin's push.
@@ -16,6 +17,12 @@ export function linkFingerprint(idHash: number, bytes: Uint8Array, at: number): 
   let hash = idHash;
   for (let i = at; i < at + messageIdBytes; i++) hash = Math.imul(hash ^ (hash >>> 15) ^ bytes[i], 0x85ebca6b);
   return hash >>> 0;
+}
+
+/** True when a partition of the queue may have messages that were pushed to different partitions, and so share an ID. */
+export function mergesPartitions({ number, origins, route }: Queue): boolean {
+  if (origins.length !== 1) return origins.length > 1;
+  return route === null || origins[0].linkHolds.some(({ holder, isAligned }) => holder === number && !isAligned);
 }
 
 /** The message that an item links to, or that it copies because only a dead letter keeps it. */
