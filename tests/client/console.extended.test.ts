@@ -109,10 +109,10 @@ test('a handler that throws after a freeze, when another worker has finished its
 test('a queue that does not exist', async () => {
   const consume = (builder: string) => `await client.${builder}.group('late').idleMillis(200).consume(() => {});`;
   assertLines(await heard(consume(`queue('said-baklog')`)), [
-    /^lanemq: queue said-baklog does not exist yet: group late waits for its first message\. Is the name spelled right\?$/,
+    /: queue said-baklog did not exist, and has had no message yet\. Is the name spelled right\?$/,
   ]);
   assertLines(await heard(consume(`queue().namespace('said-pots')`)), [
-    /^lanemq: a queue labelled said-pots\.\* does not exist yet: group late/,
+    /: a queue labelled said-pots\.\* did not exist/,
   ]);
 });
 

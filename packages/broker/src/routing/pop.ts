@@ -172,7 +172,10 @@ export class RoutedPop<Response> {
   /** Resolves with the refusal of a shard in which the group would skip messages, or null. */
   async tryStart(shards: readonly number[]): Promise<Popped<Response> | null> {
     if (!this.#source.needsTrial) return null;
-    const trials = await Promise.all(shards.map((shard) => this.#probe(shard, { isTrial: true })));
+    const { home } = this.#source.tenant();
+    const first = this.#source.isByLabels ? await this.#probe(home, { isTrial: true, continues: '0' }) : null;
+    const how = { isTrial: true, continues: first?.pollingSince };
+    const trials = await Promise.all(shards.map((shard) => this.#probe(shard, how)));
     return trials.find(({ kind }) => kind === 'refused') ?? null;
   }
 

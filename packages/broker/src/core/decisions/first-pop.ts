@@ -34,7 +34,7 @@ function unseenQueues(
 ): Queue[] {
   const queues = queuesWith(context.state, context, labels);
   if (queues.some((queue) => queue.forGroup(group).subscription(group)?.registered)) return [];
-  const polledUs = context.schedule.labelPolls.lastUs(context, group, labels) ?? continuedUs;
+  const polledUs = context.schedule.labelPolls.peek(context, group, labels)?.lastUs ?? continuedUs;
   return queues.filter(({ createdAtUs }) => createdAtUs < polledUs);
 }
 

@@ -101,10 +101,10 @@ export class LabelPolls {
     return before;
   }
 
-  /** The stamp of the group's last pop by these labels, unless it was deleted since. */
-  lastUs({ tenant, scope }: Viewer, group: string, labels: Labels): number | undefined {
+  /** What is known of the group's pops by these labels, unless it was deleted since. Records nothing. */
+  peek({ tenant, scope }: Viewer, group: string, labels: Labels): Polling | undefined {
     const note = this.#notes.get(tenant, noteKey(scope, group, labels));
-    return note?.wasDeleted ? undefined : note?.lastUs;
+    return note?.wasDeleted ? undefined : note;
   }
 
   groupDeleted(tenant: number, group: string): void {

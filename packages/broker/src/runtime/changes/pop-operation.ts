@@ -116,7 +116,7 @@ export class PopOperation extends Waiter implements Operation {
       const command = commandOf(this.#session, this.#request, this.queueName);
       const refusal = this.#arrive(command);
       if (refusal !== null) return this.#isBorrowing ? 'needs-load' : this.#refuse(refusal);
-      if (this.#request.isTrial) return this.#answerEmpty();
+      if (this.#request.isTrial) return this.#answerEmpty(this.#pollingSinceUs(command));
       this.#command = command;
     }
     if (this.#waits && !this.#hasBegunWaiting && this.#beginWaiting()) return 'parked';
@@ -145,6 +145,12 @@ export class PopOperation extends Waiter implements Operation {
     return decideArrival(context, command) ?? this.#registerOnOthers(registersOn, onQueue);
   }
 
+  /** For the trial of a pop by labels. The other shards may not have seen the group's earlier pops. */
+  #pollingSinceUs({ group, continuedUs }: PopCommand): number | undefined {
+    const { context, schedule } = this.#session;
+    return (this.labels && schedule.labelPolls.peek(context, group, this.labels)?.sinceUs) ?? continuedUs;
+  }
+
   /** A consumer of a misspelt queue would wait in silence. A pop by labels says so only when it begins to poll them. */
   #noteMissingQueue({ target, group, continuedUs }: PopCommand): void {
     const { context, state, schedule } = this.#session;
@@ -152,7 +158,7 @@ export class PopOperation extends Waiter implements Operation {
     const isMissing =
       target.kind === 'discover'
         ? continuedUs === undefined &&
-          schedule.labelPolls.lastUs(context, group, target) === undefined &&
+          schedule.labelPolls.peek(context, group, target) === undefined &&
           queuesWith(state, context, target).length === 0
         : findQueue(context, target.queue) === undefined;
     if (!isMissing) return;
@@ -340,7 +346,7 @@ export class PopOperation extends Waiter implements Operation {
     return 'done';
   }
 
-  #answerEmpty(): 'done' {
+  #answerEmpty(pollingSinceUs?: number): 'done' {
     this.#phase = 'answered';
     const queue = this.#session.state.queues.get(this.caller.tenant, this.queueName)?.forGroup(this.group);
     const conflation = queue?.subscription(this.group)?.conflation ?? false;
@@ -356,6 +362,7 @@ export class PopOperation extends Waiter implements Operation {
       conflationConflict: this.#request.conflation && !conflation,
       autopilot: null,
       notes: this.#notes,
+      ...(pollingSinceUs !== undefined && { pollingSinceUs }),
     });
     return 'done';
   }
