@@ -138,10 +138,10 @@ export interface DecisionContext {
     findUnfinished(slot: number, hashHigh: number, hashLow: number, windowUs: number, uniqueKey: () => number): number;
   };
   /**
-   * True when the selected record has the payload and headers of an item. `isEncrypted` is about the item. Without it, a
-   * conditional append is recognised by its IDs alone.
+   * True when the selected record has the payload and headers of an item. Without it, a conditional append
+   * is recognised by its IDs alone.
    */
-  readonly hasSameContent?: (record: BlockView, items: PushItems, item: number, isEncrypted: boolean) => boolean;
+  readonly hasSameContent?: (record: BlockView, items: PushItems, item: number) => boolean;
   /** See `followsQueen`. */
   readonly isStrict?: boolean;
   /** Number of the tenant whose command it is: the names in it are those of this tenant. */

@@ -254,7 +254,6 @@ export class PushDecider {
     const pid = state.partitions.pid[slot];
     const stampUs = stamps[members[0]];
     if (hasSameContent === undefined || this.#retriedAt?.includes(stampUs)) return this.#groupFresh[group] === 0;
-    const isEncrypted = this.#groupQueue[group]?.options.encryptionEnabled === true;
     // The blocks that were compared may have left memory by the next decision.
     const searchKey = `append:${pid}:${offsets[members[0]]}:${members[0]}`;
     const compared = blocks.searches.get(searchKey)?.next ?? 0;
@@ -273,7 +272,7 @@ export class PushDecider {
       }
       const index = offset - record.firstOffset;
       record.select(index);
-      if ((!isKnown && record.stampUs !== stampUs) || !hasSameContent(record, items, item, isEncrypted)) return false;
+      if ((!isKnown && record.stampUs !== stampUs) || !hasSameContent(record, items, item)) return false;
       if (!isKnown) fillDuplicate(outcome, item, offset, pid, stampUs, index);
     }
     return true;

@@ -18,9 +18,9 @@ export function contentComparer(host: {
       return undefined;
     }
   };
-  return (record, { bytes, slices }, item, isEncrypted) => {
+  return (record, { bytes, slices, encrypted }, item) => {
     const at = (field: number): number => slices[item * pushSlice.stride + field];
-    const sent = clear(bytes, at(pushSlice.payloadStart), at(pushSlice.payloadEnd), isEncrypted);
+    const sent = clear(bytes, at(pushSlice.payloadStart), at(pushSlice.payloadEnd), encrypted?.[item] === 1);
     const wasEncrypted = (record.flags & recordFlag.encrypted) !== 0;
     const stored = clear(record.bytes, record.payloadStart, record.payloadEnd, wasEncrypted);
     if (sent === undefined || sent.length !== stored?.length || sent.some((byte, i) => byte !== stored[i]))
