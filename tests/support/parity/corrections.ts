@@ -18,6 +18,11 @@ export const spreadCorrections: readonly Correction[] = [
     request: /partitions\/changed|partitionsLimit=|\/(audit|messages|consumer-groups\/\$group)\?/,
     accepts: /^\/body\/(entries\/|messages\/|(queue\d\/)?partitions(\/|Next))/,
   },
+  {
+    reason: "A transaction's position creates its group in all shards, so the tenant's use counts it",
+    request: /^GET \S*\/resources\/tenants?\b/,
+    accepts: /\/use\/groups: /,
+  },
 ];
 
 export const corrections: readonly Correction[] = [

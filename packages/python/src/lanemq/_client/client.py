@@ -303,7 +303,9 @@ class Client:
         check_names(queue, name, partition)
         timer = {"op": "schedule", "queue": queue, "timerKey": name, "txn": name, "partition": partition}
         timer |= {"cron": cron, "timeZone": tz, "payload": base64.b64encode(to_json(data)).decode()}
-        await self._transport.send(Request("POST", "/api/v1/timers", to_json({"operations": [timer]}), headers=STRICT_HEADERS))
+        await self._transport.send(
+            Request("POST", "/api/v1/timers", to_json({"operations": [timer]}), headers=STRICT_HEADERS)
+        )
 
     async def aunschedule(self, queue: str, name: str, *, partition: str | None = None) -> bool:
         """False if there was no such schedule. A spread queue needs `partition`."""
