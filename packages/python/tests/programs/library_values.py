@@ -301,6 +301,9 @@ def test_django(django_database, app, as_step, everywhere):
 
 
 def test_django_keeps_the_changes_of_related_rows(as_step, django_database):
+    # An application's models are found in their module, but these need the settings first.
+    global Customer, Profile
+
     class Customer(models.Model):
         name = models.TextField()
         password = models.TextField(default="secret")

@@ -12,7 +12,7 @@ from typing import Any, Literal, NamedTuple
 from pydantic import BaseModel, Secret, SecretBytes, SecretStr
 
 from .coercion import FORM_ADVICE, is_form
-from .libraries import as_builtin, columns_of, is_row, origin_of
+from .libraries import as_builtin, columns_of, is_row, origin_of, related_like
 from .parts import SCALARS, has_fields, is_json, parts
 
 _LOSES_ZONE = "would lose its time zone inside a set or key. Convert it to UTC first."
@@ -67,7 +67,7 @@ def differences(sent: Any, received: Any, place: str) -> Iterator[Difference]:
             yield Difference("changed", place, "is a secret, which JSON masks. Pass an ID, and look the value up.")
     elif is_row(type(sent)):
         if type(sent) is type(received):
-            yield from differences(columns_of(sent), columns_of(received), place)
+            yield from differences(columns_of(sent), columns_of(received) | related_like(received, sent), place)
         else:
             yield Difference("changed", place, _as_type(sent, received))
     elif not isinstance(sent, str | bytes | bytearray | dict | list) and (builtin := as_builtin(sent)) is not None:

@@ -58,6 +58,12 @@ def columns_of(row: Any) -> dict[str, Any]:
     }
 
 
+def related_like(row: Any, model: Any) -> dict[str, Any]:
+    """The related rows of `row` that `model` has as columns."""
+    names = (name for name in vars(model) if name.startswith(RELATED))
+    return {name: row._state.fields_cache.get(name.removeprefix(RELATED)) for name in names}
+
+
 def _state_of(row: Any) -> Any:
     return sys.modules["sqlalchemy"].inspect(row)
 
