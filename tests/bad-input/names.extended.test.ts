@@ -213,7 +213,7 @@ describe('names', () => {
 
 describe('parameters that make no sense', () => {
   // S-076, contract 4.2
-  it('pop parameters are clamped, ignored or refused as the contract says', async () => {
+  it('pop parameters are clamped or refused as the contract says', async () => {
     const { client } = broker;
     const queue = freshName('pops');
     await client.pushAll(queue, 'p', ['a', 'b', 'c']);
@@ -238,9 +238,9 @@ describe('parameters that make no sense', () => {
       ['wait=1', 400],
       ['autoAck=perhaps', 400],
       ['timeout=abc', 400],
-      ['subscriptionMode=donee', 200],
-      ['subscriptionFrom=yesterday', 204],
-      ['unknown=parameter&x=y', 200],
+      ['subscriptionMode=donee', 400],
+      ['subscriptionFrom=yesterday', 400],
+      ['unknown=parameter&x=y', 400],
       ['conflation=true', 400],
     ];
     for (const [index, [query, status]] of cases.entries()) {
@@ -255,13 +255,14 @@ describe('parameters that make no sense', () => {
   });
 
   // S-076, contract 9.1, 9.2
-  it('options are stored, ignored or refused, and a refusal changes nothing', async () => {
+  it('options are stored or refused, and a refusal changes nothing', async () => {
     const { client } = broker;
     const queue = freshName('options');
     const stored = (await client.configure(queue, { leaseTime: 20, retryLimit: 2 })).options;
     const refused: readonly Record<string, unknown>[] = [
       { leaseTime: '20' },
       { leaseTime: 1.5 },
+      { leasetime: 5 },
       { retryLimit: -1 },
       { retryLimit: true },
       { deadLetterQueue: 'yes' },
@@ -278,8 +279,6 @@ describe('parameters that make no sense', () => {
       assert.ok(answer.body.error.includes(Object.keys(options).at(-1) ?? ''), 'the option is named');
     }
     assert.deepEqual((await client.queueDetail(queue)).options, stored);
-    const ignored = await client.configure(queue, { leasetime: 5, nonsense: [1] });
-    assert.deepEqual(ignored.options, stored, 'unknown options are ignored');
     const mode = await client.request('POST', '/api/v1/configure', { json: { queue, options: {}, mode: 'perhaps' } });
     assert.equal(mode.status, 400);
     assert.match(mode.body.error, /mode must be "merge" or "replace", got/);

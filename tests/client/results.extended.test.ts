@@ -126,10 +126,11 @@ test('over HTTP, only the ack that completes a message stores its result', async
   const items = [
     { ...acks[0], result: 'x'.repeat(65_535) },
     { ...acks[1], result: 'first' },
-    { ...acks[2], status: 'failed', result: 2 },
+    { ...acks[2], status: 'failed' },
     { ...acks[3], result: 3 },
   ];
-  const { body, headers } = await rawAck(items);
+  assert.match((await rawAck([{ ...items[2], result: 2 }])).body.error, /"result" needs the status completed/);
+  const { body } = await rawAck(items);
   assert.deepEqual(
     body.map(({ success, resultError }) => [success, resultError]),
     [
@@ -139,7 +140,6 @@ test('over HTTP, only the ack that completes a message stores its result', async
       [true, 'this ack did not complete the message'],
     ],
   );
-  assert.match(headers['lanemq-warning'], /result/);
   assert.equal((await rawAck([{ ...acks[1], result: 'second' }], { answer: 'counts' })).body.resultError, null);
   assert.equal((await rawAck([{ ...acks[3], result: 3 }])).body[0].resultError, 'the ack was refused');
   assert.deepEqual(await resultsOf(queue, jobsIn('a', 4)), [undefined, 'first', undefined, undefined]);

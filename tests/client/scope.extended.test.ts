@@ -222,13 +222,10 @@ test('a parameter or field that would narrow a change is refused where the route
     body,
     duplex: 'half',
   });
-  assert.match((await chunked.json()).error, /would ignore dryRun/);
+  assert.match((await chunked.json()).error, /has no field dryRun/);
   assert.equal((await contents(queue)).length, 20);
   const commit = await broker.client.request('DELETE', '/queue/v1/namespaces/n/queues/q/messages?offset=1');
   assert.equal(commit.status, 400);
-  const json = { queue: queue.name, dryRun: false, reason: 'unused' };
-  const unrelated = await broker.client.request('DELETE', `/api/v1/resources/queues/${queue.name}?_=1`, { json });
-  assert.equal(unrelated.body.deleted, true);
 });
 
 test("a timer call on a partition does not reach another partition's timer", async () => {
