@@ -217,6 +217,7 @@ describe('a declared field in the wrong place', () => {
       ['timers', [{ op: 'cancel', queue: 'q', timerKey: 'k', delayMs: 1 }], /no field delayMs/],
       ['timers', [{ op: 'cancel', queue: 'q', timerKey: 'k', partition: 42 }], /partition/],
       ['transaction', { operations: [{ type: 'push', partition: 'p', items }] }, /partition is beside/],
+      ['../../streams/v1/cycle', { query_id: 'q', partition_id: '1', ack: { leaseId: 'l', status: [] } }, /status/],
       ['push', { items: [{ ...items[0], expectedVersion: 1 }] }, /expectedVersion/],
     ] as const)
       await assertRefused('POST', path, body, name);

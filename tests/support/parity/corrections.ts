@@ -27,6 +27,15 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
+    reason: 'A request that changes state is refused for input that its route does not declare',
+    request: /^(POST|PUT|DELETE|GET \S*\/pop\b).*\[unknown (parameter|member)\]/,
+  },
+  {
+    reason: 'A value that a route cannot read is refused, and not taken for its default',
+    request:
+      /\[invalid \?(subscription\w+|deleteMetadata)\]|\[mistyped \S*\/(status|timers\/0\S*)\]|\/(extend|resources\/tenant) \[(truncated|body '\[|mistyped)/,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

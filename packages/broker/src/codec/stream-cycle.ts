@@ -234,7 +234,9 @@ function ackOf(fields: CycleFields, partitionId: string | null, group: string, i
   const { leaseId, status, count, transactionId = count === 0 ? '' : undefined } = ack;
   if (partitionId === null) throw fault('an ack needs the partition_id of its messages');
   if (typeof leaseId !== 'string' || leaseId === '') throw fault('the ack names no leaseId');
-  const isDone = ackStatusOf(String(status ?? '')) === ackStatus.completed;
+  const word = status ?? '';
+  if (typeof word !== 'string') throw fault('the status of the ack must be a string');
+  const isDone = ackStatusOf(word) === ackStatus.completed;
   const item = { transactionId, partitionId, leaseId, status: isDone ? 'completed' : 'retry' };
   const call = ackCallOf(JSON.stringify([item]), group, identity);
   const endsLease = fields.flag('release_lease', true);
