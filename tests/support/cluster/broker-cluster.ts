@@ -11,6 +11,7 @@ import { freePorts } from '../../../scripts/lib/free-ports.ts';
 import { BackgroundWork } from '../background-work.ts';
 import { BrokerProcess, brokerMain } from '../broker-process.ts';
 import { eventually, passed } from '../clock.ts';
+import { release09 } from '../release-build.ts';
 import { operatorVariables, testedShards } from '../tested-shards.ts';
 import { FaultyNetwork } from './faulty-network.ts';
 import { NatsServers, unsynced } from './nats-servers.ts';
@@ -108,8 +109,8 @@ export class BrokerCluster {
   /** Runs `lanemq cluster <args>`; resolves with its output. */
   async command(...args: readonly string[]): Promise<string> {
     const env = { ...process.env, ...operatorVariables };
-    // No test cuts the power, so the servers need not sync. The latest release lacks the flag.
-    const vouching = args[0] === 'create' && this.#main === brokerMain ? ['--assume-sync'] : [];
+    // No test cuts the power, so the servers need not sync. Release 0.9 lacks the flag.
+    const vouching = args[0] === 'create' && !this.#main.includes(release09) ? ['--assume-sync'] : [];
     const { stdout, stderr } = await run(process.execPath, [this.#main, 'cluster', ...args, ...vouching], { env });
     return stdout + stderr;
   }
