@@ -100,6 +100,8 @@ for (const [place, run, consumes] of examples) {
     await client.queue('orders').group(group).subscriptionMode('all').wait(false).pop();
   }
   for (const lane of ['customer-42', place]) await client.queue<Order>('orders').partition(lane).pushMany(entries);
+  // Examples use this key in different partitions, and a pending timer keeps its key from the others.
+  await client.timers.cancel(client.queue('reminders'), 'order-9137');
   onPoll = () => void (consumes && setTimeout(() => void client.close(), 50));
   await run(client, place).catch((error: unknown) => {
     // The test's broker has no cluster whose brokers could change places.

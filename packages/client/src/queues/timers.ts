@@ -253,12 +253,13 @@ export class Timers {
   }
 
   /**
-   * Schedules a message for the queue and partition that are named, in place of an earlier timer with the same queue and key.
+   * Schedules a message for the queue and partition that are named, in place of that partition's timer with the same key.
    * A repeating timer whose schedule is unchanged keeps its next run.
    * Resolves once the timer is on disk.
    *
    * @throws LaneError `bad_payload` when the schema of the queue does not take the value, `timer_horizon_exceeded` when the time
-   * is more than 90 days ahead, `timers_bad_request`, `payload_too_large`, `timers_quota_exceeded`, `storage_full`, …
+   * is more than 90 days ahead, `conflict` when another partition has a timer with the key, `timers_bad_request`,
+   * `payload_too_large`, `timers_quota_exceeded`, `storage_full`, …
    *
    * @example
    * const orders = client.queue<Order>('reminders').partition('customer-42');
