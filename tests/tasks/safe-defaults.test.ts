@@ -97,6 +97,29 @@ test('a large number that release 0.9 has stored stays a number in a step, and f
   assert.deepEqual(seen, [1.7e18, 1.7e18]);
 });
 
+test('a worker does not start on a queue of events, and changes nothing in it', async (t) => {
+  const job = { task: 'work', args: {} };
+  const todo = { task: 'buy milk', done: false };
+  for (const [messages, enqueues, isRefused] of [
+    [[{ type: 'opened' }], false, true],
+    [[todo, job], false, true],
+    [[1, 2, 3], true, true],
+    // Jobs from SQL or HTTP, and a task queue with one malformed job.
+    [[job, { task: 'work' }], false, false],
+    [[1], true, false],
+  ] as const) {
+    const [{ app, start }, name] = [open(t), randomUUID()];
+    const work = app.queue(name).task({ name: 'work' }, () => {});
+    for (const message of messages) await app.client.queue(name).push(message);
+    if (enqueues) await work.enqueue();
+    const before = await app.client.admin.getQueue(name);
+    if (isRefused) {
+      await assert.rejects(start(), /holds messages that are not jobs.* a queue of their own/);
+      assert.deepEqual(await app.client.admin.getQueue(name), before);
+    } else await start();
+  }
+});
+
 test('a queue that is declared as encrypted is so before each job, on each way to the broker', async (t) => {
   const { app } = open(t);
   const ways = [

@@ -39,6 +39,28 @@ def test_a_job_in_a_child_process_does_not_see_the_context_of_an_earlier_one(lan
     assert [ref.result(0) for ref in refs] == ["nobody"] * 4
 
 
+@pytest.mark.parametrize(
+    ("messages", "enqueues", "is_refused"),
+    [
+        ([{"type": "opened"}], False, True),
+        ([{"task": "buy milk", "done": False}, {"task": "work", "args": {}}], False, True),
+        ([1, 2, 3], True, True),
+        ([{"task": "work", "args": {}}, {"task": "work"}], False, False),
+        ([1], True, False),
+    ],
+)
+def test_a_worker_does_not_start_on_a_queue_of_events(lanemq, messages, enqueues, is_refused):
+    app = App(lanemq.url)
+    work = app.queue("events").task(name="work")(lambda: None)
+    app.client.request("POST", "/api/v1/push", {"items": [{"queue": "events", "payload": each} for each in messages]})
+    if enqueues:
+        work.enqueue()
+    before = app.client.request("GET", "/api/v1/resources/queues/events")
+    with pytest.raises(LaneError, match="holds messages that are not jobs") if is_refused else nullcontext():
+        lanemq.drain(app)
+    assert (app.client.request("GET", "/api/v1/resources/queues/events") == before) == is_refused
+
+
 def test_a_queue_that_is_declared_as_encrypted_is_so_before_each_job(own, tmp_path):
     site = Site(own, tmp_path)
     ways = {

@@ -1,10 +1,12 @@
 /** Applies the options and cron jobs of a queue at the broker. A worker does not run with other options than it declares. */
+
 import { type LaneClient, LaneError, type QueueConfiguration, type QueueOptionChanges } from '@lanemq/client';
 import { isDefaultOption, limits, type QueueOptionName, queueOptionTable } from '@lanemq/protocol';
 import { forgetSecondsDefault, separator } from '../tasks/job-format.ts';
 import type { Queue } from '../tasks/queue.ts';
 import { isLaneError } from '../values/classes.ts';
 import type { Crons } from './crons.ts';
+import { refusePlainQueue } from './plain-queues.ts';
 import type { RunnerContext } from './queue-runner.ts';
 
 type Options = QueueConfiguration['options'];
@@ -37,6 +39,7 @@ export class Declarations {
   /** Applies the declared options, and defaults where the broker has none. Resolves with all options of the queue. */
   async applyOptions(name: string, declared: QueueOptionChanges): Promise<Options> {
     const { control, log, whenAvailable } = this.#context;
+    await whenAvailable(() => refusePlainQueue(control, name));
     const before = Object.keys(declared).some(isLimit) ? await whenAvailable(() => readOptions(control, name)) : null;
     let { options, setOptions = [] } = await this.#require(name, declared);
     for (const limit of (before?.setOptions ?? []).filter(isLimit) as QueueOptionName[]) {

@@ -21,6 +21,7 @@ from .._transport.resend import through_outage
 from .._values.encoding import path
 from .._values.job_format import SEPARATOR
 from .crons import Crons
+from .plain_queues import refuse_plain_queue
 
 _DEDUP_SECONDS_DEFAULT = 3600
 _RETENTION_OPTIONS = {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}
@@ -31,6 +32,7 @@ _REFUSALS = (403, 409)
 
 async def declare_options(queue: Queue) -> dict[str, Any]:
     """Applies the declared options, and defaults where the broker has none. Returns the options that are set."""
+    await _when_available(lambda: refuse_plain_queue(queue.app.client._transport, queue.name))
     declared = dict(queue._options)
     # These options need the separator in the same request.
     if queue._has_account_tasks and any(name == "spread" or name.endswith("PerAccount") for name in declared):

@@ -1,0 +1,43 @@
+"""Keeps a worker off a queue of plain messages, which it would dead-letter, and have deleted by forgetAfterSeconds."""
+
+from __future__ import annotations
+
+from .._base.errors import LaneError
+from .._client.queue_setup import read_queue
+from .._transport.transport import Request, Transport
+from .._values.encoding import path
+
+_SAMPLE_SIZE = 20
+"""The newest messages stand for all."""
+
+
+def _is_job(data: object) -> bool:
+    """An event may have a field `task` too, but then it has others, and no `args`."""
+    return isinstance(data, dict) and isinstance(data.get("task"), str) and ("args" in data or len(data) == 1)
+
+
+async def refuse_plain_queue(transport: Transport, name: str) -> None:
+    """Call it before anything changes the queue."""
+    try:
+        queue = await read_queue(transport, name)
+    except LaneError as error:
+        if error.status != 403 or error.retriable:
+            raise
+        return
+    if queue is None or not queue["partitions"]:
+        return
+    is_task_queue, options = queue.get("isTaskQueue", False), queue["options"]
+    if is_task_queue and (options.get("forgetAfterSeconds") or options.get("accountSeparator")):
+        return
+    target = path("messages?queue={}", name) + f"&from=1970-01-01T00:00:00Z&limit={_SAMPLE_SIZE}"
+    messages = (await transport.send(Request("GET", target)))["messages"]
+    plain = [each for each in messages if each.get("payloadAvailable", True) and not _is_job(each["data"])]
+    # One enqueue makes a task queue, also of the wrong queue. One malformed job must not stop its first worker, though.
+    if len(plain) > (len(messages) / 2 if is_task_queue else 0):
+        raise LaneError(
+            f"queue {name!r} holds messages that are not jobs, such as {plain[0]['transactionId']} in partition "
+            f"{plain[0]['partition']}, which a worker would dead-letter and delete. Give the tasks a queue of their "
+            "own, or delete those messages",
+            "conflict",
+            409,
+        )
