@@ -8,6 +8,7 @@ import { Latency } from '../support/latency.ts';
 import { openConnections, type RawConnection } from '../support/raw-connection.ts';
 import type { CaseFigures, PhaseFigures } from '../support/report.ts';
 import type { BenchCase } from './case.ts';
+import { underMemoryLimit } from './memory-limit.ts';
 
 type Figures = { phases: PhaseFigures[]; facts: Record<string, number> };
 
@@ -119,6 +120,7 @@ export const jobRecords: BenchCase = {
     const figures: Figures = { phases: [], facts: {} };
     for (const bytes of isWanted('results') ? [40, 40_000] : []) await results(options, bytes, figures);
     if (isWanted('lists')) await lists(options, figures);
+    if (isWanted('limit')) figures.phases.push(...(await underMemoryLimit(options)));
     const shape = { keptResults, listedJobs: options.messages ?? 1_000_000 };
     return { name: 'job-records', question: 'what results, counts and lists cost', shape, ...figures };
   },

@@ -66,6 +66,8 @@ export interface BrokerSettings {
   readonly openFilesMax?: number;
   /** `ulimit -v` of the process, in KiB. */
   readonly addressKiBMax?: number;
+  /** `ulimit -d` of the process, in KiB. */
+  readonly dataKiBMax?: number;
   /** Default: real time. */
   readonly clock?: ManualClock;
   /** Default: background work runs as in production. */
@@ -114,7 +116,7 @@ function setHeld(child: ChildProcess, isHeld: boolean): void {
 
 /** Runs `lanemq serve` in a new process, or in an idle host. */
 function serve(settings: BrokerSettings, executable: string, order: ServeOrder): ChildProcess {
-  const { background, clock, isPooled = false, nodeArgs = [], openFilesMax, addressKiBMax } = settings;
+  const { background, clock, isPooled = false, nodeArgs = [], openFilesMax, addressKiBMax, dataKiBMax } = settings;
   for (const [host, hostClock] of isPooled ? idleHosts : []) {
     if (hostClock !== clock) continue;
     idleHosts.delete(host);
@@ -122,9 +124,11 @@ function serve(settings: BrokerSettings, executable: string, order: ServeOrder):
     host.send({ order });
     return host;
   }
-  const ulimits = [openFilesMax && `ulimit -n ${openFilesMax};`, addressKiBMax && `ulimit -v ${addressKiBMax};`].filter(
-    Boolean,
-  );
+  const ulimits = [
+    openFilesMax && `ulimit -n ${openFilesMax};`,
+    addressKiBMax && `ulimit -v ${addressKiBMax};`,
+    dataKiBMax && `ulimit -d ${dataKiBMax};`,
+  ].filter(Boolean);
   const limited = ulimits.length === 0 ? [] : ['/bin/sh', '-c', `${ulimits.join(' ')} exec "$0" "$@"`];
   const main = isPooled ? [hostMain] : [executable, 'serve'];
   const [command, ...args] = [
@@ -190,7 +194,7 @@ export class BrokerProcess {
    * ends the process. Not for tests of the executable, or of a process's memory.
    */
   static pooled(
-    settings: Omit<BrokerSettings, 'background' | 'nodeArgs' | 'openFilesMax' | 'addressKiBMax'> = {},
+    settings: Omit<BrokerSettings, 'background' | 'nodeArgs' | 'openFilesMax' | 'addressKiBMax' | 'dataKiBMax'> = {},
   ): Promise<BrokerProcess> {
     return BrokerProcess.start({ ...settings, isPooled: true });
   }

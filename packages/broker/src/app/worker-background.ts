@@ -3,8 +3,10 @@
  * 80 MB, and after a snapshot the memory of a whole state. Starting it costs as much as a whole index, because V8 compiles
  * all its code anew. The idle time is therefore long enough for load that comes in bursts.
  */
+
 import { getEnvironmentData, setEnvironmentData, type Worker } from 'node:worker_threads';
 import { startThread } from '../cluster/transport/thread/start-thread.ts';
+import { threadLimits } from '../platform/config/mod.ts';
 import type { Background, BuiltSnapshot, LogAddress, PackJob, SegmentRows } from '../platform/ports/mod.ts';
 
 export type Job =
@@ -110,6 +112,7 @@ export class WorkerBackground implements Background {
 
   #start(): Worker {
     const worker = startThread(new URL('./background-worker.js', import.meta.url), {
+      resourceLimits: threadLimits(),
       workerData: { location: this.#disk.location, root: this.#disk.root },
     });
     worker.unref();

@@ -2,6 +2,7 @@
 
 import {
   type BrokerConfig,
+  checkAddressLimit,
   detectMemoryLimit,
   type Environment,
   type LogLevel,
@@ -103,6 +104,8 @@ export async function serve(
   const stopped = stopSignal(output);
   let broker: RunningBroker;
   try {
+    // Under a low `ulimit -d`, loading the broker's modules would already abort the process.
+    checkAddressLimit(config);
     broker = await startBroker(config, log);
   } catch (error) {
     output.err(`lanemq serve: ${failureText(error, shown)}`);

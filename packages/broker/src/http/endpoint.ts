@@ -101,6 +101,8 @@ function invoke<In, Out, Body, Row>(
   const { exchange } = request;
   // A request that waits is supervised only from its response on.
   const waits = admission === 'waiting' && (input as { readonly waitMs: number }).waitMs > 0;
+  if (admission === 'waiting' && (waits || exchange.call.route?.audit === 'reading') && !exchange.admitWait(waits))
+    return;
   if (!waits && admission !== 'search') exchange.services.supervisor.handedOver(exchange);
   const cancel = exchange.invoke(operation, input, {
     rows: (rows) => {

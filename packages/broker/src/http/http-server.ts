@@ -187,7 +187,7 @@ function createNodeServer(services: Services, connections: WeakMap<Socket, Conne
   const tellFull = (): void => {
     const text =
       `rejecting new connections: ${maxConnections} are open, which is the limit (--max-connections, or the open ` +
-      'file limit)';
+      'file limit, or what --memory-limit-bytes allows)';
     log({ level: 'warn', text });
   };
   server.on('drop', tellFull);

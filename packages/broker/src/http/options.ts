@@ -6,6 +6,7 @@ import type { ShardTime } from '../routing/shard-time.ts';
 import type { AdmissionOptions } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
 import type { Route } from './call.ts';
+import type { WaitLimits } from './exchange/wait-memory.ts';
 import type { ClusterOptions } from './forwarding/options.ts';
 import type { LogLine } from './log-line.ts';
 import type { RouteTable } from './route-table.ts';
@@ -61,6 +62,7 @@ export interface HttpOptions {
   readonly receiveTimeoutMs: number;
   readonly keepAliveMs: number;
   readonly maxConnections: number;
+  readonly waitLimits: WaitLimits;
   /** One number: that of the connections to all threads that listen. In memory that they share. */
   readonly openConnections: Int32Array;
   readonly maxHeaderBytes: number;

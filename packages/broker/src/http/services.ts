@@ -25,6 +25,7 @@ import { LargeBodies } from './exchange/large-bodies.ts';
 import { LargeReads } from './exchange/large-reads.ts';
 import { Slices } from './exchange/slices.ts';
 import { Supervisor } from './exchange/supervisor.ts';
+import { WaitMemory } from './exchange/wait-memory.ts';
 import { addressOf, staleName } from './forwarding/headers.ts';
 import type { Cluster, ListeningThread, OtherMembers, OtherShards, ShardFinder } from './gates.ts';
 import { LoopLag } from './loop-lag.ts';
@@ -65,6 +66,7 @@ export class Services {
   readonly smallPushBudget: BodyBudget;
   /** Memory for all other bodies, so that pushes do not block them. */
   readonly bodyBudget: BodyBudget;
+  readonly waitMemory: WaitMemory;
   /** Shared buffer in which answers are built, one at a time; see `takeAnswer`. */
   readonly writer = new ByteWriter(16 * 1024);
   readonly pieces = new AnswerPieces();
@@ -138,6 +140,7 @@ export class Services {
     this.pushBudget = new BodyBudget({ bytesMax: bytesMax - smallBytesMax, waitMs });
     this.smallPushBudget = new BodyBudget({ bytesMax: smallBytesMax, waitMs });
     this.bodyBudget = new BodyBudget({ bytesMax, waitMs });
+    this.waitMemory = new WaitMemory(options.waitLimits, options.openConnections);
   }
 
   /** The writers of answers to pops. They are made at the first one: a broker that has never decided knows no identity. */

@@ -201,6 +201,7 @@ export async function serve(engine: Engine, options: Partial<HttpOptions>): Prom
     identifier: withoutAuthentication,
     trustsTenantHeader: false,
     publicPaths: [],
+    waitLimits: { connectionsMax: Number.POSITIVE_INFINITY, bodyBytesMax: Number.POSITIVE_INFINITY },
     openConnections: new Int32Array(new SharedArrayBuffer(4)),
     answerMemory: new Float64Array(1),
     ownShard: 0,

@@ -5,6 +5,7 @@ import { type AdmissionOptions, CertificateFiles, type HttpOptions, type TlsOpti
 import { RouteTable } from '../../http/route-table.ts';
 import {
   type BrokerConfig,
+  clientLimits,
   isLoopback,
   type LogLine,
   stateLimitBytes,
@@ -112,6 +113,7 @@ export function httpOptions(
 ): CommonHttpOptions {
   // Each has its part of the memory for the bodies of clients.
   const threads = threadsListen(config) ? config.shards : 1;
+  const clients = clientLimits(config);
   return {
     routes: new RouteTable(routes),
     operations,
@@ -130,7 +132,8 @@ export function httpOptions(
     receiveTimeoutMs: config.receiveTimeoutMs,
     keepAliveMs: config.keepAliveMs,
     // A broker without a free file could neither write nor turn further connections away.
-    maxConnections: Math.min(config.maxConnections, connectionsThatFit()),
+    maxConnections: Math.min(config.maxConnections, connectionsThatFit(), clients.connections),
+    waitLimits: { connectionsMax: clients.waiting, bodyBytesMax: clients.bodyBytes },
     openConnections: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)),
     maxHeaderBytes: config.maxHeaderBytes,
     stopGraceMs: config.stopGraceMs,

@@ -9,6 +9,7 @@ import { startThread } from '../../cluster/transport/thread/start-thread.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import type { Siblings } from '../../engine/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
+import { threadLimits } from '../../platform/config/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { holdsLog, shardLocation } from '../../storage/backup/shard-folders.ts';
 import type { ShardCommand, ShardNews, ShardOrder } from './shard-thread.ts';
@@ -209,6 +210,7 @@ class ShardThread {
       cluster: isAlone ? null : { port: viewPort, isNew: tenantsOf(shard) === 0 },
     };
     const worker = startThread(new URL('./shard-thread.js', import.meta.url), {
+      resourceLimits: threadLimits(),
       name: `shard ${shard}`,
       workerData: order,
       transferList: [order.siblingPort, ...askedPorts, ...askingPorts, ...(isAlone ? [] : [viewPort])],

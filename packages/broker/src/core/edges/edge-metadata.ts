@@ -8,6 +8,8 @@ import { type EdgeSchema, edgeTableLimits, readEdgeSchema, refuseSchemaChange } 
 import type { EdgeTable } from './edge-state.ts';
 
 const { commentLengthMax, databasesMax, tablesMax } = edgeTableLimits;
+/** Heap bytes of a database without its comment. */
+const databaseBytes = 512;
 
 function refuseComment(comment: string): Refusal | null {
   if (comment.length <= commentLengthMax) return null;
@@ -26,6 +28,8 @@ export function decideCreateDatabase(
   if (edges.databases.get(tenant, name) !== undefined) return refusal('conflict', `database ${name} exists`);
   if (edges.databases.of(tenant).size >= databasesMax)
     return refusal('conflict', `there are ${databasesMax} databases, the limit`);
+  const pressure = edges.tenants.memory.admit(databaseBytes + 2 * comment.length, 0);
+  if (pressure !== null) return pressure;
   const record = { tenant, name, active: true, comment, createdAtUs: nowUs };
   journal.database(record);
   return record;

@@ -2,6 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import type { DecisionContext } from '../decisions/decision.ts';
+import { keptError } from '../state/kept-error.ts';
 import type { Queue } from '../state/queue.ts';
 import { openError } from '../state/sealing.ts';
 import type { GroupMessage } from './job-records.ts';
@@ -16,9 +17,10 @@ const encoder = new TextEncoder();
 export function storeLastError(context: DecisionContext, row: number, text: string | null): void {
   const { cursors, partitions } = context.state;
   const claim = cursors.claim[row];
-  const error = text === null ? null : text.slice(0, lastErrorLengthMax);
+  if (claim < 0) return;
+  const error = text && keptError(context.state.tenants.memory, text.slice(0, lastErrorLengthMax), 0);
   const before = cursors.lastErrors.get(claim)?.error ?? null;
-  if (claim < 0 || error === (before && openError(context.state, before))) return;
+  if (error === (before && openError(context.state, before))) return;
   context.journal.lastError({ pid: partitions.pid[cursors.slot[row]], subscription: cursors.subscription[row], error });
 }
 

@@ -229,6 +229,7 @@ export function pollQueue(call: Call): void {
     const [database, queue, partitionText] = call.names;
     const partition = int32(partitionText, 'partition');
     if (!admitLargeResponse(exchange)) return;
+    if (!exchange.admitWait(waitMs > 0)) return;
     // A poll that waits is supervised only from its answer on.
     if (waitMs === 0) supervisor.handedOver(exchange);
     const after = compound?.seq ?? offset;

@@ -21,7 +21,7 @@ import { fetchInShard, fetchOffsets } from './operations.ts';
 import type { FetchReply, FoundOffset, PartitionBounds } from './views.ts';
 
 export function followLane(call: Call): void {
-  new LaneEvents(call).ignoreBody().start();
+  new LaneEvents(call).ignoreBody().admitted()?.start();
 }
 
 const offsetForm = /^\d{1,15}$/;

@@ -175,6 +175,7 @@ class FetchExchange extends ReadExchange<FetchRequest> implements MergedFetchRep
   protected ask(request: FetchRequest): (() => void) | null {
     const { supervisor } = this.services;
     this.#request = request;
+    if (request.maxWaitMs > 0 && !this.admitWait(true)) return null;
     // A fetch that waits for records keeps its own deadline until it reads.
     if (request.maxWaitMs === 0) supervisor.handedOver(this);
     return this.invoke(operations.fetchRecords, request, this) ?? null;

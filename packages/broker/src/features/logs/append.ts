@@ -32,7 +32,7 @@ import { holderOf, leaseEnded } from '../partitions/progress.ts';
 import type { Standing } from '../partitions/status.ts';
 import type { AppendedView, AppendView, EventsRequest, LeasedEntries, SentEntry } from './views.ts';
 
-/** Heap bytes of a name while its log is active. */
+/** Heap bytes of a name while its log is active, beside its characters. */
 const nameBytes = 100;
 
 /** A message whose origin and names are in memory. */
@@ -87,9 +87,11 @@ function limitRefusal({ state, context, host }: Session, row: number, entries: r
     return refusal('log_full', `a log can have at most ${limits.logBytesMax} bytes: nothing was stored`);
   }
   if (host.isDiskFull()) return { ...storageFull, message: 'storage is full: nothing was stored' };
+  const heapBytes = entries.reduce((sum, { name }) => sum + nameBytes + name.length, 0);
   return (
     storageRefusal(state.tenants, context.tenant) ??
-    state.tenants.memory.admit(entries.length * nameBytes, logRowBytes + runRowBytes, true)
+    // Events from outside drain nothing, so they leave the reserve to the jobs that run.
+    state.tenants.memory.admit(heapBytes, logRowBytes + runRowBytes, !entries[0].isOutside)
   );
 }
 

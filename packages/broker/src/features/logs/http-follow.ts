@@ -15,7 +15,7 @@ import { showLog } from './operations.ts';
 import type { LogRequest, LogView } from './views.ts';
 
 export function followLog(call: Call): void {
-  new LogEvents(call).ignoreBody().start();
+  new LogEvents(call).ignoreBody().admitted()?.start();
 }
 
 /** A wait that ends with nothing this soon was not allowed, as when the broker stops. */

@@ -14,6 +14,8 @@ export interface AwaitedMessages {
 }
 
 const nextRequestUs = 10_000_000;
+/** A search takes several times the memory of a wait. */
+const searchesAtOnce = 64;
 
 export const awaitFinal: Operation<AwaitedMessages, null> = {
   peer: read('awaitFinal'),
@@ -41,7 +43,11 @@ export const awaitFinal: Operation<AwaitedMessages, null> = {
     };
     const first = { caller: reply.caller, encode: () => {}, send };
     const reads = entries.map((entry) => new StatusRead(session, { waitMs, ...entry }, first, { output: () => ({}) }));
-    for (const each of reads) each.start();
+    let started = 0;
+    const startNext = (): void => {
+      if (!isOver && started < reads.length) reads[started++].startSearch(startNext);
+    };
+    for (let count = 0; count < searchesAtOnce; count++) startNext();
     return cancel;
   },
 };

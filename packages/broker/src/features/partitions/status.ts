@@ -121,14 +121,20 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     else this.#session.submit(this);
   }
 
+  /** Like `start`, and tells when the search for the message has ended. */
+  startSearch(searched: () => void): void {
+    this.#search(searched);
+  }
+
   /** Searches for the message, and then submits this read. */
-  #search(): void {
+  #search(searched?: () => void): void {
     const id = this.#message?.ids[1] ?? this.#request.id;
     withMessage(this.#session, { ...this.#request, id }, this.#reply, (message) => {
       if (this.#searchesAgain) this.#nextSearchUs = this.#session.host.clock.nowUs() + searchIntervalUs;
       this.#searchesAgain = false;
       this.#message = message;
       this.#session.submit(this);
+      searched?.();
     });
   }
 

@@ -31,7 +31,7 @@ class OperationsExchange extends BodyExchange {
   #hasCancels = false;
 
   protected get budget(): BodyBudget | null {
-    return this.isSmall ? null : this.services.bodyBudget;
+    return this.budgetUnlessSmall;
   }
 
   protected override unpackedBytes(body: Uint8Array): number {

@@ -7,7 +7,6 @@ import {
   idText,
   leaseStampOf,
   leasesOfWorker,
-  type Refusal,
   recordsAttempts,
   retriesMax,
 } from '../../core/mod.ts';
@@ -32,8 +31,6 @@ interface HeartbeatRequest
 
 const runsOf = perSession(() => new RunsByTenant());
 const registryOf = perSession(() => new Registry());
-
-const full: Refusal = { ok: false, code: 'quota_exceeded', message: "the tenant's list of workers is full" };
 
 function addTaskQueue({ context }: Session, name: string): null {
   // The worker's own calls create the queue, and it watches for its deletion.
@@ -102,7 +99,8 @@ export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {
       const { runs, runsSequence, swept, stopping, knownLeases, unreadMs: _, ...body } = request;
       const { context } = session;
       const unreadLeases = stopping ? endPolls(session, pollsEndOf(request)) : [];
-      if (!registryOf(session).put(context.tenant, body, context.nowUs)) return full;
+      const refused = registryOf(session).put(context.tenant, body, context.nowUs, context.state.tenants.memory);
+      if (refused !== null) return refused;
       for (const { queue } of body.queues) addTaskQueue(session, queue);
       const hour = runsOf(session).of(context.tenant, context.nowUs);
       const allowed = runs.filter(({ queue }) => context.scope?.grants.allows('consume', queue) ?? true);

@@ -1,9 +1,13 @@
 /** The latest heartbeat of each worker. It is only in memory: the next heartbeats rebuild it after a restart or failover. */
+
 import type { HeartbeatBody, WorkerRow } from '@lanemq/protocol';
+import type { MemoryGate, Refusal } from '../../core/mod.ts';
 
 const tenantBytesMax = 16 * 1024 * 1024;
 const entryBytes = 512;
 const usPerSecond = 1_000_000;
+
+const full: Refusal = { ok: false, code: 'quota_exceeded', message: "the tenant's list of workers is full" };
 
 interface Tenant {
   bytes: number;
@@ -22,22 +26,27 @@ export class Registry {
   readonly #tenants = new Map<number, Tenant>();
   #expireAtUs = 0;
 
-  /** False if the tenant's list is full. */
+  /** A refusal leaves the worker's earlier row. */
   put(
     number: number,
     { id, ttlSeconds, ...row }: WorkerRow & Required<Pick<HeartbeatBody, 'id' | 'ttlSeconds'>>,
     nowUs: number,
-  ): boolean {
+    memory: MemoryGate,
+  ): Refusal | null {
     this.#expire(nowUs);
     const tenant = this.#tenants.get(number) ?? { bytes: 0, workers: new Map() };
+    const text = row.queues.length === 0 ? undefined : JSON.stringify(row);
+    const growth = bytesOf(text) - bytesOf(tenant.workers.get(id)?.text);
+    if (tenant.bytes + growth > tenantBytesMax) return full;
+    // The counts in a row change its length a little, which must not fail the heartbeat of a worker that drains a queue.
+    const pressure = growth > 0 ? memory.admit(growth, 0, true) : null;
+    if (pressure !== null && growth >= entryBytes) return pressure;
     remove(tenant, id);
-    if (row.queues.length === 0) return true;
-    const text = JSON.stringify(row);
-    if (tenant.bytes + bytesOf(text) > tenantBytesMax) return false;
+    if (text === undefined) return null;
     tenant.bytes += bytesOf(text);
     tenant.workers.set(id, { text, endUs: nowUs + ttlSeconds * usPerSecond });
     this.#tenants.set(number, tenant);
-    return true;
+    return null;
   }
 
   list(number: number, nowUs: number): WorkerRow[] {

@@ -10,7 +10,7 @@ import { BadEphemeralRequest, readName } from './names.ts';
 import { routedPart } from './routed-part.ts';
 
 export function followEphemeral(call: Call): void {
-  new EphemeralEvents(call).ignoreBody().start();
+  new EphemeralEvents(call).ignoreBody().admitted()?.start();
 }
 
 class EphemeralEvents extends EventStream implements Follower {

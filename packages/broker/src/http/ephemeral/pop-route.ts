@@ -9,6 +9,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { admitLargeResponse, clamped } from '../exchange/read-route.ts';
+import { tooManyWaits } from '../exchange/wait-memory.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
 import { routedPart } from './routed-part.ts';
 
@@ -59,7 +60,8 @@ export function popEphemeral(call: Call): void {
     exchange.fail('ephemeral_bad_request', error.message);
     return;
   }
-  const { request } = read;
+  const isWaitRefused = read.request.waitMs > 0 && call.services.waitMemory.hasTooManyConnections;
+  const request = isWaitRefused ? { ...read.request, waitMs: 0 } : read.request;
   exchange.warnings = read.warnings;
   if (!admitLargeResponse(exchange)) return;
   const answer = (outcome: EphemeralDelivered | Refusal): void => {
@@ -68,7 +70,8 @@ export function popEphemeral(call: Call): void {
       return;
     }
     if (outcome.messages.length === 0) {
-      exchange.answerValue(200, { queue: request.queue, messages: [] } satisfies EphemeralPopped);
+      if (isWaitRefused) exchange.refuse(tooManyWaits);
+      else exchange.answerValue(200, { queue: request.queue, messages: [] } satisfies EphemeralPopped);
       return;
     }
     const { writer } = exchange.services;

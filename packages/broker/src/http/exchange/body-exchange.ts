@@ -133,6 +133,12 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     return this.#announced >= 0 && bytes <= smallBytes && !decoders.has(this.#coding) && this.#coding !== zstdCoding;
   }
 
+  /** The general budget. A small body needs none, as long as few connections could send one at the same time. */
+  protected get budgetUnlessSmall(): BodyBudget | null {
+    const { bodyBudget, waitMemory } = this.services;
+    return this.isSmall && waitMemory.coversBody(this.#announced) ? null : bodyBudget;
+  }
+
   /** True when the request needs its body after `received` has returned; it then calls `releaseBody` at the end. */
   protected get keepsBody(): boolean {
     return true;
@@ -154,7 +160,7 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     return body === null || (body.length === 0 && this.#received > 0) ? null : { body, isRaw: this.takesPacked };
   }
 
-  get receivedBytes(): number {
+  override get receivedBytes(): number {
     return this.#received;
   }
 

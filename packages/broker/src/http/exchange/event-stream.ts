@@ -45,6 +45,11 @@ export abstract class EventStream extends Exchange {
     return this.response as ServerResponse;
   }
 
+  /** Null if there is no memory for another stream. The request is then refused. */
+  admitted(): this | null {
+    return this.admitWait(true) ? this : null;
+  }
+
   get isOpen(): boolean {
     return this.#isOpen && !this.#isOver;
   }

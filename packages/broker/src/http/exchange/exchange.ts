@@ -21,6 +21,7 @@ import type { ClientResponse } from './client-response.ts';
 import type { ErrorFormat } from './error-format.ts';
 import { errorsBeforeRouting, generalErrors } from './error-format.ts';
 import type { Supervised, SupervisedList } from './supervisor.ts';
+import { tooManyWaits, tooManyWatched } from './wait-memory.ts';
 
 export const jsonType = 'application/json';
 const textType = 'text/plain; charset=utf-8';
@@ -99,6 +100,8 @@ export class Exchange implements Supervised {
   #cancel: (() => void) | null = null;
   /** Announced length of a body that the route does not take. */
   #unwantedBytes = 0;
+  /** What `admitWait` has charged. */
+  #bodyCharge = 0;
 
   list: SupervisedList | null = null;
   previous: Supervised | null = null;
@@ -281,6 +284,30 @@ export class Exchange implements Supervised {
     this.response.once('close', cancel);
   }
 
+  /** Bytes of the body that have arrived. */
+  get receivedBytes(): number {
+    return 0;
+  }
+
+  /** For a request that keeps its parsed body until it is answered, and that may want to wait. False: it has been refused. */
+  admitWait(waits: boolean): boolean {
+    const { waitMemory } = this.services;
+    const isCrowded = waits && waitMemory.hasTooManyConnections;
+    const charge = isCrowded ? null : waitMemory.charge(this.receivedBytes);
+    if (charge === null) {
+      this.refuse(isCrowded ? tooManyWaits : tooManyWatched);
+      return false;
+    }
+    this.#bodyCharge = charge;
+    if (charge > 0) this.response.once('close', () => this.#releaseCharge());
+    return true;
+  }
+
+  #releaseCharge(): void {
+    this.services.waitMemory.release(this.#bodyCharge);
+    this.#bodyCharge = 0;
+  }
+
   /** True while the request may be ended by `endWait`. */
   get isWaiting(): boolean {
     return this.#cancel !== null && !this.answered;
@@ -326,6 +353,7 @@ export class Exchange implements Supervised {
     const missed = this.caller.scope?.missed;
     if (missed) services.refusalNotes.add(this.call, scopeDenied(missed));
     if (this.isLargeRead) services.largeReads.end(this);
+    if (this.#bodyCharge > 0) this.#releaseCharge();
     const { requestTimes, supervisor } = services;
     if (this.list !== null && this.#cancel === null)
       requestTimes[this.timedAs].observe((performance.now() - this.sinceMs) / 1000);
@@ -338,7 +366,9 @@ export class Exchange implements Supervised {
     const { incoming } = this.request;
     const isComing = incoming?.complete === false;
     if (isComing && this.#unwantedBytes > unwantedBytesMax) this.hangsUp = true;
-    if (services.closing || this.hangsUp) response.shouldKeepAlive = false;
+    // A client that is told to come back later would keep its connection meanwhile.
+    const isShed = status === 503 && services.waitMemory.hasTooManyConnections;
+    if (services.closing || this.hangsUp || isShed) response.shouldKeepAlive = false;
     const { route, query } = this.call;
     // A relayed response has its warnings already.
     if (route && query !== '' && status < 300 && this.warnings.length === 0 && !headers.some(isWarning))

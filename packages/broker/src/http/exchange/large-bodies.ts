@@ -4,10 +4,12 @@
  *
  * The thread starts with the first such body and ends when there was none for a while, because it takes some 40 MB.
  */
+
 import type { Worker } from 'node:worker_threads';
 import { startThread } from '../../cluster/transport/thread/start-thread.ts';
 import type { ScannedAck, ScannedCycle, ScannedPush, ScannedTimers, ScannedTransaction } from '../../codec/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
+import { threadLimits } from '../../platform/config/mod.ts';
 
 /** Bodies from this size on are large; smaller ones are parsed in a few milliseconds at most. */
 export const largeBodyBytes = 512 * 1024;
@@ -80,7 +82,7 @@ export class LargeBodies {
   }
 
   #start(): Worker {
-    const worker = startThread(new URL('./body-worker.js', import.meta.url));
+    const worker = startThread(new URL('./body-worker.js', import.meta.url), { resourceLimits: threadLimits() });
     worker.unref();
     worker.on('message', ({ number, scanned }: Scanned) => {
       this.#waiting.get(number)?.resolve(scanned);

@@ -19,7 +19,7 @@ export abstract class SmallBodyExchange extends BodyExchange {
   }
 
   protected get budget(): BodyBudget | null {
-    return this.isSmall ? null : this.services.bodyBudget;
+    return this.budgetUnlessSmall;
   }
 
   protected override get keepsBody(): boolean {

@@ -12,6 +12,7 @@ import { headerOf, prefersStrict } from '../exchange/client-request.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
+import { tooManyWaits } from '../exchange/wait-memory.ts';
 import { listedQueues } from '../messages/pop-any.ts';
 import { readStart } from '../messages/pop-parameters.ts';
 import { deliveryName, isStale, needsGroupName, numberIn, trialName } from './headers.ts';
@@ -140,12 +141,15 @@ async function pop(spread: SpreadRequest, query: PopQuery): Promise<void> {
   const [queue = ''] = call.names;
   const width = spread.tenant.queues.get(queue);
   if (width === changing) return exchange.refuse(changingRefusal(queue));
-  const routed = routedPop(spread, queue, query);
+  const isWaitRefused = query.waitMs > 0 && call.services.waitMemory.hasTooManyConnections;
+  const routed = routedPop(spread, queue, isWaitRefused ? { ...query, waitMs: 0 } : query);
   exchange.cancelWith(() => routed.cancel());
   const { time } = spread.routing;
   const deadlineMs = time.nowMs() + query.waitMs;
   const answer = await routed.run();
   if (answer === null) return;
+  if (isWaitRefused && (statusOf(answer) === 204 || answer === routed.emptyResponse))
+    return exchange.refuse(tooManyWaits);
   // A long poll may find its map stale late, when it first asks an empty shard. It then waits only for the time that is left.
   if (query.waitMs > 0 && isStale(answer) && call.routed !== undefined) {
     // If its own queue is being deleted, it ends instead: routed again, it would create that queue anew.

@@ -34,7 +34,7 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
 
   /** Small acks are admitted at once, however many requests are in flight. */
   protected get budget(): BodyBudget | null {
-    return this.isSmall ? null : this.services.bodyBudget;
+    return this.budgetUnlessSmall;
   }
 
   protected override isBinary(body: Uint8Array): boolean {

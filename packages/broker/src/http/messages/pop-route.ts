@@ -14,6 +14,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import { headerOf, prefers, prefersStrict } from '../exchange/client-request.ts';
 import { Exchange, jsonType } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
+import { tooManyWaits } from '../exchange/wait-memory.ts';
 import {
   asksFor,
   confirmName,
@@ -67,6 +68,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   /** Only for a task worker, which cannot tell by itself when a long poll has got its lease. */
   #arrivedUs: number | null = null;
   #waitedMs = 0;
+  /** There is no memory for its wait. It still takes the messages that are ready. */
+  #isWaitRefused = false;
 
   /** @param target null for a discover pop */
   start(target: PopRequest['target'] | null, anyOf?: readonly string[]): void {
@@ -98,6 +101,11 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       request.tellsMissingQueue = true;
       request.refusesSkips = !request.namesStart && options.isSubscriptionModeSet !== true;
       request.isTrial = headerOf(this.call.request, trialName) !== undefined;
+    }
+    if ((request.wait || anyOf) && this.services.waitMemory.hasTooManyConnections) {
+      this.#isWaitRefused = true;
+      // A pop of several queues always waits.
+      request = { ...request, wait: false, timeoutMs: 10 };
     }
     const cancel = anyOf ? popAny(engine, anyOf, request, this) : engine.pop(request, this);
     if (this.answered) return;
@@ -187,7 +195,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   send(failure: Refusal | null): void {
     this.#cancel = null;
     const answer = this.#takeAnswer();
-    if (failure === null) {
+    if (failure === null && this.#isWaitRefused && this.#leaseStamp < 0) this.refuse(tooManyWaits);
+    else if (failure === null) {
       if (answer === null) this.answerEmpty(this.#name === null ? [] : ['LaneMQ-Pop', this.#name]);
       else {
         this.#tell(deliveryName, this.#leaseStamp);

@@ -19,11 +19,37 @@ function dataLimitBytes(): number {
 /** A shard has up to three threads, each with up to three WebAssembly modules of 10 GB, and `fetch` has one more. */
 const shardAddressBytes = 100 * 1024 * miB;
 
+/** What V8 reserves for the compiled code of a thread. It counts towards `ulimit -d`, although little of it is written. */
+const codeRangeMiB = { main: 512, underDataLimit: 64 } as const;
+/** The main thread with its stacks, and the code of one shard's three threads. */
+const reservedDataBytes = (codeRangeMiB.main + 64 + 3 * codeRangeMiB.underDataLimit) * miB;
+
+export function threadLimits(): { readonly codeRangeSizeMb?: number } {
+  return Number.isFinite(dataLimitBytes()) ? { codeRangeSizeMb: codeRangeMiB.underDataLimit } : {};
+}
+
+/** Node and its threads, without any data. */
+function runtimeBytes(shards: number): number {
+  return (112 + 48 * shards) * miB;
+}
+
+function checkDataLimit(shards: number): void {
+  const furtherCode = (shards - 1) * 3 * codeRangeMiB.underDataLimit * miB;
+  const neededKiB = (reservedDataBytes + furtherCode + 2 * (runtimeBytes(shards) + 32 * miB)) / 1024;
+  const limitKiB = dataLimitBytes() / 1024;
+  if (limitKiB >= neededKiB) return;
+  const message =
+    `\`ulimit -d\` is ${limitKiB}: remove it, or raise it to ${neededKiB}. It counts memory that Node reserves and never uses. ` +
+    'To limit memory, use --memory-limit-bytes';
+  throw Object.assign(new Error(message), { code: 'ENOMEM' });
+}
+
 /**
- * Refuses a `ulimit -v` that the broker could reach. Some threads start only when a request needs them, and V8 aborts the process
- * if it finds no addresses for a new thread.
+ * Refuses a `ulimit -d` or `-v` that the broker could reach. Some threads start only when a request needs them, and V8 aborts the
+ * process if it finds no addresses for a new thread.
  */
 export function checkAddressLimit({ memoryLimitBytes, shards }: BrokerConfig): void {
+  checkDataLimit(shards);
   const limitKiB = processLimit(/^Max address space +(\d+)/m) / 1024;
   const neededKiB = Math.ceil((shards * shardAddressBytes + (memoryLimitBytes || detectMemoryLimit())) / 1024);
   if (limitKiB >= neededKiB) return;
@@ -33,9 +59,10 @@ export function checkAddressLimit({ memoryLimitBytes, shards }: BrokerConfig): v
   throw Object.assign(new Error(message), { code: 'ENOMEM' });
 }
 
-/** The lowest of the machine's memory, the container's limit and half the data limit: tables allocate up to twice what they use. */
+/** The lowest of the machine's memory, the container's limit and half of what Node leaves of the data limit: tables allocate up to twice what they use. */
 export function detectMemoryLimit(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || totalmem(), Math.floor(dataLimitBytes() / 2));
+  const ofData = Math.max(miB, Math.floor((dataLimitBytes() - reservedDataBytes) / 2));
+  return Math.min(totalmem(), process.constrainedMemory() || totalmem(), ofData);
 }
 
 /** Defaults of the buffer options under a memory limit. None is above the default in the option table. */
@@ -59,8 +86,17 @@ export function stateLimitBytes(config: BrokerConfig): number {
   const { admissionBytes, answerBytes, ephemeralBytes, tailBytes, coldBytes, shards } = config;
   const limit = config.memoryLimitBytes || detectMemoryLimit();
   const buffers = 2 * admissionBytes + answerBytes + shards * (ephemeralBytes + tailBytes + coldBytes);
-  const runtime = (112 + 48 * shards) * miB;
-  return Math.max(limit / 8, limit - runtime - Math.min(buffers, limit / 3));
+  return Math.max(limit / 8, limit - runtimeBytes(shards) - Math.min(buffers, limit / 3));
+}
+
+/** A connection with a request that waits. */
+const connectionBytes = { plain: 24 * 1024, tls: 72 * 1024 } as const;
+
+/** What clients may hold by connecting and waiting. A quarter of the connections is kept for requests that do not wait. */
+export function clientLimits(config: BrokerConfig): { connections: number; waiting: number; bodyBytes: number } {
+  const limit = config.memoryLimitBytes || detectMemoryLimit();
+  const connections = Math.ceil(limit / 4 / connectionBytes[config.tlsCertificate === null ? 'plain' : 'tls']);
+  return { connections, waiting: Math.floor(connections * 0.75), bodyBytes: limit / 8 / config.shards };
 }
 
 /** Tables normally reserve address space for a million rows. Under a data limit that is not free, so they start small. */

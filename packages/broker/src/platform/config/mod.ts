@@ -3,7 +3,14 @@
 export { logText, oneLine, terminalJson } from './control-characters.ts';
 export { cleanEnvironment, type Environment, envFileErrors, variableName } from './environment.ts';
 export { isLoopback } from './loopback.ts';
-export { checkAddressLimit, detectMemoryLimit, stateLimitBytes, tableCapacity } from './memory-limit.ts';
+export {
+  checkAddressLimit,
+  clientLimits,
+  detectMemoryLimit,
+  stateLimitBytes,
+  tableCapacity,
+  threadLimits,
+} from './memory-limit.ts';
 export { type BrokerConfig, type LogLevel, type LogLine, type OptionName, optionTable } from './option-table.ts';
 export {
   type NatsConfig,

@@ -746,7 +746,7 @@ export const optionTable = {
     max: 1_000_000,
     meaning:
       'Maximum open connections; further ones are closed immediately. Each uses a file descriptor (`ulimit ' +
-      '-Hn`). The broker reserves 1024 descriptors, or half if the limit is below 2048.',
+      '-Hn`). The broker reserves 1024 descriptors, or half if the limit is below 2048. The memory limit also caps them.',
   },
   maxHeaderBytes: {
     kind: 'bytes',
