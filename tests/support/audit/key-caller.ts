@@ -72,7 +72,7 @@ export class KeyCaller {
     const token = this.#seen.get(name) ?? 1;
     const isHeld = this.#held.has(name);
     const next = isHeld ? this.#random.pick<KeyCall['op']>(['renew', 'release', 'release']) : 'acquire';
-    const input = { op: next, owner, token } as KeyCall;
+    const input = { op: next, ...(next !== 'release' && { owner }), ...(next !== 'acquire' && { token }) } as KeyCall;
     const { op } = input;
     const waitMs = op === 'acquire' && this.#random.chance(70) ? { waitMs: this.#random.between(1, 300) } : {};
     const time = op === 'release' ? {} : lifetime;
