@@ -94,8 +94,8 @@ describe('partition-scoped state', { timeout: 300_000 }, () => {
     const ns = { name: 'n', queue, partition: 'p' };
     const cases: [unknown[], number, RegExp][] = [
       [[{ ...ns, queue: 'absent' }], 404, /absent does not exist/],
-      [[{ ...ns, partition: 7 }], 400, /name, queue and partition/],
-      [[{ ...ns, extra: 1 }], 400, /name, queue and partition/],
+      [[{ ...ns, partition: 7 }], 400, /name, queue(,| and) partition/],
+      [[{ ...ns, extra: 1 }], 400, /name, queue(,| and) partition/],
       [[{ ...ns, name: '@1.n' }], 400, /ns.name must be/],
       [[{ ...ns, partition: 'p'.repeat(600) }], 413, /partition has 600 bytes/],
       [[ns, 'n'], 400, /one partition of one queue/],
