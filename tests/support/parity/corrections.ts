@@ -36,6 +36,11 @@ export const corrections: readonly Correction[] = [
       /\[invalid \?(subscription\w+|deleteMetadata)\]|\[mistyped \S*\/(status|timers\/0\S*)\]|\/(extend|resources\/tenant) \[(truncated|body '\[|mistyped)/,
   },
   {
+    reason: 'The traces of a deleted queue are hidden at once, and not only after the next erasure pass',
+    request: /^GET \S*\/traces\/(names|by-name)/,
+    accepts: /^\/body\/((trace_)?names\/\d+\/(trace|message)(_c|C)ount|(traces|events)\/\d+|total): was /,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,
