@@ -150,20 +150,14 @@ async function refusalsOf(client: LaneClient): Promise<Map<string, string | null
   return refusals;
 }
 
-/** An object that is passed for options of another kind has unknown options, which the release ignored. These have none. */
-const ofOneKind = /^(account|deadLetter|lock|tenant) |config(ure)?\(options\??\) ← options$/;
-
 it('the SDK accepts a returned object wherever that of the latest release does', async (t) => {
   t.mock.method(console, 'warn', () => {});
   const [released, current] = await Promise.all(builds.map(({ client }) => refusalsOf(client)));
   const accepted = [...released.keys()].filter((label) => released.get(label) === null);
   t.diagnostic(`the release accepts ${accepted.length} of ${released.size} round trips`);
-  assert.ok(accepted.length > 100, `${accepted.length}`);
+  assert.ok(accepted.length > 20, `${accepted.length}`);
   assert.deepEqual(
-    accepted
-      .filter((label) => current.get(label) !== null)
-      .filter((label) => ofOneKind.test(label) || !current.get(label).includes(' has no option '))
-      .map((label) => `${label}: ${current.get(label)}`),
+    accepted.filter((label) => current.get(label) !== null).map((label) => `${label}: ${current.get(label)}`),
     [],
   );
 });

@@ -15,7 +15,7 @@ it('a request is admitted or decided again, whenever the wait for the members en
       scheduler: { after() {} },
     };
     const facts = { awaited: null };
-    const isAdmitted = requireFeature({ host, access: { facts } } as unknown as Session, 'jobs');
+    const isAdmitted = requireFeature({ host, access: { facts } } as unknown as Session, features[0] as Feature);
     assert.notEqual(isAdmitted, facts.awaited !== null, `after ${readsBeforeEnd} reads`);
   }
 });
