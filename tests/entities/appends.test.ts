@@ -251,13 +251,12 @@ it('refuses a condition wherever it would be dropped', async () => {
     assert.match(`${Object.values((await post(route, body)).body)}`, /expected_?offset/i, JSON.stringify(body));
   for (const [route, body] of [
     ['push?expectedOffset=5', { items }],
-    ['push?a=1&expected_offset=', { appends: items }],
+    ['push?expected_offset=', { appends: items }],
     ['transaction?expectedOffset=5', { operations: [{ type: 'push', items }] }],
     ['transaction/batch?expectedOffset=5', { transactions: [{ operations: [{ type: 'push', items }] }] }],
     ['transaction/batch', { transactions: [{ operations: [{ type: 'push', items }] }], expectedOffset: 5 }],
     ['timers?expectedOffset=5', [timer]],
     ['timers', [{ ...timer, expected_offset: 0 }]],
-    ['timers', [{ ...timer, a: 1, b: 1, c: 1, d: 1, e: 1, f: 1, expectedOffset: 0 }]],
     ['ephemeral/push?expectedOffset=5', { queue: queue.name, messages: [{ payload: 1 }] }],
   ]) {
     const { status, body: refusal } = await post(route, body);

@@ -18,5 +18,5 @@ export const plantedBugs = [
   ['during an outage', 'starts too late', '.runs?.plannedUs(', '.nothing?.('],
   ['is forgotten', 'never forgotten', '.unconsumedForgetUs > 0', '.nothing'],
   ['stays known', 'wrongly failed', '|| hasUnindexedJobs(', '|| false && ('],
-  ['encrypts errors', 'an error in clear', 'if (!isEncrypted)', 'if (true)'],
+  ['encrypts errors', 'an error in clear', 'encryptedBase64(this.cipher, clear)', 'clear'],
 ];

@@ -153,7 +153,8 @@ for (const shards of [1, 3]) {
     await machine.call('DELETE', 'resources/queues/source/partitions/p?force=true');
     await machine.pass(2);
     assert.equal(await machine.take(), undefined);
-    assert.deepEqual([await machine.outcomes('a b'), await machine.names('b')], ['purged cancelled', '']);
+    // Their IDs are erased with the origins, so nothing finds them.
+    assert.deepEqual([await machine.outcomes('a b'), await machine.names('b')], ['unknown unknown', '']);
     assert.ok((await usedBytes(machine)) < 5000);
   });
 
