@@ -301,6 +301,25 @@ describe('as in Queen MQ', () => {
   });
 });
 
+describe('`[]`, as which PHP encodes an empty object,', () => {
+  it("extends a lease and replays a dead letter, as Queen MQ's client does it", async () => {
+    const { ack } = await popOne('php');
+    assert.equal((await api('POST', `lease/${ack.leaseId}/extend`, [])).success, true);
+    await api('POST', 'ack', { ...ack, status: 'dlq' });
+    assert.equal((await api('POST', `messages/${ack.partitionId}/${ack.transactionId}/retry`, [])).success, true);
+    assert.equal((await api('GET', 'dlq?queue=php')).total, 0);
+  });
+
+  it('counts as no body, except in a deletion, where it may list what to delete', async () => {
+    for (const route of changingRoutes.filter((each) => each.method !== 'GET' && bodySchemaOf(each) === undefined)) {
+      const path = route.path.replaceAll(/\*+/g, 'unknown');
+      const { text } = await send(route.method, { path, body: [] });
+      assert.equal(/takes no body/.test(text), route.method === 'DELETE', `${keyOf(route)}: ${text}`);
+    }
+    await assertRefused('POST', 'resources/queues/orders/jobs/cancel', [], /object/);
+  });
+});
+
 describe('a returned object', () => {
   it('acks the message that it is, in the group that it names', async () => {
     const bodies = {

@@ -36,6 +36,10 @@ export const corrections: readonly Correction[] = [
       /\[invalid \?(subscription\w+|deleteMetadata)\]|\[mistyped \S*\/(status|timers\/0\S*)\]|\/(extend|resources\/tenant) \[(truncated|body '\[|mistyped)/,
   },
   {
+    reason: "A replay takes `[]`, which Queen MQ's PHP client sends for an empty object",
+    request: /^POST \S*\/(dlq\/\S+\/replay|v1\/messages\/\S+\/retry)\S* \[body '\[\]'\]/,
+  },
+  {
     reason: 'The traces of a deleted queue are hidden at once, and not only after the next erasure pass',
     request: /^GET \S*\/traces\/(names|by-name)/,
     accepts: /^\/body\/((trace_)?names\/\d+\/(trace|message)(_c|C)ount|(traces|events)\/\d+|total): was /,

@@ -9,7 +9,7 @@ import { undeclaredText } from '../codec/mod.ts';
 import type { Route } from './call.ts';
 import { announcedBytes, unwantedBytesMax } from './exchange/broker-request.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
-import { isObject, parseJson } from './exchange/small-body.ts';
+import { isEmptyList, isObject, parseJson } from './exchange/small-body.ts';
 import { parametersOf } from './route-facts.ts';
 
 /** A route that reads no body waits no longer than this for one. */
@@ -62,7 +62,7 @@ function undeclaredBody(route: Route, request: ClientRequest): Promise<string | 
   if (route.takesBody || announcedBytes(request) === 0) return null;
   if (request.awaitsContinue) return unwantedBody;
   const { incoming, wholeBody } = request;
-  if (incoming === null) return wholeBody === null ? null : bodyFault(wholeBody);
+  if (incoming === null) return wholeBody === null ? null : bodyFault(route, wholeBody);
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
     const timer = setTimeout(resolve, bodyWaitMs, unwantedBody).unref();
@@ -74,15 +74,15 @@ function undeclaredBody(route: Route, request: ClientRequest): Promise<string | 
     });
     incoming.once('end', () => {
       clearTimeout(timer);
-      resolve(bodyFault(Buffer.concat(chunks)));
+      resolve(bodyFault(route, Buffer.concat(chunks)));
     });
   });
 }
 
 /** Many clients send `{}` or `null` where they have nothing to say. */
-function bodyFault(body: Uint8Array): string | null {
+function bodyFault({ method }: Route, body: Uint8Array): string | null {
   const value = body.length === 0 ? null : parseJson(body);
-  if (!isObject(value)) return value === null ? null : unwantedBody;
+  if (!isObject(value)) return value === null || (method !== 'DELETE' && isEmptyList(value)) ? null : unwantedBody;
   const name = Object.keys(value).find((each) => value[each] !== null);
   return name === undefined ? null : undeclaredText('this route takes no body, so it', name, []);
 }

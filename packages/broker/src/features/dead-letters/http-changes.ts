@@ -69,7 +69,7 @@ const replayFields = field.object(
   { message: notAnObject, unknown: (name) => `a replay has no field ${name}` },
 );
 
-const replayBody = { name: 'bad replay body', schema: v.optional(replayFields, {}) };
+const replayBody = { name: 'bad replay body', schema: v.optional(field.orEmptyList(replayFields), {}) };
 
 function replayTarget(body: v.InferOutput<typeof replayFields>): ReplayTarget {
   return body.toAllGroups === null ? { ...body, toAllGroups: true, isDefault: true } : targetOf(body, body.toAllGroups);

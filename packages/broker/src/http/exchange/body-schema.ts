@@ -5,7 +5,7 @@
 import * as v from 'valibot';
 import { parseIsoTime } from '../../answers/mod.ts';
 import { undeclaredText, withHint } from '../../codec/mod.ts';
-import { isObject, type JsonObject } from './small-body.ts';
+import { isEmptyList, isObject, type JsonObject } from './small-body.ts';
 
 /** One schema for each field of a wire type. */
 export type Entries<Body> = Record<keyof Body, v.GenericSchema>;
@@ -68,6 +68,12 @@ export function object<const Fields extends Record<string, v.GenericSchema>>(
     }),
   );
   return after(first, unknown ? v.strictObject(entries, missing) : v.object(entries, missing));
+}
+
+/** For an object without required fields: see `isEmptyList`. */
+export function orEmptyList<Schema extends v.GenericSchema>(schema: Schema): Schema {
+  const asObject = v.transform((sent: unknown) => (isEmptyList(sent) ? {} : sent));
+  return after(v.pipe(v.unknown(), asObject), schema);
 }
 
 /** Checks the length before the items, so that an oversized array is cheap to reject. */

@@ -37,6 +37,14 @@ export function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
+/**
+ * PHP encodes an empty object as `[]`, so its clients send that where they have nothing to say. Do not take it for `{}`
+ * where that selects everything: it may be an empty list of the things to delete.
+ */
+export function isEmptyList(value: unknown): boolean {
+  return Array.isArray(value) && value.length === 0;
+}
+
 /** The JSON value of a body; undefined when it is not JSON, or nested too deeply. */
 export function parseJson(body: Uint8Array, parse: (text: string) => unknown = JSON.parse): unknown {
   if (checkJson(body, limits.jsonDepthMax) !== undefined) return undefined;

@@ -8,7 +8,7 @@ import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { BadBody } from '../exchange/bad-input.ts';
 import { headerOf } from '../exchange/client-request.ts';
-import { isObject, parseJson, SmallBodyExchange, type Unread } from '../exchange/small-body.ts';
+import { isEmptyList, isObject, parseJson, SmallBodyExchange, type Unread } from '../exchange/small-body.ts';
 import { confirmName } from '../forwarding/headers.ts';
 
 const bodyFields = new DeclaredFields('a lease extension', ['seconds'] satisfies (keyof ExtendBody)[]);
@@ -16,7 +16,7 @@ const bodyFields = new DeclaredFields('a lease extension', ['seconds'] satisfies
 /** The seconds that a body asks for. Throws BadBody. */
 function secondsOf(body: Uint8Array): number {
   const sent = body.length === 0 ? null : parseJson(body);
-  if (sent === null) return limits.leaseSecondsDefault;
+  if (sent === null || isEmptyList(sent)) return limits.leaseSecondsDefault;
   if (!isObject(sent)) throw new BadBody('the body must be a JSON object with seconds, or be left out');
   const undeclared = bodyFields.faultIn(Object.entries(sent));
   if (undeclared !== null) throw new BadBody(undeclared);
