@@ -111,7 +111,8 @@ export interface SubscriptionRecord {
    */
   readonly restarted?: boolean;
   /**
-   * Of a group that is not registered: the stamp at which an idle partition was first deleted with one of its positions.
+   * Of a group that is not registered: the stamp at which an idle partition was first deleted with one of its positions,
+   * or at which the group first popped a partition without getting a position there.
    * Where it has no position, the group starts no later than this. Releases before 0.7 ignore it.
    */
   readonly positionDroppedUs?: number;

@@ -9,7 +9,7 @@ import { isRateLimited } from '../readiness/rates.ts';
 import { taken } from '../readiness/ready-rows.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { Claimer } from './claim.ts';
-import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
+import { type DecisionContext, findQueue, followsQueen, nameRefusal } from './decision.ts';
 import { deletedFilterRefusal } from './deleted-filters.ts';
 import { decideSeek, type SeekTarget } from './groups.ts';
 import type { PopOutcome, Refusal } from './outcomes.ts';
@@ -17,6 +17,7 @@ import { notePool } from './pools.ts';
 import type { PopCommand, PopDecision, PopTarget } from './pop-command.ts';
 import { PopResponse } from './pop-response.ts';
 import { tooManyRefusal } from './quota.ts';
+import { noteAwaitedName } from './retention.ts';
 import { passedOver, register, requestedStart, startOf, subscribe } from './subscribe.ts';
 
 type PartitionTarget = PopTarget & { readonly kind: 'partition' };
@@ -113,6 +114,7 @@ class Pop {
       this.#claimPartition(subscription, slot);
       if (!subscription.registered && queue.hasForgettableJobs) this.#ensurePosition(subscription, slot);
     }
+    if (subscription?.registered === false && queue.keptFinishedUs > 0) this.#noteName(subscription, target, slot);
     return this.#decision(this.#outcome(target.queue, queue, subscription), subscription);
   }
 
@@ -289,6 +291,14 @@ class Pop {
     // The start must be looked up on disk. The pop is then decided again.
     missing.push({ row, slot, pid: state.partitions.pid[slot], offset: 0, count: 0, seekUs: sinceUs });
     schedule.setLoading(row);
+  }
+
+  #noteName(subscription: Subscription, { partitionHash }: PartitionTarget, slot: number): void {
+    const context = this.#context;
+    const { state, schedule, nowUs } = context;
+    if (followsQueen(context) || startOf(context, subscription, this.#command).sinceUs > nowUs) return;
+    const hasPosition = slot >= 0 && state.cursors.isPlaced(schedule.rowOf(subscription, slot));
+    noteAwaitedName(context, subscription, partitionHash, hasPosition);
   }
 
   // The result

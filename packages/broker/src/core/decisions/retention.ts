@@ -89,7 +89,8 @@ export function completedRule(
     if (again >= 0 && !state.revisits.isLetter(again)) lowest = Math.min(lowest, state.revisits.fromOf(again) - 1);
   }
   for (const subscription of queue.subscriptions) {
-    if (placed.has(subscription) || !isWaitedFor(subscription)) continue;
+    if (placed.has(subscription)) continue;
+    if (!isWaitedFor(subscription) && !subscription.droppedNameHashes?.includes(partitions.nameHash(slot))) continue;
     // A group without a position here has consumed none of the records that it is to get.
     rule.completedUntilUs = Math.min(rule.completedUntilUs, promisedFromUs(subscription, partitions.nameHash(slot)));
   }
@@ -128,6 +129,28 @@ function withDroppedPosition(subscription: Subscription, nameHash: number, nowUs
   const { droppedNameHashes = [], positionDroppedUs = nowUs, ...record } = subscription.record();
   const hashes = [...droppedNameHashes, nameHash];
   return { ...record, positionDroppedUs, ...(hashes.length <= droppedNamesMax && { droppedNameHashes: hashes }) };
+}
+
+/**
+ * After a pop by name. A missing or empty partition gives an unregistered group no position, so retention waits for the group
+ * there by the name, as after a deletion, until it has one. A full list takes no more, or retention would wait everywhere.
+ */
+export function noteAwaitedName(
+  { journal, nowUs }: DecisionContext,
+  subscription: Subscription,
+  nameHash: number,
+  hasPosition: boolean,
+): void {
+  const { positionDroppedUs, droppedNameHashes: names } = subscription;
+  if (names === null && Number.isFinite(positionDroppedUs)) return;
+  if (hasPosition !== (names?.includes(nameHash) ?? false)) return;
+  if (hasPosition) {
+    const { droppedNameHashes = [], positionDroppedUs: _, ...record } = subscription.record();
+    const others = droppedNameHashes.filter((hash) => hash !== nameHash);
+    journal.subscription({ ...record, ...(others.length > 0 && { positionDroppedUs, droppedNameHashes: others }) });
+  } else if ((names?.length ?? 0) < droppedNamesMax) {
+    journal.subscription(withDroppedPosition(subscription, nameHash, nowUs));
+  }
 }
 
 /** The groups that would miss the next message of the partition without their position in it. */

@@ -192,7 +192,8 @@ export class QueueAudit {
         before.sinceUs === sinceUs &&
         before.conflation === conflation &&
         before.registered === registered;
-      if (isSame && positionDroppedUs < (before.positionDroppedUs ?? Number.POSITIVE_INFINITY)) {
+      // The stamp is cleared once the group has all its positions again.
+      if (isSame && positionDroppedUs !== (before.positionDroppedUs ?? Number.POSITIVE_INFINITY)) {
         this.#host.expected.changes.set(queue.subscriptions, group, { ...before, positionDroppedUs });
       }
       if (isSame) return;
