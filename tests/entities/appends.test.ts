@@ -168,13 +168,14 @@ it('lets concurrent reads share requests, and completes those that a large neigh
   assert.ok(proxy.count('/fetch') - before <= 3);
 });
 
-it('reports each partition of a push over HTTP, also of a large one', async () => {
+it('reports each partition of a push with required: false, also of a large one', async () => {
   for (const count of [1, 5000]) {
     const queue = freshName('orders');
     const plain = Array.from({ length: count }, (_, n) => ({ queue, partition: `p${n % 50}`, payload: n }));
     const conditional = { queue, partition: 'a', payload: 1, expectedOffset: 7 };
     const { status, body } = await post('push', {
       appends: [...plain, conditional, { queue, partition: 'a', payload: 2 }],
+      required: false,
     });
     assert.deepEqual([status, body.code, body.nextOffset], [409, 'offset_conflict', 0]);
     assert.deepEqual(

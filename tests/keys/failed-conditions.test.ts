@@ -125,6 +125,38 @@ for (const [layout, base] of Object.entries(layouts)) {
         assert.equal((await stage.call('POST', 'kv', [operation, keys[0]])).results[1].applied, true);
     });
 
+    it('a push stores none of its other partitions', async () => {
+      const queue = await stage.create(base);
+      const stored = async () => (await stage.call('GET', `resources/queues/${queue}`)).partitions.length;
+      const appends = (count: number, expectedOffset: number) => [
+        ...Array.from({ length: count }, (_, n) => ({ queue, partition: `p${n % 20}`, payload: n })),
+        { queue, partition: 'guarded', payload: 1, expectedOffset },
+      ];
+      const codes: string[] = [];
+      for (const count of [20, 5000])
+        codes.push((await stage.send('POST', 'push', { appends: appends(count, 7) })).body.code);
+      assert.deepEqual(codes, 'spread' in base ? ['other_shard', 'other_shard'] : ['offset_conflict', 'bad_body']);
+      assert.equal(await stored(), 0);
+      await stage.send('POST', 'push', { appends: appends(20, 7), required: false });
+      assert.equal(await stored(), 20);
+      await stage.call('POST', 'push', { appends: appends('spread' in base ? 0 : 20, 0) });
+      assert.equal(await stored(), 21);
+    });
+
+    it('the conflict of one call does not stop the calls that share its request', async () => {
+      const queue = stage.sdk.queue(await stage.create(base));
+      const calls = [0, 1, 0, 0, 1, 0].map((expectedOffset, n) => queue.partition(`p${n}`).push(n, { expectedOffset }));
+      const outcomes = await Promise.all(
+        calls.map((call) =>
+          call.then(
+            ({ status }) => status,
+            ({ code }) => code,
+          ),
+        ),
+      );
+      assert.deepEqual(outcomes, ['queued', 'offset_conflict', 'queued', 'queued', 'offset_conflict', 'queued']);
+    });
+
     it('a push without values still has its condition', async () => {
       const partition = stage.sdk.queue(await stage.create(base)).partition('p');
       const earlier = partition.push(1);

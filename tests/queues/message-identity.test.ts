@@ -92,6 +92,30 @@ const ways: Record<string, Record<string, (a: string, b: string, base: object) =
       await transact(linkOf(a, target), linkOf(b, target), linkOf(a, target));
       return target;
     },
+    async 'a push after a link'(a, b, base) {
+      const target = await create(base);
+      await fill(a, b);
+      await transact(linkOf(a, target));
+      const statuses: string[] = [];
+      for (const payload of ['A', 'B', 'B']) statuses.push((await push(target, 'p', payload, id))[0].status);
+      assert.deepEqual(statuses, ['duplicate', 'queued', 'duplicate']);
+      await transact(linkOf(a, target));
+      return target;
+    },
+    async 'a push that is repeated after a link'(a, b) {
+      const [first] = await push(a, 'p', 'A', id);
+      await push(b, 'p', 'B', id);
+      await transact(linkOf(b, a));
+      assert.deepEqual(await push(a, 'p', 'A', id), [{ ...first, status: 'duplicate' }]);
+      return a;
+    },
+    async 'a link that takes a second route later'(a, b, base) {
+      const detour = await create(base);
+      const reader = await create({ ...base, from: [a, b, detour] });
+      await fill(a, b);
+      await transact(linkOf(a, detour));
+      return reader;
+    },
     async 'a link beside a pushed message'(a, b) {
       await fill(a, b);
       await transact(linkOf(b, a), linkOf(a, a));
@@ -247,6 +271,19 @@ it('repeats and rivals are told apart after a restart', async () => {
     stage.sdk.queue(a).partition('p').push(value, { transactionId: id, expectedOffset: 0 });
   await assert.rejects(append('rival'), { code: 'offset_conflict' });
   assert.equal((await append('A')).status, 'duplicate');
+});
+
+it('a message that a later one hides from the index is found on disk', async () => {
+  const [a, b, detour] = [await create({}), await create({}), await create({})];
+  const reader = await create({ from: [a, b, detour] });
+  await fill(a, b);
+  await transact(linkOf(b, a));
+  await stage.restart();
+  await transact(linkOf(a, detour));
+  const [{ status, offset }] = await push(a, 'p', 'A', id);
+  assert.deepEqual([status, offset], ['duplicate', 0]);
+  assert.equal((await push(detour, 'p', 'C', id))[0].status, 'queued');
+  assert.deepEqual(await payloads(reader, 'p'), ['A', 'B', 'C']);
 });
 
 describe('--compat queen', () => {

@@ -33,13 +33,15 @@ export interface PushBody {
 
 /** A message that may be stored on a condition. */
 export interface ConditionalMessage extends NewMessage {
-  /** The offset that the message must get: 0 in a new partition. Otherwise no item of its partition is stored. */
+  /** The offset that the message must get: 0 in a new partition. Otherwise nothing is stored. */
   readonly expectedOffset?: number | null;
 }
 
 /** The body of a push with conditions. Its list has another name, so that a broker which would ignore them refuses it. */
 export interface AppendBody {
   readonly appends: readonly ConditionalMessage[];
+  /** False: a failed condition keeps only the items of its own partition from being stored. */
+  readonly required?: boolean;
 }
 
 /**

@@ -36,11 +36,13 @@ export class ExactClient extends LaneClient {
     return unlessRefused(await this.#post<PushResult>('/api/v1/push', stringifyExactly({ items }), items.length));
   }
 
-  /** Pushes the JSON texts of conditional items. A conflict is a result. */
+  /** Pushes the JSON texts of conditional items. A conflict is a result, and concerns only its partition. */
   async append(items: readonly string[]): Promise<PushResult[]> {
-    const results = await this.#post<PushResult>('/api/v1/push', `{"appends":[${items.join()}]}`, items.length).catch(
-      (error: LaneError) => (error.code === 'offset_conflict' ? error.body['results'] : Promise.reject(error)),
-    );
+    const results = await this.#post<PushResult>(
+      '/api/v1/push',
+      `{"appends":[${items.join()}],"required":false}`,
+      items.length,
+    ).catch((error: LaneError) => (error.code === 'offset_conflict' ? error.body['results'] : Promise.reject(error)));
     return unlessRefused(results as PushResult[]);
   }
 

@@ -28,9 +28,15 @@ const keptItemsMax = 16_384;
 
 const defaultPartition = asciiBytes('Default');
 
-const bodyNames = new DeclaredFields('a push', ['items', 'ignoreMaxSize', 'appends'] satisfies (keyof (PushBody &
-  AppendBody))[]);
-const bodyProperty = { items: 0, ignoreMaxSize: 1, appends: 2 } as const;
+const bodyNames = new DeclaredFields('a push', [
+  'items',
+  'ignoreMaxSize',
+  'appends',
+  'required',
+] satisfies (keyof (PushBody & AppendBody))[]);
+const bodyProperty = { items: 0, ignoreMaxSize: 1, appends: 2, required: 3 } as const;
+/** True for the first byte of `true`, `false` or `null`. */
+const startsFlag = (byte: number): boolean => byte === ascii.lowerT || byte === ascii.lowerF || byte === ascii.lowerN;
 /** Fields of an item that are read. */
 const pushFields = [
   'queue',
@@ -89,6 +95,8 @@ export class PushScan {
   private keepsTraceIds = false;
   private traceIds: Uint8Array[] | null = null;
   private ignoresMaxSize = false;
+  /** The conditions of the push hold for all its partitions together. */
+  private isRequired = false;
   private readTime: TimeReader = noTimes;
 
   constructor(bodyName = 'push body') {
@@ -100,6 +108,7 @@ export class PushScan {
     scanner.open(body);
     this.clear(readTime);
     this.refusal = 'it has no "items"';
+    this.isRequired = true;
     try {
       scanner.finish(this.top(scanner.space(0)));
     } catch (error) {
@@ -123,6 +132,7 @@ export class PushScan {
     this.keepsTraceIds = false;
     this.traceIds = null;
     this.ignoresMaxSize = false;
+    this.isRequired = false;
     this.count = 0;
     this.field.appended.reset();
     this.defaultAt = -1;
@@ -158,6 +168,7 @@ export class PushScan {
       hashes: new Uint32Array(count * pushHash.stride),
       due: this.due && withRoom(this.due, count),
       ...(this.expectedOffsets && { expectedOffsets: withRoom(this.expectedOffsets, count) }),
+      ...(this.expectedOffsets && this.isRequired && { isAtomic: true }),
       subject: null,
       isOwnPush: true,
       traceIds: this.traceIds,
@@ -175,7 +186,7 @@ export class PushScan {
     let p = scanner.enter(at, ascii.braceClose);
     if (p < 0) return -1 - p;
     let seen = 0;
-    let isFlagValid = true;
+    let badFlag: string | null = null;
     let lists = 0;
     for (;;) {
       const nameAt = scanner.openName(p);
@@ -185,7 +196,10 @@ export class PushScan {
       if (name < 0) bodyNames.admit(scanner, nameAt, p);
       if (name === bodyProperty.ignoreMaxSize) {
         this.ignoresMaxSize = bytes[p] === ascii.lowerT;
-        isFlagValid = this.ignoresMaxSize || bytes[p] === ascii.lowerF || bytes[p] === ascii.lowerN;
+        if (!startsFlag(bytes[p])) badFlag = 'ignoreMaxSize';
+      } else if (name === bodyProperty.required) {
+        this.isRequired = bytes[p] !== ascii.lowerF;
+        if (!startsFlag(bytes[p])) badFlag = 'required';
       }
       if (name === bodyProperty.items || name === bodyProperty.appends) {
         this.refusal = ++lists === 1 ? null : 'it has both "items" and "appends": send one of them';
@@ -195,7 +209,7 @@ export class PushScan {
       p = scanner.nextProperty(p);
       if (p < 0) break;
     }
-    if (!isFlagValid) this.refusal ??= '"ignoreMaxSize" is not a boolean';
+    if (badFlag !== null) this.refusal ??= `"${badFlag}" is not a boolean`;
     return -1 - p;
   }
 

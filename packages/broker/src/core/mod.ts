@@ -171,11 +171,13 @@ export {
   checkRequest,
   decideAdoptedRequests,
   dueExpiry,
+  expiredGrant,
   type Moment,
   pinsEntry,
   pushedStamps,
   type RequestId,
   type RequestLimits,
+  recordedUs,
   requestLimits,
   requestRecord,
   responseGone,
@@ -402,7 +404,7 @@ export { hasRepeatingTimer } from './kinds/timers.ts';
 export { type Condition, exactCondition, readConditions } from './links/conditions.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
-export { linkFingerprint, offsetOfLinked } from './links/link-identity.ts';
+export { linkFingerprint, offsetOfLinked, offsetOfRouted } from './links/link-identity.ts';
 export type { Conditions, OriginPlace } from './links/link-records.ts';
 export { cancelAt, LinkRelease, linksInProgress, type Place, removeDeadLetters } from './links/link-release.ts';
 export type { Route } from './links/link-state.ts';

@@ -21,6 +21,8 @@ export class RequestNote {
   shownPlaces: string[] | null = null;
   /** A push that takes several turns, so that its messages have several stamps. */
   hasParts = false;
+  /** The time after which all locks or keys that the request claims have expired. Its response is not replayed later. */
+  grantUs = Number.POSITIVE_INFINITY;
 
   constructor(id: RequestId) {
     this.id = id;

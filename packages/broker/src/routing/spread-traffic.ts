@@ -25,6 +25,14 @@ import { scopedContext } from './transport.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
+const notAtomic: Refusal = {
+  ok: false,
+  code: 'other_shard',
+  message:
+    'the push has a condition, and its partitions are in several shards: nothing was stored. Push to each partition apart, ' +
+    'or set required to false if each condition concerns only its own partition',
+};
+
 /** What the engine does for producers and consumers, for all shards. */
 export type Traffic = Pick<Engine, 'push' | 'ack'>;
 
@@ -76,6 +84,7 @@ export class SpreadTraffic implements Traffic {
     const context = this.#map.contextOf(tenant);
     const retry = this.#retrying(tenant, (part: PushItems, partStep) => this.#push(tenant, caller, partStep, part));
     if (isRefused(shards)) return retry(items, shards, step);
+    if (items.isAtomic && soleOf(shards) === null) return Promise.resolve(notAtomic);
     return distribute(
       step,
       pushPortions(items, shards, this.#router.isClustered),

@@ -231,8 +231,9 @@ export class Producer {
     // The broker that gets items of several shards passes the others on.
     const shard = this.#shardOf(items[0]);
     const more = items[0].ignoresMaxSize ? ',"ignoreMaxSize":true' : '';
-    const list = items.some(isConditional) ? 'appends' : 'items';
-    const json = () => `{"${list}":[${items.map((item) => itemText(item, null)).join(',')}]${more}}`;
+    // Calls share the request, and the conflict of one must not stop the others.
+    const list = items.some(isConditional) ? '"required":false,"appends"' : '"items"';
+    const json = () => `{${list}:[${items.map((item) => itemText(item, null)).join(',')}]${more}}`;
     const bodyBytes = this.#usesBinary && more === '' && items.length >= binaryItemsMin ? binaryPush(items) : null;
     const call = {
       method: 'POST',

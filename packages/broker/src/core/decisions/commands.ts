@@ -48,6 +48,8 @@ export interface PushItems {
   readonly due?: Float64Array | null;
   /** The offset that each item must get; NaN = any. Absent or null = no item has a condition. */
   readonly expectedOffsets?: Float64Array | null;
+  /** True: a conflict in one partition keeps all items from being stored, so the push must not be divided. */
+  readonly isAtomic?: boolean;
   /** UTF-8 of the producer's name, stored with every item; absent or null = not known. Set after the body was parsed. */
   subject?: Uint8Array | null;
   /** No `maxSize` of a queue or an account applies. */

@@ -68,6 +68,7 @@ export function somePushed(items: PushItems, places: ArrayLike<number>, isCopy: 
     hasClientIds,
     isOwnPush: items.isOwnPush === true,
     ...(expectedOffsets && { expectedOffsets: Float64Array.from(places, (item) => expectedOffsets[item]) }),
+    ...(items.isAtomic && { isAtomic: true }),
     ...(items.ignoresMaxSize && { ignoresMaxSize: true }),
     traceIds: items.traceIds ? Array.from(places, (item) => items.traceIds?.[item]) : null,
   };

@@ -14,7 +14,7 @@ import { offsetOfJob, uniqueKeyIn } from '../job-options/unique-jobs.ts';
 import { type Declarations, declareTaskQueue, takeDeclarations } from '../jobs/task-queues.ts';
 import type { PlannedLinks, Run } from '../links/fan-out.ts';
 import { holdOrigins } from '../links/holds.ts';
-import { haveSameSource, offsetOfLinked } from '../links/link-identity.ts';
+import { findBehindLink, haveSameSource, offsetOfLinked } from '../links/link-identity.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
 import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, messageKeyOf, newMessageKey } from '../message-key.ts';
 import { totalDepth } from '../state/limit-gate.ts';
@@ -110,7 +110,14 @@ export class PushDecider {
   /** Decides a push that is the only operation of its command. */
   decide(context: DecisionContext, items: PushItems): PushOutcome | Refusal | NeedsLoad {
     const outcome = this.plan(context, items, null);
-    if (outcome.ok === true) this.emit(context, items);
+    if (outcome.ok !== true) return outcome;
+    if (
+      items.isAtomic &&
+      this.conflict !== 'none' &&
+      outcome.statuses.subarray(0, items.count).includes(itemStatus.queued)
+    )
+      return wholeConflict(items, outcome);
+    this.emit(context, items);
     return outcome;
   }
 
@@ -736,6 +743,19 @@ export class PushDecider {
     if (isByOrigin) known = offsetOfLinked(context, slot, items, item, known, sinceUs);
     else if (items.links?.origins[item] !== undefined) known = unlessOrphan(context, slot, known);
     if (known === idLookup.missing) return known;
+    // Only a link, or a message whose client chose its ID, stores one.
+    const mayBeLink = known >= state.partitions.logStart[slot] && ids.foundMessageId !== null;
+    if (mayBeLink && !isLink(items, item) && state.queueOfSlot(slot).origins.length > 0 && !followsQueen(context)) {
+      const record = ids.record(slot, pid, known);
+      if (record === undefined) return idLookup.missing;
+      if (record.origin !== undefined) {
+        const found = findBehindLink(context, slot, items, item, known, sinceUs);
+        if (typeof found === 'number') return found;
+        fillDuplicate(outcome, item, found.offset, pid, found.stampUs, found.index);
+        if (found.messageId !== null) this.#noteMessageId(outcome, item, found.messageId, 0);
+        return found.offset;
+      }
+    }
     if (known >= 0) {
       fillDuplicate(outcome, item, known, pid, ids.found.stampUs, ids.found.index);
       if (ids.foundMessageId !== null) this.#noteMessageId(outcome, item, ids.foundMessageId, 0);
@@ -917,6 +937,20 @@ export class PushDecider {
       }
     }
   }
+}
+
+/**
+ * Refuses a push in which a conflict also keeps other partitions from being written. It has no results, so a client that has
+ * merged independent calls sends them again apart.
+ */
+function wholeConflict({ bytes, slices }: PushItems, { statuses, offsets }: PushOutcome): Refusal {
+  const item = statuses.indexOf(itemStatus.conflict);
+  const [row, nextOffset] = [item * pushSlice.stride, offsets[item]];
+  const place = [pushSlice.queueStart, pushSlice.partitionStart]
+    .map((field) => textDecoder.decode(bytes.subarray(slices[row + field], slices[row + field + 1])))
+    .join('/');
+  const message = `the next offset of ${place} is ${nextOffset}, which is not the expected one: nothing was stored`;
+  return { ok: false, code: 'offset_conflict', message, facts: { nextOffset } };
 }
 
 /** In a transaction, only links bring their message IDs. */

@@ -111,6 +111,19 @@ export function checkRequest(
   return result === undefined || result.kind === 'undone' || id.isRedone ? null : result;
 }
 
+/** The stamp at which a request that `checkRequest` has found was last recorded. */
+export function recordedUs(table: RequestTable, id: RequestId, tenant: number): number {
+  return find(table, id, tenant)?.usedUs ?? Number.POSITIVE_INFINITY;
+}
+
+/** Replaces a response that grants a lock or key which has expired. Others may have seen the grant, so it had an effect. */
+export const expiredGrant: Refusal = {
+  ok: false,
+  code: 'outcome_unknown',
+  message: 'the response took longer than the TTL, so the lock or key has expired: try again, or use a longer TTL',
+  retryAfterSeconds: 1,
+};
+
 /** The stamps of the messages that earlier copies of a push have stored. Without a body, the record has that stamp itself. */
 export function pushedStamps(table: RequestTable, id: RequestId, tenant: number): number[] {
   const entry = find(table, id, tenant);

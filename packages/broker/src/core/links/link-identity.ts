@@ -2,8 +2,9 @@
  * A link is a duplicate only of the message that it refers to. Its `transactionId` was chosen for another partition, so
  * different messages may bring the same one.
  */
-import { type Origin, type PushItems, pushHash } from '../decisions/commands.ts';
-import { type DecisionContext, idLookup } from '../decisions/decision.ts';
+import { type Origin, type PushItems, pushHash, pushSlice } from '../decisions/commands.ts';
+import { type BlockView, type DecisionContext, idLookup } from '../decisions/decision.ts';
+import { hasId } from '../decisions/record-lookup.ts';
 import { fillMessageKey, messageIdBytes, newMessageKey } from '../message-key.ts';
 import type { Queue } from '../state/queue.ts';
 
@@ -86,4 +87,117 @@ function confirm(
   return record.origin?.originPid === originPid && record.origin.originOffset === originOffset
     ? offset
     : idLookup.absent;
+}
+
+/**
+ * Offset of the link that an item's message got in the partition when it was pushed, or one of `idLookup`. Such a link has no
+ * second fingerprint, so a later message with its ID hides it from the index. But it has the stamp of its origin.
+ */
+export function offsetOfRouted(context: DecisionContext, slot: number, items: PushItems, item: number): number {
+  const { ids, state } = context;
+  const { pid, logStart, nextOffset } = state.partitions;
+  const { originPid, originOffset, originUs } = sourceOf(items, item);
+  const from = ids.firstFrom(slot, pid[slot], originUs);
+  if (from < 0) return from;
+  const end = ids.firstFrom(slot, pid[slot], originUs + 1);
+  if (end === idLookup.missing) return end;
+  const span = { slot, from: Math.max(from, logStart[slot]), end: end < 0 ? nextOffset[slot] : end };
+  const found = search(
+    context,
+    `routed:${originPid}:${originOffset}`,
+    span,
+    (record) => record.originPid === originPid && record.originOffset === originOffset,
+  );
+  return typeof found === 'number' ? found : found.offset;
+}
+
+/** A search by time must ask the same when its decision is repeated, so its start is rounded down to this. */
+const searchStepUs = 60_000_000;
+
+/**
+ * For a pushed item whose ID the index has found on the link at `linkOffset`: the message of which the item is a duplicate,
+ * or one of `idLookup`. That is the link if the item is a copy of it, or else an earlier push, which the link hides from the index.
+ */
+export function findBehindLink(
+  context: DecisionContext,
+  slot: number,
+  items: PushItems,
+  item: number,
+  linkOffset: number,
+  sinceUs: number,
+): FoundRecord | number {
+  const { ids, state, hasSameContent } = context;
+  const { pid, logStart } = state.partitions;
+  const link = { slot, from: linkOffset, end: linkOffset + 1, needsPayloads: true };
+  const copied = search(
+    context,
+    `copied:${linkOffset}`,
+    link,
+    (record) => hasSameContent?.(record, items, item) === true,
+  );
+  if (copied !== idLookup.absent) return copied;
+  const from = ids.firstFrom(slot, pid[slot], Math.max(0, sinceUs - (sinceUs % searchStepUs)));
+  if (from < 0) return from;
+  const [idStart, idEnd] = items.slices.subarray(item * pushSlice.stride + pushSlice.idStart);
+  return search(
+    context,
+    `hidden:${linkOffset}`,
+    { slot, from: Math.max(from, logStart[slot]), end: linkOffset },
+    (record, index) =>
+      record.originPid === 0 && record.stampUs >= sinceUs && hasId(record, index, items.bytes, idStart, idEnd),
+  );
+}
+
+interface Span {
+  readonly slot: number;
+  readonly from: number;
+  /** Exclusive. */
+  readonly end: number;
+  readonly needsPayloads?: boolean;
+}
+
+interface FoundRecord {
+  readonly offset: number;
+  readonly stampUs: number;
+  /** Its place in its append. */
+  readonly index: number;
+  /** Null = its ID follows from its place. */
+  readonly messageId: Uint8Array | null;
+}
+
+/**
+ * The first record of a span that matches, or one of `idLookup`. Progress and result are kept under `name`, because the
+ * blocks may have left memory by the operation's next decision.
+ */
+function search(
+  { blocks, state }: DecisionContext,
+  name: string,
+  { slot, from, end, needsPayloads }: Span,
+  matches: (selected: BlockView, index: number) => boolean,
+): FoundRecord | number {
+  const pid = state.partitions.pid[slot];
+  const key = `${name}:${pid}`;
+  const progress = blocks.searches.get(key);
+  let next = Math.max(from, progress?.next ?? 0);
+  let facts = progress?.offsets ?? new Float64Array(0);
+  while (facts.length === 0 && next < end) {
+    const block = blocks.open(slot, pid, next, needsPayloads ? undefined : end - 1);
+    if (block === undefined) break;
+    for (const last = Math.min(end, block.firstOffset + block.count); facts.length === 0 && next < last; next++) {
+      const index = next - block.firstOffset;
+      block.select(index);
+      if (!matches(block, index)) continue;
+      const at = block.messageIdStart;
+      facts = Float64Array.of(
+        next,
+        block.stampUs,
+        index,
+        ...(at < 0 ? [] : block.bytes.subarray(at, at + messageIdBytes)),
+      );
+    }
+  }
+  blocks.searches.set(key, { next, offsets: facts });
+  if (facts.length === 0) return next < end ? idLookup.missing : idLookup.absent;
+  const [offset, stampUs, index, ...messageId] = facts;
+  return { offset, stampUs, index, messageId: messageId.length === 0 ? null : Uint8Array.from(messageId) };
 }

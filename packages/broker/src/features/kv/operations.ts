@@ -31,11 +31,15 @@ export const runKeys: Operation<readonly KvOperation[], KvOutcome> = {
   run(session, operations, reply) {
     const { context, host } = session;
     if (!storesKeys(operations) && operations.every(({ op }) => op !== 'delete')) reply.caller.request?.ignore();
+    if (reply.caller.request !== undefined) reply.caller.request.grantUs = claimLifetimeUs(operations);
     let expiresUs = Number.POSITIVE_INFINITY;
     const decide = (): KvOutcome | Refusal => {
       if (storesKeys(operations) && host.isDiskFull()) return storageFull;
       const outcome = decideKv(context, operations);
-      if ('results' in outcome) expiresUs = context.nowUs + claimLifetimeUs(operations, outcome.results);
+      if ('results' in outcome) {
+        const applied = operations.filter((_, index) => isApplied(outcome.results[index]));
+        expiresUs = context.nowUs + claimLifetimeUs(applied);
+      }
       return outcome;
     };
     const send = (failure: Refusal | null): void => {
@@ -46,16 +50,19 @@ export const runKeys: Operation<readonly KvOperation[], KvOutcome> = {
   },
 };
 
+function isApplied(result: KvResult): boolean {
+  return 'reason' in result && result.reason === null;
+}
+
 /**
- * For a call that has claimed keys by a conditional put: the time after which nothing is left of it. Infinity for other calls,
+ * For a call that claims keys by a conditional put: the time after which nothing is left of it. Infinity for other calls,
  * and for one with a write that lasts, which a retry would repeat.
  */
-function claimLifetimeUs(operations: readonly KvOperation[], results: readonly KvResult[]): number {
+function claimLifetimeUs(operations: readonly KvOperation[]): number {
   let seconds = 0;
   let hasClaim = false;
-  for (const [index, operation] of operations.entries()) {
-    const result = results[index];
-    if (!('reason' in result) || result.reason !== null || operation.op === 'check') continue;
+  for (const operation of operations) {
+    if (operation.op === 'check' || operation.op.startsWith('get')) continue;
     if (!('value' in operation) || operation.ttlSeconds === 0) return Number.POSITIVE_INFINITY;
     seconds = Math.max(seconds, operation.ttlSeconds);
     hasClaim ||= operation.expect !== null;

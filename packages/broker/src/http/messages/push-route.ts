@@ -36,7 +36,7 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
   #answer: Uint8Array = nothingPushed;
   #answerType: string = jsonType;
   #status = 201;
-  /** What precedes the results if a partition has a conflict. The items of the other partitions are stored. */
+  /** What precedes the results if a partition has a conflict. With `required: false`, the other partitions are stored. */
   #conflictHead: Uint8Array | null = null;
   /** Outcome of a large push, whose answer is written only when it may be sent. */
   #outcome: PushOutcome | null = null;

@@ -94,6 +94,7 @@ export class LargePush extends SlicedOperation<PushOutcome> {
     if (this.#starts.length === 0) {
       const refusal = this.#host.refuseWhole(this.#items, this.caller);
       if (refusal !== null) return refusal;
+      if (this.#items.isAtomic && this.#places.some((place) => place !== this.#places[0])) return notAtomic;
       this.#divide();
       if (this.#hasFullPartition()) return tooManyItems;
     }
@@ -185,6 +186,14 @@ const tooManyItems: Refusal = {
   ok: false,
   code: 'bad_body',
   message: `bad push body: more than ${limits.pushPartitionItemsMax} items are for one partition: send them in several pushes`,
+};
+
+const notAtomic: Refusal = {
+  ok: false,
+  code: 'bad_body',
+  message:
+    'bad push body: it has a condition, and is too large to be stored in several partitions at once: send a transaction, ' +
+    'or set required to false if each condition concerns only its own partition',
 };
 
 const inPart =

@@ -2,18 +2,10 @@
  * A lock or a conditional key counts from its decision, but its response waits for the commit. If that takes longer than the
  * TTL, somebody else may hold it already, so the response must not say that it was granted.
  */
-import type { Refusal } from '../../core/mod.ts';
+import { expiredGrant, type Refusal } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
-
-/** Others may have seen the grant, so this is not a refusal without effect. */
-const expiredGrant: Refusal = {
-  ok: false,
-  code: 'outcome_unknown',
-  message: 'the commit took longer than the TTL, so the lock or key has expired: try again, or use a longer TTL',
-  retryAfterSeconds: 1,
-};
 
 /**
  * Sends the refusal that replaces the response. A retry with the same idempotency key is decided anew.

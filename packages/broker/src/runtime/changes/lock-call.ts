@@ -48,6 +48,8 @@ export class LockCall implements Operation {
     this.line = first === undefined ? '' : lineOf(reply.caller, first.name);
     this.owner = first?.op === 'acquire' ? first.owner : null;
     this.#wait = new Wait(session, session.parkedLocks, this, waitMs);
+    const seconds = Math.max(0, ...operations.map((each) => ('ttlSeconds' in each ? each.ttlSeconds : 0)));
+    if (seconds > 0 && this.caller.request !== undefined) this.caller.request.grantUs = seconds * 1_000_000;
   }
 
   decide(): 'done' | 'needs-load' | 'parked' {

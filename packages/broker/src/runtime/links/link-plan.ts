@@ -10,6 +10,7 @@ import {
   needsLoad,
   type Origin,
   offsetOfLinked,
+  offsetOfRouted,
   type PlannedLinks,
   type PushItems,
   type Queue,
@@ -185,7 +186,8 @@ export class LinkPlan implements PlannedLinks {
     hasher.hash(id, 0, id.length);
     const known = access.find(slot, pid[slot], hasher.high, hasher.low, sinceUs, logStart[slot], id, 0, id.length);
     if (state.isQueenMode) return unlessOrphan(context, slot, known);
-    return offsetOfLinked(context, slot, this.#items, item, known, sinceUs);
+    const linked = offsetOfLinked(context, slot, this.#items, item, known, sinceUs);
+    return known >= 0 && linked === idLookup.absent ? offsetOfRouted(context, slot, this.#items, item) : linked;
   }
 
   emit(): void {

@@ -3,6 +3,7 @@ import { errorTable } from '@lanemq/protocol';
 import {
   applied,
   checkRequest,
+  expiredGrant,
   isSealed,
   type Moment,
   pinsEntry,
@@ -10,6 +11,7 @@ import {
   type Refusal,
   type RequestLimits,
   type RequestResult,
+  recordedUs,
   requestEntryBytes,
   requestLimits,
   requestRecord,
@@ -64,6 +66,12 @@ export class Idempotency {
       note.isRepeat = true;
       return null;
     }
+    if (found.kind === 'response' && this.#hasExpiredGrant(note, operation.caller.tenant)) {
+      // Nothing is left of the request, so its next retry is decided anew.
+      this.#record(note, operation.caller.tenant, undone);
+      note.ignore();
+      return (failure) => operation.release(failure ?? expiredGrant);
+    }
     this.#replayed.add(found);
     const body = this.#session.state.sealing.open(found.body);
     const kind = isSealed(body) ? 'applied' : found.kind;
@@ -72,6 +80,11 @@ export class Idempotency {
       if (failure === null && kind === 'response') note.replay = { ...found, body };
       operation.release(failure ?? (kind === 'refusal' ? JSON.parse(body) : responseGone(note.id)));
     };
+  }
+
+  #hasExpiredGrant({ id, grantUs }: RequestNote, tenant: number): boolean {
+    const { context, state } = this.#session;
+    return recordedUs(state.requests, id, tenant) + grantUs <= context.nowUs;
   }
 
   #admit(note: RequestNote, tenant: number): RequestResult | Refusal | null {

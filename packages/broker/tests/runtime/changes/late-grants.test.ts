@@ -32,6 +32,22 @@ for (const [name, claim] of Object.entries(claims)) {
       assert.deepEqual([status, body.code], expected);
     });
   }
+
+  it(`${name} is replayed only within its TTL, and then decided anew`, async () => {
+    const broker = await new HttpMachine().start();
+    const operations = [{ op: 'acquire', name: 'held', owner: 'me', ttlSeconds: 600 }];
+    const { results } = await broker.call<{ results: { token: number }[] }>('POST', 'locks', { operations });
+    const send = () => broker.send(...claim(10, results[0].token), 'one-key');
+    const first = await send();
+    await broker.pass(5);
+    assert.deepEqual(await send(), first);
+    await broker.pass(6);
+    assert.equal((await send()).body.code, 'outcome_unknown');
+    const anew = await send();
+    assert.equal(anew.status, 200);
+    assert.notDeepEqual(anew, first);
+    assert.deepEqual(await send(), anew);
+  });
 }
 
 it('a call with a write that lasts keeps its response, because a retry would repeat that write', async () => {

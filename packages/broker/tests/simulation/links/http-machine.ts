@@ -95,14 +95,14 @@ export class HttpMachine {
   }
 
   /** Returns any response. */
-  async send<Body = Json.ErrorBody>(method: string, path: string, body?: object) {
-    return await this.scheduler.runUntil(this.begin<Body>(method, path, body));
+  async send<Body = Json.ErrorBody>(method: string, path: string, body?: object, idempotencyKey?: string) {
+    return await this.scheduler.runUntil(this.begin<Body>(method, path, body, idempotencyKey));
   }
 
   /** Like `send`, but the caller lets time pass. */
-  async begin<Body>(method: string, path: string, body?: object) {
+  async begin<Body>(method: string, path: string, body?: object, idempotencyKey?: string) {
     const target = path.startsWith('/') ? path : `/api/v1/${path}`;
-    const sent = { method, target, tenant: null, ...(body && { body }) };
+    const sent = { method, target, tenant: null, ...(body && { body }), ...(idempotencyKey && { idempotencyKey }) };
     const answer = await new Promise<Answer | null>((done) => this.#broker.take(sent, done));
     return answer as { readonly status: number; readonly body: Body };
   }

@@ -49,6 +49,7 @@ export interface Sent {
   /** Null = the default one. */
   readonly tenant: string | null;
   readonly body?: object;
+  readonly idempotencyKey?: string;
 }
 
 export interface Answer {
@@ -181,7 +182,7 @@ export class ShardedBroker {
   }
 
   /** Takes a request. The result ends the connection of its client. `answered`: null = the connection has ended without an answer. */
-  take({ method, target, tenant, body }: Sent, answered: (answer: Answer | null) => void): () => void {
+  take({ method, target, tenant, body, idempotencyKey }: Sent, answered: (answer: Answer | null) => void): () => void {
     const services = this.#services;
     if (services === null || !this.isServing) {
       answered(null);
@@ -199,6 +200,7 @@ export class ShardedBroker {
     const bytes = Buffer.from(body === undefined ? '' : JSON.stringify(body));
     const fields = ['Host', 'broker', 'Content-Type', 'application/json', 'Content-Length', String(bytes.length)];
     if (tenant !== null) fields.push('x-queen-tenant', tenant);
+    if (idempotencyKey !== undefined) fields.push('Idempotency-Key', idempotencyKey);
     const request = new WholeRequest({ remoteAddress: '192.0.2.1' }, null, { method, target, fields }, bytes);
     const response = new LinkedResponse(allTaken, (status, _, pieces) => {
       const text = Buffer.concat(pieces).toString();
