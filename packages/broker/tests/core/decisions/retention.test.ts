@@ -1,7 +1,7 @@
 /** Completed retention waits for an unregistered group in the partitions that it has asked for, and in no others. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { HttpMachine } from '../simulation/links/http-machine.ts';
+import { HttpMachine } from '../../simulation/links/http-machine.ts';
 
 for (const shards of [1, 3]) {
   for (const isEmptied of [false, true]) {
