@@ -160,9 +160,13 @@ for (const [index, [name, [method, path, json]]] of Object.entries(erasures).ent
     }
     const erasure = await client.request(method, `/api/v1/resources/queues/source${path}`, { json });
     assert.equal(erasure.status, 200, `${erasure.bytes}`);
-    // A handler that was still running reports an error that quotes its message.
-    for (const { message } of places.filter(({ group }) => group.startsWith('leased')))
+    // A handler that was still running reports a trace and an error that quote its message.
+    for (const { message } of places.filter(({ group }) => group.startsWith('leased'))) {
+      const { partitionId, transactionId } = message;
+      const trace = { partitionId, transactionId, traceNames: ['name'], data: { marker } };
+      await client.request('POST', '/api/v1/traces', { json: trace });
       await client.ack([message], 'dlq', marker);
+    }
     assert.deepEqual(await revealing(client, places), {});
     await clock.advance(700_000);
     for (const { queue, group } of places.filter(({ queue }) => queue !== 'source'))

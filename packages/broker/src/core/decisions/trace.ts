@@ -33,12 +33,14 @@ export interface TraceOutcome {
  *
  * @param offset that of the message; 0 = not known
  * @param origin if the message is a link
+ * @param keepsOrigin false: the record does not name it
  */
 export function decideTrace(
   context: DecisionContext,
   command: TraceCommand,
   offset = 0,
   origin?: OriginPlace,
+  keepsOrigin = true,
 ): TraceOutcome | Refusal {
   const { state, journal, tenant, nowUs } = context;
   const { partitionCreatedAtUs, ...facts } = command;
@@ -48,8 +50,9 @@ export function decideTrace(
     if (slot < 0 || isOther) return { ok: true, stampUs: 0, id: '' };
     if (isErased(state, command.pid, offset))
       return refusal('not_found', 'the truncated partition has no such message');
+    if (isErased(state, command.pid, offset, origin)) return refusal('not_found', 'the linked message was erased');
   }
-  const record = { stampUs: nowUs, tenant, ...facts, ...(origin && { origin }) };
+  const record = { stampUs: nowUs, tenant, ...facts, ...(origin && keepsOrigin && { origin }) };
   const pressure = state.tenants.memory.admit(weightOf(record), 0);
   if (pressure !== null) return pressure;
   journal.trace(record);

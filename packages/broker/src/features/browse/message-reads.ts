@@ -1,13 +1,13 @@
 /** Reads stored messages: a search, one message by its name, and a peek into a partition. */
 
 import { limits, uniqueIdPrefix } from '@lanemq/protocol';
-import { findQueue } from '../../core/mod.ts';
+import { findQueue, isErased } from '../../core/mod.ts';
 import type { Caller, PartitionRef, Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { ReadPace } from '../../runtime/reads/read-pace.ts';
 import { recordFilter } from '../../runtime/reads/record-filter.ts';
-import type { RecordView } from '../../runtime/reads/record-view.ts';
+import { type RecordView, viewRecord } from '../../runtime/reads/record-view.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
 import { slotOfRef } from '../../runtime/reads/slot-of-ref.ts';
@@ -100,6 +100,18 @@ export async function findIn(
     id.startsWith(uniqueIdPrefix) && (await readJobOfKey(session, address.pid, id.slice(uniqueIdPrefix.length)));
   if (job) return job;
   return findRecord(state, access, host.cipher, pace, (text) => hashOf(session, text), address, id, jobKeys);
+}
+
+/** The link with this transactionId, if its origin was erased. `findIn` misses it, because reads blank its ID. */
+export async function findErasedLink(session: Session, address: Address, id: string): Promise<RecordView | null> {
+  const { access, host, state } = session;
+  const { slot, pid } = address;
+  const { high, low } = hashOf(session, utf8(id));
+  const offset = await access.findId(pid, high, low);
+  if (offset === undefined || state.slotOf(pid) !== slot) return null;
+  const block = await access.readBlockIfKept(state, slot, pid, offset);
+  const record = block && viewRecord(state.identity, host.cipher, block, offset - block.firstOffset);
+  return record?.origin && isErased(state, pid, offset, record.origin) ? record : null;
 }
 
 export function readPeek(session: Session, request: PeekRequest, reply: Reply<PeekView | null>): void {

@@ -9,7 +9,7 @@ import { pageOfAll } from '../../routing/merge/sorted-rows.ts';
 import type { RecordView } from '../../runtime/reads/record-view.ts';
 import { sightOf } from '../../runtime/reads/sight.ts';
 import { type Operation, once, read } from '../operation.ts';
-import { addressOf, findIn, readMessage, readMessages, readPeek } from './message-reads.ts';
+import { addressOf, findErasedLink, findIn, readMessage, readMessages, readPeek } from './message-reads.ts';
 import { readThen } from './stepped-read.ts';
 import { pageOfNames, pageOfTraces } from './trace-views.ts';
 import type {
@@ -74,18 +74,25 @@ export const recordTrace: Operation<TraceCommand, TraceOutcome> = {
     const { context, host, state } = session;
     const decide = (record: RecordView | null): void => {
       // A member of 0.10 would not erase such a trace, so its state would differ.
-      const origin = host.allMembersHave?.('trace-origins') === false ? undefined : record?.origin;
+      const keepsOrigin = host.allMembersHave?.('trace-origins') !== false;
       session.decide(
-        () => (host.isDiskFull() ? traceStorageFull : decideTrace(context, trace, record?.offset, origin)),
+        () =>
+          host.isDiskFull()
+            ? traceStorageFull
+            : decideTrace(context, trace, record?.offset, record?.origin, keepsOrigin),
         reply,
       );
     };
     const slot = trace.pid === 0 ? -1 : state.slotOf(trace.pid);
     const mayBeErased =
       slot >= 0 && (state.truncatedBefore.has(trace.pid) || state.queueOfSlot(slot).origins.length > 0);
-    const address = mayBeErased && addressOf({ state }, slot);
+    // A queue forgets an origin that is deleted, but keeps its links to it.
+    const address = (mayBeErased || state.links.isUsed) && addressOf({ state }, slot);
     if (!address) return decide(null);
-    readThen(session, 'a message', reply, () => findIn(session, address, trace.transactionId), decide);
+    const find = async (): Promise<RecordView | null> =>
+      (mayBeErased ? await findIn(session, address, trace.transactionId) : null) ??
+      findErasedLink(session, address, trace.transactionId);
+    readThen(session, 'a message', reply, find, decide);
   },
   merge(shards, trace) {
     const shard = shardOf(trace.pid);
