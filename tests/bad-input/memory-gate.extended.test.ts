@@ -96,6 +96,8 @@ for (const shards of [1, 2]) {
     await client.configure('unspread');
     await client.push([{ ...lane, transactionId: 'm', payload: 1 }]);
     await client.request('POST', edgeQueues, { json: { queue: 'q', storage: 'datastore://n/q', partitions: 1 } });
+    const lock = (name: string) => ({ operations: [{ op: 'acquire', name, ttlSeconds: 600, waitMs: 20_000 }] });
+    await client.request('POST', '/api/v1/locks', { json: lock('l') });
     const sockets: Socket[] = [];
     t.after(() => sockets.map((socket) => socket.destroy()));
     const open = (count: number): Socket[] => {
@@ -115,6 +117,21 @@ for (const shards of [1, 2]) {
       (await client.ack(popped)).map(({ success }) => success),
       [true],
     );
+    // A request that need not wait is served.
+    const put = { op: 'put', ns: 'n', key: 'k', value: 1, forever: true };
+    assert.equal((await client.request('POST', '/api/v1/kv', { json: { operations: [put] } })).status, 200);
+    for (const [route, [target, json]] of Object.entries({
+      ...waits,
+      'POST /api/v1/fetch': ['/api/v1/fetch', { entries: [{ ...lane, offset: 0 }], maxWaitMs: 20_000 }],
+      'POST /api/v1/locks': ['/api/v1/locks', lock('free')],
+    } as typeof waits)) {
+      if (/pop|events$|poll$/.test(route)) continue;
+      const { status, bytes } = await client.request(route.split(' ')[0], target, { json });
+      assert.equal(status, 200, `${route}: ${bytes}`);
+    }
+    // A refusal does not use up an idempotency key.
+    const options = { json: lock('l'), headers: { 'idempotency-key': '"l"' } };
+    for (const _ of [1, 2]) assert.equal((await client.request('POST', '/api/v1/locks', options)).status, 503);
     await client.deleteQueue('q');
     // The connections beyond the limit are closed.
     await Promise.any(open(100).map((socket) => once(socket.resume(), 'close')));

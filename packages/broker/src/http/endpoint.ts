@@ -2,7 +2,7 @@
 
 import type { GenericSchema } from 'valibot';
 import type { Times } from '../answers/mod.ts';
-import type { RowsReply } from '../engine/mod.ts';
+import type { Reply, RowsReply } from '../engine/mod.ts';
 import type { RoutedOperation } from '../routing/merge/asked-shards.ts';
 import type { Call, Handler } from './call.ts';
 import { BadParameter } from './exchange/bad-input.ts';
@@ -12,6 +12,7 @@ import { type BodyOptions, withBody, withScannedBody } from './exchange/json-exc
 import { QueryParameters } from './exchange/query-parameters.ts';
 import { type Answer, admitLargeResponse, beginRead, replyWith } from './exchange/read-route.ts';
 import type { JsonObject } from './exchange/small-body.ts';
+import { tooManyWaits } from './exchange/wait-memory.ts';
 
 /** What an endpoint's functions know of the request. */
 export class EndpointRequest<Body = undefined> {
@@ -60,6 +61,8 @@ export interface Endpoint<In, Out, Body, Row> {
     ({ readonly schema: GenericSchema<unknown, Body> } | { readonly scan: (bytes: Uint8Array) => Body });
   /** Default: `small`. */
   readonly admission?: Admission;
+  /** For `waiting`: true for an output that ends a wait. Such a request is served even if there is no memory for waits. */
+  readonly endsWait?: (output: Out, input: In) => boolean;
   /** Throws `BadParameter` or `BadBody` for an invalid request. */
   readonly input: (request: EndpointRequest<Body>) => NoInfer<In>;
   // biome-ignore lint/suspicious/noExplicitAny: what an operation sends to other shards does not matter here
@@ -97,20 +100,37 @@ function invoke<In, Out, Body, Row>(
   request: EndpointRequest<Body>,
   input: In,
 ): void {
-  const { admission, operation, row, respond } = declared;
+  const { admission, operation, row, respond, endsWait } = declared;
   const { exchange } = request;
+  const wantsWait = admission === 'waiting' && (input as { readonly waitMs: number }).waitMs > 0;
+  const isWaitRefused = wantsWait && exchange.services.waitMemory.hasTooManyConnections;
   // A request that waits is supervised only from its response on.
-  const waits = admission === 'waiting' && (input as { readonly waitMs: number }).waitMs > 0;
+  const waits = wantsWait && !isWaitRefused;
   if (admission === 'waiting' && (waits || exchange.call.route?.audit === 'reading') && !exchange.admitWait(waits))
     return;
   if (!waits && admission !== 'search') exchange.services.supervisor.handedOver(exchange);
-  const cancel = exchange.invoke(operation, input, {
+  const reply = replyWith<Out>(exchange, (output) => respond(output, input, request));
+  const cancel = exchange.invoke(operation, isWaitRefused ? { ...input, waitMs: 0 } : input, {
     rows: (rows) => {
       for (const each of rows) request.rows.push(row?.(each, request) ?? '');
     },
-    ...replyWith<Out>(exchange, (output) => respond(output, input, request)),
+    ...(isWaitRefused ? onlyIfReady(reply, (output) => endsWait?.(output, input) === true) : reply),
   });
   if (admission !== 'waiting' || cancel === undefined) return;
   if (waits) exchange.cancelWith(cancel);
   else exchange.response.once('close', cancel);
+}
+
+/** Refuses a request that would have waited. It has changed nothing, so its idempotency key stays unused. */
+function onlyIfReady<Out>(reply: Reply<Out>, isReady: (output: Out) => boolean): Reply<Out> {
+  let wouldWait = false;
+  return {
+    caller: reply.caller,
+    encode(output) {
+      wouldWait = !isReady(output);
+      if (wouldWait) reply.caller.request?.ignore();
+      else reply.encode(output);
+    },
+    send: (failure) => reply.send(failure ?? (wouldWait ? tooManyWaits : null)),
+  };
 }

@@ -86,6 +86,7 @@ export function accountEndpoint<
       const isStored = rulesOf(request).trustsEscapes && isEscaped(account);
       return { request, name: isStored ? null : account, comparesShards: comparesAccounts(account) };
     },
+    endsWait: (output, { request }) => declared.endsWait?.(output, request) === true,
     respond: (output, { request }, sent) => declared.respond(output, request, sent),
   });
 }

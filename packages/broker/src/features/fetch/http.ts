@@ -16,6 +16,7 @@ import { tolerating } from '../../http/exchange/body-schema.ts';
 import { parseBody } from '../../http/exchange/json-exchange.ts';
 import { writtenAnswer } from '../../http/exchange/read-route.ts';
 import { parseJson, SmallBodyExchange } from '../../http/exchange/small-body.ts';
+import { tooManyWaits } from '../../http/exchange/wait-memory.ts';
 import {
   closeChangedEntry,
   closeFetchedEntry,
@@ -166,14 +167,18 @@ class FetchExchange extends ReadExchange<FetchRequest> implements MergedFetchRep
   protected readonly bodyName = 'bad fetch body';
   #request: FetchRequest | null = null;
   #hasRecords = false;
+  /** There is no memory for its wait, and it has found no record so far. */
+  #isWaitRefused = false;
 
   protected read(body: unknown): FetchRequest {
     const { entries, maxWaitMs, minBytes, maxBytes } = parseBody(fetchBody, body);
     return { entries, maxWaitMs, minBytes, maxBytes: Math.max(maxBytes ?? Number.POSITIVE_INFINITY, 1) };
   }
 
-  protected ask(request: FetchRequest): (() => void) | null {
-    const { supervisor } = this.services;
+  protected ask(sent: FetchRequest): (() => void) | null {
+    const { supervisor, waitMemory } = this.services;
+    this.#isWaitRefused = sent.maxWaitMs > 0 && waitMemory.hasTooManyConnections;
+    const request = this.#isWaitRefused ? { ...sent, maxWaitMs: 0 } : sent;
     this.#request = request;
     if (request.maxWaitMs > 0 && !this.admitWait(true)) return null;
     // A fetch that waits for records keeps its own deadline until it reads.
@@ -198,11 +203,13 @@ class FetchExchange extends ReadExchange<FetchRequest> implements MergedFetchRep
     const { anyIdentity, times } = this.services;
     if (this.#hasRecords) writer.byte(comma);
     this.#hasRecords = true;
+    this.#isWaitRefused = false;
     writeFetchedRecord(writer, anyIdentity, times, block, index, bytes, start, end, dueUs);
     this.endPiece();
   }
 
   recordsAsText(text: Uint8Array): void {
+    if (text.length > 0) this.#isWaitRefused = false;
     this.writer.raw(text);
     this.endPiece();
   }
@@ -210,6 +217,10 @@ class FetchExchange extends ReadExchange<FetchRequest> implements MergedFetchRep
   closeEntry(index: number, bounds: PartitionBounds): void {
     closeFetchedEntry(this.writer, bounds, index === (this.#request?.entries.length ?? 0) - 1);
     this.hold();
+  }
+
+  override send(failure: Refusal | null): void {
+    super.send(failure ?? (this.#isWaitRefused ? tooManyWaits : null));
   }
 
   hasRoom(): boolean {

@@ -70,6 +70,7 @@ export const watchKeys = endpoint({
   admission: 'waiting',
   input: ({ body }) => (body.ok ? body : reject(body)),
   operation: keyChanges,
+  endsWait: ({ changes }) => changes.length > 0,
   respond: (changes, _, { times }) => ok(kvChangesText(changes, times)),
 });
 

@@ -19,6 +19,7 @@ export const runLockOperations = endpoint({
     return body;
   },
   operation: runLocks,
+  endsWait: ({ results: [result] }) => !('reason' in result && result.reason === 'held'),
   respond: (outcome, _, { times }) => ok(lockResultsJson(outcome, times)),
 });
 

@@ -60,6 +60,8 @@ export const showLog = endpoint({
   admission: 'waiting',
   input: ({ names, query }) => ({ waitMs: waitOf(query), ...logRequest(names, query) }),
   operation: operations.showLog,
+  endsWait: ({ entries, final, state }, { waitIfUnknown }) =>
+    entries.length > 0 || (final && !(state === 'unknown' && waitIfUnknown)),
   respond: ({ entries, nowUs, message, ...page }, _, { times }) => {
     const known = JSON.stringify({ now: times.text(nowUs), ...page });
     return ok(`${known.slice(0, -1)},"entries":[${entries.map((entry) => entryJson(entry, times)).join()}]}`);

@@ -95,6 +95,9 @@ export const cancelMessage = endpoint({
   respond: (cancellation) => ok(cancellation),
 });
 
+const hasEnded = ({ final, state }: StatusView, name: { readonly waitIfUnknown?: boolean }): boolean =>
+  final && !(state === 'unknown' && name.waitIfUnknown);
+
 /** GET …/messages/{id}/status */
 export const messageStatus = endpoint({
   query: 'reject',
@@ -106,6 +109,8 @@ export const messageStatus = endpoint({
     waitIfUnknown: query.flag('waitIfUnknown'),
   }),
   operation: operations.messageStatus,
+  endsWait: (view, name) =>
+    hasEnded(view, name) || (name.progressAfter !== null && (view.progressVersion ?? 0) > name.progressAfter),
   respond: (view, name, request) => ok(statusJson(view, name, request)),
 });
 
@@ -191,6 +196,7 @@ export const messageStatuses = endpoint({
     };
   },
   operation: operations.awaitedStatuses,
+  endsWait: (views, { entries }) => views.some((view, i) => hasEnded(view, entries[i])),
   respond: (views, { entries }, request) =>
     ok(`{"statuses":[${views.map((view, i) => statusJson(view, entries[i], request)).join()}]}`),
 });

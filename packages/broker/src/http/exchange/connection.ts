@@ -56,6 +56,7 @@ const unparsedBytesMax = 16 * 1024;
 /** State that all connections of a server share. */
 export interface SharedByConnections {
   readonly admission: { readonly proxies: { clientOf(request: ClientRequest, peer: string): string } };
+  readonly options: { readonly waitLimits: { readonly bodyBytesMax: number } };
   /** Requests that wait for earlier ones of their connection. */
   requestsAhead: number;
   /** Bytes that were read and wait to be parsed. */
@@ -68,7 +69,7 @@ export interface SharedByConnections {
   isTurnEnding: boolean;
 }
 
-/** When either counter exceeds its limit, a connection that sends far ahead is cut. */
+/** When either counter exceeds its limit, a connection that sends far ahead is cut. A low memory limit lowers that of the bytes. */
 const requestsAheadMax = 20_000;
 const allUnparsedBytesMax = 64 * 1024 * 1024;
 
@@ -256,7 +257,9 @@ export class Connection {
     this.#unparsed.push(rest);
     this.#addUnparsed(rest.length);
     this.#parseMore();
-    if (this.#shared.unparsedBytes > allUnparsedBytesMax && this.#waiting >= readAheadMax) this.#socket.destroy();
+    const { unparsedBytes, options } = this.#shared;
+    if (unparsedBytes > Math.min(allUnparsedBytesMax, options.waitLimits.bodyBytesMax) && this.#waiting >= readAheadMax)
+      this.#socket.destroy();
   }
 
   /** Passes on a request, or a piece of one, whose end is certain. Returns the bytes behind it, or all if its end is not certain; null = none. */
