@@ -8,6 +8,8 @@ import { App } from 'lanemq/tasks';
 import { startTestBroker } from 'lanemq/tasks/testing';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
+import { until } from '../support/clock.ts';
+import { leaks, marker } from '../support/encrypted-copies.ts';
 import { passOn, app as shared, whoAmI } from './safe-defaults-tasks.ts';
 
 const module = new URL('./safe-defaults-tasks.js', import.meta.url);
@@ -104,12 +106,15 @@ test('a worker does not start on a queue of events, and changes nothing in it', 
     [[{ type: 'opened' }], false, true],
     [[todo, job], false, true],
     [[1, 2, 3], true, true],
+    [[...Array(11).fill(1), ...Array(30).fill(job)], true, true],
     // Jobs from SQL or HTTP, and a task queue with one malformed job.
     [[job, { task: 'work' }], false, false],
     [[1], true, false],
   ] as const) {
     const [{ app, start }, name] = [open(t), randomUUID()];
     const work = app.queue(name).task({ name: 'work' }, () => {});
+    // Plain queues have accounts too.
+    await app.client.queue(name).configure({ accountSeparator: ':' });
     for (const message of messages) await app.client.queue(name).push(message);
     if (enqueues) await work.enqueue();
     const before = await app.client.admin.getQueue(name);
@@ -118,6 +123,32 @@ test('a worker does not start on a queue of events, and changes nothing in it', 
       assert.deepEqual(await app.client.admin.getQueue(name), before);
     } else await start();
   }
+});
+
+test('a stray message keeps no worker from a queue that workers have served', async (t) => {
+  const [{ app, start }, name] = [open(t), randomUUID()];
+  const options = { completedRetentionSeconds: 60, spread: true };
+  const work = app.queue(name, { options }).task({ name: 'work' }, () => 1);
+  const queue = app.client.queue(name);
+  await (await start()).stop();
+  await queue.push('stray');
+  await start();
+
+  await queue.delete();
+  await queue.push('stray');
+  await until(async () => (await queue.configure()).options.completedRetentionSeconds === 60, 'the options are back');
+  assert.equal(await (await work.enqueue()).result(), 1);
+});
+
+test("a child's arguments are encrypted in a plain queue too", async (t) => {
+  const [{ app, start }, name] = [open(t), randomUUID()];
+  const child = app.queue(`${name}-plain`).task({ name: 'child' }, (args: { marker: string }) => args.marker);
+  const parent = app
+    .queue(name, { options: { encryptionEnabled: true } })
+    .task({ name: 'parent' }, (args: { marker: string }, job) => job.gather('children', [child.prepare(args)]));
+  await start();
+  assert.deepEqual(await (await parent.enqueue({ marker })).result(), [marker]);
+  assert.deepEqual(await leaks(broker), []);
 });
 
 test('a queue that is declared as encrypted is so before each job, on each way to the broker', async (t) => {

@@ -7,6 +7,9 @@ export function taskOf(payload: unknown): string | null {
 /** With the value `1`, it declares that the message's queue is a task queue. The broker does not store it. */
 export const taskQueueHeader = 'lanemq-task-queue';
 
+/** In a child job: its parent's queue, partition and ID, as a JSON array. */
+export const parentHeader = 'lanemq-parent';
+
 /** A later job may have the same key, so the job's ID has the message ID (`message`), or a dated key (its Unix time in ms). */
 export const jobIdHeader = 'lanemq-job-id';
 /** The message ID of the running job that has enqueued this one with its own key. */

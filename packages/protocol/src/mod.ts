@@ -174,6 +174,7 @@ export {
   datedKey,
   followsHeader,
   jobIdHeader,
+  parentHeader,
   parseDatedKey,
   partsAt,
   preparedMsOf,

@@ -45,6 +45,7 @@ def test_a_job_in_a_child_process_does_not_see_the_context_of_an_earlier_one(lan
         ([{"type": "opened"}], False, True),
         ([{"task": "buy milk", "done": False}, {"task": "work", "args": {}}], False, True),
         ([1, 2, 3], True, True),
+        ([1] * 11 + [{"task": "work"}] * 30, True, True),
         ([{"task": "work", "args": {}}, {"task": "work"}], False, False),
         ([1], True, False),
     ],
@@ -52,6 +53,8 @@ def test_a_job_in_a_child_process_does_not_see_the_context_of_an_earlier_one(lan
 def test_a_worker_does_not_start_on_a_queue_of_events(lanemq, messages, enqueues, is_refused):
     app = App(lanemq.url)
     work = app.queue("events").task(name="work")(lambda: None)
+    # Plain queues have accounts too.
+    app.client.configure("events", accountSeparator=":")
     app.client.request("POST", "/api/v1/push", {"items": [{"queue": "events", "payload": each} for each in messages]})
     if enqueues:
         work.enqueue()
@@ -59,6 +62,32 @@ def test_a_worker_does_not_start_on_a_queue_of_events(lanemq, messages, enqueues
     with pytest.raises(LaneError, match="holds messages that are not jobs") if is_refused else nullcontext():
         lanemq.drain(app)
     assert (app.client.request("GET", "/api/v1/resources/queues/events") == before) == is_refused
+
+
+def test_a_stray_message_keeps_no_worker_from_a_queue_that_workers_have_served(lanemq):
+    app = App(lanemq.url)
+    queue = app.queue("served", options={"completedRetentionSeconds": 60, "spread": True})
+    work = queue.task(name="work")(lambda: None)
+    work.enqueue()
+    lanemq.drain(app)
+    app.client.request("POST", "/api/v1/push", {"items": [{"queue": "served", "payload": "stray"}] * 3})
+    ref = work.enqueue()
+    lanemq.drain(app)
+    assert ref.result(0) is None
+
+
+def test_the_arguments_of_a_child_are_encrypted_in_a_plain_queue_too(lanemq):
+    app = App(lanemq.url)
+    child = app.queue("plain").task(name="child")(lambda: None)
+
+    @app.queue("secret", options={"encryptionEnabled": True}).task(name="parent")
+    async def parent(job: Job) -> None:
+        await job.gather("children", [child.prepare()])
+
+    parent.enqueue()
+    lanemq.drain(app)
+    messages = app.client.request("GET", "/api/v1/messages?queue=plain")["messages"]
+    assert [each["isEncrypted"] for each in messages] == [True]
 
 
 def test_a_queue_that_is_declared_as_encrypted_is_so_before_each_job(own, tmp_path):

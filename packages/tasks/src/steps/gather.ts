@@ -6,6 +6,7 @@ import {
   jobHeaders,
   jobIdHeader,
   limits,
+  parentHeader,
   preparedMsOf,
   sendInParts,
   splitEntryName,
@@ -42,7 +43,6 @@ import {
   logHeader,
   noticeName,
   Parents,
-  parentHeader,
   soleParentOf,
   watchedHeader,
 } from './parents.ts';

@@ -2,13 +2,12 @@
 import { createHash } from 'node:crypto';
 import timers from 'node:timers';
 import type { DeliveryStatus, KvPage, LaneClient, MessageHeaders, MessageName } from '@lanemq/client';
-import { entryName, limits, parseJson } from '@lanemq/protocol';
+import { entryName, limits, parentHeader, parseJson } from '@lanemq/protocol';
 import type { Job } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
 import { type ChildName, callKeys, unlessRefused, watchPrefix } from './watches.ts';
 
-export const parentHeader = 'lanemq-parent';
 export const eventHeader = 'lanemq-parent-event';
 export const ancestorsHeader = 'lanemq-ancestors';
 /** The ID of the parent's log, which a seek back replaces. Only in a child that no other parent can share. */

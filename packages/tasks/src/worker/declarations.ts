@@ -38,8 +38,13 @@ export class Declarations {
 
   /** Applies the declared options, and defaults where the broker has none. Resolves with all options of the queue. */
   async applyOptions(name: string, declared: QueueOptionChanges): Promise<Options> {
+    const { control, whenAvailable } = this.#context;
+    await whenAvailable(() => refusePlainQueue(control, name, hasDefaults));
+    return await this.#applyOptions(name, declared);
+  }
+
+  async #applyOptions(name: string, declared: QueueOptionChanges): Promise<Options> {
     const { control, log, whenAvailable } = this.#context;
-    await whenAvailable(() => refusePlainQueue(control, name));
     const before = Object.keys(declared).some(isLimit) ? await whenAvailable(() => readOptions(control, name)) : null;
     let { options, setOptions = [] } = await this.#require(name, declared);
     for (const limit of (before?.setOptions ?? []).filter(isLimit) as QueueOptionName[]) {
@@ -78,7 +83,7 @@ export class Declarations {
   /** `queue` is undefined for a queue of failure handlers that the app does not declare. */
   async restore(name: string, queue: Queue | undefined): Promise<void> {
     this.#context.log('warn', `queue ${name} was deleted and created again, so the worker applies its options again`);
-    const options = await this.applyOptions(name, queue?.options ?? {});
+    const options = await this.#applyOptions(name, queue?.options ?? {});
     if (queue !== undefined) await this.applyAccountsAndCrons(queue, options.accountSeparator);
   }
 
@@ -161,6 +166,9 @@ function differences(declared: QueueOptionChanges, { options, setOptions = [] }:
 /** An operator's choice stays, and the separator of a spread queue is fixed. */
 const canGetAccounts = ({ options, setOptions = [] }: Stored): boolean =>
   !(setOptions.includes('accountSeparator') || options.accountSeparator || options.spread);
+
+const hasDefaults = (stored: Stored): boolean =>
+  !canGetAccounts(stored) && retentionOptions.some((option) => stored.setOptions?.includes(option));
 
 /** Any job can name an account, whether or not its task does. Resolves with the separator that the queue has. */
 async function applyAccounts(client: LaneClient, name: string): Promise<string> {

@@ -1,17 +1,25 @@
 /** Keeps a worker off a queue of plain messages, which it would dead-letter, and have deleted by `forgetAfterSeconds`. */
-import { type LaneClient, LaneError } from '@lanemq/client';
-import { taskOf } from '@lanemq/protocol';
+import { type LaneClient, LaneError, type QueueConfiguration } from '@lanemq/client';
+import { limits, taskOf } from '@lanemq/protocol';
 
-/** The newest messages stand for all. */
-const sampleSize = 20;
+/** A task queue with more plain messages than this has not got them by accident. */
+const straysMax = 10;
 
 /** An event may have a field `task` too, but then it has others, and no `args`. */
 function isJob(data: unknown): boolean {
   return taskOf(data) !== null && ('args' in Object(data) || Object.keys(Object(data)).length === 1);
 }
 
-/** Call it before anything changes the queue. */
-export async function refusePlainQueue(client: LaneClient, name: string): Promise<void> {
+/**
+ * Call it before anything changes the queue. The newest page of messages stands for all.
+ *
+ * @param hasDefaults true if the queue has what each worker leaves behind
+ */
+export async function refusePlainQueue(
+  client: LaneClient,
+  name: string,
+  hasDefaults: (queue: Pick<QueueConfiguration, 'options' | 'setOptions'>) => boolean,
+): Promise<void> {
   const queue = await client.admin.getQueue(name, { partitionsLimit: 1 }).catch((error: LaneError) => {
     // An error with a `request` is the page of a proxy.
     if (![403, 404].includes(error.status) || error.request !== null) throw error;
@@ -19,15 +27,16 @@ export async function refusePlainQueue(client: LaneClient, name: string): Promis
   });
   if (queue === null || queue.partitions.length === 0) return;
   const { isTaskQueue = false, options } = queue;
-  if (isTaskQueue && (options.forgetAfterSeconds || options.accountSeparator)) return;
+  // No stray message may keep the workers from a queue that they have served.
+  if (isTaskQueue && (options.forgetAfterSeconds || hasDefaults(queue))) return;
   const { messages } = await client.admin.listMessages({
     queue: name,
     from: '1970-01-01T00:00:00Z',
-    limit: sampleSize,
+    limit: limits.messagesPageMax,
   });
   const plain = messages.filter(({ data, payloadAvailable }) => payloadAvailable !== false && !isJob(data));
   // One enqueue makes a task queue, also of the wrong queue. One malformed job must not stop its first worker, though.
-  if (plain.length <= (isTaskQueue ? messages.length / 2 : 0)) return;
+  if (plain.length <= (isTaskQueue ? Math.min(straysMax, messages.length / 2) : 0)) return;
   const message =
     `queue ${name} holds messages that are not jobs, such as ${plain[0].transactionId} in partition ${plain[0].partition}, ` +
     'which a worker would dead-letter and delete. Give the tasks a queue of their own, or delete those messages';

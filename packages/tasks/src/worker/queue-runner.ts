@@ -1,9 +1,9 @@
 /** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
 import type { AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
 import { LaneError } from '@lanemq/client';
-import { limits } from '@lanemq/protocol';
+import { limits, parentHeader } from '@lanemq/protocol';
 import { setImmediate } from '../steps/endings.ts';
-import { orphanErrors, type Parents, parentHeader } from '../steps/parents.ts';
+import { orphanErrors, type Parents } from '../steps/parents.ts';
 import type { Suspension } from '../steps/step-runner.ts';
 import type { WaitingJobs } from '../steps/waiting-jobs.ts';
 import { unlessRefused } from '../steps/watches.ts';

@@ -2,7 +2,7 @@
  * Whether a queue is a task queue is one stored fact, `Queue.isTaskQueue`. Producers declare it with a job's header or with a
  * schedule, and workers with a heartbeat or a pop. It lasts until the queue is deleted.
  */
-import { taskQueueHeader } from '@lanemq/protocol';
+import { parentHeader, taskQueueHeader } from '@lanemq/protocol';
 import { type PushItems, pushSlice } from '../decisions/commands.ts';
 import { type DecisionContext, ensureQueue, findQueue } from '../decisions/decision.ts';
 import { oneQueue, tooManyRefusal } from '../decisions/quota.ts';
@@ -36,10 +36,13 @@ export function takeDeclarations(sent: PushItems): Declarations | null {
   let taken: { readonly slices: Int32Array; readonly declares: Uint8Array } | null = null;
   const added: Uint8Array[] = [];
   let length = sent.bytes.length;
+  let hasChildren = false;
   for (let item = 0, s = 0; item < sent.count; item++, s += pushSlice.stride) {
     const [start, end] = [s + pushSlice.headersStart, s + pushSlice.headersEnd];
-    const others = otherHeaders(sent.bytes, sent.slices[start], sent.slices[end]);
-    if (others === null) continue;
+    const headers = otherHeaders(sent.bytes, sent.slices[start], sent.slices[end]);
+    if (headers === null) continue;
+    const { others } = headers;
+    hasChildren ||= headers.isChild;
     taken ??= { slices: sent.slices.slice(0, sent.count * pushSlice.stride), declares: new Uint8Array(sent.count) };
     taken.declares[item] = 1;
     taken.slices[start] = length;
@@ -49,18 +52,29 @@ export function takeDeclarations(sent: PushItems): Declarations | null {
   }
   if (taken === null) return null;
   const bytes = added.length === 0 ? sent.bytes : joined([sent.bytes, ...added], length);
-  return { items: { ...sent, bytes, slices: taken.slices }, declares: taken.declares };
+  // The arguments of a child may repeat those of an encrypted parent.
+  const items = { ...sent, bytes, slices: taken.slices, ...(hasChildren && { isOwnPush: false }) };
+  return { items, declares: taken.declares };
 }
 
+interface OtherHeaders {
+  readonly others: Uint8Array;
+  readonly isChild: boolean;
+}
+
+const noOthers: OtherHeaders = { others: noBytes, isChild: false };
+
 /** Null if the declaration is not among the headers. */
-function otherHeaders(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
+function otherHeaders(bytes: Uint8Array, start: number, end: number): OtherHeaders | null {
   if (end - start < onlyDeclaration.length) return null;
   if (end - start === onlyDeclaration.length && onlyDeclaration.every((byte, at) => bytes[start + at] === byte))
-    return noBytes;
+    return noOthers;
   if (!mayHaveOwnHeader(bytes, start, end)) return null;
   const { [taskQueueHeader]: value, ...others } = JSON.parse(decoder.decode(bytes.subarray(start, end)));
   if (value !== '1') return null;
-  return Object.keys(others).length === 0 ? noBytes : encoder.encode(JSON.stringify(others));
+  return Object.keys(others).length === 0
+    ? noOthers
+    : { others: encoder.encode(JSON.stringify(others)), isChild: parentHeader in others };
 }
 
 function joined(parts: readonly Uint8Array[], length: number): Uint8Array {

@@ -30,9 +30,16 @@ _SHOWN_ONLY = {"leaseTime", "retryLimit", "retryDelay", "ttl"}
 _REFUSALS = (403, 409)
 
 
+async def check_kind(queue: Queue) -> None:
+    await _when_available(lambda: refuse_plain_queue(queue.app.client._transport, queue.name, _has_defaults))
+
+
+def _has_defaults(stored: dict[str, Any]) -> bool:
+    return not _can_get_accounts(stored) and not _RETENTION_OPTIONS.isdisjoint(stored["setOptions"])
+
+
 async def declare_options(queue: Queue) -> dict[str, Any]:
     """Applies the declared options, and defaults where the broker has none. Returns the options that are set."""
-    await _when_available(lambda: refuse_plain_queue(queue.app.client._transport, queue.name))
     declared = dict(queue._options)
     # These options need the separator in the same request.
     if queue._has_account_tasks and any(name == "spread" or name.endswith("PerAccount") for name in declared):

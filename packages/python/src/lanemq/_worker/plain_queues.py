@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Any
+
 from .._base.errors import LaneError
 from .._client.queue_setup import read_queue
 from .._transport.transport import Request, Transport
 from .._values.encoding import path
 
-_SAMPLE_SIZE = 20
+_SAMPLE_SIZE = 1000
 """The newest messages stand for all."""
+_STRAYS_MAX = 10
+"""A task queue with more plain messages than this has not got them by accident."""
 
 
 def _is_job(data: object) -> bool:
@@ -16,8 +21,8 @@ def _is_job(data: object) -> bool:
     return isinstance(data, dict) and isinstance(data.get("task"), str) and ("args" in data or len(data) == 1)
 
 
-async def refuse_plain_queue(transport: Transport, name: str) -> None:
-    """Call it before anything changes the queue."""
+async def refuse_plain_queue(transport: Transport, name: str, has_defaults: Callable[[dict[str, Any]], bool]) -> None:
+    """Call it before anything changes the queue. `has_defaults`: it has what each worker leaves behind."""
     try:
         queue = await read_queue(transport, name)
     except LaneError as error:
@@ -27,13 +32,14 @@ async def refuse_plain_queue(transport: Transport, name: str) -> None:
     if queue is None or not queue["partitions"]:
         return
     is_task_queue, options = queue.get("isTaskQueue", False), queue["options"]
-    if is_task_queue and (options.get("forgetAfterSeconds") or options.get("accountSeparator")):
+    # No stray message may keep the workers from a queue that they have served.
+    if is_task_queue and (options.get("forgetAfterSeconds") or has_defaults(queue)):
         return
     target = path("messages?queue={}", name) + f"&from=1970-01-01T00:00:00Z&limit={_SAMPLE_SIZE}"
     messages = (await transport.send(Request("GET", target)))["messages"]
     plain = [each for each in messages if each.get("payloadAvailable", True) and not _is_job(each["data"])]
     # One enqueue makes a task queue, also of the wrong queue. One malformed job must not stop its first worker, though.
-    if len(plain) > (len(messages) / 2 if is_task_queue else 0):
+    if len(plain) > (min(_STRAYS_MAX, len(messages) / 2) if is_task_queue else 0):
         raise LaneError(
             f"queue {name!r} holds messages that are not jobs, such as {plain[0]['transactionId']} in partition "
             f"{plain[0]['partition']}, which a worker would dead-letter and delete. Give the tasks a queue of their "

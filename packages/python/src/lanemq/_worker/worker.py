@@ -31,7 +31,7 @@ from .._tasks.task import Task, TaskHandler
 from .._values.job_options import run_options_fault
 from .child_sweep import ChildSweep
 from .crons import Crons
-from .declarations import declare_crons, declare_options
+from .declarations import check_kind, declare_crons, declare_options
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .heartbeat import Heartbeat
@@ -282,6 +282,7 @@ class Worker(Consumer):
         if in_children := [each for each in handlers if self._executors[each.run_in] is self._processes]:
             await self._processes.preload(in_children)
         for queue in self._queues.values():
+            await check_kind(queue)
             await self._declare(queue)
         await self._heartbeat.start()
         self._start_sweeps()
