@@ -13,6 +13,8 @@ import ipaddress
 import pathlib
 import types
 import uuid
+import zoneinfo
+from typing import Any
 
 import pytest
 from pydantic import BaseModel, PrivateAttr
@@ -61,6 +63,43 @@ def test_what_is_taken_as_an_argument_arrives_equal_and_can_be_a_result(lanemq, 
             assert ref.result(0) == values[index]
 
 
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        (tuple, (1, (2,))),
+        (tuple[str, Any], ("id", uuid.UUID(int=1))),
+        (collections.deque, collections.deque([dt.date(2027, 1, 2)])),
+        (uuid.UUID | str, str(uuid.UUID(int=1))),
+    ],
+)
+def test_a_result_arrives_equal_where_its_annotation_leaves_a_part_open(lanemq, app, kind, value):
+    def give():
+        return value
+
+    give.__annotations__ = {"return": kind}
+    child = app.queue("q").task(give)
+
+    @app.queue("parents").task
+    async def parent(job: Job) -> bool:
+        return await job.gather("child", [child.prepare()]) == [value]
+
+    refs = [child.enqueue(), parent.enqueue()]
+    lanemq.drain(app)
+    assert [ref.result(0) for ref in refs] == [value, True]
+
+
+def test_a_time_of_day_keeps_its_offset_and_is_refused_with_a_zone_that_has_none(lanemq, app):
+    @app.queue("q").task
+    def echo(at: dt.time) -> dt.time:
+        return at
+
+    ref = echo.enqueue(dt.time(9, tzinfo=dt.UTC))
+    lanemq.drain(app)
+    assert ref.result(0) == dt.time(9, tzinfo=dt.UTC)
+    with pytest.raises(ValueError, match="would lose its time zone"):
+        echo.enqueue(dt.time(9, tzinfo=zoneinfo.ZoneInfo("Europe/Rome")))
+
+
 def test_a_reader_that_declares_another_type_gets_that_type(lanemq, app):
     ref = app.queue("q").task(name="give")(lambda: uuid.UUID(int=1)).enqueue()
     lanemq.drain(app)
@@ -96,6 +135,39 @@ def test_a_model_is_refused_only_if_a_private_attribute_would_change(lanemq, app
     cart._discount = 5
     with pytest.raises(ValueError, match=r"cart\._discount is a private attribute"):
         pay.enqueue(cart, 0)
+
+
+class Line(BaseModel):
+    _order: Any = None
+    _note: str = ""
+
+
+class Order(BaseModel):
+    lines: list[Line]
+    _average: float = float("nan")
+    _count: Any
+
+    def model_post_init(self, _):
+        self._count = self.count
+        for line in self.lines:
+            line._order = self
+
+    def count(self):
+        return len(self.lines)
+
+
+def test_a_private_attribute_may_refer_back_to_its_model(lanemq, app):
+    @app.queue("q").task
+    def echo(order: Order) -> Order:
+        return order
+
+    order = Order(lines=[Line() for _ in range(50)])
+    ref = echo.enqueue(order)
+    lanemq.drain(app)
+    assert ref.result(0).lines[0]._order._count() == 50
+    order.lines[-1]._note = "changed"
+    with pytest.raises(ValueError, match="_note is a private attribute"):
+        echo.enqueue(order)
 
 
 async def forgotten(step):

@@ -453,7 +453,7 @@ class Gather:
         if not status.get("log") or status.get("result") is None:
             return False
         try:
-            return may_lack_hint(self._jobs[index]._decode_result(status["result"]))
+            return may_lack_hint(status["result"], self._jobs[index]._decode_result(status["result"]))
         except ValueError:
             # A deploy may correct the type.
             return True

@@ -33,7 +33,7 @@ async def store_result_hint(job: Message, log: JobLog, result: WithHint) -> None
 
 async def result_hint(client: Client, address: JobAddress, status: Status, value: Any) -> Any:
     """`value` is the result as it is without a hint."""
-    if status.log is None or not may_lack_hint(value):
+    if status.log is None or not may_lack_hint(status.result, value):
         return None
     return await _read_hint(client, JobName(*address[:3]), status.log, status.result)
 

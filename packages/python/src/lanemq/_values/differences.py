@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from datetime import date, datetime, time
 from enum import Enum
+from types import MethodType
 from typing import Any, Literal, NamedTuple
 
 from pydantic import BaseModel, Secret, SecretBytes, SecretStr
@@ -16,6 +17,7 @@ from .libraries import as_builtin, columns_of, is_row, origin_of, related_like
 from .parts import SCALARS, has_fields, is_json, parts
 
 _LOSES_ZONE = "would lose its time zone inside a set or key. Convert it to UTC first."
+_TIME_LOSES_ZONE = "would lose its time zone, which has no offset without a date. Pass a datetime, or the zone apart."
 _EXCLUDED = "is excluded from JSON. Use a model without that field."
 _PRIVATE = "is a private attribute, which is not sent, and would arrive as its default. Make it a field."
 _COLLECTIONS = (list, tuple, deque, set, frozenset)
@@ -24,6 +26,9 @@ _BYTES_ADVICE = (
     "or neither."
 )
 _ADVICE = "Look for a union without a discriminator, or a validator or serializer that changes the value."
+
+type _Seen = dict[tuple[int, int], tuple[Any, Any]]
+"""The pairs of objects that are compared already, by their IDs. A private attribute may refer back to one of them."""
 
 
 class Difference(NamedTuple):
@@ -39,6 +44,10 @@ class Difference(NamedTuple):
 
 def differences(sent: Any, received: Any, place: str) -> Iterator[Difference]:
     """Arguments have no `place`."""
+    return _of_any(sent, received, place, {})
+
+
+def _of_any(sent: Any, received: Any, place: str, seen: _Seen) -> Iterator[Difference]:
     if type(sent) is type(received) and type(sent) in SCALARS and sent == received:
         return
     # Unlike `==`, `repr` tells the types of JSON's scalars apart.
@@ -47,36 +56,38 @@ def differences(sent: Any, received: Any, place: str) -> Iterator[Difference]:
     if is_form(sent):
         yield Difference("changed", place, f"would arrive with lists as values. {FORM_ADVICE}")
     elif has_fields(type(received)):
-        yield from _of_objects(sent, received, place)
+        yield from _of_objects(sent, received, place, seen)
     elif isinstance(sent, Mapping) and isinstance(received, Mapping):
         yield from _of_collections(sent, received, place)
         # A TypedDict may change the order, and JSON may change the keys.
         keys = {key: key for key in received}
         for key, in_order in zip(sent, received, strict=False):
             other = keys.get(key, in_order)
-            yield from differences(key, other, f"a key of {place}")
-            yield from differences(sent[key], received[other], f"{place}[...]" if place else str(key))
+            yield from _of_any(key, other, f"a key of {place}", seen)
+            yield from _of_any(sent[key], received[other], f"{place}[...]" if place else str(key), seen)
     elif isinstance(sent, _COLLECTIONS) and isinstance(received, _COLLECTIONS):
         yield from _of_collections(sent, received, place)
         members = {item: item for item in received} if isinstance(received, set | frozenset) else {}
         for item, in_order in zip(sent, received, strict=False):
             counterpart = members.get(item, in_order) if members and item.__hash__ else in_order
-            yield from differences(item, counterpart, f"{place}[...]")
+            yield from _of_any(item, counterpart, f"{place}[...]", seen)
     elif isinstance(sent, Secret | SecretStr | SecretBytes):
         if sent != received:
             yield Difference("changed", place, "is a secret, which JSON masks. Pass an ID, and look the value up.")
     elif is_row(type(sent)):
         if type(sent) is type(received):
-            yield from differences(columns_of(sent), columns_of(received) | related_like(received, sent), place)
+            yield from _of_any(columns_of(sent), columns_of(received) | related_like(received, sent), place, seen)
         else:
             yield Difference("changed", place, _as_type(sent, received))
     elif not isinstance(sent, str | bytes | bytearray | dict | list) and (builtin := as_builtin(sent)) is not None:
         yield _converted(sent, received, place)
-        yield from differences(builtin, received, place)
+        yield from _of_any(builtin, received, place, seen)
     elif not _is_equal(sent, received):
         yield _of_values(sent, received, place)
     elif zone_of(sent) not in (None, zone_of(received)):
         yield Difference("converted", place, _LOSES_ZONE)
+    elif isinstance(sent, time) and sent.tzinfo is not None and received.tzinfo is None:
+        yield Difference("changed", place, _TIME_LOSES_ZONE)
 
 
 def _has_rules(value: datetime) -> bool:
@@ -99,7 +110,10 @@ def dropped_keys(given: Any, valid: Any) -> Iterator[Difference]:
             yield from dropped_keys(part, kept[name])
 
 
-def _of_objects(sent: Any, received: Any, place: str) -> Iterator[Difference]:
+def _of_objects(sent: Any, received: Any, place: str, seen: _Seen) -> Iterator[Difference]:
+    if (pair := (id(sent), id(received))) in seen:
+        return
+    seen[pair] = sent, received
     kind: Any = type(received)
     if not isinstance(sent, origin_of(kind)):
         yield Difference("changed", place, f"{_as_type(sent, received)} {_ADVICE}")
@@ -108,7 +122,7 @@ def _of_objects(sent: Any, received: Any, place: str) -> Iterator[Difference]:
         yield _converted(sent, received, place)
 
     def of_field(name: str) -> Iterator[Difference]:
-        return differences(getattr(sent, name, None), getattr(received, name, None), f"{place}.{name}")
+        return _of_any(getattr(sent, name, None), getattr(received, name, None), f"{place}.{name}", seen)
 
     if not issubclass(kind, BaseModel):
         for field in dataclasses.fields(kind):
@@ -120,12 +134,18 @@ def _of_objects(sent: Any, received: Any, place: str) -> Iterator[Difference]:
     for name, info in kind.model_fields.items():
         for each in of_field(name):
             yield Difference("changed", f"{place}.{name}", _EXCLUDED) if info.exclude else each
-    yield from differences(_extra(sent), _extra(received), place)
+    yield from _of_any(_extra(sent), _extra(received), place, seen)
     for name in kind.__private_attributes__:
-        if any(each.kind != "equal" for each in of_field(name)):
+        is_same = _unbound(getattr(sent, name, None)) is _unbound(getattr(received, name, None))
+        if not is_same and any(each.kind != "equal" for each in of_field(name)):
             yield Difference("changed", f"{place}.{name}", _PRIVATE)
     if (sent.model_fields_set ^ received.model_fields_set) & kind.model_fields.keys():
         yield Difference("converted", place, "would arrive with all its fields set. Pass them all, or move the model.")
+
+
+def _unbound(value: Any) -> Any:
+    """The copy of a model binds the same method to itself."""
+    return value.__func__ if isinstance(value, MethodType) and has_fields(type(value.__self__)) else value
 
 
 def _extra(model: BaseModel) -> dict[str, Any]:

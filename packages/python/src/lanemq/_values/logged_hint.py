@@ -34,9 +34,9 @@ def entry_name(owner: str, data: Any) -> str:
     return Prefix.VALUE_ZONES.of(hashlib.sha256(text.encode()).hexdigest()[:32])
 
 
-def may_lack_hint(value: Any) -> bool:
-    """A string or list may stand for another standard type."""
-    return type(value) in (str, list) or _may_lack_zone(value)
+def may_lack_hint(data: Any, value: Any) -> bool:
+    """`value` is `data` decoded without a hint. A string or list of JSON may stand for another standard type."""
+    return type(data) in (str, list) or _may_lack_zone(value)
 
 
 def _may_lack_zone(value: Any) -> bool:
