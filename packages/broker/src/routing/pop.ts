@@ -319,7 +319,7 @@ function isFinal({ kind }: Popped<unknown>): boolean {
 /**
  * Before a group's first pop of a single partition, makes it known to all shards of the queue. Resolves with a refusal
  * if it exceeds `maxGroups`, or `tryStart` has one. Null = nothing to wait for. With `needsPartition`, a pop of a partition that
- * does not exist creates no group.
+ * does not exist creates no group. With `needsGroup`, only a group that the shard `popped` has is made known.
  */
 export function registerGroup<Response>(
   { map, router }: Routing,
@@ -329,7 +329,8 @@ export function registerGroup<Response>(
     group,
     partition,
     needsPartition,
-  }: GroupOnQueue & { readonly partition: string; readonly needsPartition: boolean },
+    needsGroup,
+  }: GroupOnQueue & { readonly partition: string; readonly needsPartition?: boolean; readonly needsGroup?: boolean },
   popped: number,
   startOf: () => GroupStart,
   tryStart?: () => Promise<Popped<Response> | null>,
@@ -350,6 +351,8 @@ export function registerGroup<Response>(
     const trial = { queue, group, partition, target: { kind: 'end' }, until: null, dryRun: true } as const;
     const found = !needsPartition || router.isDown(popped) ? null : await router.call(popped, 'seek', trial, context);
     if (found !== null && (isRefused(found) || found.missing !== null)) return null;
+    const groups = needsGroup ? await router.call(popped, 'registrations', queue, context) : null;
+    if (groups !== null && !isRefused(groups) && !groups.some((each) => each.group === group)) return null;
     const atHome = await introduce(home);
     if (isRefused(atHome) && atHome.code === 'quota_exceeded') return atHome;
     const others = await Promise.all(

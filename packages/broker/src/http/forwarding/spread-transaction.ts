@@ -74,7 +74,8 @@ class SpreadTransaction extends BodyTarget {
     const { routing, tenant } = this.spread;
     const groups = new Map(positions.map((each) => [`${each.queue}\n${each.group}`, each]));
     for (const { queue, group, partition } of groups.values()) {
-      const place = { queue, group, partition, needsPartition: false };
+      // The response may be a replay, and the group deleted since.
+      const place = { queue, group, partition, needsGroup: true };
       await registerGroup(routing, tenant, place, this.spread.shardOfLane(queue, partition), () => ({ mode: 'new' }));
     }
   }
