@@ -286,3 +286,22 @@ it('under a `ulimit -d` that is too low the broker says so, and under the advise
   await limited.client.push(many(3000, (i) => ({ queue: 'q', partition: `p${i}`, payload: 'x'.repeat(2000) })));
   await eventually(async () => Number((await limited.operator.metrics())['snapshots']) > 0, 60_000, 'a snapshot');
 });
+
+it('a queue whose dead letters use up the memory delivers nothing until they are purged', async (t) => {
+  const { client } = await start(t, '32MiB');
+  await client.request('POST', '/api/v1/configure', { json: { queue: 'q', namespace: 'n' } });
+  await client.push(['a', 'b'].map((partition) => ({ queue: 'healthy', partition, payload: 1 })));
+  await client.pop('healthy', { batch: 1 });
+  const count = 150_000;
+  for (let at = 0; at < count; at += 5000) await client.push(many(5000, () => ({ ...lane, payload: 1 })));
+  const pop = (target: string) => client.request('GET', `/api/v1/pop${target}`);
+  let response = await pop('/queue/q?batch=1000');
+  for (; response.status === 200; response = await pop('/queue/q?batch=1000'))
+    assert.ok((await client.ack(response.body.messages, 'dlq', 'e')).every(({ success }) => success));
+  for (const { status, body } of [response, await pop('/queue/q/partition/p'), await pop('?namespace=n')])
+    assert.match(`${status} ${body?.error}`, /^503 queue q delivers nothing until its dead letters/);
+  assert.equal((await client.pop('healthy')).length, 1);
+  const { total } = await client.deadLetters({ queue: 'q', limit: '1' });
+  assert.equal((await client.request('DELETE', '/api/v1/dlq?queue=q')).status, 200);
+  assert.equal((await client.pop('q'))[0].offset, total);
+});

@@ -263,7 +263,7 @@ export const errorTable = {
   memory_pressure: {
     status: 503,
     retriable: true,
-    meaning: 'The request would add more state or waits than fit into memory. Pops, acks and deletes still work.',
+    meaning: 'The request would add more state or waits than fit into memory. Acks, deletes and most pops still work.',
   },
   tier_unavailable: {
     status: 503,

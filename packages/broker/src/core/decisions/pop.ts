@@ -11,6 +11,7 @@ import type { Queue, Subscription } from '../state/queue.ts';
 import { Claimer } from './claim.ts';
 import { type DecisionContext, findQueue, followsQueen, nameRefusal } from './decision.ts';
 import { deletedFilterRefusal } from './deleted-filters.ts';
+import { failingQueueRefusal } from './file-dead-letter.ts';
 import { decideSeek, type SeekTarget } from './groups.ts';
 import type { PopOutcome, Refusal } from './outcomes.ts';
 import { notePool } from './pools.ts';
@@ -27,7 +28,8 @@ const autopilotPartitionsMax = 8;
 
 export function decidePop(context: DecisionContext, command: PopCommand): PopDecision | Refusal {
   const { target } = command;
-  const refusal = prepareGroup(context, command);
+  const named = target.kind === 'discover' ? undefined : findQueue(context, target.queue)?.forGroup(command.group);
+  const refusal = failingQueueRefusal(context.state, named) ?? prepareGroup(context, command);
   if (refusal !== null) return refusal;
   const pop = new Pop(context, command);
   switch (target.kind) {
@@ -168,7 +170,8 @@ class Pop {
     const start = requestedStart(this.#command);
     for (const queue of queues) {
       const command = queue.base.createdAtUs >= unseenFromUs ? fromStart : this.#command;
-      const subscription = register(this.#context, queue.name, queue, command);
+      const subscription =
+        failingQueueRefusal(this.#context.state, queue) ?? register(this.#context, queue.name, queue, command);
       if ('ok' in subscription) {
         refusals.push(subscription);
         this.#response.leftOut ??= { queue: queue.name, why: subscription.message };

@@ -10,10 +10,18 @@ export interface MemoryGate {
   admit(heapBytes: number, tableBytes: number, isForConsumer?: boolean): Refusal | null;
   /** Set once the reserve is used up too, by index entries or dead letters: no more messages are stored. */
   readonly exhausted: Refusal | null;
+  /** `exhausted`, if the shard's dead letters, of which there are `count`, are a cause of it. */
+  exhaustedByDeadLetters(count: number): Refusal | null;
   /** The message of the last refusal, without the name of any queue. */
   readonly detail: string;
   /** Used share of the budget. */
   readonly usedRatio: number;
 }
 
-export const unlimitedMemory: MemoryGate = { admit: () => null, exhausted: null, detail: '', usedRatio: 0 };
+export const unlimitedMemory: MemoryGate = {
+  admit: () => null,
+  exhausted: null,
+  exhaustedByDeadLetters: () => null,
+  detail: '',
+  usedRatio: 0,
+};

@@ -8,7 +8,7 @@
 import type { MemoryGate, Refusal } from '../../core/mod.ts';
 import type { Memory } from '../../platform/ports/mod.ts';
 import type { LargeQueue, MemoryCause } from './memory-causes.ts';
-import type { StateSize } from './state-size.ts';
+import { rowBytes, type StateSize } from './state-size.ts';
 
 const miB = 1024 * 1024;
 /** Share of the heap limit that live data may take. The rest is for requests, recovery and the collector. */
@@ -85,6 +85,10 @@ export class MemoryGuard implements MemoryGate {
 
   get exhausted(): Refusal | null {
     return this.#isExhausted ? this.#refuse(0) : null;
+  }
+
+  exhaustedByDeadLetters(count: number): Refusal | null {
+    return count * rowBytes.deadLetter * copies.table >= this.#ownBytes * namedShare ? this.exhausted : null;
   }
 
   admit(heapBytes: number, tableBytes: number, isForConsumer = false): Refusal | null {
