@@ -117,7 +117,7 @@ for (const Client of [LaneClient, Queen]) {
         const given = takesOptions ? values.slice(0, -1) : values;
         const options = takesOptions ? values.at(-1) : {};
         const names =
-          isExact(plain.route) || /^(release|commit)$/.test(method) ? [] : ['customer', 'dryRun', ...selectors];
+          isExact(plain.route) || /^(release|commit)$/.test(method) ? ['dryRun'] : ['customer', 'dryRun', ...selectors];
         return (
           names
             .filter((name) => !(takesOptions && name in last.fields))

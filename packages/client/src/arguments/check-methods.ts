@@ -28,12 +28,14 @@ export function checkMethods(
     const method: Method = Reflect.get(prototype, name);
     const readers = Object.entries(declared).map(([key, shape]) => readerOf(`${name}()`, key, shape, result));
     const shapes = Object.values(declared);
+    const isSettling = settlingMethod.test(name);
     const [call, keys] = [`${name}()`, Object.keys(declared).map((key) => key.replace('?', ''))];
     const { [name]: checked } = {
       [name](this: Owner, ...values: unknown[]): unknown {
         try {
           for (let at = 0; at < readers.length; at++) values[at] = readers[at](values[at]);
           if (isDestructive) refuseIgnoredOptions(name, values, shapes);
+          if (isSettling) refuseDryRun(name, values, shapes);
           let mistake: string | undefined;
           for (let at = 0; at < shapes.length; at++) mistake ??= mistakeIn(call, keys[at], values[at], shapes[at]);
           const extra = values[shapes.length];
@@ -73,6 +75,17 @@ function refuseIgnoredOptions(method: string, values: readonly unknown[], shapes
         : noSuchOption(name, Object.keys(fields));
       throw badArgument(`${method}() ${fault}. Nothing was changed`);
     }
+  }
+}
+
+/** These take objects that earlier calls returned, so they let undeclared fields pass. */
+const settlingMethod = /^(ack|release|commit)$/;
+
+/** No returned object has `dryRun`, and to ignore it would do what the caller only wants to try. @throws LaneError `bad_argument` */
+function refuseDryRun(method: string, values: readonly unknown[], shapes: readonly Shape[]): void {
+  for (let at = Math.max(0, shapes.length - 1); at < values.length; at++) {
+    if ((values[at] as { readonly dryRun?: unknown } | null | undefined)?.dryRun)
+      throw badArgument(`${method}() has no option dryRun. Nothing was changed`);
   }
 }
 
