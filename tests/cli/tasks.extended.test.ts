@@ -366,6 +366,7 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       await connect(await tokenFor('--grant consume:calls')),
       await connect((await app.client.issueToken({ grants: ['read:calls'], partition: 'b:*' })).token),
     ];
+    await app.client.queue('calls').configure({ forgetAfterSeconds: 3600, accountSeparator: ':' });
     const call = app.queue('calls').declare({ name: 'call' });
     const refs = [await call.enqueue({}, { account: 'b' }), await call.enqueue({}, { account: 'b', delay: '1h' })];
     consumer

@@ -38,7 +38,7 @@ for (const spread of [false, true]) {
       );
     }
 
-    const forced = await broker.client.request('DELETE', `${path}?force=true`, { json: { reason: 'unused' } });
+    const forced = await broker.client.request('DELETE', `${path}?force=true`);
     assert.equal(forced.body.deleted, true);
     const why = await broker.client.request('GET', `/api/v1/why?queue=${reader.name}&partition=${targets[0].name}`);
     assert.deepEqual(

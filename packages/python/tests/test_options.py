@@ -115,14 +115,16 @@ def test_each_option_of_a_call_changes_a_request_that_the_broker_understands(lan
         try:
             USES[function](App(), lambda *target: function(*target, **arguments))
         except LaneError as error:
-            assert (options, error.code) in [(("expect",), "rolled_back"), (("expected_offset",), "offset_conflict")]
+            # The timer's key is taken by the same call without a partition.
+            refusals = {"expect": "rolled_back", "expected_offset": "offset_conflict", "partition": "conflict"}
+            assert [error.code] == [refusals[name] for name in options]
         return set(sent)
 
     lanemq.client.push("x", "x", partition="x")
     monkeypatch.setattr(Transport, "send", record)
     plain = requests_with() | requests_with()
-    # test_outbox.py covers `database`.
-    options = [name for name in parameters(function, optional=True) if name != "database"]
+    # test_outbox.py covers `database`, and test_entities.py `on_missed`.
+    options = [name for name in parameters(function, optional=True) if name not in ("database", "on_missed")]
     assert [name for name in options if requests_with(name) <= plain] == []
     assert [each.message for each in caplog.records if each.levelno >= logging.WARNING] == []
 

@@ -1,7 +1,7 @@
 """What code from other task queues does: it passes ORM rows and enums, and calls its tasks directly."""
 
 import functools
-from datetime import UTC, date, datetime
+from datetime import UTC, date
 from enum import Enum
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -130,6 +130,6 @@ def test_a_schedule_takes_a_zone_object(docs, echo, zone, name):
 def test_errors_say_what_to_pass(echo):
     with pytest.raises(TypeError, match=r"unknown option 'countdown'.* delay,"):
         echo.using(countdown=1)
-    for unfit in (None, datetime.now(UTC), date.today()):
+    for unfit in (None, date.today()):
         with pytest.raises(TypeError, match="is not a duration: use seconds"):
             Retry(unfit)

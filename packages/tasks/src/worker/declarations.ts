@@ -137,7 +137,7 @@ function lackOf(name: string, missing: readonly string[], cause: LaneError): Lan
     cause.status === 403
       ? `Give the worker the manage grant, or run: lanemq configure ${name} ${missing.join(' ')}`
       : 'Remove those options, or use a new queue';
-  const message = `queue ${name} lacks ${missing.join(', ')}: ${cause.message}. ${remedy}`;
+  const message = `queue ${name} lacks ${missing.join(', ')} (${cause.message}). ${remedy}`;
   return new LaneError({ code: cause.code, status: cause.status, message, cause });
 }
 

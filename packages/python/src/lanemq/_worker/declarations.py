@@ -115,7 +115,7 @@ def _lack_of(queue: Queue, missing: list[str], refusal: LaneError) -> LaneError:
     remedy = f"Give the worker the manage grant, or run: lanemq configure {queue.name} {' '.join(missing)}"
     if refusal.status == 409:
         remedy = "Remove those options, or use a new queue"
-    text = f"queue {queue.name!r} lacks {', '.join(missing)}: {refusal}. {remedy}"
+    text = f"queue {queue.name!r} lacks {', '.join(missing)} ({refusal}). {remedy}"
     return LaneError(text, refusal.code, refusal.status)
 
 
