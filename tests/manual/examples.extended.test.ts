@@ -148,16 +148,16 @@ describe('the examples', () => {
   for (const [name, shown] of Object.entries(outputs))
     it(`${name} prints what its guide shows`, async () => assertPrints(name, await run(name), shown));
 
-  it("the guide on retries pauses the account for a response's Retry-After", () => {
+  it("the guide on retries pauses the account for a response's Retry-After", (t) => {
     const [, snippet] = codeBlocks('guides/retries', 'ts');
-    const clock = { parse: Date.parse, now: () => 0 };
+    t.mock.method(Date, 'now', () => 0);
     for (const [after, delayMs] of [
       ['30', 30_000],
       [new Date(30_000).toUTCString(), 30_000],
       [null, 0],
     ]) {
       const response = new Response(null, { status: 429, headers: after === null ? {} : { 'retry-after': after } });
-      assert.throws(() => runInNewContext(snippet, { RetryLater, response, Date: clock }), {
+      assert.throws(() => runInNewContext(snippet, { RetryLater, response }), {
         delayMs,
         pause: 'account',
       });

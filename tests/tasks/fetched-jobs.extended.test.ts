@@ -119,7 +119,7 @@ test('nor does it run while a long seek has reached its lane, but not yet that o
   await enqueue(1, { lane: 'first' });
   await app.client
     .queue('q')
-    .pushMany(Array.from({ length: 30_000 }, (_, value) => ({ partition: `_:${value}`, value })));
+    .pushMany(Array.from({ length: 30_000 }, (_, n) => ({ partition: `_:${n}`, value: { task: 'filler' } })));
   await seek({ toEnd: true });
   await worker.start();
   const ref = await parent.enqueue();
@@ -149,7 +149,9 @@ test('nor in a spread queue, whose shards are rewound at different times', async
   // The home shard, which has the lowest IDs, is rewound last. It has to wait for this account's shard.
   const firsts = (await Promise.all(accounts.map((account) => plain.partition(`${account}:first`).pop()))).flat();
   const [slow] = firsts.sort((a, b) => Number(b.partitionId) - Number(a.partitionId))[0].partition;
-  await plain.pushMany(Array.from({ length: 30_000 }, (_, value) => ({ partition: `${slow}:${value}`, value })));
+  await plain.pushMany(
+    Array.from({ length: 30_000 }, (_, n) => ({ partition: `${slow}:${n}`, value: { task: 'filler' } })),
+  );
   await seek({ toEnd: true });
   await worker.start();
   const timestamp = new Date(Date.now() + 1);
