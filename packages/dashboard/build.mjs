@@ -80,6 +80,10 @@ const withoutUnused = {
         )
         .join('\n'),
     }));
+    // Only the manual shows what an error code means.
+    builder.onLoad({ filter: /(client|protocol)[\\/]dist[\\/]errors\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(/\bmeaning: ('(\\.|[^'\\])*'|"(\\.|[^"\\])*"),?/g, ''),
+    }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/]consumer\.js$/ }, () => ({
       contents: 'export function runConsumer() { throw new Error("the dashboard has no consumer") }',
     }));
