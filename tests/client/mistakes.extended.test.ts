@@ -150,5 +150,5 @@ test('a password in a URL is sent as Basic authentication, and is in no error or
 
 test('control characters in a name are escaped in the log', async () => {
   await client.queue('a\u001b[2J\rforged').wait(false).pop();
-  assert.match(lines[0], /^lanemq: queue a\\u001b\[2J\\u000dforged does not exist/);
+  assert.match(lines[0], /^lanemq: .* \S+\/a%1B%5B2J%0Dforged: queue a\?\[2J\?forged did not exist/);
 });
