@@ -10,7 +10,7 @@ describe('the overview', { skip: withoutBrowser }, () => {
     stage = await Stage.start();
     const orders = stage.client.queue('orders');
     await orders.partition('customer-42').push(1);
-    await orders.group('billing').seek({ toBeginning: true });
+    await orders.partition('customer-42').group('billing').seek({ toBeginning: true });
     await orders.partition('customer-42').pause({ reason: 'under\u202ereview by the fraud prevention team' });
     for (let number = 0; number < 14; number++) {
       const queue = stage.client.queue(number === 0 ? 'abc\u202edef' : `queue-${number}`);
