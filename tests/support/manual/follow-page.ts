@@ -11,7 +11,7 @@ import { matchShown } from './shown-output.ts';
 import { Terminal } from './terminal.ts';
 
 /** Long enough for an install. It only guards against a hang. */
-const commandTimeoutMs = Number(process.env['LANEMQ_COMMAND_TIMEOUT_MS'] ?? 600_000);
+const commandTimeoutMs = Number(process.env['LANEMQ_TEST_COMMAND_TIMEOUT_MS'] ?? 600_000);
 const block = /^(?:<!-- (file|terminal|eventually)(?:: (\S+))? -->\n)?```(\w+)\n(.*?)^```/gms;
 /** A command with its indented continuation lines, and the output up to the next command. */
 const step = /^(?:\$ (.*(?:\n {2}.*)*)\n|(\^C)\n)?((?:(?!\$ |\^C$).*\n)*)/gm;
