@@ -386,7 +386,7 @@ describe('dead letters', () => {
     const other = freshName('other');
     const [third, second, first] = await file(queue, 'p', ['a', 'b', 'c']);
     const bad = [{ toAllGroup: false }, { toAllGroups: 1 }, { toAllGroups: false, partition: 'x' }];
-    for (const json of [{ queue: '' }, { partition: '  ' }, { queue: 7 }, [], 'x', ...bad]) {
+    for (const json of [{ queue: '' }, { partition: '  ' }, { queue: 7 }, [1], 'x', ...bad]) {
       const answer = await replay(first.id, json);
       assert.equal(answer.status, 400, JSON.stringify(json));
       assert.equal(answer.body.success, false);
