@@ -6,7 +6,7 @@
 import type { Times } from '../answers/mod.ts';
 import type { HttpTransport } from '../cluster/transport/forwarded.ts';
 import type { AckItems, PushItems, PushNames, Refusal, RequestId, TenantPlacements } from '../core/mod.ts';
-import type { Caller, ClusterNode, Feature, Siblings, SwitchChange } from '../engine/mod.ts';
+import type { Caller, ClusterNode, Siblings, SwitchChange } from '../engine/mod.ts';
 import type { Coordinator } from '../routing/coordinator.ts';
 import type { Path } from '../routing/delivery.ts';
 import type { Heartbeats } from '../routing/heartbeats.ts';
@@ -57,7 +57,6 @@ export interface OtherMembers {
   readonly owners: readonly KnownOwner[];
   nodes(): readonly MemberFacts[];
   transportTo(node: ClusterNode, shard: number): HttpTransport;
-  allHave(feature: Feature): boolean;
   relay(call: Call, route: Route, to: Destination): void;
   refuseMoved(visit: Visit): void;
   refuseStranger(visit: Visit): void;

@@ -9,7 +9,7 @@ import {
 } from '../../cluster/transport/peer/peer-headers.ts';
 import { PeerTransport } from '../../cluster/transport/peer/peer-transport.ts';
 import type { Peers } from '../../cluster/transport/peer/peers.ts';
-import { allMembersHave, type ClusterNode, type Feature } from '../../engine/mod.ts';
+import type { ClusterNode } from '../../engine/mod.ts';
 import { type KnownOwner, ownerMoved } from '../../routing/shard-owner.ts';
 import { refuseAccess } from '../access/challenge.ts';
 import { anonymousCall } from '../access/enter.ts';
@@ -26,9 +26,6 @@ import { KeyIssuer } from './key-issuer.ts';
 import { LinkServer, type RunLinked } from './link-server.ts';
 import { relay } from './relay.ts';
 
-/** Time for which the features of the members are remembered. */
-const featuresMs = 500;
-
 export abstract class PeerGate implements OtherMembers {
   /** One for each shard, in the order of their numbers. */
   abstract readonly owners: readonly KnownOwner[];
@@ -38,7 +35,6 @@ export abstract class PeerGate implements OtherMembers {
   readonly keys = new KeyIssuer(this);
   protected readonly client: PeerClient;
   readonly #held = new HeldRequests();
-  readonly #features = new Map<Feature, { readonly isCommon: boolean; readonly atMs: number }>();
   readonly #warn: (text: string) => void;
 
   constructor(peers: Peers, services: Services) {
@@ -55,17 +51,6 @@ export abstract class PeerGate implements OtherMembers {
 
   transportTo({ url }: ClusterNode, shard: number): PeerTransport {
     return new PeerTransport(this.client, url, shard, this.#warn);
-  }
-
-  /** `allMembersHave`, cheap enough for every request. */
-  allHave(feature: Feature): boolean {
-    const atMs = performance.now();
-    let known = this.#features.get(feature);
-    if (known === undefined || atMs - known.atMs > featuresMs) {
-      known = { isCommon: allMembersHave(this, feature), atMs };
-      this.#features.set(feature, known);
-    }
-    return known.isCommon;
   }
 
   relay(call: Call, route: Route, to: Destination): void {
