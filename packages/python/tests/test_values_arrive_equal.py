@@ -5,10 +5,12 @@ import asyncio
 import builtins
 import collections
 import contextlib
+import dataclasses
 import datetime as dt
 import decimal
 import email.utils
 import fractions
+import functools
 import ipaddress
 import pathlib
 import types
@@ -135,6 +137,34 @@ def test_a_model_is_refused_only_if_a_private_attribute_would_change(lanemq, app
     cart._discount = 5
     with pytest.raises(ValueError, match=r"cart\._discount is a private attribute"):
         pay.enqueue(cart, 0)
+
+
+@dataclasses.dataclass
+class Basket:
+    total: int
+
+    def __post_init__(self):
+        self.double = 2 * self.total
+
+    @functools.cached_property
+    def label(self):
+        return str(uuid.uuid4())
+
+
+@pytest.mark.parametrize("name", ["double", "discount"])
+def test_a_dataclass_is_refused_only_if_an_attribute_that_is_no_field_would_change(lanemq, app, name):
+    @app.queue("q").task
+    def pay(basket: Basket) -> int:
+        return basket.double
+
+    basket = Basket(2)
+    assert basket.label
+    ref = pay.enqueue(basket)
+    lanemq.drain(app)
+    assert ref.result(0) == 4
+    setattr(basket, name, 5)
+    with pytest.raises(ValueError, match=rf"basket\.{name} is not a field"):
+        pay.enqueue(basket)
 
 
 class Line(BaseModel):

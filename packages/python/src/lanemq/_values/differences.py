@@ -20,6 +20,7 @@ _LOSES_ZONE = "would lose its time zone inside a set or key. Convert it to UTC f
 _TIME_LOSES_ZONE = "would lose its time zone, which has no offset without a date. Pass a datetime, or the zone apart."
 _EXCLUDED = "is excluded from JSON. Use a model without that field."
 _PRIVATE = "is a private attribute, which is not sent, and would arrive as its default. Make it a field."
+_NO_FIELD = "is not a field, so it is not sent, and would arrive changed or not at all. Make it a field."
 _COLLECTIONS = (list, tuple, deque, set, frozenset)
 _BYTES_ADVICE = (
     "Declare bytes as `bytes`, outside a union with `str`. In a model, set both ser_json_bytes and val_json_bytes, "
@@ -130,6 +131,9 @@ def _of_objects(sent: Any, received: Any, place: str, seen: _Seen) -> Iterator[D
             if field.compare or not field.name.startswith("_"):
                 # The class computes a field without `init` again.
                 yield from (each if field.init else each._replace(kind="converted") for each in of_field(field.name))
+        for name in _added_attributes(sent):
+            if any(each.kind != "equal" for each in of_field(name)):
+                yield Difference("changed", f"{place}.{name}", _NO_FIELD)
         return
     for name, info in kind.model_fields.items():
         for each in of_field(name):
@@ -141,6 +145,13 @@ def _of_objects(sent: Any, received: Any, place: str, seen: _Seen) -> Iterator[D
             yield Difference("changed", f"{place}.{name}", _PRIVATE)
     if (sent.model_fields_set ^ received.model_fields_set) & kind.model_fields.keys():
         yield Difference("converted", place, "would arrive with all its fields set. Pass them all, or move the model.")
+
+
+def _added_attributes(value: Any) -> list[str]:
+    """The public attributes of a dataclass that are not fields. A descriptor, such as a cache, computes its own."""
+    kind = type(value)
+    names = (name for name in getattr(value, "__dict__", ()) if name not in kind.__dataclass_fields__)
+    return [name for name in names if not name.startswith("_") and not hasattr(getattr(kind, name, None), "__get__")]
 
 
 def _unbound(value: Any) -> Any:
