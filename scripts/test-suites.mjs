@@ -116,6 +116,7 @@ const oneShardFiles = {
   'manual/site': 'starts no broker',
   'cluster/network/': 'sets its own shards',
   'python/': 'starts its own brokers',
+  'queen-comparison/': 'compares with a single node',
   'tasks/': 'starts its own brokers',
   'releases/parity-': 'sets its own shards',
   'tier/aws': 'sets its own shards',

@@ -25,6 +25,7 @@ const entryPoints: readonly string[] = [
   'scripts/signatures/mod.ts',
   'tests/support/fuzz/main.ts',
   'tests/other-clients/queen-rust.ts',
+  'tests/queen-comparison/main.ts',
   'examples/event-sourcing/main.ts',
   'examples/saas/main.ts',
   'examples/steps/server.ts',
