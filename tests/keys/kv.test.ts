@@ -346,7 +346,7 @@ describe('keys', () => {
     ['an unknown operation', { op: 'swap', ns, key }, 'kv_unknown_op'],
     ['no prefix', { op: 'getPrefix', ns, prefix: '' }, 'kv_prefix_required'],
     ['a tenant', { ...put, tenant: 't' }, 'kv_tenant_not_an_input'],
-    ['a sum in fractions', { op: 'incr', ns, key, delta: 0.5, ...forever }, 'kv_bad_body'],
+    ['a delta beyond 2^53', { op: 'incr', ns, key, delta: 2 ** 53, ...forever }, 'kv_bad_body'],
     ['two writes of one key', [put, { op: 'delete', ns, key }], 'kv_duplicate_key_in_call'],
     ['too many operations', Array.from({ length: 257 }, () => ({ op: 'get', ns, key })), 'kv_too_many_ops'],
     ['too many keys', { op: 'getMany', ns, keys: Array.from({ length: 1025 }, String) }, 'kv_too_many_keys'],

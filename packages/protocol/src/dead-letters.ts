@@ -33,6 +33,8 @@ export interface DeadLetter<T = unknown> {
   readonly retryCount: number;
   /** ISO time at which the message was dead-lettered. */
   readonly failedAt: string;
+  /** True if the payload is stored encrypted. */
+  readonly isEncrypted?: boolean;
 }
 
 /** A page of dead letters, newest failure first. */

@@ -1,7 +1,13 @@
 /** Queue options as they apply. The API lists Queen MQ's defaults, some of which have no effect until they are set. */
 
 import { limits } from './limits.ts';
-import { type QueueOptionName, type QueueOptions, queueOptionTable, sparseQueueOptions } from './queue-options.ts';
+import {
+  optInOptions,
+  type QueueOptionName,
+  type QueueOptions,
+  queueOptionTable,
+  sparseQueueOptions,
+} from './queue-options.ts';
 
 export interface EffectiveOption {
   readonly option: string;
@@ -31,6 +37,8 @@ export function effectiveOptions(options: QueueOptions, setOptions: readonly str
     retryDelay: byPolicy(options.retryDelay, 0),
     maxDeliveries: [0, `at most ${limits.lostLeasesMax} expired leases with retry policy backoff`],
   };
+  for (const name of optInOptions)
+    if (options[name]) unlessSet[name] ??= [0, `${options[name]} is stored without effect`];
   const overridden: Effects = {};
   if (retrySchedule.length > 0 && retryPolicy !== 'backoff')
     overridden.retryPolicy = ['backoff', 'implied by retrySchedule'];

@@ -39,7 +39,7 @@ export interface KvOperationBody {
   readonly expect?: number;
   /** If the condition fails, the whole call is aborted. */
   readonly required?: boolean;
-  /** For `incr`: an integer. */
+  /** For `incr`: the amount to add. Fractions are added exactly. */
   readonly delta?: number;
   /** For `incr`: lower and upper bound of the result. */
   readonly min?: number;
@@ -110,6 +110,8 @@ export interface KvWriteResult {
   readonly value?: unknown;
   /** Version of that value, or of the deletion. Missing when the key did not exist. */
   readonly version?: number;
+  /** After a put with `ttlSeconds`: ISO time at which the key expires. */
+  readonly expiresAt?: string;
 }
 
 /** Result of one operation. */

@@ -10,6 +10,8 @@ export interface LockOperationBody {
   readonly op: LockOperationName;
   /** Name of the lock: 1 to 256 bytes, without control characters and `#`. */
   readonly name: string;
+  /** Locks of different namespaces are independent. The same for all operations of a call; at most 52 of `a-z0-9._-`. */
+  readonly namespace?: string;
   /** The holder's name, at most 256 bytes. An owner that acquires again keeps its slot. */
   readonly owner?: string;
   /** For `acquire` and `renew`: time to live in seconds. */
@@ -49,6 +51,8 @@ interface LockResultPlace {
   /** Index of the operation in the call, from 0. */
   readonly index: number;
   readonly name: string;
+  /** Present if the operation has one. */
+  readonly namespace?: string;
 }
 
 /** A slot that the caller holds now. */
@@ -127,6 +131,8 @@ export type LockRefusalReason =
   | 'locks_bad_body'
   | 'locks_unknown_op'
   | 'locks_bad_name'
+  | 'locks_bad_namespace'
+  | 'locks_mixed_namespaces'
   | 'locks_ttl_required'
   | 'locks_bad_ttl'
   | 'locks_bad_owner'

@@ -289,6 +289,7 @@ export type { AppendBody, ConditionalMessage, MessageHeaders, NewMessage, PushBo
 export {
   accountLimitOptions,
   isDefaultOption,
+  optInOptions,
   type QueueOptionChanges,
   type QueueOptionName,
   type QueueOptions,

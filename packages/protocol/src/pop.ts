@@ -69,7 +69,7 @@ export interface Delivery {
   readonly rateLimited?: true;
   /** True: the group gets the newest message of each partition only. */
   readonly conflation?: true;
-  /** True: the pop asked for conflation, but the group was registered without it. */
+  /** True: the pop's `conflation` differs from the group's, which applies. */
   readonly conflationConflict?: true;
   /** Values that the broker chose for omitted parameters. */
   readonly autopilot?: { readonly partitions: number; readonly batch: number };

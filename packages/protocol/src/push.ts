@@ -59,6 +59,8 @@ export interface PushResult {
   readonly queueName: string;
   /** `duplicate`: the partition already holds this transactionId; ID and offset are those of the original. */
   readonly status: 'queued' | 'duplicate' | 'conflict' | (string & {});
+  /** With the status `error`: the reason, unless the item was too large. */
+  readonly error?: string;
   /** With the status `conflict`: the partition's next offset. */
   readonly nextOffset?: number;
   /** Absent when the item was not stored. */

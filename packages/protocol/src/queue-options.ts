@@ -269,6 +269,9 @@ export const accountLimitOptions = [
   'maxSizePerAccount',
 ] as const;
 
+/** Queen MQ stores these without effect. Here they apply only while they are in `setOptions`. */
+export const optInOptions = ['ttl', 'maxSize', 'minPopWaitTime', 'priority'] as const;
+
 /** Options that responses leave out while they have their default, and that release 0.3 ignores. */
 export const sparseQueueOptions = [
   'retryPolicy',

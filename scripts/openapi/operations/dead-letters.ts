@@ -21,7 +21,7 @@ export interface DeadLetters {
   /** Lists dead letters, newest first. A page ends at 8 MiB. */
   listDeadLetters: {
     route: 'GET dlq';
-    query: Q.ByQueue & DeadLetterFilter & Q.Page<'deadLetter'> & { where?: string };
+    query: Q.ByQueue & DeadLetterFilter & Q.Page<'deadLetter'> & { where?: string; namespace?: string };
     200: P.DeadLetterPage;
   };
   /** Deletes all matches, in steps. */

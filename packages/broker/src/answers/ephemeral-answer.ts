@@ -60,10 +60,12 @@ export function eventPlaces(id: string): EphemeralPlace[] | undefined {
   return places.every((place) => place !== undefined) ? places : undefined;
 }
 
+/** @param firstAttempt the `attempts` of a first delivery */
 export function writeEphemeralPop(
   writer: ByteWriter,
   queue: string,
   { incarnation, messages }: EphemeralDelivered,
+  firstAttempt = 0,
 ): void {
   writer.raw(queueIs);
   writer.jsonText(queue);
@@ -75,7 +77,7 @@ export function writeEphemeralPop(
     writer.raw(quotePartitionIs);
     writer.jsonText(partition);
     writer.raw(attemptsAre);
-    writer.integer(attempts);
+    writer.integer(firstAttempt + attempts);
     writer.raw(payloadIs);
     writer.copy(bytes, start, payloadEnd);
     writer.byte(closeBrace);

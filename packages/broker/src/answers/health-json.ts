@@ -3,7 +3,7 @@ import type { Health } from '@lanemq/protocol';
 import type { HealthReport } from '../engine/mod.ts';
 
 /** Version of the API contract, as clients know it. */
-const contractVersion = '2.6.0';
+const contractVersion = '3.0.0';
 
 /** Facts about a broker that do not depend on its condition. */
 export interface BrokerFacts {

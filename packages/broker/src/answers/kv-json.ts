@@ -45,25 +45,26 @@ function membersText(result: KvResult, times: Times): string {
       return `${JSON.stringify(facts).slice(0, -1)},"rows":${rowsText(rows, keysOnly, times)}}`;
     }
     default: {
-      const { key, reason, version, value } = result;
+      const { key, reason, version, value, expiresUs, showsVersion } = result;
       // Joined as text, because many transactions write a key: an object of these members takes three times as long.
       const why = reason === null ? '' : `,"reason":"${reason}"`;
-      const versionText = version === 0 ? '' : `,"version":${version}`;
+      const expiry = expiresUs === undefined ? '' : `,"expiresAt":"${times.text(expiresUs)}"`;
+      const versionText = version === 0 && !showsVersion ? '' : `,"version":${version}`;
       const valueText = value === null ? '' : `,"value":${value}`;
-      return `{"op":"${op}","applied":${reason === null},"key":${JSON.stringify(key)}${why}${versionText}${valueText}}`;
+      return `{"op":"${op}","applied":${reason === null},"key":${JSON.stringify(key)}${why}${versionText}${expiry}${valueText}}`;
     }
   }
 }
 
 /** The JSON text of {@link Json.KvPreconditionLost}. */
 export function kvLostText({ item, lost }: KvLost): string {
-  const { reason, version, value } = lost;
+  const { reason, version, value, showsVersion } = lost;
   const facts: Json.KvPreconditionLost = {
     ok: false,
     reason: 'kv_precondition',
     failedIndex: item,
     kvReason: reason,
-    ...(version === 0 ? {} : { version }),
+    ...(version === 0 && !showsVersion ? {} : { version }),
   };
   return withValue(facts, value);
 }

@@ -11,6 +11,7 @@ import {
   type PushOutcome,
   pushSlice,
   type Refusal,
+  readingQueueOffset,
 } from '../core/mod.ts';
 import type { Times } from './iso-time.ts';
 import { writeUuid } from './pop-answer.ts';
@@ -28,6 +29,9 @@ const duplicateOf = asciiBytes(',"status":"duplicate","offset":');
 const dueAtIs = asciiBytes(',"dueAt":"');
 const conflictAt = asciiBytes(',"status":"conflict","nextOffset":');
 const failed = asciiBytes(',"status":"error"');
+const notPushable = asciiBytes(
+  ',"error":"a reading queue gets its messages only from its sources: push to one of those"',
+);
 
 const openBracket = 91;
 const closeBracket = 93;
@@ -102,6 +106,7 @@ export function writePushAnswer(
     const status = statuses[i];
     if (status === itemStatus.error) {
       writer.raw(failed);
+      if (offsets[i] === readingQueueOffset) writer.raw(notPushable);
     } else {
       writer.raw(status === itemStatus.queued ? queuedAt : status === itemStatus.duplicate ? duplicateOf : conflictAt);
       writer.integer(offsets[i]);

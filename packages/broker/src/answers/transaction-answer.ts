@@ -54,6 +54,7 @@ export function writeCommitted(
   items: TransactionItems,
   committed: Committed,
   countsOnly = false,
+  asQueen = false,
 ): void {
   const { request, order } = items;
   const { kv, timers } = committed;
@@ -76,7 +77,7 @@ export function writeCommitted(
   for (const [opIndex, outcome] of timers.entries()) {
     next();
     const index = order.length + kv.length + opIndex;
-    writer.text(JSON.stringify({ index, type: 'timer', opIndex, ...timerResultJson(outcome, times) }));
+    writer.text(JSON.stringify({ index, type: 'timer', opIndex, ...timerResultJson(outcome, times, asQueen) }));
   }
   for (let opIndex = 0; opIndex < request.positions.length; opIndex++) {
     next();
@@ -167,7 +168,8 @@ export function rolledBackText(
 ): string {
   if (outcome.reason === 'kv_precondition') {
     const { item, lost } = outcome;
-    const error = `QTXN the required ${lost.op} of the key ${lost.key} did not apply: ${lost.reason}; ${nothingDone}`;
+    // Clients log this text, and a key may hold personal data.
+    const error = `QTXN the required ${lost.op} in kv[${item}] did not apply: ${lost.reason}; ${nothingDone}`;
     const { reason: _, ...facts } = refusedTransactionJson(identity, stampUs, 'kv_precondition', error);
     const lostText = kvLostText({ item: items.order.length + item, lost });
     return `${JSON.stringify(facts).slice(0, -1)},${lostText.slice(1)}`;

@@ -4,6 +4,7 @@ import type { ScannedKv, SentTimerOperation } from '../codec/mod.ts';
 import {
   type Grants,
   type KvOperation,
+  lockKeysOf,
   lockNamespace,
   type PartitionScope,
   type PushNames,
@@ -117,9 +118,13 @@ export const keyInPath: GrantRule = {
 
 export const lockOperations: BodyRule = {
   action: 'keys',
-  text: '`keys`',
-  body: (body: Scanned<{ operations: readonly { name: string }[] }>, grants) =>
-    body.ok ? first(body.operations, ({ name }) => grants.missing('keys', name)) : null,
+  text: '`keys`; with a namespace, on `queen-locks.NAMESPACE`',
+  body: (body: Scanned<{ operations: readonly { name: string }[]; namespace: string }>, grants) => {
+    if (!body.ok) return null;
+    // A grant on a name must not open that lock in every namespace.
+    if (body.namespace) return grants.missing('keys', lockKeysOf(body.namespace));
+    return first(body.operations, ({ name }) => grants.missing('keys', name));
+  },
 };
 
 export const pushed: BodyRule = { action: 'push', text: '`push`', body: pushedItems };

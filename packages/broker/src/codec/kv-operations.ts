@@ -261,15 +261,17 @@ class FieldReader {
   }
 
   #increment(namespace: string): KvOperation {
-    const delta = this.#integer('delta');
+    const delta = this.#number('delta');
     if (delta === null) throw new Fault('kv_bad_body', 'incr needs delta');
+    if (Math.abs(delta) > Number.MAX_SAFE_INTEGER)
+      throw new Fault('kv_bad_body', 'delta must be between -2^53 and 2^53');
     return {
       op: 'incr',
       namespace,
       key: this.#key(),
       delta,
-      min: this.#integer('min') ?? Number.MIN_SAFE_INTEGER,
-      max: this.#integer('max') ?? Number.MAX_SAFE_INTEGER,
+      min: this.#number('min') ?? Number.MIN_SAFE_INTEGER,
+      max: this.#number('max') ?? Number.MAX_SAFE_INTEGER,
       ttlSeconds: this.#ttlSeconds(),
       isRequired: this.#required(),
     };
@@ -316,6 +318,12 @@ class FieldReader {
     const value = this.#fields.get(name) ?? null;
     if (value === null || (typeof value === 'number' && Number.isSafeInteger(value))) return value;
     throw new Fault('kv_bad_body', `${name} must be a whole number`);
+  }
+
+  #number(name: string): number | null {
+    const value = this.#fields.get(name) ?? null;
+    if (value === null || (typeof value === 'number' && Number.isFinite(value))) return value;
+    throw new Fault('kv_bad_body', `${name} must be a number`);
   }
 
   #flag(name: string): boolean {
@@ -403,7 +411,10 @@ export function scanTransactionKv(body: JsonScanner, at: number, end: number): S
     const operations = operationsOf(scan.list(at));
     checkCall(operations, limits.kvTransactionKeysMax);
     if (operations.some(({ op }) => op === 'getPrefix')) {
-      throw new Fault('kv_get_prefix_not_allowed_in_transaction', 'a transaction cannot read keys by their prefix');
+      throw new Fault(
+        'kv_get_prefix_not_allowed_in_transaction',
+        'a transaction cannot have getPrefix: send it to /api/v1/kv',
+      );
     }
     return { ok: true, operations };
   });

@@ -18,6 +18,8 @@ export type ScannedLocks =
   | {
       readonly ok: true;
       readonly operations: readonly LockOperation[];
+      /** Of all the locks; '' = none. */
+      readonly namespace: string;
       /** How long the only operation, an acquire, may wait. */
       readonly waitMs: number;
     }
@@ -28,6 +30,7 @@ const grantFields = namesOf<LockAcquireResult | LockRenewResult | LockHolderDeta
   op: true,
   index: true,
   name: true,
+  namespace: true,
   acquired: true,
   renewed: true,
   already: true,
@@ -43,7 +46,7 @@ const grantFields = namesOf<LockAcquireResult | LockRenewResult | LockHolderDeta
 });
 
 function declared(op: LockOperationName, names: (keyof LockOperationBody)[], extras?: string[]): DeclaredFields {
-  return new DeclaredFields(`the operation ${op}`, ['op', 'name', ...names], extras);
+  return new DeclaredFields(`the operation ${op}`, ['op', 'name', 'namespace', ...names], extras);
 }
 
 const listFields = new DeclaredFields('the body', ['operations']);
@@ -81,7 +84,7 @@ export function scanLocksBody(body: Uint8Array): ScannedLocks {
       const undeclared = operationFields[op].faultIn(Object.entries(list[index]));
       if (undeclared !== null) throw new Fault('locks_bad_body', `operation ${index}: ${undeclared}`);
     }
-    return { ok: true, operations, waitMs };
+    return { ok: true, operations, namespace: namespaceOf(list), waitMs };
   } catch (error) {
     if (error instanceof Fault) return { ok: false, reason: error.reason, message: error.message };
     throw error;
@@ -198,6 +201,22 @@ function checkCall(operations: readonly LockOperation[]): void {
   if (slots <= limits.lockCallSlotsMax) return;
   const text = `the call names ${slots} slots, at most ${limits.lockCallSlotsMax} are allowed; a get counts as ${slotsOfGet}`;
   throw new Fault('locks_too_many_keys', text);
+}
+
+/** With its prefix, it must be a valid key-value namespace. */
+const namespaceForm = /^(?!queen-)([a-z0-9][a-z0-9._-]{0,51})?$/;
+
+function namespaceOf(list: readonly Fields[]): string {
+  const [namespace = '', ...others] = list.map((fields) => fields['namespace'] ?? '');
+  if (typeof namespace !== 'string' || !namespaceForm.test(namespace)) {
+    const form = 'at most 52 of the characters a-z, 0-9, ".", "_" and "-"';
+    throw new Fault(
+      'locks_bad_namespace',
+      `namespace must be ${form}, and begin with a letter or a digit but not with "queen-"`,
+    );
+  }
+  if (others.every((other) => other === namespace)) return namespace;
+  throw new Fault('locks_mixed_namespaces', 'the locks of one call must have one namespace: send one call for each');
 }
 
 function waitOf(list: readonly Fields[]): number {

@@ -226,7 +226,7 @@ class TransactionScan {
     if (at < end && bytes[at] === ascii.lowerN) return scanner.value(at, 1);
     if (at >= end || bytes[at] !== ascii.bracketOpen) {
       scanner.value(at, 1);
-      throw new Refused(`"${arrayNames[name]}" is not an array`, true);
+      throw new Refused(`"${arrayNames[name]}" is not an array: send it as one, at the TOP LEVEL of the body`, true);
     }
     if (name === property.kv) return this.#keys(at);
     if (name === property.timers) return this.#timerList(at, tools);

@@ -119,6 +119,7 @@ export {
   type LockResult,
   listLocks,
   lockKey,
+  lockKeysOf,
   lockNamespace,
   nextFreeUs,
 } from './decisions/locks.ts';
@@ -137,6 +138,7 @@ export {
   type PopOutcome,
   type PushOutcome,
   type Refusal,
+  readingQueueOffset,
   refusal,
 } from './decisions/outcomes.ts';
 export {

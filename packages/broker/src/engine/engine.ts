@@ -147,6 +147,7 @@ export interface ConfigureRequest {
   /** See `ConfigureCommand`. */
   readonly isStrict?: boolean;
   readonly isLiteral?: boolean;
+  readonly clearedLabels?: readonly ('namespace' | 'task')[];
 }
 
 export interface DeleteQueueOutcome {

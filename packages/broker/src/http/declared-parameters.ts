@@ -14,7 +14,7 @@ export const queryParameters: Readonly<Record<string, readonly string[]>> = {
   'DELETE /api/v1/consumer-groups/*/queues/*': ['deleteMetadata', 'dryRun'],
   'GET /api/v1/consumer-groups': ['limit', 'offset'],
   'GET /api/v1/consumer-groups/lagging': ['limit', 'offset', 'minLagSeconds'],
-  'GET /api/v1/dlq': ['queue', 'consumerGroup', 'error', 'cause', 'partition', 'from', 'to', 'offset', 'limit', 'where'],
+  'GET /api/v1/dlq': ['queue', 'consumerGroup', 'error', 'cause', 'partition', 'from', 'to', 'offset', 'limit', 'where', 'namespace'],
   'DELETE /api/v1/dlq': ['queue', 'consumerGroup', 'error', 'cause', 'partition', 'from', 'to', 'dryRun'],
   'GET /api/v1/analytics/dlq-signatures': ['queue', 'limit', 'keepStatusCodes', 'top'],
   'POST /api/v1/dlq/*/replay': ['queue', 'consumerGroup', 'partition'],

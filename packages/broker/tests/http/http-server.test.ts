@@ -191,7 +191,7 @@ describe('routes', () => {
     const healthy = await ask(server.port, 'GET', '/health');
     assert.equal(healthy.status, 200);
     const body = JSON.parse(healthy.body);
-    assert.deepEqual([body.status, body.engine, body.version], ['healthy', 'raft', '2.6.0']);
+    assert.deepEqual([body.status, body.engine, body.version], ['healthy', 'raft', '3.0.0']);
     assert.deepEqual([body.lanemq, body.instance], ['1.2.3', '5d0c']);
     assert.deepEqual(body.raft, {
       role: 'leader',

@@ -353,10 +353,8 @@ export class Admin extends Inventory {
    * @example
    * console.log(await client.admin.getQueueDetail('orders'));
    */
-  async getQueueDetail(name: string, parameters: ListParameters = {}): Promise<QueueFiguresDetail> {
-    const detail = await this.get<QueueFiguresDetail>(`/api/v1/status/queues/${pathSegment(name)}`, parameters);
-    // With `--compat queen`, the broker sends an object.
-    return typeof detail.queue === 'object' && 'config' in detail ? { ...detail, queue: name } : detail;
+  getQueueDetail(name: string, parameters: ListParameters = {}): Promise<QueueFiguresDetail> {
+    return this.get(`/api/v1/status/queues/${pathSegment(name)}`, parameters);
   }
 
   /**

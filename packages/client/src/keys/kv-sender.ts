@@ -3,7 +3,6 @@ import { type KvOperationBody, type KvPreconditionLost, type KvResult, limits } 
 import { arrayIn, objectIn } from '../transport/answers.ts';
 import { Merger } from '../transport/merger.ts';
 import { jsonOf } from '../transport/snapshot.ts';
-import { strictHeaders } from '../transport/strict.ts';
 import type { Transport } from '../transport/transport.ts';
 import { KeyOrder, keyName } from './key-order.ts';
 
@@ -35,12 +34,10 @@ export class KvSender {
     operations: readonly KvOperationBody[],
   ): Promise<{ readonly results: readonly KvResult[] } | KvPreconditionLost> {
     const bodyText = jsonOf(operations) as string;
-    const headers = strictHeaders(this.#transport.log);
     const call = {
       method: 'POST',
       path: '/api/v1/kv',
       bodyText,
-      headers,
       repeatable: operations.every(isRepeatable),
     } as const;
     const answer = await this.#transport.calls.add(this.order.run(operations, false, () => this.#transport.send(call)));

@@ -144,9 +144,9 @@ function conditionFields({ expect }: KvCondition): Pick<KvOperationBody, 'expect
   throw badArgument(`expect must be a version, or 0 for a key that must not exist, got ${shown(expect)}`);
 }
 
-function checkWhole(name: string, value: number | undefined): void {
-  if (value === undefined || Number.isSafeInteger(value)) return;
-  throw badArgument(`${name} must be a whole number, got ${shown(value)}`);
+function checkAmount(name: string, value: number | undefined): void {
+  if (value === undefined || (Number.isFinite(value) && Math.abs(value) <= Number.MAX_SAFE_INTEGER)) return;
+  throw badArgument(`${name} must be a number between -2^53 and 2^53, got ${shown(value)}`);
 }
 
 function checkValue(value: unknown): void {
@@ -173,9 +173,9 @@ export const kvOperation = {
   }),
   incr(ns: string, key: string, delta: number, options: KvExpiry & KvBounds): KvOperationBody {
     const { min, max } = options;
-    checkWhole('delta', delta);
-    checkWhole('min', min);
-    checkWhole('max', max);
+    checkAmount('delta', delta);
+    checkAmount('min', min);
+    checkAmount('max', max);
     const bounds = { ...(min === undefined ? {} : { min }), ...(max === undefined ? {} : { max }) };
     return { op: 'incr', ns, key, delta, ...expiryFields(options), ...bounds };
   },
@@ -332,7 +332,7 @@ export class KeyValue {
   }
 
   /**
-   * Adds a whole number; a key that does not exist counts as 0. The expiry in `options` applies only to a new key: a key that
+   * Adds a number; a key that does not exist counts as 0. The expiry in `options` applies only to a new key: a key that
    * exists keeps its own. With `min` or `max` a sum beyond them is refused with the reason `limit`.
    *
    * @example

@@ -17,7 +17,6 @@ import { durationMillis } from '../duration.ts';
 import { type OutgoingItem, validateOutgoing } from '../producer/push.ts';
 import { arrayIn, badArgument, checkName, objectIn, pathSegment, queryOf, shown } from '../transport/answers.ts';
 import { snapshot } from '../transport/snapshot.ts';
-import { strictHeaders } from '../transport/strict.ts';
 import type { Transport } from '../transport/transport.ts';
 import type { QueueBuilder } from './queue-builder.ts';
 import type { Mode } from './queue-calls.ts';
@@ -189,12 +188,10 @@ export async function sendTimers(
   operations: readonly TimerOperationBody[],
   repeatable: boolean,
 ): Promise<TimerResult[]> {
-  const headers = strictHeaders(transport.log);
   const answer = await transport.send({
     method: 'POST',
     path: '/api/v1/timers',
     body: { operations },
-    headers,
     repeatable,
   });
   return arrayIn<TimerResult>(answer, objectIn<{ readonly results?: unknown }>(answer).results, operations.length);

@@ -6,7 +6,6 @@ import { limits, type TransactionBatchResult } from '@lanemq/protocol';
 import { LaneError } from '../errors.ts';
 import { arrayIn, objectIn } from '../transport/answers.ts';
 import { Merger, mergedSizeMax, type RequestOptions } from '../transport/merger.ts';
-import { strictHeaders } from '../transport/strict.ts';
 import { type Answer, type Call, type Hop, refusalOf, type Transport } from '../transport/transport.ts';
 
 interface Attempt {
@@ -50,7 +49,6 @@ export class TransactionSender {
       method: 'POST',
       path: '/api/v1/transaction',
       bodyText,
-      headers: strictHeaders(this.#transport.log),
       ...options,
       attempt: (hop) => this.#attempt({ call, hop }, size, acked),
     };
@@ -78,7 +76,6 @@ export class TransactionSender {
         method: 'POST',
         path: '/api/v1/transaction/batch',
         bodyText,
-        headers: strictHeaders(this.#transport.log),
         signal,
         hasKey: false,
       });

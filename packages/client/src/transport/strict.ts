@@ -6,3 +6,6 @@ const strict = { prefer: 'handling=strict' } as const;
 export function strictHeaders(log: Log): Readonly<Record<string, string>> {
   return log.toleratesMistakes ? {} : strict;
 }
+
+/** On pops and `configure` the preference has an effect in every mode, so those calls choose for themselves. */
+export const alwaysStrictPath = /^\/api\/v1\/(?!pop|configure)/;

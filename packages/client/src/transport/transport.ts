@@ -44,6 +44,7 @@ import { Revocations } from './revocations.ts';
 import { ShardMap } from './shard-map.ts';
 import { SilenceWatch } from './silence-watch.ts';
 import { jsonOf } from './snapshot.ts';
+import { alwaysStrictPath, strictHeaders } from './strict.ts';
 
 /** A binary form of an answer. */
 export interface BinaryForm {
@@ -651,6 +652,7 @@ export class Transport {
     stop: RequestStop,
   ): FetchInit {
     const headers = this.#headersWith(url, token);
+    if (alwaysStrictPath.test(call.path)) Object.assign(headers, strictHeaders(this.log));
     if (call.headers !== undefined) Object.assign(headers, call.headers);
     if (key !== null) headers[idempotencyKeyHeader] = key.text;
     if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;

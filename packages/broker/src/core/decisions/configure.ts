@@ -2,6 +2,7 @@
 import {
   accountLimitOptions,
   isDefaultOption,
+  optInOptions,
   type QueueOptionName,
   type QueueOptions,
   type QueueOptionValue,
@@ -16,7 +17,7 @@ import { defaultOptions, type Queue } from '../state/queue.ts';
 import { accountOptionsRefusal, accountRecord } from './accounts.ts';
 import { type DecisionContext, findQueue, nameRefusal, passTime } from './decision.ts';
 import { formerFilters, keepFilters } from './deleted-filters.ts';
-import { optionFaults } from './option-faults.ts';
+import { inertFault, optionFaults, sinkHoldRefusal } from './option-faults.ts';
 import type { Refusal } from './outcomes.ts';
 import { joinPools, keepPools } from './pools.ts';
 import { oneQueue, tooManyRefusal } from './quota.ts';
@@ -33,8 +34,10 @@ export interface ConfigureCommand {
   readonly reading?: ReadingChange;
   /** True: options that would do nothing or lose messages are refused. Queen MQ's clients get a warning. */
   readonly isStrict?: boolean;
-  /** As in Queen MQ, no option implies another. */
+  /** As in Queen MQ, no option implies another, and the `optInOptions` are stored without effect. */
   readonly isLiteral?: boolean;
+  /** Labels that become empty. */
+  readonly clearedLabels?: readonly ('namespace' | 'task')[];
   /** See `planRoute`. */
   readonly canExtendReaders?: () => boolean;
 }
@@ -109,9 +112,14 @@ export function decideConfigure(
     const isUnasked = isSentBack
       ? isUnchanged
       : hasUnasked && sentUnasked.includes(name) && read.value === defaults[name];
-    if (value !== null && !isUnasked) asked.push(name);
+    const isInert = command.isLiteral && optInOptions.some((each) => each === name);
+    if (value !== null && !isUnasked) {
+      if (!isInert) asked.push(name);
+      else if (read.value !== 0 && !(wasSet && isUnchanged))
+        faults.push(inertFault(command.queue, name, Number(read.value)));
+    }
     // A default that the user did not ask for replaces another value. An equal value stays as it was set.
-    if (asked.includes(name) || (value !== null && wasSet && isUnchanged && (isMerged || isSentBack)))
+    if (asked.includes(name) || (value !== null && wasSet && isUnchanged && (isMerged || isSentBack || isInert)))
       setOptions.push(name);
     options[name] = read.value;
   }
@@ -120,6 +128,8 @@ export function decideConfigure(
   const unfit = accountOptionsRefusal(existing, options as unknown as QueueOptions, isReading);
   if (unfit !== null) return unfit;
   const planned = { name: command.queue, options: options as unknown as QueueOptions, setOptions, asked };
+  const unheld = command.isLiteral ? sinkHoldRefusal(planned) : null;
+  if (unheld !== null) return unheld;
   faults.push(...optionFaults(context, planned, existing, command.reading));
   if (isSentBack && asked.includes('ttl') && options['ttl'] === defaults.ttl)
     faults.push(`ttl ${defaults.ttl} is also shown for a queue without one: send ttl: null for none, or ttl by itself`);
@@ -137,8 +147,8 @@ export function decideConfigure(
     number: existing?.number ?? state.nextQueueNumber,
     tenant,
     name: command.queue,
-    namespace: command.namespace || (existing?.namespace ?? ''),
-    task: command.task || (existing?.task ?? ''),
+    namespace: labelOf(command, existing, 'namespace'),
+    task: labelOf(command, existing, 'task'),
     options: options as unknown as QueueOptions,
     ...(existing !== undefined && idsSinceUs > existing.createdAtUs && { idsSinceUs }),
     setOptions,
@@ -154,6 +164,10 @@ export function decideConfigure(
   applyRoute(queue);
   if (labelKey(queue) !== labels) joinPools(context, queue);
   return queue;
+}
+
+function labelOf(command: ConfigureCommand, queue: Queue | undefined, name: 'namespace' | 'task'): string {
+  return command.clearedLabels?.includes(name) ? '' : command[name] || (queue?.[name] ?? '');
 }
 
 /** A retention period turns retention on, and either name of the dead-letter queue turns it off or resets it, unless the command says otherwise. */

@@ -15,6 +15,7 @@ import { referencedValueLengthMin } from '../state/request-values.ts';
 import { isSealed, opened, unreadableValue } from '../state/sealing.ts';
 import { type DecisionContext, followsQueen } from './decision.ts';
 import { clientResult, type Namespaced, storedOperation } from './kv-scope.ts';
+import { decimalSum } from './kv-sum.ts';
 import type { Refusal } from './outcomes.ts';
 import { kindQuotaRefusal } from './quota.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
@@ -79,7 +80,7 @@ export interface KvRow extends KvEntry {
  *   absent    the key must have a version, and does not exist
  *   version   the key has another version
  *   limit     the sum would be beyond a bound
- *   type      the value is no whole number
+ *   type      the value is no number, or lies beyond ±2^53
  */
 export type KvReason = 'exists' | 'absent' | 'version' | 'limit' | 'type';
 
@@ -92,6 +93,10 @@ export interface KvWriteResult {
   readonly value: string | null;
   /** Version of the value, or of the deletion; 0 = the key does not exist. */
   readonly version: number;
+  /** Of a put that applied, if the key expires. */
+  readonly expiresUs?: number;
+  /** The response shows a version of 0 too. */
+  readonly showsVersion?: true;
 }
 
 export type KvResult =
@@ -247,7 +252,7 @@ export function planKv(
         break;
       }
       default: {
-        const result = write(context, planned, operation);
+        const result = (followsQueen(context) ? writeAsQueen : write)(context, planned, operation);
         const { reason } = result;
         isUnreadable ||= isSealed(result.value);
         if (isUnreadable) return unreadableValue;
@@ -397,15 +402,33 @@ function write(context: DecisionContext, planned: PlannedKeys, operation: KvWrit
     return { op, key, reason: null, value, version };
   };
   if (operation.op === 'incr') {
-    const sum = sumOf(operation, entry);
-    if (typeof sum === 'string') return lost(sum);
-    return store(`${sum}`, entry === null ? expiryOf(context, operation) : entry.expiresUs);
+    const sum = decimalSum(entry?.value ?? '0', operation.delta);
+    if (sum === null) return lost('type');
+    if (!isWithinBounds(Number(sum), operation)) return lost('limit');
+    return store(sum, entry === null ? expiryOf(context, operation) : entry.expiresUs);
   }
   const reason = unmet(operation.expect, entry);
   if (reason !== null) return lost(reason);
-  if (operation.op === 'check') return { op, key, reason: null, value: null, version: entry?.version ?? 0 };
+  // A deletion that expects no key has nothing to delete, so it is only a check.
+  if (operation.op === 'check' || (operation.op === 'delete' && operation.expect === 0))
+    return { op, key, reason: null, value: null, version: entry?.version ?? 0 };
   if (operation.op === 'delete') return entry === null ? lost('absent') : store(null, 0);
-  return store(operation.value, expiryOf(context, operation));
+  const expiresUs = expiryOf(context, operation);
+  const stored = store(operation.value, expiresUs);
+  return expiresUs === 0 ? stored : { ...stored, expiresUs };
+}
+
+/**
+ * Queen MQ's result always has a version, and a value unless it is a check that held. A deletion shows what it deleted, and a
+ * missing counter is 0.
+ */
+function writeAsQueen(context: DecisionContext, planned: PlannedKeys, operation: KvWriteOperation): KvWriteResult {
+  const { op, namespace, key } = operation;
+  const deleted = op === 'delete' ? planned.find(context, kvPlace(context.tenant, namespace, key)) : null;
+  const result = write(context, planned, operation);
+  const { value, version } = deleted ?? result;
+  const missing = op === 'incr' ? '0' : op === 'check' && result.reason === null ? null : 'null';
+  return { ...result, value: value ?? missing, version, showsVersion: true };
 }
 
 function unmet(expect: number | null, entry: KvEntry | null): KvReason | null {
@@ -418,10 +441,7 @@ function expiryOf({ nowUs }: DecisionContext, { ttlSeconds }: Lifetime): number 
   return ttlSeconds === 0 ? 0 : nowUs + ttlSeconds * usPerSecond;
 }
 
-function sumOf({ delta, min, max }: KvIncrementOperation, entry: KvEntry | null): number | KvReason {
-  if (isSealed(entry?.value)) return 'type';
-  const before: unknown = entry === null ? 0 : JSON.parse(entry.value);
-  if (!Number.isSafeInteger(before)) return 'type';
-  const sum = (before as number) + delta;
-  return sum < min || sum > max || !Number.isSafeInteger(sum) ? 'limit' : sum;
+/** Beyond 2^53, most clients would round the counter when they read it. */
+function isWithinBounds(sum: number, { min, max }: KvIncrementOperation): boolean {
+  return sum >= min && sum <= max && Math.abs(sum) <= Number.MAX_SAFE_INTEGER;
 }

@@ -1,7 +1,7 @@
 /**
  * Locks and semaphores. A lock is a rule on top of keys and values: whoever holds slot 2 of the semaphore `exports` owns the key
  * `exports#2` of the namespace `queen-locks`, until it expires. The key's version is the fencing token of the holder. It is
- * greater than all tokens before, whatever expired or was deleted in between.
+ * greater than all tokens before, whatever expired or was deleted in between. Locks of the namespace `a` are keys of `queen-locks.a`.
  *
  * Each operation of a call is about another lock, so none sees the changes of the others; all are written together.
  */
@@ -14,6 +14,15 @@ import { emitKv, kvOffRefusal, listKeys, PlannedKeys, quotaRefusal } from './kv.
 import type { Refusal } from './outcomes.ts';
 
 export const lockNamespace = 'queen-locks';
+
+/** The key-value namespace that holds the locks of a namespace; '' = locks without one. */
+export function lockKeysOf(namespace = ''): string {
+  return namespace === '' ? lockNamespace : `${lockNamespace}.${namespace}`;
+}
+
+export function holdsLocks(namespace: string): boolean {
+  return namespace === lockNamespace || namespace.startsWith(`${lockNamespace}.`);
+}
 
 export interface LockAcquireOperation {
   readonly op: 'acquire';
@@ -97,16 +106,17 @@ export function lockKey(name: string, slot: number | ''): string {
 
 /**
  * Does all operations. `isAwaited`: true for a lock for which somebody waits. A free slot of such a lock is not given to a
- * caller who comes later.
+ * caller who comes later. `namespace`: see `lockKeysOf`.
  */
 export function decideLocks(
   context: DecisionContext,
   operations: readonly LockOperation[],
   isAwaited: (name: string) => boolean,
+  namespace = lockNamespace,
 ): LockOutcome | Refusal {
   const isOff = kvOffRefusal(context);
   if (isOff !== null) return isOff;
-  const planned = new PlannedLocks();
+  const planned = new PlannedLocks(namespace);
   const results = operations.map((operation) => plan(context, planned, operation, isAwaited));
   const refusal = quotaRefusal(context, planned);
   if (refusal !== null) return refusal;
@@ -117,6 +127,12 @@ export function decideLocks(
 
 class PlannedLocks extends PlannedKeys {
   readonly extensions: KvExtendedRecord[] = [];
+  readonly namespace: string;
+
+  constructor(namespace: string) {
+    super();
+    this.namespace = namespace;
+  }
 }
 
 function plan(
@@ -126,7 +142,8 @@ function plan(
   isAwaited: (name: string) => boolean,
 ): LockResult {
   const { op, name } = operation;
-  const holders = holdersOf(context, name);
+  const { namespace } = planned;
+  const holders = holdersOf(context, namespace, name);
   if (op === 'get') return { op, name, holders };
   if (op === 'acquire') {
     const { owner, limit } = operation;
@@ -145,7 +162,7 @@ function plan(
   if (held === undefined || !isOwn) return { op, name, reason: 'lost', slot, holders };
   if (op === 'renew') return { op, name, holder: hold(context, planned, operation, slot, held) };
   const key = lockKey(name, slot);
-  planned.write(context, { namespace: lockNamespace, key }, kvPlace(context.tenant, lockNamespace, key), null, 0);
+  planned.write(context, { namespace, key }, kvPlace(context.tenant, namespace, key), null, 0);
   return { op, name, slot };
 }
 
@@ -159,7 +176,7 @@ function extend(
   const expiresUs = nowUs + ttlSeconds * usPerSecond;
   planned.extensions.push({
     tenant,
-    namespace: lockNamespace,
+    namespace: planned.namespace,
     key: lockKey(name, holder.slot),
     stampUs: nowUs,
     expiresUs,
@@ -170,7 +187,7 @@ function extend(
 /** Writes the holder of a slot. `before`: its present holder, who goes on; null = the slot is free. */
 function hold(
   context: DecisionContext,
-  planned: PlannedKeys,
+  planned: PlannedLocks,
   { name, owner, ttlSeconds }: { readonly name: string; readonly owner: string | null; readonly ttlSeconds: number },
   slot: number,
   before: LockHolder | null,
@@ -186,8 +203,8 @@ function hold(
   const key = lockKey(name, slot);
   // With `since` from the beginning, a renewal needs no more memory: it succeeds when there is none left.
   const value = JSON.stringify({ owner: holder.owner, since: holder.sinceUs });
-  const place = kvPlace(tenant, lockNamespace, key);
-  const token = planned.write(context, { namespace: lockNamespace, key }, place, value, holder.expiresUs);
+  const { namespace } = planned;
+  const token = planned.write(context, { namespace, key }, kvPlace(tenant, namespace, key), value, holder.expiresUs);
   return { ...holder, token };
 }
 
@@ -226,8 +243,8 @@ function locksWithPrefix(context: DecisionContext, { prefix, after, limit }: Loc
 }
 
 /** Holders of all slots of a lock, in the order of their slots. */
-function holdersOf({ state, tenant, nowUs }: DecisionContext, name: string): LockHolder[] {
-  const start = kvPlace(tenant, lockNamespace, lockKey(name, ''));
+function holdersOf({ state, tenant, nowUs }: DecisionContext, namespace: string, name: string): LockHolder[] {
+  const start = kvPlace(tenant, namespace, lockKey(name, ''));
   const holders: LockHolder[] = [];
   state.kv.forEachFrom(start, nowUs, (place, entry) => {
     if (!place.startsWith(start)) return false;

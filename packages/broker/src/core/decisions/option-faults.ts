@@ -7,6 +7,7 @@ import { isKnown } from '../grants.ts';
 import type { ReadingChange } from '../links/routes.ts';
 import type { Queue } from '../state/queue.ts';
 import { type DecisionContext, findQueue } from './decision.ts';
+import type { Refusal } from './outcomes.ts';
 
 /** A queue as a configure would leave it. */
 export interface PlannedQueue {
@@ -70,6 +71,21 @@ function ownFaults({ options, setOptions, asked }: PlannedQueue): Fault[] {
       options.retentionSinkHold !== '' &&
       'retentionSinkHold holds nothing back: give the sink a consumer group, and use completedRetentionSeconds',
   ];
+}
+
+export function inertFault(queue: string, name: QueueOptionName, value: number): string {
+  return `${name} is stored without effect, as in Queen MQ: to apply it, run lanemq configure ${queue} ${name}=${value}`;
+}
+
+/** Queen MQ would keep messages until its sink has copied them. Without a sink, retention would delete the only copy. */
+export function sinkHoldRefusal({ options, asked }: PlannedQueue): Refusal | null {
+  const deletes = options.retentionEnabled && options.retentionSeconds + options.completedRetentionSeconds > 0;
+  const isAsked = asked.some((name) => /retention/i.test(name));
+  if (options.retentionSinkHold === '' || !deletes || !isAsked) return null;
+  const message =
+    'retentionSinkHold cannot delay retention, because LaneMQ has no sink connector: set it to "", give the sink a ' +
+    'consumer group, and use completedRetentionSeconds';
+  return { ok: false, code: 'bad_request', message };
 }
 
 const deliveryOptions = ['delayedProcessing', 'windowBuffer', 'ttl'] as const;

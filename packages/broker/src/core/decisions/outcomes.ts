@@ -30,6 +30,9 @@ export interface FullAccount {
 
 export const itemStatus = { queued: 0, duplicate: 1, error: 2, conflict: 3 } as const;
 
+/** Stands for the offset of an item that has the status `error` because its queue is a reading queue. */
+export const readingQueueOffset = -2;
+
 /**
  * Outcome of a push. Arrays have one element per item, in input order, and may be longer than `count`. They are reused:
  * read them while `encode` of the reply runs. A message id is made of (stampUs, pid, index): see ids.ts.
@@ -38,7 +41,7 @@ export interface PushOutcome {
   readonly ok: true;
   readonly count: number;
   readonly statuses: Uint8Array;
-  /** Offsets; −1 after an error, and the partition's next offset after a conflict. */
+  /** Offsets; negative after an error, and the partition's next offset after a conflict. */
   readonly offsets: Float64Array;
   readonly pids: Float64Array;
   readonly stamps: Float64Array;

@@ -245,8 +245,7 @@ class Pop {
       for (const subscription of level) {
         const { queue } = subscription;
         if (!response.hasRoom(width, width)) {
-          if (served !== null && served.options.priority > queue.options.priority)
-            subscription.outrankedBy = served.name;
+          if (served !== null && served.priority > queue.priority) subscription.outrankedBy = served.name;
           continue;
         }
         const runs = response.runs.length;

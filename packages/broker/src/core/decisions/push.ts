@@ -35,7 +35,7 @@ import {
 } from './decision.ts';
 import { dueUsOf, outlivedRefusal, tooDistantRefusal, tooManyDueRefusal } from './due.ts';
 import { timeOfId } from './newest-ids.ts';
-import { itemStatus, type PushOutcome, type Refusal } from './outcomes.ts';
+import { itemStatus, type PushOutcome, type Refusal, readingQueueOffset } from './outcomes.ts';
 import type { Overlay } from './overlay.ts';
 import { newOutcome, type WholeOutcome } from './push-parts.ts';
 import { storageRefusal, tooManyRefusal } from './quota.ts';
@@ -77,6 +77,9 @@ export class PushDecider {
   #dues = new Float64Array(64);
   #hasReaders = false;
   #hasEncryptedQueue = false;
+  #hasReadingQueue = false;
+  /** True: for Queen MQ's clients, an item for a reading queue fails without the rest of the push. */
+  failsItemsAlone = false;
   /** Set during `planRetry`. */
   #retriedAt: readonly number[] | null = null;
   #hasAccountLimits = false;
@@ -138,6 +141,7 @@ export class PushDecider {
     this.#groups = 0;
     this.#hasReaders = false;
     this.#hasEncryptedQueue = false;
+    this.#hasReadingQueue = false;
     this.#hasAccountLimits = false;
     this.#links = null;
     this.#options = null;
@@ -156,6 +160,7 @@ export class PushDecider {
     if (lacksKey !== null) return lacksKey;
     const complete = this.#findDuplicates(context, items, grouped, overlay);
     if (!complete) return needsLoad;
+    if (this.#hasReadingQueue) this.#failReadingQueues(context, grouped);
     const full =
       (items.expectedOffsets ? this.#findConflicts(context, items, items.expectedOffsets, grouped) : null) ??
       this.#planOptions(context, items, grouped, overlay) ??
@@ -412,6 +417,15 @@ export class PushDecider {
     return this.#repeats[item] >= 0;
   }
 
+  #failReadingQueues({ nowUs }: DecisionContext, groups: number): void {
+    for (let group = 0; group < groups; group++) {
+      if (!this.#groupQueue[group]?.route) continue;
+      this.#groupFresh[group] = 0;
+      for (let item = this.#groupHead[group]; item >= 0; item = this.#nextOfGroup[item])
+        fillUnstored(this.#outcome, item, itemStatus.error, readingQueueOffset, nowUs);
+    }
+  }
+
   /** Without a key, an encrypted queue takes only links, and payloads that are encrypted already. */
   #refuseClear({ state }: DecisionContext, items: PushItems, groups: number): Refusal | null {
     for (let group = 0; group < groups; group++) {
@@ -483,7 +497,11 @@ export class PushDecider {
           bytes.subarray(slices[s + pushSlice.queueStart], slices[s + pushSlice.queueEnd]),
         );
         queue = findQueue(context, queueName);
-        if (queue?.route) return readingQueueRefusal(queue);
+        if (queue?.route) {
+          if (!this.failsItemsAlone || items.isAtomic || items.expectedOffsets || !followsQueen(context))
+            return readingQueueRefusal(queue);
+          this.#hasReadingQueue = true;
+        }
         if (queue !== undefined && queue.readers.length > 0) this.#hasReaders = true;
         if (queue?.options.encryptionEnabled) this.#hasEncryptedQueue = true;
         if (queue?.hasPriorities) this.#hasPriorities = true;

@@ -40,7 +40,7 @@ export function queuesWith(state: BrokerState, viewer: Viewer, labels: Labels): 
  * whose next message must be alone in a response precede all, or a busy queue would keep them waiting for ever.
  */
 export function byPriority(subscriptions: Subscription[]): Subscription[][] {
-  const rankOf = ({ isOwed, queue }: Subscription): number => (isOwed ? Number.MAX_VALUE : queue.options.priority);
+  const rankOf = ({ isOwed, queue }: Subscription): number => (isOwed ? Number.MAX_VALUE : queue.priority);
   const levels: Subscription[][] = [];
   for (const subscription of subscriptions.sort((a, b) => rankOf(b) - rankOf(a) || a.turn - b.turn)) {
     const last = levels.at(-1);

@@ -1,6 +1,12 @@
 /** Queues and their subscriptions: few, so plain objects. */
 
-import { type QueueOptionName, type QueueOptions, queueOptionTable, sparseQueueOptions } from '@lanemq/protocol';
+import {
+  type optInOptions,
+  type QueueOptionName,
+  type QueueOptions,
+  queueOptionTable,
+  sparseQueueOptions,
+} from '@lanemq/protocol';
 import { AccountOverrides } from '../accounts/account-settings.ts';
 import type { BackfillProgress, HoldRecord } from '../links/link-records.ts';
 import type { Route } from '../links/link-state.ts';
@@ -134,6 +140,10 @@ export class Queue {
   spread = 0;
   /** Unfinished records that the queue may hold; 0 = no bound. */
   sizeMax = 0;
+  /** Rank in a pop by namespace or task. */
+  priority = 0;
+  /** `minPopWaitTime`; 0 = off. */
+  popWaitMs = 0;
   /** True when the options can hold a partition back until some time: windowBuffer or delayedProcessing. */
   holds = false;
   /** For the hidden queue of a filtered group: the queue that clients name, and the group. Otherwise itself and null. */
@@ -200,13 +210,14 @@ export class Queue {
     this.dedupMaxUs = options.dedupWindowSeconds * usPerSecond;
     this.dedupUs = this.dedupMaxUs;
     if (this.forgetUs > 0 && !this.isSet('dedupWindowSeconds')) this.dedupUs = Math.min(this.dedupUs, this.forgetUs);
-    // The contract stores a ttl without effect unless a client set it: its default is not meant as a limit.
-    const ttlUs = this.isSet('ttl') ? options.ttl * usPerSecond : 0;
+    const ttlUs = this.#inEffect('ttl') * usPerSecond;
     // Records of early logs lack these options.
     this.leaseMaxUs = (options.maxLeaseSeconds ?? 0) * usPerSecond;
     this.deliveriesMax = options.maxDeliveries ?? 0;
     this.spread = options.spread ?? 0;
-    this.sizeMax = options.maxSize;
+    this.sizeMax = this.#inEffect('maxSize');
+    this.priority = this.#inEffect('priority');
+    this.popWaitMs = this.#inEffect('minPopWaitTime');
     this.leasedMax = options.maxLeasedPartitions ?? 0;
     this.perSecondMax = (options.maxPerSecond ?? 0) / Math.max(1, this.spread);
     this.partitionRate = options.maxPerSecondPerPartition ?? 0;
@@ -319,6 +330,10 @@ export class Queue {
   /** True when a client set the option, even to its default. */
   isSet(option: QueueOptionName): boolean {
     return this.setOptions.includes(option);
+  }
+
+  #inEffect(option: (typeof optInOptions)[number]): number {
+    return this.isSet(option) ? this.options[option] : 0;
   }
 
   /** Removes the slots at these positions, ascending; the others keep their order. */

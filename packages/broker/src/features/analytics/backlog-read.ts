@@ -7,7 +7,7 @@ import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop
 import { walkStepRows } from '../../runtime/loop/walk.ts';
 import { stampAt } from '../../runtime/reads/group-walk.ts';
 import { partitionId, walkSlots } from '../../runtime/reads/sight.ts';
-import { slowestIn } from '../queues/queue-reads.ts';
+import { audienceIn, slowestIn } from '../queues/queue-reads.ts';
 import type { BacklogRequest, BacklogView } from './views.ts';
 import { byBacklog } from './views.ts';
 
@@ -19,6 +19,7 @@ interface Candidate {
   readonly partition: string;
   readonly pending: number;
   readonly processing: number;
+  readonly unread?: number;
   readonly pid: number;
   /** Offset of the oldest pending message. */
   readonly head: number;
@@ -48,7 +49,7 @@ export class BacklogRead extends SlicedOperation<BacklogView> {
     return unfinished;
   }
 
-  *#rank({ queue: name, limit }: BacklogRequest): Generator<number, void, undefined> {
+  *#rank({ queue: name, limit, asQueen }: BacklogRequest): Generator<number, void, undefined> {
     const { state, schedule } = this.#session;
     const { tenant } = this.caller;
     const top = this.#top;
@@ -60,9 +61,11 @@ export class BacklogRead extends SlicedOperation<BacklogView> {
     };
     for (const queue of name === null ? visibleQueues(this.#session.context) : [state.queues.get(tenant, name)]) {
       if (queue === undefined) continue;
+      const audience = asQueen ? audienceIn(queue) : null;
       yield* walkSlots(state, queue, 0, (slot) => {
         this.#walked++;
-        const { unsettled: pending, processing, row, next, slot: own } = slowestIn(state, schedule, slot);
+        const { unsettled, processing, row, next, slot: own } = slowestIn(state, schedule, slot);
+        const pending = audience === 'queues' ? 0 : unsettled;
         if (pending < (last?.pending ?? 0)) return true;
         const revisit = row < 0 ? -1 : state.nextRevisit(row);
         const head = revisit < 0 ? next : state.revisits.fromOf(revisit);
@@ -72,6 +75,7 @@ export class BacklogRead extends SlicedOperation<BacklogView> {
           partition,
           pending,
           processing,
+          ...(asQueen && { unread: audience === 'nobody' ? pending : 0 }),
           pid,
           head,
           headPid: state.partitions.pid[own],

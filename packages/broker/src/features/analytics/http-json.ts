@@ -4,6 +4,7 @@ import type * as Json from '@lanemq/protocol';
 import { isoTime, type Times } from '../../answers/mod.ts';
 import type { PageOf } from '../../engine/mod.ts';
 import { countsJson, optionsJson, queueDetailJson } from '../queues/http-json.ts';
+import { queenDetailJson } from '../queues/http-queen-json.ts';
 import type { QueueDetail, QueueSummary } from '../queues/views.ts';
 import type { BacklogView, LabelTotals, MinuteSample, OverviewView, StatusView } from './views.ts';
 
@@ -16,7 +17,7 @@ export function overviewJson(sums: OverviewView, times: Times): Json.Overview {
     partitions: sums.partitions,
     namespaces: sums.namespaces.length,
     tasks: sums.tasks.length,
-    messages: { ...countsJson(sums.messages), failed: 0 },
+    messages: { ...sums.messages, failed: 0 },
     lag: { time: { avg: null, median: null, min: null, max: null }, offset: sums.offsetLag },
     timestamp: times.text(sums.nowUs),
     statsAge: 0,
@@ -57,9 +58,16 @@ export function queueFiguresDetailJson(queue: QueueDetail, times: Times): Json.Q
   return { ...detail, config: optionsJson(queue.options), totals: { ...detail.totals, messages: detail.totals } };
 }
 
-/** What Queen MQ has as `queue` in the status of a queue. */
-export function queenQueueJson({ id, name, namespace, task, createdAt, config }: Json.QueueFiguresDetail): object {
-  return { id, name, namespace, task, priority: config.priority, createdAt, config };
+/** The status of a queue as Queen MQ gives it. */
+export function queenStatusJson(queue: QueueDetail, times: Times) {
+  const detail = queenDetailJson(queue, times);
+  const { id, name, namespace, task, createdAt, options: config, totals } = detail;
+  return {
+    ...detail,
+    queue: { id, name, namespace, task, priority: config.priority, createdAt, config },
+    config,
+    totals: { ...totals, messages: totals, partitions: detail.partitionCount, consumed: detail.totalConsumed },
+  };
 }
 
 export function backlogJson({ partitions, walked }: BacklogView): Json.PartitionBacklogPage {

@@ -19,6 +19,8 @@ import {
 } from '../../http/exchange/read-route.ts';
 import { withReports } from '../../http/forwarding/shard-gate.ts';
 import { allFigures } from '../../http/http-figures.ts';
+import { asksAsQueen } from '../../http/queen-mode.ts';
+import { queenRowJson } from '../queues/http-queen-json.ts';
 import { listQueues, queueDetail } from '../queues/operations.ts';
 import { mapInput, readScope, type Scope } from './http-input.ts';
 import {
@@ -26,7 +28,7 @@ import {
   backlogJson,
   namespacesJson,
   overviewJson,
-  queenQueueJson,
+  queenStatusJson,
   queueFiguresDetailJson,
   queueFiguresJson,
   statusJson,
@@ -38,7 +40,7 @@ import type { StatusFilter, StatusView } from './views.ts';
 /** GET /api/v1/resources/overview */
 export const resourceOverview = endpoint({
   admission: 'search',
-  input: () => null,
+  input: ({ exchange }) => asksAsQueen(exchange.call),
   operation: operations.overview,
   respond: (sums, _, { times }) => ok(overviewJson(sums, times)),
 });
@@ -51,8 +53,8 @@ export function resourceLabels(name: 'namespace' | 'task'): Handler {
   return endpoint({
     query: 'warn',
     admission: 'search',
-    input: ({ query }) => readLabelPage(query),
-    operation: mapInput(operations.overview, (_: PageOf) => null),
+    input: ({ exchange, query }) => ({ ...readLabelPage(query), asQueen: asksAsQueen(exchange.call) }),
+    operation: mapInput(operations.overview, ({ asQueen }: PageOf & { readonly asQueen: boolean }) => asQueen),
     respond: (sums, page) => ok(name === 'namespace' ? namespacesJson(sums, page) : tasksJson(sums, page)),
   });
 }
@@ -63,7 +65,8 @@ export const statusQueues = endpoint({
   admission: 'search',
   input: ({ query }) => ({ ...readLabelPage(query), counted: true }),
   operation: listQueues,
-  row: (queue, { times }) => JSON.stringify(queueFiguresJson(queue, times)),
+  row: (queue, { exchange, times }) =>
+    JSON.stringify((asksAsQueen(exchange.call) ? queenRowJson : queueFiguresJson)(queue, times)),
   respond: ({ total }, { limit, offset }, { rows }) => {
     const pagination: QueueFiguresPage['pagination'] = { limit, offset, total };
     return ok(`{"queues":[${rows.join(',')}],"pagination":${JSON.stringify(pagination)}}`);
@@ -84,12 +87,11 @@ export const statusQueue = endpoint({
   operation: queueDetail,
   respond: (detail, _, { exchange, query, times }) => {
     if (detail === null) return errorAnswer(queueMissing);
-    const json = queueFiguresDetailJson(detail, times);
+    const isQueen = asksAsQueen(exchange.call);
+    const json = (isQueen ? queenStatusJson : queueFiguresDetailJson)(detail, times);
+    if (hasRows(query)) return ok(json);
     const { partitions, partitionsNext, partitionsTotal, partitionsTruncated, ...summary } = json;
-    return ok({
-      ...(hasRows(query) ? json : summary),
-      queue: exchange.services.options.isQueenMode ? queenQueueJson(json) : json.queue,
-    });
+    return ok(isQueen ? { ...summary, partitions: [], partitionsTruncated: detail.partitionCount > 0 } : summary);
   },
 });
 
@@ -97,7 +99,8 @@ export const statusQueue = endpoint({
 export const partitionBacklogs = endpoint({
   query: 'warn',
   admission: 'search',
-  input: ({ query }) => ({
+  input: ({ exchange, query }) => ({
+    asQueen: asksAsQueen(exchange.call),
     queue: query.name('queue'),
     limit: clamped(query.integer('limit'), limits.backlogPageDefault, limits.backlogPageMax),
   }),

@@ -6,6 +6,7 @@ import { groupBy, sum } from '../../routing/merge/combine.ts';
 import type { MinuteSample } from '../../runtime/loop/minute-samples.ts';
 import { sightOf } from '../../runtime/reads/sight.ts';
 import { type Operation, read } from '../operation.ts';
+import { summaryAudience } from '../queues/message-counts.ts';
 import { listQueues, mergeQueues } from '../queues/operations.ts';
 import type { QueueSummary } from '../queues/views.ts';
 import { BacklogRead } from './backlog-read.ts';
@@ -15,11 +16,12 @@ import { byBacklog } from './views.ts';
 
 export { activity, liveness, queueSeries, series } from './series-operations.ts';
 
-export const overview: Operation<null, OverviewView> = {
-  run: (session, _, reply) => session.walk(() => sumQueues(sightOf(session)), reply),
-  async merge(shards) {
-    const sums = new OverviewSums();
-    await eachQueue(shards, (queue) => sums.add(queue));
+/** The input is true for Queen MQ's counts. */
+export const overview: Operation<boolean, OverviewView> = {
+  run: (session, asQueen, reply) => session.walk(() => sumQueues(sightOf(session), () => true, asQueen), reply),
+  async merge(shards, asQueen) {
+    const sums = new OverviewSums(asQueen);
+    await eachQueue(shards, (queue) => sums.add(queue, summaryAudience(queue)));
     return sums.view(shards.engine.nowUs());
   },
 };
@@ -40,7 +42,7 @@ export const status: Operation<StatusFilter, StatusView> = {
         (name === null || queue.name === name) &&
         (namespace === null || queue.namespace === namespace) &&
         (task === null || queue.task === task);
-      sums.add(queue, isWanted);
+      sums.add(queue, summaryAudience(queue), isWanted);
       if (isWanted && queue.messages.total > 0 && queues.length < statusQueuesMax) queues.push(queue);
     });
     const errors = groupBy(

@@ -6,7 +6,8 @@ import type { Walk } from '../../runtime/loop/walk.ts';
 import { walkStepRows } from '../../runtime/loop/walk.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { sightOf } from '../../runtime/reads/sight.ts';
-import { countIn, leasedRecords, summarize } from '../queues/queue-reads.ts';
+import { type Audience, queenCounts } from '../queues/message-counts.ts';
+import { audienceIn, countIn, leasedRecords, summarize } from '../queues/queue-reads.ts';
 import type { MessageCounts, QueueSummary } from '../queues/views.ts';
 import type { LabelTotals, OverviewView, StatusFilter, StatusView } from './views.ts';
 
@@ -27,14 +28,22 @@ export class OverviewSums {
   /** Pending messages of each queue. */
   readonly #lags: number[] = [];
   #partitions = 0;
+  readonly #asQueen: boolean;
+
+  constructor(asQueen = false) {
+    this.#asQueen = asQueen;
+    if (asQueen) this.#messages.unread = 0;
+  }
 
   /** @param isWanted false: only the queue and its partitions are counted, not its messages */
-  add(queue: Counted, isWanted = true): void {
+  add(counted: Counted, audience: Audience, isWanted = true): void {
+    const queue = this.#asQueen ? { ...counted, messages: queenCounts(counted.messages, audience) } : counted;
     const { namespace, task, partitionCount, messages } = queue;
     this.#partitions += partitionCount;
     this.#lags.push(isWanted ? messages.pending : 0);
     if (!isWanted) return;
-    for (const name of Object.keys(messages) as (keyof MessageCounts)[]) this.#messages[name] += messages[name];
+    for (const name of Object.keys(messages) as (keyof MessageCounts)[])
+      this.#messages[name] = (this.#messages[name] ?? 0) + (messages[name] ?? 0);
     addLabel(this.#namespaces, namespace, queue);
     addLabel(this.#tasks, task, queue);
   }
@@ -71,14 +80,14 @@ function addLabel(into: Map<string, LabelTotals>, label: string, { partitionCoun
 }
 
 /** Totals over the queues that `isWanted` selects, and by label. */
-export function* sumQueues(sight: Sight, isWanted: (queue: Queue) => boolean = () => true): Walk<OverviewView> {
+export function* sumQueues(sight: Sight, isWanted: (queue: Queue) => boolean, asQueen = false): Walk<OverviewView> {
   const leased = yield* leasedRecords(sight);
-  const sums = new OverviewSums();
+  const sums = new OverviewSums(asQueen);
   let looked = 0;
   for (const queue of visibleQueues(sight)) {
     const { namespace, task, slotCount: partitionCount } = queue;
     const { messages } = countIn(sight, queue, leased);
-    sums.add({ namespace, task, partitionCount, messages }, isWanted(queue));
+    sums.add({ namespace, task, partitionCount, messages }, audienceIn(queue), isWanted(queue));
     if (++looked % walkStepRows === 0) yield walkStepRows * 2;
   }
   return sums.view(sight.schedule.nowUs);

@@ -84,6 +84,8 @@ export interface BacklogRequest {
   /** Null = all queues. */
   readonly queue: string | null;
   readonly limit: number;
+  /** Count as Queen MQ does: see `queenCounts`. */
+  readonly asQueen?: boolean;
 }
 
 export type BacklogView = Pick<PartitionBacklogPage, 'partitions' | 'walked'>;

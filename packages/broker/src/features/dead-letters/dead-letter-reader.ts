@@ -2,6 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
+import type { Queue } from '../../core/mod.ts';
 import {
   type BrokerState,
   type DeadLetterRecord,
@@ -31,11 +32,13 @@ export function* findDeadLetters(
   filter: DeadLetterFilter,
 ): Walk<FoundDeadLetters> {
   const queue = filter.queue === null ? null : state.queues.get(tenant, filter.queue);
-  if (queue === undefined) return { rows: [], total: 0 };
+  const hasLabel = (each?: Queue): boolean => filter.namespace === undefined || each?.namespace === filter.namespace;
+  const isWanted = (each?: Queue): boolean => isVisible({ tenant, scope }, each) && hasLabel(each);
+  if (queue === undefined || (queue !== null && !hasLabel(queue))) return { rows: [], total: 0 };
   const selection = {
     queueNumber: queue?.number ?? null,
     group: filter.group,
-    isWanted: (queueNumber: number) => isVisible({ tenant, scope }, state.queueByNumber.get(queueNumber)),
+    isWanted: (queueNumber: number) => isWanted(state.queueByNumber.get(queueNumber)),
     ...(isFiltering(filter) ? { matches: (row: DeadLetterRecord) => matchesFilter(state, row, filter) } : {}),
   };
   return yield* state.deadLetters.page(selection, filter.offset, filter.limit);
@@ -139,6 +142,7 @@ function viewOf(
     retryCount: row.retryCount,
     error: openError(state, row.error),
     headers: headersOf(block),
+    isEncrypted: (block.flags & recordFlag.encrypted) !== 0,
     payload: clearPayload(block, cipher),
   };
 }

@@ -26,6 +26,7 @@ function rowJson(row: DeadLetterView, times: Times): Omit<Json.DeadLetter, 'data
     errorMessage: row.error,
     retryCount: row.retryCount,
     failedAt: times.text(row.failedAtUs),
+    isEncrypted: row.isEncrypted ?? false,
   };
 }
 

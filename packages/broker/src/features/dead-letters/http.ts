@@ -33,12 +33,18 @@ export function readLetterFilter(
   };
 }
 
+function readNamespace(query: QueryParameters): { readonly namespace?: string } {
+  const namespace = query.text('namespace');
+  return namespace === null ? {} : { namespace };
+}
+
 /** Newest failure first. */
 export const listDeadLetters = endpoint({
   query: 'warn',
   admission: 'search',
   input: ({ query, exchange }) => ({
     ...readLetterFilter(query, exchange.services),
+    ...readNamespace(query),
     ...readWhere(query),
     ...readPage(query, limits.deadLetterPageDefault, limits.deadLetterPageMax),
   }),

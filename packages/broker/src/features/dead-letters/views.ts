@@ -12,6 +12,8 @@ export interface DeadLetterAddress {
 
 export interface DeadLetterFilter extends LetterFilter {
   readonly queue: string | null;
+  /** Only queues with this label; '' = those without one. */
+  readonly namespace?: string;
   readonly where?: readonly FilterCondition[];
   readonly limit: number;
   readonly offset: number;
@@ -31,6 +33,8 @@ export interface DeadLetterView {
   readonly retryCount: number;
   readonly error: string;
   readonly headers: MessageHeaders | null;
+  /** The payload is stored encrypted. Older brokers omit it. */
+  readonly isEncrypted?: boolean;
   /** The payload's JSON text as it was pushed, decrypted. */
   readonly payload: Uint8Array;
 }

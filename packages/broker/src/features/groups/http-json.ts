@@ -13,6 +13,8 @@ import {
 } from '../../answers/mod.ts';
 import { type BrokerIdentity, firstNumber, idText, shardOf } from '../../core/mod.ts';
 import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
+import type { Call } from '../../http/call.ts';
+import { asksAsQueen } from '../../http/queen-mode.ts';
 import type {
   DeleteGroupOutcome,
   DeleteGroupRequest,
@@ -57,6 +59,11 @@ function registrationJson(row: GroupRow, times: Times) {
     pausedAt: times.textOrNull(row.pausedAtUs),
     queuePaused: row.queuePausedAtUs > 0,
   };
+}
+
+/** Queen MQ has these fields on every group, and fills them only for Kafka consumers. */
+export function presenceFor(call: Call): object {
+  return asksAsQueen(call) ? { liveMembers: null, lastSeenAt: null, inactiveSeconds: null } : {};
 }
 
 /** A row of the list of groups. */
@@ -113,8 +120,11 @@ export function groupDetailJson(
   queues: readonly GroupQueue[],
   identity: BrokerIdentity,
   times: Times,
+  presence: object,
 ): Readonly<Record<string, Json.GroupOnQueue>> {
-  return Object.fromEntries(queues.map((queue) => [queue.row.queue, groupQueueJson(queue, identity, times)]));
+  return Object.fromEntries(
+    queues.map((queue) => [queue.row.queue, { ...groupQueueJson(queue, identity, times), ...presence }]),
+  );
 }
 
 /** A partition in which a group is behind. */

@@ -26,6 +26,7 @@ import {
   groupStartJson,
   laggingJson,
   positionJson,
+  presenceFor,
   seekCountJson,
   seekJson,
   seekMissingJson,
@@ -41,7 +42,7 @@ export const listGroups = endpoint({
   admission: 'search',
   input: ({ query }) => readPage(query, limits.groupPartitionsMax, limits.groupPartitionsMax),
   operation: operations.listGroups,
-  row: (row, { times }) => JSON.stringify(groupJson(row, times)),
+  row: (row, { exchange, times }) => JSON.stringify({ ...groupJson(row, times), ...presenceFor(exchange.call) }),
   respond: (_, __, { rows }) => ok(`[${rows.join(',')}]`),
 });
 
@@ -57,7 +58,7 @@ export const describeGroup = endpoint({
   respond: (found, _, { exchange, times }) =>
     found === null
       ? errorAnswer(groupMissing)
-      : ok(groupDetailJson(found.queues, exchange.services.engine.identity, times)),
+      : ok(groupDetailJson(found.queues, exchange.services.engine.identity, times, presenceFor(exchange.call))),
 });
 
 /** GET /api/v1/consumer-groups/lagging */

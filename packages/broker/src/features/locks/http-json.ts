@@ -7,18 +7,19 @@ import {
   type LockPage,
   type LockResult,
   lockKey,
-  lockNamespace,
+  lockKeysOf,
 } from '../../core/mod.ts';
 
-export function lockResultsJson({ results }: LockOutcome, times: Times): Json.LockResults {
-  return { results: results.map((result, index) => resultJson(result, index, times)) };
+export function lockResultsJson({ results }: LockOutcome, namespace: string, times: Times): Json.LockResults {
+  const named = namespace === '' ? {} : { namespace };
+  return { results: results.map((result, index) => ({ ...resultJson(result, index, namespace, times), ...named })) };
 }
 
 export function lockPageJson({ locks, nextAfter }: LockPage, times: Times): Json.LockList {
   return { locks: locks.map(({ name, holder }) => ({ name, ...holderJson(holder, times) })), nextAfter };
 }
 
-function resultJson(result: LockResult, index: number, times: Times): Json.LockResult {
+function resultJson(result: LockResult, index: number, namespace: string, times: Times): Json.LockResult {
   const { op, name } = result;
   if ('reason' in result) {
     const { reason, slot } = result;
@@ -30,11 +31,11 @@ function resultJson(result: LockResult, index: number, times: Times): Json.LockR
   switch (result.op) {
     case 'acquire': {
       const { holder, isRepeat } = result;
-      const grant = { owner: holder.owner, ...grantJson(name, holder) };
+      const grant = { owner: holder.owner, ...grantJson(namespace, name, holder) };
       return { index, op: 'acquire', name, acquired: true, ...grant, ...(isRepeat ? { already: true } : {}) };
     }
     case 'renew':
-      return { index, op: 'renew', name, renewed: true, ...grantJson(name, result.holder) };
+      return { index, op: 'renew', name, renewed: true, ...grantJson(namespace, name, result.holder) };
     case 'release':
       return { index, op: 'release', name, released: true, slot: result.slot };
     case 'get': {
@@ -44,8 +45,14 @@ function resultJson(result: LockResult, index: number, times: Times): Json.LockR
   }
 }
 
-function grantJson(name: string, { slot, token }: LockHolder): Json.LockGrant {
-  const guard = { op: 'check', ns: lockNamespace, key: lockKey(name, slot), expect: token, required: true } as const;
+function grantJson(namespace: string, name: string, { slot, token }: LockHolder): Json.LockGrant {
+  const guard = {
+    op: 'check',
+    ns: lockKeysOf(namespace),
+    key: lockKey(name, slot),
+    expect: token,
+    required: true,
+  } as const;
   return { slot, token, guard };
 }
 

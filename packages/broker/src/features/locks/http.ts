@@ -20,7 +20,7 @@ export const runLockOperations = endpoint({
   },
   operation: runLocks,
   endsWait: ({ results: [result] }) => !('reason' in result && result.reason === 'held'),
-  respond: (outcome, _, { times }) => ok(lockResultsJson(outcome, times)),
+  respond: (outcome, { namespace = '' }, { times }) => ok(lockResultsJson(outcome, namespace, times)),
 });
 
 /** GET /api/v1/resources/locks */

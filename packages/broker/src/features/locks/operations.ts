@@ -1,6 +1,6 @@
 /** Locks and semaphores. */
 import type { LockListRequest, LockOperation, LockOutcome, LockPage } from '../../core/mod.ts';
-import { kvOffRefusal, listLocks } from '../../core/mod.ts';
+import { kvOffRefusal, listLocks, lockKeysOf } from '../../core/mod.ts';
 import { LockCall } from '../../runtime/changes/lock-call.ts';
 import type { Operation } from '../operation.ts';
 
@@ -10,12 +10,12 @@ import type { Operation } from '../operation.ts';
  * told of is released.
  */
 export const runLocks: Operation<
-  { readonly operations: readonly LockOperation[]; readonly waitMs: number },
+  { readonly operations: readonly LockOperation[]; readonly namespace?: string; readonly waitMs: number },
   LockOutcome
 > = {
-  run(session, { operations, waitMs }, reply) {
+  run(session, { operations, namespace, waitMs }, reply) {
     if (operations.every(({ op }) => op === 'get')) reply.caller.request?.ignore();
-    const call = new LockCall(session, operations, waitMs, reply);
+    const call = new LockCall(session, lockKeysOf(namespace), operations, waitMs, reply);
     session.submit(call);
     return () => call.cancel();
   },

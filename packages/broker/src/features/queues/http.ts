@@ -5,13 +5,14 @@ import { queueMissing } from '../../answers/mod.ts';
 import { defaultGroup } from '../../core/mod.ts';
 import type { Handler } from '../../http/call.ts';
 import { type EndpointRequest, endpoint } from '../../http/endpoint.ts';
-import { headerOf } from '../../http/exchange/client-request.ts';
+import { prefersStrict } from '../../http/exchange/client-request.ts';
 import { withBody } from '../../http/exchange/json-exchange.ts';
 import { QueryParameters } from '../../http/exchange/query-parameters.ts';
-import { errorAnswer, ok, readPage, readPartitionPage, replyWith } from '../../http/exchange/read-route.ts';
+import { clamped, errorAnswer, ok, readPage, readPartitionPage, replyWith } from '../../http/exchange/read-route.ts';
 import { parseWithFilters } from '../../http/exchange/where-parameter.ts';
-import { configureBody, forShards } from '../../http/operators/configure-body.ts';
+import { asInQueen, configureBody, forShards } from '../../http/operators/configure-body.ts';
 import { readingChange } from '../../http/operators/reading-options.ts';
+import { asksAsQueen } from '../../http/queen-mode.ts';
 import {
   configuredJson,
   laneRowJson,
@@ -23,29 +24,34 @@ import {
   queueRowJson,
   queueSizesText,
 } from './http-json.ts';
+import { queenConfiguration, queenDepthJson, queenDetailJson, queenRowJson } from './http-queen-json.ts';
 import * as operations from './operations.ts';
-import type { ConfiguredQueue } from './views.ts';
+import type { ConfiguredQueue, DepthRequest } from './views.ts';
 
 const bodyOptions = { name: 'bad configure body', parse: parseWithFilters };
 
 /** POST /api/v1/configure */
-export const configure = withBody(configureBody, bodyOptions, (exchange, body) => {
+export const configure = withBody(configureBody, bodyOptions, (exchange, body, sent) => {
   const reading = readingChange(body.reading);
   if ('ok' in reading) {
     exchange.refuse(reading);
     return;
   }
-  const isStrict = /\bhandling="?strict\b/i.test(headerOf(exchange.request, 'prefer') ?? '');
+  const isStrict = prefersStrict(exchange.request);
   const { options, supervisor } = exchange.services;
   // A period that deletes nothing on Queen MQ must not delete messages after a migration. Only our own clients are strict.
-  const isLiteral = options.isQueenMode === true && !isStrict;
-  const request = { ...body.request, isStrict, isLiteral, ...(Object.keys(reading).length > 0 && { reading }) };
+  const isQueen = asksAsQueen(exchange.call);
+  const own = { ...body.request, isStrict, ...(Object.keys(reading).length > 0 && { reading }) };
+  const request = isQueen ? asInQueen(own, sent) : own;
   // Only the coordinator may spread a queue, and only it sends an epoch.
   const shards = exchange.caller.epoch === 0 ? 1 : options.shards;
   const isUnspread = shards === 1 && request.options.spread;
   const warnings = isUnspread ? ['spread has no effect: the broker has one shard (serve --shards)'] : [];
   supervisor.handedOver(exchange);
-  const reply = replyWith<ConfiguredQueue>(exchange, (queue) => ok(configuredJson(queue, warnings)));
+  const reply = replyWith<ConfiguredQueue>(exchange, (queue) => {
+    const json = configuredJson(queue, warnings);
+    return ok(isQueen ? queenConfiguration(json) : json);
+  });
   exchange.invoke(operations.configureQueue, forShards(request, shards), reply);
 });
 
@@ -60,7 +66,10 @@ export const listQueues = endpoint({
     ...readPage(query, limits.queuesPageDefault, limits.queuesPageMax),
   }),
   operation: operations.listQueues,
-  row: (queue, { query, times }) => JSON.stringify((isCheap(query) ? laneRowJson : queueRowJson)(queue, times)),
+  row: (queue, { exchange, query, times }) => {
+    const fullRowJson = asksAsQueen(exchange.call) ? queenRowJson : queueRowJson;
+    return JSON.stringify((isCheap(query) ? laneRowJson : fullRowJson)(queue, times));
+  },
   respond: (list, { counted }, { rows }) => ok(queueListText(rows, list, !counted)),
 });
 
@@ -70,20 +79,30 @@ export const queueDetail = endpoint({
   admission: 'search',
   input: ({ names: [queue], query }) => ({ queue, page: readPartitionPage(query) }),
   operation: operations.queueDetail,
-  respond: (detail, _, { times }) => (detail === null ? errorAnswer(queueMissing) : ok(queueDetailJson(detail, times))),
+  respond: (detail, _, { exchange, times }) => {
+    if (detail === null) return errorAnswer(queueMissing);
+    return ok((asksAsQueen(exchange.call) ? queenDetailJson : queueDetailJson)(detail, times));
+  },
 });
+
+function readDepthRequest({ names: [queue], query, exchange }: EndpointRequest): DepthRequest {
+  const group = query.name('group') ?? query.name('consumerGroup');
+  const request = { queue, group: group ?? defaultGroup, page: readPartitionPage(query) };
+  if (!asksAsQueen(exchange.call)) return request;
+  const limit = clamped(query.integer('limit'), request.page.limit, limits.partitionsPageMax);
+  return { ...request, page: { ...request.page, limit }, asQueen: group === null ? 'slowest' : 'group' };
+}
 
 /** GET /api/v1/resources/queues/{queue}/depth?group= */
 export const queueDepth = endpoint({
   query: 'warn',
   admission: 'search',
-  input: ({ names: [queue], query }) => ({
-    queue,
-    group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup,
-    page: readPartitionPage(query),
-  }),
+  input: readDepthRequest,
   operation: operations.queueDepth,
-  respond: (depth) => (depth === null ? errorAnswer(queueMissing) : ok(queueDepthJson(depth))),
+  respond: (depth, request) => {
+    if (depth === null) return errorAnswer(queueMissing);
+    return ok(request.asQueen ? queenDepthJson(depth, request) : queueDepthJson(depth));
+  },
 });
 
 /** GET /api/v1/resources/queues/{queue}/sizes */

@@ -123,6 +123,7 @@ export function mergeDepths(parts: readonly QueueDepth[]): QueueDepth {
             leasedPartitions: leased,
             allowedNow: allowed.length === 0 ? null : sum(allowed, (count) => count),
           },
+    ...(first.unread !== undefined && { unread: sum(parts, ({ unread = 0 }) => unread) }),
     conflation: parts.some(({ conflation }) => conflation),
   };
 }

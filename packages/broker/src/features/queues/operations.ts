@@ -8,7 +8,7 @@ import {
   type Queue,
   type Refusal,
 } from '../../core/mod.ts';
-import type { ConfigureRequest, DeleteQueueOutcome, GroupOnQueue, Reply } from '../../engine/mod.ts';
+import type { ConfigureRequest, DeleteQueueOutcome, Reply } from '../../engine/mod.ts';
 import type { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { existing, groupBy, sum } from '../../routing/merge/combine.ts';
 import type { Listed } from '../../routing/merge/listed.ts';
@@ -27,6 +27,7 @@ import { submitDeletion } from './queue-deletion.ts';
 import { describeQueue, measureDepth, measureSizes, summarizePage, unreadIn } from './queue-reads.ts';
 import type {
   ConfiguredQueue,
+  DepthRequest,
   QueueContents,
   QueueDepth,
   QueueDetail,
@@ -168,18 +169,19 @@ export const queueDetail: Operation<QueuePartitions, QueueDetail | null> = {
   },
 };
 
-export const queueDepth: Operation<QueuePartitions & GroupOnQueue, QueueDepth | null> = {
+export const queueDepth: Operation<DepthRequest, QueueDepth | null> = {
   peer: read('depth'),
-  run: (session, { queue, group, page }, reply) =>
-    walkQueue(session, queue, reply, (sight, stored) =>
-      measureDepth(sight, stampsOf(session), stored.forGroup(group), group, page),
+  run: (session, request, reply) =>
+    walkQueue(session, request.queue, reply, (sight, stored) =>
+      measureDepth(sight, stampsOf(session), stored, request),
     ),
-  async merge(shards, { queue, group, page }) {
+  async merge(shards, request) {
+    const { queue, page } = request;
     const { parts, rows, partitionsNext } = await pageOfPartitions(
       shards.of(queue),
       page,
       (part: QueueDepth) => part.partitions,
-      (shard, own) => shards.ask(shard, queueDepth, { queue, group, page: own }),
+      (shard, own) => shards.ask(shard, queueDepth, { ...request, page: own }),
     );
     return parts.length === 0 ? null : { ...mergeDepths(parts), partitions: rows, partitionsNext };
   },

@@ -18,8 +18,9 @@ import { walkStepRows } from '../../runtime/loop/walk.ts';
 import { boundsOf, groupHoldsOn, readersOf, standingOf } from '../../runtime/reads/group-standing.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { partitionId, queueId, walkSlots } from '../../runtime/reads/sight.ts';
-import { countMessages, countsOf } from './message-counts.ts';
+import { type Audience, audienceOf, countMessages, countsOf } from './message-counts.ts';
 import type {
+  DepthRequest,
   PartitionDetail,
   QueueDepth,
   QueueDetail,
@@ -81,6 +82,13 @@ export function countIn({ schedule }: Sight, queue: Queue, leased: ReadonlyMap<n
   const readers = readersIn(schedule, queue, leased);
   const kept = readers.length === 0 ? schedule.cancelledLag.keptIn(queue) : 0;
   return { readers, messages: countMessages(queue.retainedRecords, kept, queue.deadLetterCount, readers) };
+}
+
+export function audienceIn({ groups, readers }: Queue): Audience {
+  return audienceOf(
+    groups.some(({ isConsumer }) => isConsumer),
+    readers.length > 0,
+  );
 }
 
 export function unreadIn({ cancelledLag }: Schedule, queue: Queue): UnreadMessages[] {
@@ -169,6 +177,15 @@ const noStamp = (): number => 0;
 
 const noMatches = { pending: 0, processing: 0, committed: -1 };
 
+/** `own`: the partition in which the group has its position. A filtered group has its own, or none yet (−1). */
+function lagIn(state: BrokerState, { nowUs }: Schedule, subscription: Subscription, slot: number) {
+  const { queue } = subscription;
+  const own = queue === state.queueOfSlot(slot) ? slot : namesakeIn(state, queue, slot);
+  const { pending, processing, committed } =
+    own < 0 ? noMatches : standingOf(state, nowUs, noStamp, queue, subscription, own);
+  return { own, pending, processing, committed };
+}
+
 /** The group with the most lag in a partition, among those of the highest rank. `next`: the offset after its position, in `slot`. */
 export function slowestIn(state: BrokerState, schedule: Schedule, slot: number) {
   const { partitions, cursors } = state;
@@ -179,10 +196,8 @@ export function slowestIn(state: BrokerState, schedule: Schedule, slot: number) 
   for (const subscription of queue.groups) {
     const rank = rankOf(subscription);
     if (rank < Math.max(0, counted.rank)) continue;
-    const own = subscription.queue === queue ? slot : namesakeIn(state, subscription.queue, slot);
+    const { own, pending, processing, committed } = lagIn(state, schedule, subscription, slot);
     const row = own < 0 ? -1 : cursors.find(partitions.firstCursor[own], subscription.number);
-    const { pending, processing, committed } =
-      own < 0 ? noMatches : standingOf(state, schedule.nowUs, noStamp, subscription.queue, subscription, own);
     const unsettled = pending + processing;
     if (rank > counted.rank || unsettled > counted.unsettled)
       counted = { rank, unsettled, processing, row, slot: own, next: committed + 1 };
@@ -211,15 +226,37 @@ function describePartition(state: BrokerState, schedule: Schedule, slot: number)
   };
 }
 
-/** Messages that a group has still to consume on a queue. `partitions` lists those with any, behind `page.after`. */
+type PartitionDepth = Pick<QueueDepth, 'pending' | 'processing' | 'ready'>;
+
+/** Queen MQ counts leased messages as pending, and all others as ready. */
+function queenDepth(unacked: number, leased: number): PartitionDepth {
+  const processing = Math.min(leased, unacked);
+  return { pending: unacked, processing, ready: unacked - processing };
+}
+
+/** The backlog of the slowest group, with the leases of all groups. */
+function slowestDepth({ state, schedule }: Sight, queue: Queue, slot: number): PartitionDepth {
+  const leased = queue.groups.reduce((sum, each) => sum + lagIn(state, schedule, each, slot).processing, 0);
+  return queenDepth(audienceIn(queue) === 'queues' ? 0 : slowestIn(state, schedule, slot).unsettled, leased);
+}
+
+/**
+ * Messages that a group has still to consume on a queue. `partitions` lists those with any, behind `page.after`; for Queen MQ's
+ * clients it lists the others too.
+ */
 export function* measureDepth(
   sight: Sight,
   stampOf: (slot: number, offset: number) => number,
-  queue: Queue,
-  group: string,
-  page: PartitionPage,
+  stored: Queue,
+  { group, page, asQueen }: DepthRequest,
 ): Walk<QueueDepth> {
   const { state, schedule } = sight;
+  const queue = stored.forGroup(group);
+  const depthIn = (slot: number): PartitionDepth => {
+    if (asQueen === 'slowest') return slowestDepth(sight, queue, slot);
+    const standing = standingOf(state, schedule.nowUs, stampOf, queue, queue.subscription(group), slot);
+    return asQueen ? queenDepth(standing.pending + standing.processing, standing.processing) : standing;
+  };
   const depth: Mutable<QueueDepth> = {
     queue: queue.name,
     group,
@@ -240,8 +277,9 @@ export function* measureDepth(
   const { pid: pids } = state.partitions;
   let lastShown = 0;
   yield* walkSlots(state, queue, 0, (slot) => {
-    const standing = standingOf(state, schedule.nowUs, stampOf, queue, queue.subscription(group), slot);
-    if (standing.pending === 0 && standing.processing === 0) return true;
+    const standing = depthIn(slot);
+    const isEmpty = standing.pending === 0 && standing.processing === 0;
+    if (isEmpty && !asQueen) return true;
     const { ready } = standing;
     const isPaused = state.pausedPartitions.has(pids[slot]);
     depth.pending += standing.pending;
@@ -249,7 +287,7 @@ export function* measureDepth(
     depth.ready += ready;
     if (standing.pending > 0) depth.partitionsPending++;
     if (ready > 0) depth.partitionsReady++;
-    if (isPaused) depth.partitionsPaused++;
+    if (isPaused && !isEmpty) depth.partitionsPaused++;
     if (pids[slot] <= page.after) return true;
     if (rows.length === page.limit) {
       depth.partitionsNext = lastShown;
@@ -267,6 +305,7 @@ export function* measureDepth(
     });
     return true;
   });
+  if (asQueen) depth.unread = asQueen === 'slowest' && audienceIn(queue) === 'nobody' ? depth.pending : 0;
   return { ...depth, partitions: rows };
 }
 

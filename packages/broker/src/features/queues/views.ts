@@ -9,6 +9,8 @@ export interface MessageCounts {
   processing: number;
   completed: number;
   deadLetter: number;
+  /** Only in Queen MQ's counts: pending messages that no group or reading queue will get. */
+  unread?: number;
 }
 
 /** What a group has done in the partitions of one queue. */
@@ -96,6 +98,12 @@ export interface QueuePartitions {
   readonly page: PartitionPage;
 }
 
+export interface DepthRequest extends QueuePartitions {
+  readonly group: string;
+  /** Count as Queen MQ does: for `group`, or for the slowest group of each partition. */
+  readonly asQueen?: 'group' | 'slowest';
+}
+
 /** `after` or `afterEach` of the next page; null = this was the last page. */
 export type NextPartitions = number | readonly number[] | null;
 
@@ -120,6 +128,8 @@ export interface QueueDepth extends FilteredGroup {
   readonly blockedBy: readonly Block[];
   readonly bounds: GroupBounds | null;
   readonly conflation: boolean;
+  /** See `MessageCounts`. */
+  readonly unread?: number;
   readonly partitions: readonly {
     readonly partition: string;
     readonly pid: number;

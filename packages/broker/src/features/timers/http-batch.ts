@@ -13,6 +13,7 @@ import { largeBodyBytes } from '../../http/exchange/large-bodies.ts';
 import { packedPayloadBytes } from '../../http/exchange/packed-payloads.ts';
 import { jsonAnswer, replyWith } from '../../http/exchange/read-route.ts';
 import { scanTimers } from '../../http/exchange/scan-body.ts';
+import { asksAsQueen } from '../../http/queen-mode.ts';
 import { runTimers } from './operations.ts';
 
 const tooLarge: readonly TimerRefusalReason[] = [
@@ -59,7 +60,9 @@ class OperationsExchange extends BodyExchange {
     const { supervisor, times } = this.services;
     supervisor.handedOver(this);
     const reply = replyWith<readonly TimerOutcome[]>(this, (outcomes) =>
-      jsonAnswer(200, { results: outcomes.map((outcome) => timerResultJson(outcome, times)) }),
+      jsonAnswer(200, {
+        results: outcomes.map((outcome) => timerResultJson(outcome, times, asksAsQueen(this.call))),
+      }),
     );
     this.invoke(runTimers, stampTimers(operations, this.call.identity), {
       ...reply,

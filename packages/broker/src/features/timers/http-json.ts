@@ -2,7 +2,7 @@
 import type * as Json from '@lanemq/protocol';
 import type { Times } from '../../answers/iso-time.ts';
 import type { SwitchesRecord } from '../../core/mod.ts';
-import type { TimerAgendaView, TimerPageView, TimerPlace, TimerView } from './views.ts';
+import type { QueueTimers, TimerAgendaView, TimerPageView, TimerPlace, TimerView } from './views.ts';
 
 export function timerRowJson(timer: TimerView, times: Times): Json.TimerRow {
   const { repeat } = timer;
@@ -42,6 +42,17 @@ function placeText({ dueUs, scheduledUs, index }: TimerPlace): string {
 
 export function timerAgendaJson({ rows, next }: TimerAgendaView, times: Times): Json.TimerAgenda {
   return { rows: rows.map((row) => timerRowJson(row, times)), next: next === null ? null : placeText(next) };
+}
+
+/** Queen MQ's list of all timers. */
+export function timersByQueueJson(all: readonly QueueTimers[], times: Times): object {
+  const queues = all.map(({ queue, count, rows }) => ({
+    queue,
+    count,
+    rows: rows.map((row) => timerRowJson(row, times)),
+    truncated: rows.length < count,
+  }));
+  return { queues, timers: all.reduce((total, { count }) => total + count, 0), complete: true };
 }
 
 export function switchesJson({ kv, timersSchedule, timersFire }: SwitchesRecord): Json.FeatureSwitches {

@@ -8,8 +8,9 @@ import { BadParameter } from '../../http/exchange/bad-input.ts';
 import { timerErrors } from '../../http/exchange/error-format.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, ok } from '../../http/exchange/read-route.ts';
-import { timerAgendaJson, timerPageJson, timerRowJson } from './http-json.ts';
-import { agenda, count, list, peek, runTimers } from './operations.ts';
+import { asksAsQueen } from '../../http/queen-mode.ts';
+import { timerAgendaJson, timerPageJson, timerRowJson, timersByQueueJson } from './http-json.ts';
+import { agenda, byQueue, count, list, peek, runTimers } from './operations.ts';
 import type { TimerPlace } from './views.ts';
 
 function reject(reason: TimerRefusalReason, message: string): never {
@@ -24,7 +25,7 @@ export const cancelTimer = endpoint({
     { op: 'cancel', queue, timerKey, txn: query.name('txn'), partition: query.name('partition') ?? undefined },
   ],
   operation: runTimers,
-  respond: ([outcome], _, { times }) => ok(timerResultJson(outcome, times)),
+  respond: ([outcome], _, { exchange, times }) => ok(timerResultJson(outcome, times, asksAsQueen(exchange.call))),
 });
 
 /** GET /api/v1/timers/{queue}/{timerKey} */
@@ -100,11 +101,25 @@ function readPlace(text: string | null): TimerPlace | null {
   return { dueUs: Number(parts[1]), scheduledUs: Number(parts[2]), index: Number(parts[3]) };
 }
 
-/** GET /api/v1/timers: timers of all queues, those that fire first in front. */
-export const listAllTimers = endpoint({
+/** Those that fire first are in front. */
+const listByTime = endpoint({
   errors: timerErrors,
   query: 'warn',
   input: ({ query }) => ({ limit: pageSize(query.integer('limit')), after: readPlace(query.name('after')) }),
   operation: agenda,
   respond: (page, _, { times }) => ok(timerAgendaJson(page, times)),
 });
+
+const listByQueue = endpoint({
+  errors: timerErrors,
+  query: 'warn',
+  admission: 'search',
+  input: ({ query }) => ({ perQueue: pageSize(query.integer('perQueue')) }),
+  operation: byQueue,
+  respond: ({ queues }, _, { times }) => ok(timersByQueueJson(queues, times)),
+});
+
+/** GET /api/v1/timers: the timers of all queues. */
+export function listAllTimers(call: Call): void {
+  (asksAsQueen(call) ? listByQueue : listByTime)(call);
+}

@@ -15,14 +15,15 @@ import {
   type TimerOutcome,
 } from '../../core/mod.ts';
 import type { ReadReply, SwitchChange } from '../../engine/mod.ts';
-import { sum } from '../../routing/merge/combine.ts';
+import { groupBy, sum } from '../../routing/merge/combine.ts';
 import { kernelCalls } from '../../routing/operations.ts';
 import { prepareTimers } from '../../runtime/changes/prepare-timers.ts';
 import { decrypted } from '../../runtime/loop/sealed-journal.ts';
 import { ValueReadOperation } from '../../runtime/reads/value-read.ts';
 import { type Operation, read } from '../operation.ts';
-import { CountTimers, ListTimers, timerAgenda, timerView } from './timer-views.ts';
+import { CountTimers, ListTimers, timerAgenda, timersByQueue, timerView } from './timer-views.ts';
 import type {
+  QueueTimers,
   TimerAgendaView,
   TimerPageRequest,
   TimerPageView,
@@ -124,6 +125,24 @@ export const agenda: Operation<{ readonly limit: number; readonly after: TimerPl
     all.sort(({ place: a }, { place: b }) => a.dueUs - b.dueUs || a.scheduledUs - b.scheduledUs || a.index - b.index);
     const hasMore = all.length > limit || pages.some(({ next }) => next !== null);
     return { rows: all.slice(0, limit), next: hasMore ? all[limit - 1].place : null };
+  },
+};
+
+export const byQueue: Operation<{ readonly perQueue: number }, { readonly queues: readonly QueueTimers[] }> = {
+  peer: read('timersByQueue'),
+  run: (session, { perQueue }, reply) => session.decide(() => ({ queues: timersByQueue(session, perQueue) }), reply),
+  async merge(shards, request) {
+    const parts = (await shards.askAll(shards.of(null), byQueue, request)).flatMap(({ queues }) => queues);
+    // Compares as UTF-8 does.
+    const order = ({ timerKey }: TimerView): string => kvPlace(0, '', timerKey);
+    const queues = Array.from(
+      groupBy(parts, ({ queue }) => queue),
+      ([queue, same]) => {
+        const rows = same.flatMap((part) => part.rows).sort((a, b) => (order(a) < order(b) ? -1 : 1));
+        return { queue, count: sum(same, (part) => part.count), rows: rows.slice(0, request.perQueue) };
+      },
+    );
+    return { queues: queues.sort((a, b) => (a.queue < b.queue ? -1 : 1)) };
   },
 };
 

@@ -5,7 +5,7 @@ import type { Reply } from '../../engine/mod.ts';
 import { shownTimerKey } from '../../runtime/changes/timer-firing.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
-import type { TimerAgendaView, TimerPageRequest, TimerPageView, TimerPlace, TimerView } from './views.ts';
+import type { QueueTimers, TimerAgendaView, TimerPageRequest, TimerPageView, TimerPlace, TimerView } from './views.ts';
 
 /** Timers visited by one slice: about two milliseconds. */
 const rowsPerSlice = 10_000;
@@ -95,6 +95,22 @@ export function timerAgenda(
     return true;
   });
   return { rows, next: isMore ? rows[limit - 1].place : null };
+}
+
+/** The timers of each queue, in the order of the names. Queues after the first `rowsPerSlice` rows have only their counts. */
+export function timersByQueue(session: Session, perQueue: number): QueueTimers[] {
+  const { context, state } = session;
+  const queues = [...state.timers.queuesOf(context.tenant)].filter(({ name }) => isListed(context, name));
+  let left = rowsPerSlice;
+  return queues
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map((queue) => {
+      const rows: TimerView[] = [];
+      const limit = Math.min(perQueue, left);
+      if (limit > 0) state.timers.forEachFrom(queue, '', (row) => rows.push(timerView(session, row)) < limit);
+      left -= rows.length;
+      return { queue: queue.name, count: queue.timers, rows };
+    });
 }
 
 /** A page of the timers of a queue, in the order of their keys' bytes. */

@@ -60,3 +60,10 @@ export interface TimerPeekView {
   readonly timer: TimerView | null;
   readonly values: Uint8Array;
 }
+
+/** The first timers of a queue in the order of their keys, and the number of all. */
+export interface QueueTimers {
+  readonly queue: string;
+  readonly count: number;
+  readonly rows: readonly TimerView[];
+}

@@ -10,6 +10,7 @@ import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { admitLargeResponse, clamped } from '../exchange/read-route.ts';
 import { tooManyWaits } from '../exchange/wait-memory.ts';
+import { asksAsQueen } from '../queen-mode.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
 import { routedPart } from './routed-part.ts';
 
@@ -76,7 +77,7 @@ export function popEphemeral(call: Call): void {
     }
     const { writer } = exchange.services;
     writer.reset();
-    writeEphemeralPop(writer, request.queue, outcome);
+    writeEphemeralPop(writer, request.queue, outcome, asksAsQueen(call) ? 1 : 0);
     exchange.answerJson(200, exchange.services.takeAnswer());
   };
   const queue = routedPart(call, request.queue);

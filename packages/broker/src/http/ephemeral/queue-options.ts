@@ -29,5 +29,5 @@ export const ephemeralOptions = field.object(
     policy: v.exactOptional(v.picklist(['reject', 'dropOldest'], 'policy must be reject or dropOldest')),
     windowBuffer: v.exactOptional(windowBuffer),
   } satisfies field.Entries<EphemeralOptions>,
-  { message: 'options must be an object', unknown: notA('option of an ephemeral queue') },
+  { message: 'options must be an object', unknown: notA('option of an ephemeral queue'), extras: ['namespace'] },
 );

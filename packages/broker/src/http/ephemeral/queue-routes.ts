@@ -26,6 +26,7 @@ import { withBody } from '../exchange/json-exchange.ts';
 import { jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts';
 import { isObject } from '../exchange/small-body.ts';
 import { switchEverywhere } from '../forwarding/shard-gate.ts';
+import { asksAsQueen } from '../queen-mode.ts';
 import { BadEphemeralRequest, ephemeralName, isName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
 import { routedPart } from './routed-part.ts';
@@ -103,15 +104,23 @@ const configureBody = field.object(
   {
     // A response or a row of the list may be changed and sent back.
     extras: (sent) =>
-      'tier' in sent ? ['tier', 'depth', 'bytes', 'partitions', 'groups', 'followers', 'drops'] : ['declared'],
+      'tier' in sent
+        ? ['tier', 'depth', 'bytes', 'partitions', 'groups', 'followers', 'drops']
+        : ['declared', 'namespace'],
   },
 );
 
 /** POST /api/v1/ephemeral/configure */
-export const configureEphemeral = withBody(configureBody, bodyOptions, (exchange, { queue, options }) => {
+export const configureEphemeral = withBody(configureBody, bodyOptions, (exchange, { queue, options }, sent) => {
   const { engine, supervisor } = exchange.services;
+  // Queen MQ uses it only to choose the nodes that hold the queue.
+  const namespace = sent['namespace'] ?? (isObject(sent['options']) ? sent['options']['namespace'] : null);
+  if (namespace && !asksAsQueen(exchange.call))
+    throw new BadBody('an ephemeral queue has no namespace: remove it, or start the broker with --compat queen');
   supervisor.handedOver(exchange);
-  const answer = () => jsonAnswer(201, { queue, options, declared: true } satisfies EphemeralConfigured);
+  const configured: EphemeralConfigured = { queue, options, declared: true };
+  const answer = () =>
+    jsonAnswer(201, namespace ? { ...configured, options: { ...options, namespace }, namespace } : configured);
   engine.ephemeral.declare(queue, options, replyWith(exchange, answer));
 });
 

@@ -17,6 +17,8 @@ export interface PopParameters extends PopRequest {
   readonly isContinued: boolean;
   /** The client reads the binary answer. */
   readonly takesFrames: boolean;
+  /** The request says `conflation=false`, which is more than leaving it out. */
+  readonly declinesConflation: boolean;
 }
 
 /** Queen MQ's spellings. Its examples send `timestamp` together with `subscriptionFrom`. */
@@ -125,6 +127,7 @@ export function readPopRequest(
     namesStart: mode !== null || start.subscriptionFrom !== null,
     isContinued: continued !== null,
     takesFrames,
+    declinesConflation: parameters.text('conflation') === 'false',
     ...(where !== null && { where: readConditions(where) }),
     worker: { consumer, address },
     ...(continued !== null && continued > 0 ? { continuedUs: continued } : {}),

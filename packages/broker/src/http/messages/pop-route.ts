@@ -62,6 +62,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   #answerType = jsonType;
   #tellsLease = false;
   #takesFrames = false;
+  #declinesConflation = false;
   #namesStart = false;
   /** What the next pop continues; null = the client did not ask, or need not know. */
   #name: string | null = null;
@@ -89,6 +90,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     this.#tellsLease = request.tellsLease;
     this.#namesStart = request.namesStart;
     this.#takesFrames = request.takesFrames;
+    this.#declinesConflation = request.declinesConflation;
     if (request.isContinued) this.#name = String(engine.nowUs());
     // Closes connections of slow readers that hold much answer memory, before this pop needs it.
     supervisor.hasRoomForAnswer();
@@ -153,7 +155,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       return;
     }
     try {
-      this.#write(outcome, bytes);
+      const isConflict = this.#declinesConflation && outcome.conflation;
+      this.#write(isConflict ? { ...outcome, conflationConflict: true } : outcome, bytes);
     } catch (error) {
       if (!(error instanceof Undecipherable)) throw error;
       // Messages that cannot be decrypted are not delivered. They stay for a broker that has the key.

@@ -1,6 +1,6 @@
 /** POST /api/v1/transaction: acks, pushes and operations on keys and timers that take effect together or not at all. */
 
-import { errorTable, type KvRefusalReason, type RollbackReason } from '@lanemq/protocol';
+import { type ErrorBody, errorTable, type KvRefusalReason, type RollbackReason } from '@lanemq/protocol';
 import { refusedTransactionJson, rolledBackText, writeCommitted } from '../../answers/mod.ts';
 import {
   isBinaryTransaction,
@@ -19,6 +19,7 @@ import { packedPayloadBytes } from '../exchange/packed-payloads.ts';
 import { PushingExchange } from '../exchange/pushing-exchange.ts';
 import { kvErrorCode } from '../exchange/refusal-words.ts';
 import { scanTransaction } from '../exchange/scan-body.ts';
+import { asksAsQueen } from '../queen-mode.ts';
 import { statusWarning } from './ack-route.ts';
 
 /** Refusals that the contract answers as a rollback: the request will not succeed as it is. */
@@ -105,7 +106,16 @@ class TransactionExchange extends PushingExchange implements Reply<Committed | R
     if (outcome.isCommitted) {
       if (outcome.warning) this.warnings = [...this.warnings, outcome.warning];
       writer.reset();
-      writeCommitted(writer, engine.identity, times, stampUs, items, outcome, this.#wantsCounts);
+      writeCommitted(
+        writer,
+        engine.identity,
+        times,
+        stampUs,
+        items,
+        outcome,
+        this.#wantsCounts,
+        asksAsQueen(this.call),
+      );
       this.#answer = this.services.takeAnswer();
     } else this.#answer = Buffer.from(rolledBackText(engine.identity, stampUs, items, outcome));
     this.keepResponse(200, this.#answer);
@@ -122,13 +132,23 @@ class TransactionExchange extends PushingExchange implements Reply<Committed | R
     else this.#rollBack(reason, failure.message);
   }
 
+  /** Every 400 has the fields of a rollback too, so that a client can read `success` and `results` of any verdict. */
+  override failWith(status: number, body: Uint8Array, retryAfterSeconds?: number): void {
+    const shown = status === 400 ? this.#asRollback(JSON.parse(Buffer.from(body).toString())) : body;
+    super.failWith(status, shown, retryAfterSeconds);
+  }
+
+  #asRollback(refusal: ErrorBody): Uint8Array {
+    const { identity } = this.services.engine;
+    const rollback = refusedTransactionJson(identity, this.services.nextCallStampUs(), 'bad_request', refusal.error);
+    return Buffer.from(JSON.stringify({ ...rollback, ...refusal }));
+  }
+
   /** The body of a rollback, with the status, code and reason of the key-value routes. */
-  #refuseKv(reason: KvRefusalReason, message: string): void {
-    const { engine } = this.services;
+  #refuseKv(reason: KvRefusalReason, error: string): void {
     const code = kvErrorCode(reason);
-    const rollback = refusedTransactionJson(engine.identity, this.services.nextCallStampUs(), 'bad_request', message);
     this.releaseBody();
-    this.failWith(errorTable[code].status, Buffer.from(JSON.stringify({ ...rollback, reason, code })));
+    super.failWith(errorTable[code].status, this.#asRollback({ error, code, reason }));
   }
 
   #rollBack(reason: RollbackReason, message: string): void {

@@ -50,7 +50,13 @@ const optionEntries = {
   ...readingEntries,
 };
 
-const returnedFields = namesOf<QueueDetail | QueueRow | QueueConfiguration>({
+/** Fields that a queue has only with `--compat queen`. */
+type QueenFields = Record<'partitionCount' | 'totalConsumed' | 'statsAge', number>;
+
+const returnedFields = namesOf<QueueDetail | QueueRow | QueueConfiguration | QueenFields>({
+  partitionCount: true,
+  totalConsumed: true,
+  statsAge: true,
   id: true,
   name: true,
   queue: true,
@@ -134,6 +140,20 @@ export const configureBody = v.pipe(
     return { request, reading: { from, where, partitionBy, start } };
   }),
 );
+
+/**
+ * What a body means to Queen MQ. `replace` also resets the labels and the sources, and an empty label among the options
+ * removes that label.
+ */
+export function asInQueen(request: ConfigureRequest, sent: JsonObject): ConfigureRequest {
+  const isReplace = request.mode === 'replace';
+  const options = isObject(sent['options']) ? sent['options'] : sent;
+  const clearedLabels = (['namespace', 'task'] as const).filter((name) =>
+    name in options ? !options[name] : isReplace && !request[name],
+  );
+  const reading = isReplace && { reading: { from: null, where: null, partitionBy: 'same', ...request.reading } };
+  return { ...request, ...reading, isLiteral: true, clearedLabels };
+}
 
 /** Resolves `spread` to a number of shards; 1 (sent as true) means all `shards`. */
 export function forShards(request: ConfigureRequest, shards: number): ConfigureRequest {

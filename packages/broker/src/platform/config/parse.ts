@@ -14,6 +14,7 @@ import { cleanEnvironment, type Environment } from './environment.ts';
 import { isLoopback } from './loopback.ts';
 import { bufferDefaults } from './memory-limit.ts';
 import { type BrokerConfig, type OptionFacts, type OptionName, optionTable } from './option-table.ts';
+import { queenVariableErrors, queenVariableWarnings } from './queen-variables.ts';
 import { redactCredentials } from './redact.ts';
 import { decodeText, EncodingError } from './text-input.ts';
 import { tierErrors } from './tier-options.ts';
@@ -337,6 +338,12 @@ export function parseConfig(
     errors.push(...tierErrors(config, explicit));
   }
   if (errors.length === 0) errors.push(...authenticationErrors(config, explicit, environment));
+  if (errors.length === 0 && config.compat === 'queen') {
+    errors.push(...queenVariableErrors(config, environment));
+    warnings.push(
+      ...queenVariableWarnings(environment, [...dataVariables, ...optionRows.map(([, { alias }]) => alias)]),
+    );
+  }
   if (errors.length > 0) return { ok: false, errors };
   const unused = sharedKeyVariables.find((name) => variables[name] && !environment[name]);
   if (

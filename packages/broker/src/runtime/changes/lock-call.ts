@@ -31,6 +31,8 @@ export class LockCall implements Operation {
   readonly line: string;
   readonly owner: string | null;
   readonly #session: Session;
+  /** The key-value namespace of the locks. */
+  readonly #namespace: string;
   readonly #operations: readonly LockOperation[];
   readonly #reply: Reply<LockOutcome>;
   readonly #wait: Wait<LockCall>;
@@ -39,13 +41,20 @@ export class LockCall implements Operation {
   #clientIsGone = false;
 
   /** @param waitMs 0 unless the only operation is an acquire. */
-  constructor(session: Session, operations: readonly LockOperation[], waitMs: number, reply: Reply<LockOutcome>) {
+  constructor(
+    session: Session,
+    namespace: string,
+    operations: readonly LockOperation[],
+    waitMs: number,
+    reply: Reply<LockOutcome>,
+  ) {
     const [first] = operations;
     this.#session = session;
+    this.#namespace = namespace;
     this.#operations = operations;
     this.#reply = reply;
     this.caller = reply.caller;
-    this.line = first === undefined ? '' : lineOf(reply.caller, first.name);
+    this.line = first === undefined ? '' : this.#lineOf(first.name);
     this.owner = first?.op === 'acquire' ? first.owner : null;
     this.#wait = new Wait(session, session.parkedLocks, this, waitMs);
     const seconds = Math.max(0, ...operations.map((each) => ('ttlSeconds' in each ? each.ttlSeconds : 0)));
@@ -54,10 +63,10 @@ export class LockCall implements Operation {
 
   decide(): 'done' | 'needs-load' | 'parked' {
     const { parkedLocks } = this.#session;
-    const lines = this.#operations.map(({ name }) => lineOf(this.caller, name));
+    const lines = this.#operations.map(({ name }) => this.#lineOf(name));
     // Slots whose time is over belong to those who wait.
     for (const line of lines) parkedLocks.serve(line);
-    const outcome = this.#decide((name) => parkedLocks.isAwaited(lineOf(this.caller, name)));
+    const outcome = this.#decide((name) => parkedLocks.isAwaited(this.#lineOf(name)));
     if (this.facts.awaited !== null) return 'needs-load';
     const freeUs = this.#freeUs(outcome);
     if (freeUs !== null && this.#wait.park()) {
@@ -70,7 +79,11 @@ export class LockCall implements Operation {
   }
 
   #decide(isAwaited: (name: string) => boolean): LockOutcome | Refusal {
-    return decideLocks(this.#session.context, this.#operations, isAwaited);
+    return decideLocks(this.#session.context, this.#operations, isAwaited, this.#namespace);
+  }
+
+  #lineOf(name: string): string {
+    return lineOf(this.caller, this.#namespace, name);
   }
 
   /** Tries again to acquire the lock, as the first in its line. Null = the call has its answer; else as `nextFreeUs`. */
@@ -144,8 +157,13 @@ export class LockCall implements Operation {
   #free(grants: readonly Grant[]): void {
     const { context, parkedLocks } = this.#session;
     for (const { name, holder } of grants) {
-      decideLocks(context, [{ op: 'release', name, slot: holder.slot, token: holder.token }], () => false);
-      parkedLocks.serve(lineOf(this.caller, name));
+      decideLocks(
+        context,
+        [{ op: 'release', name, slot: holder.slot, token: holder.token }],
+        () => false,
+        this.#namespace,
+      );
+      parkedLocks.serve(this.#lineOf(name));
     }
   }
 

@@ -4,7 +4,7 @@
  * request of an owner takes the place of the first.
  */
 import { limits } from '@lanemq/protocol';
-import { kvPlace, lockKey, lockNamespace } from '../../core/mod.ts';
+import { kvPlace, lockKey } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 import type { Operation } from '../loop/operations.ts';
@@ -38,8 +38,8 @@ class Line {
 }
 
 /** Name of the line of a lock: the place at which the keys of its slots begin. */
-export function lineOf({ tenant }: Caller, name: string): string {
-  return kvPlace(tenant, lockNamespace, lockKey(name, ''));
+export function lineOf({ tenant }: Caller, namespace: string, name: string): string {
+  return kvPlace(tenant, namespace, lockKey(name, ''));
 }
 
 export class LockLines extends ParkedRequests<LockCall> implements KeyListener {

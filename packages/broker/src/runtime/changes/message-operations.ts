@@ -54,6 +54,7 @@ export class MessageOperations implements LargePushHost {
   constructor(session: Session) {
     this.#session = session;
     this.#pushDecider = new PushDecider(session.options.entryBytesMax);
+    this.#pushDecider.failsItemsAlone = true;
     this.#transactionDecider = new TransactionDecider(session.options.entryBytesMax);
     this.hasher = session.hasher;
     this.turnBudget = session.turns.budget;

@@ -461,12 +461,12 @@ function targetOf({ target }: PopRequest, hasher: Session['hasher']): PopCommand
 function collectMs({ state, schedule }: Session, request: PopRequest, { tenant }: Caller): number {
   if (request.target.kind === 'discover') return 0;
   const queue = state.queues.get(tenant, request.target.queue)?.forGroup(request.group);
-  if (queue === undefined || queue.options.minPopWaitTime === 0) return 0;
+  if (queue === undefined || queue.popWaitMs === 0) return 0;
   const subscription = queue.subscription(request.group);
   const pending = subscription?.pending() ?? queue.retainedRecords;
   const burst = smallestBurst(queue);
   // Partitions in which the group has no position may be missing from its count.
   if (subscription?.isCountExact === false && schedule.readyCount(subscription) >= burst) return 0;
   if (pending >= burst) return 0;
-  return subscription && pending >= (request.batch ?? limits.popBatchDefault) ? 0 : queue.options.minPopWaitTime;
+  return subscription && pending >= (request.batch ?? limits.popBatchDefault) ? 0 : queue.popWaitMs;
 }

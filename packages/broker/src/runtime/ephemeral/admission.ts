@@ -196,6 +196,7 @@ export class Admission {
     const queue = new EphemeralQueue(number, name, this.#table.nextIncarnation(), options, {
       nowMs: this.#table.nowMs(),
       memory: this.#table.memory,
+      isQueenMode: this.#table.settings.isQueenMode,
     });
     // A full queue must still serve every partition, so its further parts use the reserve for leases.
     const noRoom = isHome || this.leaseRefusal(tenant) ? this.memoryRefusal(tenant, queue.memory) : null;

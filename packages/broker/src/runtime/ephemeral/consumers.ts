@@ -155,8 +155,8 @@ export class Consumers {
     const lease = group?.leaseOf(sequence);
     if (group === undefined || lease === undefined) return 'unknown';
     if (status !== 'completed') {
-      queue.giveBack(group, lease);
-      return 'redelivered';
+      const isDropped = !queue.giveBack(group, lease);
+      return isDropped && this.#table.settings.isQueenMode ? 'acked' : 'redelivered';
     }
     queue.settle(group, lease.message);
     this.#table.counters.ephemeralAcked++;

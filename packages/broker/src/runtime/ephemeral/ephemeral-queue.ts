@@ -37,6 +37,14 @@ const msPerSecond = 1000;
 /** Numbers per message in a snapshot. */
 export const snapshotStride = 6;
 
+/** What a queue gets from its table. */
+interface QueueSetting {
+  readonly nowMs: number;
+  readonly memory: MessageMemory;
+  /** See `EphemeralSettings`. */
+  readonly isQueenMode?: boolean | undefined;
+}
+
 export class EphemeralQueue {
   readonly tenant: number;
   readonly name: string;
@@ -75,14 +83,16 @@ export class EphemeralQueue {
   newestMs = 0;
   #formerIncarnation = '';
   #returns = 0;
+  readonly #firstAttempt: number;
 
   constructor(
     tenant: number,
     name: string,
     incarnation: string,
     options: EphemeralOptionsInForce,
-    { nowMs, memory }: { readonly nowMs: number; readonly memory: MessageMemory },
+    { nowMs, memory, isQueenMode }: QueueSetting,
   ) {
+    this.#firstAttempt = isQueenMode ? 1 : 0;
     this.#memory = memory;
     this.messages = new MessageList(memory);
     this.tenant = tenant;
@@ -374,15 +384,16 @@ export class EphemeralQueue {
     });
   }
 
-  /** Ends a lease whose message was not settled: it comes again, or is dropped after its last retry. */
-  giveBack(group: EphemeralGroup, delivery: Delivery): void {
-    if (delivery.attempts < this.options.retryLimit) {
+  /** Ends a lease whose message was not settled: it comes again (true), or is dropped after its last retry. */
+  giveBack(group: EphemeralGroup, delivery: Delivery): boolean {
+    if (this.#firstAttempt + delivery.attempts < this.options.retryLimit) {
       group.giveBack(delivery);
       this.#returns++;
-      return;
+      return true;
     }
     this.drops.retry++;
     this.settle(group, delivery.message);
+    return false;
   }
 
   /** Drops what is too old, and ends leases whose time is over. Returns true when a group may get something again. */

@@ -90,7 +90,10 @@ export class HandOvers {
     if (own !== undefined) this.#consumers.evict(own);
     this.#table.newestIncarnation = Math.max(this.#table.newestIncarnation, stampOf(snapshot));
     const place = { nowMs: this.#table.nowMs(), memory: this.#table.memory };
-    const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#table.optionsOf(number, name), place);
+    const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#table.optionsOf(number, name), {
+      ...place,
+      isQueenMode: this.#table.settings.isQueenMode,
+    });
     const transitMs = snapshot.takenAtMs === undefined ? 0 : this.#table.originMs() + place.nowMs - snapshot.takenAtMs;
     queue.restore(snapshot, place.nowMs, Math.max(0, Math.min(transitMs, transitMsMax)));
     // The former holder goes on counting them.

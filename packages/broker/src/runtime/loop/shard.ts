@@ -122,7 +122,7 @@ export class Shard implements Engine {
     };
     this.#ephemeral = new EphemeralQueues(
       ephemeralHost,
-      { ...ephemeralDefaults, ...options.ephemeral },
+      { ...ephemeralDefaults, isQueenMode: options.isQueenMode === true, ...options.ephemeral },
       requestLimits(options.stateShareBytes),
     );
     this.#owner = {

@@ -195,6 +195,16 @@ describe('the configuration of a broker', () => {
     assert.equal(accepted(['--compat', 'queen'], { JWT_SECRET: secret, JWT_ENABLED: 'true' }).jwtSecret, secret);
   });
 
+  it('ignores no setting of Queen MQ silently with --compat queen', () => {
+    const queen = ['--compat', 'queen'];
+    const reportOnly = { JWT_ENABLED: 'true', JWT_REPORT_ONLY: 'true' };
+    assert.match(refused(queen, reportOnly).join(), /JWT_REPORT_ONLY is not supported/);
+    assert.equal(accepted([...queen, '--auth', 'off'], reportOnly).auth, 'off');
+    assert.match(refused(queen, { QUEEN_RAFT_PEERS: '1=a:7400' }).join(), /form a cluster with --cluster/);
+    const parsed = parseConfig(queen, { QUEEN_KAFKA_EMBEDDED: 'true', QUEEN_RAFT_DIR: 'd', QUEEN_BIND_ADDR: '::1' });
+    assert.deepEqual(parsed.ok && parsed.warnings, ['these settings of Queen MQ have no effect: QUEEN_KAFKA_EMBEDDED']);
+  });
+
   it('refuses a short secret, a value in quotes and a malformed URL', () => {
     const errors = (environment: Readonly<Record<string, string>>) => refused([], environment).join();
     assert.match(errors({ LANEMQ_JWT_SECRET: 'x'.repeat(31), JWT_ENABLED: 'true' }), /fewer than 32 characters/);

@@ -190,7 +190,7 @@ function perform(keys: Keys, operation: KvOperation, version: number, nowUs: num
   if (expect !== null && expect > 0 && row?.version !== expect) return tell('version', row);
   if (op === 'check') return tell('', { version: row?.version ?? 0 });
   if (op === 'delete') {
-    if (row === undefined) return tell('absent');
+    if (row === undefined) return tell(expect === 0 ? '' : 'absent');
     keys.delete(name);
     return tell('', { version });
   }

@@ -29,7 +29,7 @@ from .message import DEFAULT_GROUP, Handler, Hook, Message
 from .push import Push, SendSpan, push_all
 from .queue_options import QUEUE_OPTIONS
 from .status import Status, status_of
-from .strict import STRICT_HEADERS
+from .._transport.strict import STRICT_HEADERS
 from .transaction import Namespace, Transaction, incr_operation, key_operation, put_operation
 
 _STATUS_WAIT_MAX = 60.0
@@ -304,7 +304,7 @@ class Client:
         timer = {"op": "schedule", "queue": queue, "timerKey": name, "txn": name, "partition": partition}
         timer |= {"cron": cron, "timeZone": tz, "payload": base64.b64encode(to_json(data)).decode()}
         await self._transport.send(
-            Request("POST", "/api/v1/timers", to_json({"operations": [timer]}), headers=STRICT_HEADERS)
+            Request("POST", "/api/v1/timers", to_json({"operations": [timer]}))
         )
 
     async def aunschedule(self, queue: str, name: str, *, partition: str | None = None) -> bool:
@@ -345,7 +345,8 @@ class Client:
 
     async def aincr(self, namespace: str | Namespace, key: str, delta: int = 1, *, ttl: Duration | None) -> int:
         """Returns the new value. `ttl` applies only to a new key."""
-        return int((await self._call_keys(incr_operation(namespace, key, delta, ttl)))["value"])
+        total: int = (await self._call_keys(incr_operation(namespace, key, delta, ttl)))["value"]
+        return total
 
     async def adelete(self, namespace: str | Namespace, key: str, *, expect: int | None = None) -> bool:
         return bool((await self._call_keys(key_operation("delete", namespace, key, expect)))["applied"])

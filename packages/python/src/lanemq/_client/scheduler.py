@@ -24,7 +24,7 @@ from .message import Ack, Handler, Message, RunIn, StopReason
 from .pools import Pool, Slots, StrictPool
 from .retry_later import begin_pause, step_pauses, with_backoff
 from .start_window import CONFIRM_HEADERS, StartWindow
-from .strict import STRICT_HEADERS
+from .._transport.strict import STRICT_HEADERS
 
 _TICK_SECONDS = 0.1
 _IDLE_TICK_SECONDS = 1.0

@@ -24,6 +24,7 @@ from .._base.runtime import log
 from .addresses import Address, Addresses
 from .credentials import TLS, TLSContext, Token, TokenSource, certificate_advice
 from .http import Deadline, Origin, connect, is_from_signal_handler
+from .strict import STRICT_HEADERS, is_always_strict
 from .responses import fields_of, has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
 from .retry import Backoff, Failure, Policy, Step, next_step
 from .revocations import Revocations
@@ -38,6 +39,7 @@ _PARKED_SECONDS = 0.5
 _FIRST_STEP = Step()
 # Without Accept-Encoding, a proxy may choose any coding.
 _DEFAULT_HEADERS = {"Content-Type": "application/json", "Accept-Encoding": "identity", "User-Agent": "lanemq-python"}
+_STRICT_LINES = {name: f"{name}: {value}\r\n" for name, value in STRICT_HEADERS.items()}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -416,6 +418,8 @@ class _Sender:
     def _encode(self, request: Request, address: Address, token: str | None, key: str | None) -> bytes:
         body = request.body or b""
         lines = {"host": f"Host: {address.host_header}\r\n", **self._headers}
+        if is_always_strict(request.path):
+            lines |= _STRICT_LINES
         for name, value in (request.headers or {}).items():
             lines[name] = f"{name}: {value}\r\n"
         if token is not None:
