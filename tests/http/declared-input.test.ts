@@ -213,7 +213,7 @@ describe('a declared field in the wrong place', () => {
     for (const [path, body, name] of [
       ['kv', [{ op: 'delete', ...key, value: 1 }], /no field value/],
       ['kv', [{ op: 'put', ...key, value: 1, forever: true, max: 5 }], /no field max/],
-      ['locks', [{ op: 'acquire', name: 'n', ttlSeconds: 1, namespace: 'a' }], /no field namespace/],
+      ['locks', [{ op: 'acquire', name: 'n', ttlSeconds: 1, slot: 1 }], /no field slot/],
       ['timers', [{ op: 'cancel', queue: 'q', timerKey: 'k', delayMs: 1 }], /no field delayMs/],
       ['timers', [{ op: 'cancel', queue: 'q', timerKey: 'k', partition: 42 }], /partition/],
       ['transaction', { operations: [{ type: 'push', partition: 'p', items }] }, /partition is beside/],

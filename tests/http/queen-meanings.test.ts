@@ -5,6 +5,7 @@ import { LaneClient } from '@lanemq/client';
 import { ackOf, freshName } from '../support/broker-client.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { clock } from '../support/manual-clock.ts';
+import '../support/documented-responses.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: Queen MQ's shapes have no types here
 type Json = any;

@@ -91,14 +91,14 @@ describe('keys', () => {
     const path = `/api/v1/kv/${ns}/a/b%2Fc/%C3%A9`;
     const put = await keys.ask<Result>('PUT', path, { value: { id: 1 }, ttlSeconds: 60 });
     assert.equal(put.status, 200);
-    const { version = 0, ...rest } = put.body;
+    const { version = 0, expiresAt, ...rest } = put.body;
     assert.deepEqual(rest, { index: 0, op: 'put', applied: true, key: 'a/b/c/é', value: { id: 1 } });
     assert.ok(version > 0);
     const got = await keys.ask<Result>('GET', path);
     assert.equal(got.headers.etag, `"${version}"`);
     assert.deepEqual(said(got.body), { found: true, value: { id: 1 }, version });
     const lifeMs = Date.parse(got.body.expiresAt ?? '') - Date.parse(got.body.updatedAt ?? '');
-    assert.equal(lifeMs, 60_000);
+    assert.deepEqual([lifeMs, got.body.expiresAt], [60_000, expiresAt]);
     const again = await keys.one({ op: 'put', ns, key: 'a/b/c/é', value: 2, ...forever });
     assert.ok((again.version ?? 0) > version);
     assert.equal((await keys.one({ op: 'get', ns, key: 'a/b/c/é' })).expiresAt, null);

@@ -7,4 +7,21 @@ export interface Accepted {
   readonly row: string;
 }
 
-export const accepted: readonly Accepted[] = [];
+export const accepted: readonly Accepted[] = [
+  {
+    finding: /^refusals POST configure status: 200 in Queen MQ, 400/,
+    row: 'an empty queue name, negative or huge option values',
+  },
+  { finding: /^refusals POST push status: 201 in Queen MQ, 409/, row: 'Encrypted queue without a key' },
+  {
+    finding: / GET \S+ body\S*\/(segments\/segments|lastActivity|batchesConsumed|members|leaseExpiresAt): /,
+    row: '`segments`, `lastActivity`, `batchesConsumed`, `members`, `leaseExpiresAt`',
+  },
+  { finding: /\/kafkaTopic: /, row: 'There is no `kafkaTopic`' },
+  { finding: / DELETE consumer-groups\/\$g body\/queues: /, row: 'Lists only the queues that had it' },
+  { finding: / POST kv body\/reason: "kv_bad_request"/, row: 'The `reason` of a 400' },
+  {
+    finding: /^locks POST locks body\/results\/0\/(slot|holders\/\d\/owner): /,
+    row: 'The slot that a semaphore grants',
+  },
+];

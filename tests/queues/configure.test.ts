@@ -377,6 +377,7 @@ describe('queues', { concurrency: 16 }, () => {
           errorMessage: 'boom',
           retryCount: 0,
           failedAt: row.failedAt,
+          isEncrypted: false,
         },
       ],
       total: 1,

@@ -303,6 +303,8 @@ export class BrokerClient {
   /** Sees every response in this process. If it throws, the request rejects. */
   static check: ((method: string, target: string, sent: RequestParts, response: Answer<unknown>) => void) | undefined;
 
+  /** False for a broker with `--compat queen`, whose responses the OpenAPI document does not describe. */
+  isChecked = true;
   readonly #headers: Readonly<Record<string, string>>;
   #port = 0;
   #agent = newAgent();
@@ -358,7 +360,7 @@ export class BrokerClient {
             try {
               const body = (isJson && whole.length > 0 ? JSON.parse(whole.toString('utf8')) : undefined) as Body;
               const response = { status: incoming.statusCode ?? 0, headers: incoming.headers, bytes: whole, body };
-              BrokerClient.check?.(method, path, parts, response);
+              if (this.isChecked) BrokerClient.check?.(method, path, parts, response);
               resolve(response);
             } catch (error) {
               reject(error);

@@ -245,6 +245,8 @@ export class BrokerProcess {
     this.#startMs = performance.now() - startedAt;
     // A broker left by a failed test must not keep the test process alive; the broker ends with that process.
     setHeld(launched.child, false);
+    const { args = [], env = {} } = this.#settings;
+    this.client.isChecked = !args.includes('queen') && env['LANEMQ_COMPAT'] !== 'queen';
     this.client.connectTo(port);
     this.operator.connectTo(port);
   }

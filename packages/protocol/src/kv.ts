@@ -110,7 +110,7 @@ export interface KvWriteResult {
   readonly value?: unknown;
   /** Version of that value, or of the deletion. Missing when the key did not exist. */
   readonly version?: number;
-  /** After a put with `ttlSeconds`: ISO time at which the key expires. */
+  /** After a put with `ttlSeconds`, except in a transaction: ISO time at which the key expires. */
   readonly expiresAt?: string;
 }
 

@@ -45,6 +45,21 @@ export const corrections: readonly Correction[] = [
     accepts: /^\/body\/((trace_)?names\/\d+\/(trace|message)(_c|C)ount|(traces|events)\/\d+|total): was /,
   },
   {
+    reason: 'Responses have fields of Queen MQ 3.0, which is the version that `/health` reports',
+    request: /^(GET \S*\/(health|dlq)|(POST|PUT) \S*\/kv)\b/,
+    accepts: /\/(isEncrypted|expiresAt): was absent|^\/body\/version: was "2.6.0"/,
+  },
+  {
+    reason: 'A transaction that is refused with 400 has the fields of a rollback, and says where a list belongs',
+    request: /^POST \S*\/transaction\b/,
+    accepts: /\/body\/((transactionId|success|reason|results): was absent|error: was .* is not an array)/,
+  },
+  {
+    reason: 'A lease extension that is refused has `success`',
+    request: /^POST \S*\/extend\b/,
+    accepts: /^\/body\/success: was absent/,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

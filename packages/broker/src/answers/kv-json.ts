@@ -21,11 +21,11 @@ function rowsText(rows: readonly KvRow[], keysOnly: boolean, times: Times): stri
 }
 
 /** The JSON text of a {@link Json.KvResult}; `place`: its first members, as JSON text without braces. */
-export function kvResultText(result: KvResult, place: string, times: Times): string {
-  return `{${place},${membersText(result, times).slice(1)}`;
+export function kvResultText(result: KvResult, place: string, times: Times, showsExpiry = true): string {
+  return `{${place},${membersText(result, times, showsExpiry).slice(1)}`;
 }
 
-function membersText(result: KvResult, times: Times): string {
+function membersText(result: KvResult, times: Times, showsExpiry: boolean): string {
   const { op } = result;
   switch (op) {
     case 'get': {
@@ -48,7 +48,7 @@ function membersText(result: KvResult, times: Times): string {
       const { key, reason, version, value, expiresUs, showsVersion } = result;
       // Joined as text, because many transactions write a key: an object of these members takes three times as long.
       const why = reason === null ? '' : `,"reason":"${reason}"`;
-      const expiry = expiresUs === undefined ? '' : `,"expiresAt":"${times.text(expiresUs)}"`;
+      const expiry = expiresUs === undefined || !showsExpiry ? '' : `,"expiresAt":"${times.text(expiresUs)}"`;
       const versionText = version === 0 && !showsVersion ? '' : `,"version":${version}`;
       const valueText = value === null ? '' : `,"value":${value}`;
       return `{"op":"${op}","applied":${reason === null},"key":${JSON.stringify(key)}${why}${versionText}${expiry}${valueText}}`;

@@ -72,7 +72,7 @@ export function writeCommitted(
   for (const [opIndex, result] of kv.entries()) {
     next();
     const place = `"index":${order.length + opIndex},"opIndex":${opIndex},"type":"kv"`;
-    writer.text(kvResultText(result, place, times));
+    writer.text(kvResultText(result, place, times, false));
   }
   for (const [opIndex, outcome] of timers.entries()) {
     next();

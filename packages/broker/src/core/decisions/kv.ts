@@ -420,7 +420,7 @@ function write(context: DecisionContext, planned: PlannedKeys, operation: KvWrit
 
 /**
  * Queen MQ's result always has a version, and a value unless it is a check that held. A deletion shows what it deleted, and a
- * missing counter is 0.
+ * counter that is missing or no number is 0.
  */
 function writeAsQueen(context: DecisionContext, planned: PlannedKeys, operation: KvWriteOperation): KvWriteResult {
   const { op, namespace, key } = operation;
@@ -428,7 +428,8 @@ function writeAsQueen(context: DecisionContext, planned: PlannedKeys, operation:
   const result = write(context, planned, operation);
   const { value, version } = deleted ?? result;
   const missing = op === 'incr' ? '0' : op === 'check' && result.reason === null ? null : 'null';
-  return { ...result, value: value ?? missing, version, showsVersion: true };
+  const isNoNumber = result.reason === 'type' && !isSealed(value) && Number.isNaN(Number(value));
+  return { ...result, value: isNoNumber ? missing : (value ?? missing), version, showsVersion: true };
 }
 
 function unmet(expect: number | null, entry: KvEntry | null): KvReason | null {

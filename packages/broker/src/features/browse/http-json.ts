@@ -47,7 +47,9 @@ function headersJson({ headers }: RecordView): Pick<Json.MessageRow, 'headers'> 
   return headers === null ? {} : { headers };
 }
 
-function messageJson(message: MessageView, times: Times): WithoutPayload<Json.MessageRow> {
+/** @param asQueen `headers` is null instead of missing, and `queueStatus` repeats `status` */
+function messageJson(message: MessageView, times: Times, asQueen: boolean): WithoutPayload<Json.MessageRow> {
+  const queenFields: object = asQueen ? { headers: message.headers, queueStatus: message.status } : {};
   return {
     id: message.id,
     transactionId: message.transactionId,
@@ -72,15 +74,22 @@ function messageJson(message: MessageView, times: Times): WithoutPayload<Json.Me
     isEncrypted: message.isEncrypted,
     ...headersJson(message),
     ...dueJson(message, times),
+    ...queenFields,
   };
 }
 
 /** Writes a {@link Json.MessageList}. */
-export function writeMessagePage(writer: ByteWriter, page: MessagePage, pagination: PageOf, times: Times): void {
+export function writeMessagePage(
+  writer: ByteWriter,
+  page: MessagePage,
+  pagination: PageOf,
+  times: Times,
+  asQueen: boolean,
+): void {
   writer.raw(messagesAre);
   for (const [place, row] of page.rows.entries()) {
     if (place > 0) writer.byte(comma);
-    writeWithPayload(writer, messageJson(row, times), payloadNames, row.payload);
+    writeWithPayload(writer, messageJson(row, times, asQueen), payloadNames, row.payload);
   }
   const { total, totalIsExact } = page;
   const last: Json.MessageListEnd = { total, totalIsExact, pagination, mode: modeJson(page.mode) };
@@ -88,9 +97,9 @@ export function writeMessagePage(writer: ByteWriter, page: MessagePage, paginati
 }
 
 /** Writes a {@link Json.MessageDetail}. */
-export function writeMessageDetail(writer: ByteWriter, message: MessageDetail, times: Times): void {
+export function writeMessageDetail(writer: ByteWriter, message: MessageDetail, times: Times, asQueen: boolean): void {
   const detail: WithoutPayload<Json.MessageDetail> = {
-    ...messageJson(message, times),
+    ...messageJson(message, times, asQueen),
     errorMessage: message.errorMessage,
     retryCount: message.retryCount,
     queueConfig: optionsJson(message.options),

@@ -9,6 +9,7 @@ import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, errorAnswer, readPage, timeOf, writtenAnswer } from '../../http/exchange/read-route.ts';
 import { readWhere } from '../../http/exchange/where-parameter.ts';
+import { asksAsQueen } from '../../http/queen-mode.ts';
 import { writeMessageDetail, writeMessagePage, writePeek } from './http-json.ts';
 import * as operations from './operations.ts';
 import type { MessageFilter, PeekView } from './views.ts';
@@ -55,7 +56,9 @@ export const listMessages = endpoint({
   input: ({ query, times }) => readFilter(query, times),
   operation: operations.listMessages,
   respond: (page, { limit, offset }, { exchange, times }) =>
-    writtenAnswer(exchange, (writer) => writeMessagePage(writer, page, { limit, offset }, times)),
+    writtenAnswer(exchange, (writer) =>
+      writeMessagePage(writer, page, { limit, offset }, times, asksAsQueen(exchange.call)),
+    ),
 });
 
 /** GET /api/v1/messages/{partition}/{transactionId}: the partition by its number or its UUID. */
@@ -70,7 +73,7 @@ export const showMessage = endpoint({
   respond: (message, _, { exchange, times }) =>
     message === null
       ? errorAnswer(messageMissing)
-      : writtenAnswer(exchange, (writer) => writeMessageDetail(writer, message, times)),
+      : writtenAnswer(exchange, (writer) => writeMessageDetail(writer, message, times, asksAsQueen(exchange.call))),
 });
 
 /** A lease's ID is its worker's credential, for other partitions too. A token for some partitions does not get it. */

@@ -110,9 +110,9 @@ export function viewMessage(sight: Sight, record: RecordView, dead: DeadByRecord
   }
   const isDead = dead.has(recordKey(record.pid, record.offset));
   const totalGroups = queue.subscriptions.length - (hasQueueMode ? 1 : 0);
-  // Queen MQ looks only at the consumers without a group.
+  // Queen MQ looks at the consumers without a group only if there is no other.
   const isCompleted =
-    hasQueueMode || state.isQueenMode
+    hasQueueMode && !(state.isQueenMode && totalGroups > 0)
       ? queueCommitted >= record.offset
       : queue.groups.length > 0 && consumedBy === totalGroups && haveFiltersPassed(sight, queue, slot, record);
   const statusWith = (leasedUntilUs: number): MessageStatus =>

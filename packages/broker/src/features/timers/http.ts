@@ -39,8 +39,8 @@ export const peekTimer = endpoint({
     partition: query.name('partition') ?? undefined,
   }),
   operation: peek,
-  respond: ({ timer, values }, _, { times }) => {
-    if (timer === null) return ok({ found: false });
+  respond: ({ timer, values }, { queue, timerKey }, { exchange, times }) => {
+    if (timer === null) return ok({ found: false, ...(asksAsQueen(exchange.call) && { queue, timerKey }) });
     const payload = Buffer.from(values.buffer, values.byteOffset, values.length).toString('base64');
     return ok({ found: true, ...timerRowJson(timer, times), payload });
   },

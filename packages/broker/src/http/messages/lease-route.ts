@@ -8,6 +8,7 @@ import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { BadBody } from '../exchange/bad-input.ts';
 import { headerOf } from '../exchange/client-request.ts';
+import { resultErrors } from '../exchange/error-format.ts';
 import { isEmptyList, isObject, parseJson, SmallBodyExchange, type Unread } from '../exchange/small-body.ts';
 import { confirmName } from '../forwarding/headers.ts';
 
@@ -31,6 +32,7 @@ export function extendLease(call: Call): void {
 
 class ExtendExchange extends SmallBodyExchange implements Reply<ExtendOutcome> {
   protected readonly bodyName = 'bad lease body';
+  override errors = resultErrors;
   #answer: object = {};
 
   get #leaseId(): string {

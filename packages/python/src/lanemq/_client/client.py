@@ -19,6 +19,7 @@ from .._base.durations import Duration, seconds
 from .._base.errors import LaneError, Pushed
 from .._base.runtime import log
 from .._transport.credentials import TLS, TokenSource
+from .._transport.strict import STRICT_HEADERS
 from .._transport.transport import Request, Settings, Transport
 from .._values.encoding import check_names, check_options, path, result_seconds, to_json
 from . import reads
@@ -29,7 +30,6 @@ from .message import DEFAULT_GROUP, Handler, Hook, Message
 from .push import Push, SendSpan, push_all
 from .queue_options import QUEUE_OPTIONS
 from .status import Status, status_of
-from .._transport.strict import STRICT_HEADERS
 from .transaction import Namespace, Transaction, incr_operation, key_operation, put_operation
 
 _STATUS_WAIT_MAX = 60.0
@@ -303,9 +303,7 @@ class Client:
         check_names(queue, name, partition)
         timer = {"op": "schedule", "queue": queue, "timerKey": name, "txn": name, "partition": partition}
         timer |= {"cron": cron, "timeZone": tz, "payload": base64.b64encode(to_json(data)).decode()}
-        await self._transport.send(
-            Request("POST", "/api/v1/timers", to_json({"operations": [timer]}))
-        )
+        await self._transport.send(Request("POST", "/api/v1/timers", to_json({"operations": [timer]})))
 
     async def aunschedule(self, queue: str, name: str, *, partition: str | None = None) -> bool:
         """False if there was no such schedule. A spread queue needs `partition`."""

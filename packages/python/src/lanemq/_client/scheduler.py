@@ -15,6 +15,7 @@ from typing import Any
 from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._base.runtime import Runtime, log
+from .._transport.strict import STRICT_HEADERS
 from .._transport.transport import Transport
 from .acks import Acks
 from .executors import Executor, LoopExecutor
@@ -24,7 +25,6 @@ from .message import Ack, Handler, Message, RunIn, StopReason
 from .pools import Pool, Slots, StrictPool
 from .retry_later import begin_pause, step_pauses, with_backoff
 from .start_window import CONFIRM_HEADERS, StartWindow
-from .._transport.strict import STRICT_HEADERS
 
 _TICK_SECONDS = 0.1
 _IDLE_TICK_SECONDS = 1.0

@@ -24,10 +24,10 @@ from .._base.runtime import log
 from .addresses import Address, Addresses
 from .credentials import TLS, TLSContext, Token, TokenSource, certificate_advice
 from .http import Deadline, Origin, connect, is_from_signal_handler
-from .strict import STRICT_HEADERS, is_always_strict
 from .responses import fields_of, has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
 from .retry import Backoff, Failure, Policy, Step, next_step
 from .revocations import Revocations
+from .strict import STRICT_HEADERS, is_always_strict
 
 TEST_BROKER = "LANEMQ_TEST_BROKER"
 """Holds `URL TOKEN`. The pytest plugin sets it, and it overrides the settings of every client."""
