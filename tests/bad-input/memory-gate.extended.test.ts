@@ -60,7 +60,7 @@ async function waitingRoutes(): Promise<string[]> {
 
 const message = '/api/v1/resources/queues/q/partitions/p/messages/m';
 const lane = { queue: 'q', partition: 'p' };
-const edgeQueues = '/queue/v1/namespaces/n/queues';
+const edgeQueues = '/queue/v1/namespaces/ns/queues';
 
 /** For each such route, a request that would wait. */
 const waits: Record<string, readonly [target: string, body?: object]> = {
@@ -74,7 +74,7 @@ const waits: Record<string, readonly [target: string, body?: object]> = {
   'GET /api/v1/resources/queues/*/partitions/*/messages/*/status': [`${message}/status?waitMs=60000`],
   'GET /api/v1/resources/queues/*/partitions/*/messages/*/log': [`${message}/log?waitMs=60000`],
   'GET /api/v1/resources/queues/*/partitions/*/messages/*/log/events': [`${message}/log/events`],
-  'GET /queue/v1/namespaces/*/queues/*/partitions/*/poll': [`${edgeQueues}/q/partitions/0/poll?waitMs=20000`],
+  'GET /queue/v1/namespaces/*/queues/*/partitions/*/poll': [`${edgeQueues}/polled/partitions/0/poll?waitMs=20000`],
   'POST /api/v1/messages/status': ['/api/v1/messages/status', { entries: [{ ...lane, id: 'm' }], waitMs: 60_000 }],
   'POST /api/v1/fetch': ['/api/v1/fetch', { entries: [{ ...lane, offset: 1 }], maxWaitMs: 20_000 }],
   'POST /api/v1/kv/watch': ['/api/v1/kv/watch', { ns: 'n', prefix: 'k', after: 0, waitMs: 20_000 }],
@@ -95,7 +95,10 @@ for (const shards of [1, 2]) {
     for (const queue of ['q', 'empty']) await client.configure(queue, { spread: shards > 1 });
     await client.configure('unspread');
     await client.push([{ ...lane, transactionId: 'm', payload: 1 }]);
-    await client.request('POST', edgeQueues, { json: { queue: 'q', storage: 'datastore://n/q', partitions: 1 } });
+    await client.request('POST', '/graph/v3/databases', { json: { database: 'ns' } });
+    await client.request('POST', edgeQueues, {
+      json: { queue: 'polled', storage: 'datastore://ns/polled', partitions: 1 },
+    });
     const lock = (name: string) => ({ operations: [{ op: 'acquire', name, ttlSeconds: 600, waitMs: 20_000 }] });
     await client.request('POST', '/api/v1/locks', { json: lock('l') });
     const sockets: Socket[] = [];
@@ -120,12 +123,15 @@ for (const shards of [1, 2]) {
     // A request that need not wait is served.
     const put = { op: 'put', ns: 'n', key: 'k', value: 1, forever: true };
     assert.equal((await client.request('POST', '/api/v1/kv', { json: { operations: [put] } })).status, 200);
+    await client.request('POST', `${edgeQueues}/polled/messages`, {
+      json: { messages: [{ key: 'k', seq: 1, value: 1 }] },
+    });
     for (const [route, [target, json]] of Object.entries({
       ...waits,
       'POST /api/v1/fetch': ['/api/v1/fetch', { entries: [{ ...lane, offset: 0 }], maxWaitMs: 20_000 }],
       'POST /api/v1/locks': ['/api/v1/locks', lock('free')],
     } as typeof waits)) {
-      if (/pop|events$|poll$/.test(route)) continue;
+      if (/pop|events$/.test(route)) continue;
       const { status, bytes } = await client.request(route.split(' ')[0], target, { json });
       assert.equal(status, 200, `${route}: ${bytes}`);
     }

@@ -58,17 +58,20 @@ describe('retention in the field', () => {
     );
   });
 
-  it('takes no message for consumed, nor keeps one, because a group looked at its partition', async () => {
-    const [unread, consumed] = [freshName('q'), freshName('q')];
-    for (const queue of [unread, consumed]) {
+  it('takes no message for consumed because a group looked at its partition, and keeps what that group has leased', async () => {
+    const [unread, leased, consumed] = [freshName('q'), freshName('q'), freshName('q')];
+    for (const queue of [unread, leased, consumed]) {
       await broker.client.configure(queue, { retentionEnabled: true, completedRetentionSeconds: 1 });
       await broker.client.pushAll(queue, 'p', [1, 2, 3]);
     }
     await broker.client.pop(unread, { partition: 'p', group: 'typo', mode: 'new' });
-    await broker.client.pop(consumed, { partition: 'p', group: 'debug', mode: 'all', leaseSeconds: 8 });
-    await broker.client.ack(await broker.client.pop(consumed));
+    // Nothing tells a look from a consumer that crashes during its first message.
+    await broker.client.pop(leased, { partition: 'p', group: 'debug', mode: 'all', leaseSeconds: 8 });
+    for (const queue of [leased, consumed]) await broker.client.ack(await broker.client.pop(queue));
     await holds(broker.client, consumed, 0);
-    assert.equal((await broker.client.queueRow(unread))?.messages.total, 3);
+    for (const queue of [unread, leased]) assert.equal((await broker.client.queueRow(queue))?.messages.total, 3);
+    await broker.client.request('DELETE', `/api/v1/consumer-groups/debug/queues/${leased}`);
+    await holds(broker.client, leased, 0);
   });
 
   // S-048

@@ -163,7 +163,7 @@ export const errorTable = {
     status: 409,
     retriable: false,
     meaning:
-      'The request has an idempotency key, and is too old or its response is no longer known. This copy was not applied; an earlier one may have been.',
+      'The request may have been applied, but its idempotency key is too old, or its response is no longer known or valid.',
   },
   idempotency_key_reused: {
     status: 422,

@@ -9,7 +9,7 @@ const givenUpToldMax = 2;
 
 /** @param namesStart the request says where a new group starts */
 export function popWarnings(group: string, notes: PopNotes, namesStart: boolean, times: Times): string[] {
-  const { givenUp, passedOver, leftOut } = notes;
+  const { givenUp, passedOver, leftOut, expiredIn } = notes;
   const texts = givenUp.slice(0, givenUpToldMax).map(givenUpText);
   if (givenUp.length > texts.length)
     texts.push(`${counted(givenUp.length - texts.length, 'more message')} exhausted all retries`);
@@ -22,5 +22,12 @@ export function popWarnings(group: string, notes: PopNotes, namesStart: boolean,
     );
   }
   if (leftOut !== null) texts.push(`nothing of queue ${JSON.stringify(leftOut.queue)} is delivered: ${leftOut.why}`);
+  if (expiredIn !== undefined) {
+    texts.push(
+      `group ${JSON.stringify(group)} may have missed messages of queue ${JSON.stringify(expiredIn.queue)}: retention has ` +
+        `deleted some in partition ${JSON.stringify(expiredIn.partition)}, which the group had not popped before. ` +
+        'Seek the group on the whole queue to make retention wait for it in every partition',
+    );
+  }
   return texts;
 }

@@ -163,6 +163,7 @@ import { answerOpenApi } from '../http/operators/openapi-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
 import { bodyRoute, endless, hashed, noted, polled, reading, route, traffic } from '../http/route-row.ts';
 import * as rules from './grant-rules.ts';
+import { behindMemoryGate } from './memory-rules.ts';
 
 const databases = '/graph/v3/databases';
 const tables = `${databases}/*/tables`;
@@ -179,7 +180,7 @@ const delayedTargets = {
   '/api/v1/due/queues/*/partitions/*/*': 'partition',
 } as const;
 
-export const routes: readonly Route[] = [
+const rows: readonly Route[] = [
   inBody(rules.pushed, traffic(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push))),
   guarded(rules.namespacePop, traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
@@ -545,3 +546,5 @@ export const routes: readonly Route[] = [
   route('GET', `${edges}/get`, 'read-only', 'tenant', refuseLookUp),
   route('GET', `${edges}/count`, 'read-only', 'tenant', refuseLookUp),
 ];
+
+export const routes: readonly Route[] = rows.map(behindMemoryGate);

@@ -171,6 +171,7 @@ export {
   type AppliedRequest,
   appliedRequests,
   checkRequest,
+  committedGrantExpired,
   decideAdoptedRequests,
   dueExpiry,
   expiredGrant,
@@ -264,7 +265,7 @@ export {
   type TimerOutcome,
   type TimerSchedule,
 } from './decisions/timers.ts';
-export { decideTrace, type TraceCommand, type TraceOutcome } from './decisions/trace.ts';
+export { decideTrace, eraseLinkTraces, type TraceCommand, type TraceOutcome } from './decisions/trace.ts';
 export { type Cut, decideTruncate, eraseRunsBefore, isBehindCut, purgeLettersBefore } from './decisions/truncation.ts';
 export { type EdgeContext, edgeContextOf } from './edges/edge-context.ts';
 export {
@@ -400,6 +401,7 @@ export { mayHaveStarted } from './jobs/started.ts';
 export { resumeIfReady, suspensionOf, untilTimeOnly } from './jobs/suspension.ts';
 export { declareTaskQueue } from './jobs/task-queues.ts';
 export type { JsonKind } from './json-kinds.ts';
+export { mayRaiseFormat, raiseFormat } from './kinds/data-format.ts';
 export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
 export { dutiesOf, kindUseOf } from './kinds/state-kinds.ts';
 export { hasRepeatingTimer } from './kinds/timers.ts';

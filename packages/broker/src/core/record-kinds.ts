@@ -283,8 +283,18 @@ export interface TraceRecord {
   /** Trace id that the client sent; null = the trace's own id serves. */
   readonly traceId: string | null;
   readonly messageId: string | null;
-  /** Of a link: the message that has its payload, and with which the trace is erased. */
-  readonly origin?: OriginPlace;
+  /** Of a link: the message that has its payload, and with which the trace is erased. Null = no link; missing = not known. */
+  readonly origin?: OriginPlace | null;
+}
+
+/** Removes the traces of these partitions whose `origin` is not known. */
+export interface LinkTracesErasedRecord {
+  readonly pids: readonly number[];
+}
+
+/** From here on, records may use what this version of the data adds. */
+export interface FormatRecord {
+  readonly version: number;
 }
 
 /** Removes the traces that have expired by this stamp, or whose partition was deleted. */
@@ -378,6 +388,8 @@ export interface PositionNotedRecord {
   readonly offset: number;
   /** Null = the position has none any more. */
   readonly metadata: string | null;
+  /** `metadata` is encrypted. Its beginning does not tell, because a client may send any text. */
+  readonly isSealed?: true;
 }
 
 /** Keys whose time was over at this stamp can be removed from memory. */
@@ -529,6 +541,8 @@ export const recordType = {
   /** As `partitionDeleted`, for several partitions of one queue. */
   partitionsErased: json<PartitionsDeletedRecord>(60),
   truncated: json<TruncatedRecord>(61),
+  format: json<FormatRecord>(62),
+  linkTracesErased: json<LinkTracesErasedRecord>(63),
   cut: json<CutRecord>(71),
   tierUpload: json<TierUploadRecord>(72),
   tiered: json<TieredRecord>(73),

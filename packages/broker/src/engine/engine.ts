@@ -205,6 +205,8 @@ export interface Engine {
   /** Tenants and the audit log. */
   readonly tenants: TenantEngine;
   readonly placements: PlacementEngine;
+  /** Set while the state has used up the memory budget and its reserve. */
+  readonly memoryRefusal: Refusal | null;
   health(): HealthReport;
   metrics(): Readonly<Record<string, number>>;
   /** Figures of queues and groups. */

@@ -6,10 +6,8 @@ const releasedFeatures = ['ephemeral-parts', 'edge-objects', 'truncation', 'lett
 
 /** Added since 0.10, each with a comment that says what a member with it reads or serves. */
 const newFeatures = [
-  // Opens encrypted values of keys, recorded responses, data of traces and metadata of positions.
-  'sealed-texts',
-  // Erases a trace with the origin of its link.
-  'trace-origins',
+  // Reads the data format 18: see core/kinds/data-format.ts.
+  'format-18',
   // Continues the backfill of a source that was added to a reading queue with other sources, or with readers.
   'added-sources',
 ] as const;

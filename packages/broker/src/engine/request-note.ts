@@ -23,6 +23,10 @@ export class RequestNote {
   hasParts = false;
   /** The time after which all locks or keys that the request claims have expired. Its response is not replayed later. */
   grantUs = Number.POSITIVE_INFINITY;
+  /** The time after which the first of them has. The response is not replayed then either, but the request stays applied. */
+  firstGrantUs = Number.POSITIVE_INFINITY;
+  /** For a request whose response shows stored data: true if that may have been erased since the stamp. */
+  isErasedSince: ((stampUs: number) => boolean) | null = null;
 
   constructor(id: RequestId) {
     this.id = id;

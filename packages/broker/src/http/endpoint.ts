@@ -122,7 +122,7 @@ function invoke<In, Out, Body, Row>(
 }
 
 /** Refuses a request that would have waited. It has changed nothing, so its idempotency key stays unused. */
-function onlyIfReady<Out>(reply: Reply<Out>, isReady: (output: Out) => boolean): Reply<Out> {
+export function onlyIfReady<Out>(reply: Reply<Out>, isReady: (output: Out) => boolean): Reply<Out> {
   let wouldWait = false;
   return {
     caller: reply.caller,

@@ -52,6 +52,7 @@ type Route = Arrived['route'];
 
 export class SilentEngine implements Engine {
   readonly isServing = true;
+  memoryRefusal: Engine['memoryRefusal'] = null;
   readonly identity = { shard: 0, saltHigh: 1, saltLow: 2, seedHigh: 3, seedLow: 4 };
   readonly timeline = new Timeline();
   readonly arrived: Arrived[] = [];

@@ -21,6 +21,7 @@ import { inertFault, optionFaults, sinkHoldRefusal } from './option-faults.ts';
 import type { Refusal } from './outcomes.ts';
 import { joinPools, keepPools } from './pools.ts';
 import { oneQueue, tooManyRefusal } from './quota.ts';
+import { eraseLinkTraces } from './trace.ts';
 
 export interface ConfigureCommand {
   readonly queue: string;
@@ -263,6 +264,7 @@ export function decideDeleteQueue(context: DecisionContext, name: string): boole
   if (queue === undefined) return false;
   keepFilters(context, queue);
   keepPools(context, queue);
+  eraseLinkTraces(context, queue, null);
   passTime(context);
   context.journal.queueDeleted({ number: queue.number });
   return true;

@@ -107,6 +107,8 @@ export interface PopNotes {
   readonly passedOver: { readonly queue: string; readonly sinceUs: number; readonly registeredUs: number } | null;
   /** A queue of a namespace or task that the group gets nothing of, because a quota refuses its registration there. */
   readonly leftOut: { readonly queue: string; readonly why: string } | null;
+  /** A partition that is new to the group, from which retention may have removed messages since the group exists. */
+  readonly expiredIn?: { readonly queue: string; readonly partition: string } | undefined;
   /** Describes the queue, if it did not exist when the pop arrived. */
   readonly missing?: string;
 }

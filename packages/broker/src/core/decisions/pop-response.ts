@@ -17,6 +17,7 @@ export class PopResponse {
   readonly givenUp: GivenUp[] = [];
   passedOver: PopNotes['passedOver'] = null;
   leftOut: PopNotes['leftOut'] = null;
+  expiredIn: PopNotes['expiredIn'];
   /** Length of the shortest lease; 0 = none. */
   leaseUs = 0;
   /** A message that must be alone in its response was left to the next pop. */
@@ -33,9 +34,9 @@ export class PopResponse {
   }
 
   get notes(): PopNotes | null {
-    const { givenUp, passedOver, leftOut } = this;
-    const isNothing = givenUp.length === 0 && passedOver === null && leftOut === null;
-    return isNothing ? null : { givenUp, passedOver, leftOut };
+    const { givenUp, passedOver, leftOut, expiredIn } = this;
+    const isNothing = givenUp.length === 0 && passedOver === null && leftOut === null && expiredIn === undefined;
+    return isNothing ? null : { givenUp, passedOver, leftOut, ...(expiredIn && { expiredIn }) };
   }
 
   hasRoom(runsMax: number, missingMax: number): boolean {

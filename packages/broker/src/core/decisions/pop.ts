@@ -18,7 +18,8 @@ import { notePool } from './pools.ts';
 import type { PopCommand, PopDecision, PopTarget } from './pop-command.ts';
 import { PopResponse } from './pop-response.ts';
 import { tooManyRefusal } from './quota.ts';
-import { noteAwaitedName } from './retention.ts';
+import { isBeyondAwaitedNames, mayHaveMissed, noteAwaitedName } from './retention.ts';
+import { partitionElsewhere } from './spread.ts';
 import { passedOver, register, requestedStart, startOf, subscribe } from './subscribe.ts';
 
 type PartitionTarget = PopTarget & { readonly kind: 'partition' };
@@ -85,6 +86,7 @@ class Pop {
 
   fromQueue(name: string): PopDecision | Refusal {
     const queue = findQueue(this.#context, name)?.forGroup(this.#command.group);
+    this.#noteExpired(queue);
     const subscription = register(this.#context, name, queue, this.#command);
     if ('ok' in subscription) return subscription;
     // A worker's first pop can come before its heartbeat has reached this shard.
@@ -109,14 +111,19 @@ class Pop {
     if (known !== undefined && 'ok' in known) return known;
     if (known !== undefined) this.#notePoll(known);
     const { partitionHash, partitionBytes: name } = target;
-    const slot = this.#context.state.partitions.find(queue.number, partitionHash, name, 0, name.length);
+    const found = this.#context.state.partitions.find(queue.number, partitionHash, name, 0, name.length);
+    const needsPosition = known !== undefined && this.#isAwaited(known) && isBeyondAwaitedNames(known, partitionHash);
+    const slot = found < 0 && needsPosition ? this.#createPartition(queue, target) : found;
+    if (typeof slot !== 'number') return slot;
+    if (found >= 0) this.#noteExpired(queue, found);
     const subscription = slot < 0 ? (known ?? null) : this.#join(queue, known, slot);
     if (subscription !== null && 'ok' in subscription) return subscription;
     if (subscription !== null && slot >= 0) {
       this.#claimPartition(subscription, slot);
-      if (!subscription.registered && queue.hasForgettableJobs) this.#ensurePosition(subscription, slot);
+      if (needsPosition || (!subscription.registered && queue.hasForgettableJobs))
+        this.#ensurePosition(subscription, slot);
     }
-    if (subscription?.registered === false && queue.keptFinishedUs > 0) this.#noteName(subscription, target, slot);
+    if (subscription !== null && this.#isAwaited(subscription)) this.#noteName(subscription, target, slot);
     return this.#decision(this.#outcome(target.queue, queue, subscription), subscription);
   }
 
@@ -169,6 +176,7 @@ class Pop {
     const refusals: Refusal[] = [];
     const start = requestedStart(this.#command);
     for (const queue of queues) {
+      this.#noteExpired(queue);
       const command = queue.base.createdAtUs >= unseenFromUs ? fromStart : this.#command;
       const subscription =
         failingQueueRefusal(this.#context.state, queue) ?? register(this.#context, queue.name, queue, command);
@@ -277,8 +285,8 @@ class Pop {
   }
 
   /**
-   * `forgetAfterSeconds` waits for an unregistered group only where it has a position. A claim gives it one, but there is no
-   * claim in an empty or paused partition.
+   * Retention waits for an unregistered group where it has a position. A claim gives it one, but there is no claim in an
+   * empty or paused partition.
    */
   #ensurePosition(subscription: Subscription, slot: number): void {
     const { state, schedule } = this.#context;
@@ -295,10 +303,38 @@ class Pop {
     schedule.setLoading(row);
   }
 
+  /** True for an unregistered group for which retention must wait in the partitions that it pops. */
+  #isAwaited(subscription: Subscription): boolean {
+    const context = this.#context;
+    if (subscription.registered || subscription.queue.keptFinishedUs === 0 || followsQueen(context)) return false;
+    return startOf(context, subscription, this.#command).sinceUs <= context.nowUs;
+  }
+
+  /** Returns its slot. */
+  #createPartition(queue: Queue, { partitionHash, partitionBytes: name }: PartitionTarget): number | Refusal {
+    const { state, journal, tenant, nowUs } = this.#context;
+    const refusal =
+      partitionElsewhere(state, queue, name, 0, name.length) ??
+      tooManyRefusal(state.tenants, tenant, { partitions: 1, positions: queue.registrations + 1 });
+    if (refusal !== null) return refusal;
+    journal.partition(state.nextPid, queue.number, nowUs, partitionHash, name, 0, name.length);
+    return state.partitions.find(queue.number, partitionHash, name, 0, name.length);
+  }
+
+  /** Tells an unregistered group what it may have missed in partitions that it pops for the first time. Default: all. */
+  #noteExpired(queue: Queue | undefined, only?: number): void {
+    if (!queue?.keptFinishedUs) return;
+    const subscription = queue.subscription(this.#command.group);
+    if (subscription === undefined || !this.#isAwaited(subscription)) return;
+    const isMissed = (slot: number): boolean => mayHaveMissed(this.#context, subscription, slot);
+    const slot = (only === undefined ? queue.slots.subarray(0, queue.slotCount) : Int32Array.of(only)).find(isMissed);
+    if (slot === undefined) return;
+    this.#response.expiredIn ??= { queue: queue.name, partition: this.#context.state.partitions.nameText(slot) };
+  }
+
   #noteName(subscription: Subscription, { partitionHash }: PartitionTarget, slot: number): void {
     const context = this.#context;
-    const { state, schedule, nowUs } = context;
-    if (followsQueen(context) || startOf(context, subscription, this.#command).sinceUs > nowUs) return;
+    const { state, schedule } = context;
     const hasPosition = slot >= 0 && state.cursors.isPlaced(schedule.rowOf(subscription, slot));
     noteAwaitedName(context, subscription, partitionHash, hasPosition);
   }

@@ -124,6 +124,15 @@ export const expiredGrant: Refusal = {
   retryAfterSeconds: 1,
 };
 
+/** Likewise, if other effects of the request last. A retry would repeat those, so this code invites none. */
+export const committedGrantExpired: Refusal = {
+  ok: false,
+  code: 'request_expired',
+  message:
+    'the request has run, so do not repeat it, but the TTL of a lock or key in it has passed since: claim that again, with a longer TTL',
+  facts: {},
+};
+
 /** The stamps of the messages that earlier copies of a push have stored. Without a body, the record has that stamp itself. */
 export function pushedStamps(table: RequestTable, id: RequestId, tenant: number): number[] {
   const entry = find(table, id, tenant);

@@ -80,8 +80,6 @@ export function completedRule(
     const subscription = state.subscriptionOf(row);
     if (subscription === undefined || (cursors.flags[row] & cursorBit.placed) === 0) continue;
     placed.add(subscription);
-    // A group that has nacked a message here is going to retry it.
-    if (!isWaitedFor(subscription) && cursors.memoStamp[row] === 0) continue;
     isConsumed ||= subscription.isConsumer;
     lowest = Math.min(lowest, cursors.committed[row]);
     // Records that the group is to get again are not consumed. Letters stay readable wherever the partition begins.
@@ -90,7 +88,6 @@ export function completedRule(
   }
   for (const subscription of queue.subscriptions) {
     if (placed.has(subscription)) continue;
-    if (!isWaitedFor(subscription) && !subscription.droppedNameHashes?.includes(partitions.nameHash(slot))) continue;
     // A group without a position here has consumed none of the records that it is to get.
     rule.completedUntilUs = Math.min(rule.completedUntilUs, promisedFromUs(subscription, partitions.nameHash(slot)));
   }
@@ -108,11 +105,6 @@ export function completedRule(
     rule.completedThrough = kept - 1;
   }
   return rule;
-}
-
-/** A job queue waits even for a group that has not finished a job yet. */
-function isWaitedFor(subscription: Subscription): boolean {
-  return subscription.isConsumer || subscription.queue.hasForgettableJobs;
 }
 
 /** The stamp from which the group gets every message of a partition in which it has no position; Infinity = each pop decides. */
@@ -133,7 +125,7 @@ function withDroppedPosition(subscription: Subscription, nameHash: number, nowUs
 
 /**
  * After a pop by name. A missing or empty partition gives an unregistered group no position, so retention waits for the group
- * there by the name, as after a deletion, until it has one. A full list takes no more, or retention would wait everywhere.
+ * there by the name, as after a deletion, until it has one. A full list takes no more: see `isBeyondAwaitedNames`.
  */
 export function noteAwaitedName(
   { journal, nowUs }: DecisionContext,
@@ -151,6 +143,26 @@ export function noteAwaitedName(
   } else if ((names?.length ?? 0) < droppedNamesMax) {
     journal.subscription(withDroppedPosition(subscription, nameHash, nowUs));
   }
+}
+
+/** True if retention can wait for the group in this partition only by a position there. */
+export function isBeyondAwaitedNames({ droppedNameHashes: names }: Subscription, nameHash: number): boolean {
+  return names !== null && names.length >= droppedNamesMax && !names.includes(nameHash);
+}
+
+/**
+ * True if retention has not waited for an unregistered group in this partition, and may have removed a message that was pushed since
+ * the group exists. The stamps of removed messages are not kept, so those of the others bound them.
+ */
+export function mayHaveMissed({ state, nowUs }: DecisionContext, subscription: Subscription, slot: number): boolean {
+  const { partitions, cursors, timeline, truncatedBefore } = state;
+  if (partitions.logStart[slot] <= (truncatedBefore.get(partitions.pid[slot]) ?? 0)) return false;
+  const row = cursors.find(partitions.firstCursor[slot], subscription.number);
+  if ((row >= 0 && cursors.isPlaced(row)) || promisedFromUs(subscription, partitions.nameHash(slot)) <= nowUs)
+    return false;
+  const removedUs = partitions.oldestStampUs(slot) || partitions.lastStampUs[slot];
+  const sinceUs = Math.max(subscription.sinceUs, subscription.createdAtUs);
+  return sinceUs < Math.min(removedUs, timeline.expiredBefore(subscription.queue.keptFinishedUs, nowUs));
 }
 
 /** The groups that would miss the next message of the partition without their position in it. */

@@ -1,5 +1,6 @@
 /** The first request that names a group on a queue stores where it starts. A pop or seek of the whole queue also registers it. */
 
+import { raiseFormat } from '../kinds/data-format.ts';
 import type { SubscriptionMode } from '../record-kinds.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { type DecisionContext, ensureQueue, followsQueen } from './decision.ts';
@@ -67,12 +68,9 @@ export function subscribe(
 }
 
 /** Registers a group that a seek moves in all partitions, so that it also gets those which are created later. */
-export function registerBySeek(
-  { journal, nowUs }: DecisionContext,
-  subscription: Subscription,
-  target: SeekTarget | null,
-): void {
+export function registerBySeek(context: DecisionContext, subscription: Subscription, target: SeekTarget | null): void {
   if (subscription.registered) return;
+  const { journal, nowUs } = context;
   let start: GroupStart = subscription;
   if (target?.kind === 'end') start = { mode: 'new' };
   else if (target?.kind === 'time') start = { mode: 'timestamp', sinceUs: Math.min(target.stampUs, nowUs) };
@@ -80,6 +78,8 @@ export function registerBySeek(
   const { mode, sinceUs } = resolveStart(subscription.group, start, nowUs);
   const restarted = mode === 'new' && subscription.queue.lastWriteUs >= sinceUs;
   const changes = { mode, sinceUs, registered: true, awaitsPop: true, createdAtUs: nowUs } as const;
+  // A member of 0.10 may ignore `awaitsPop`: as the leader, it tells a pop with conflation that the group has none.
+  raiseFormat(context);
   journal.subscription({ ...subscription.record(), ...changes, ...(restarted && { restarted }) });
 }
 

@@ -1,6 +1,8 @@
-/** Recording a trace: a note of a consumer about a message. */
+/** Recording and erasing traces: the notes of consumers about messages. */
+import { raiseFormat } from '../kinds/data-format.ts';
 import type { OriginPlace } from '../links/link-records.ts';
 import { isErased } from '../state/erased.ts';
+import type { Queue } from '../state/queue.ts';
 import { traceIdText, weightOf } from '../state/traces.ts';
 import { type DecisionContext, findPartition } from './decision.ts';
 import { type Refusal, refusal } from './outcomes.ts';
@@ -32,15 +34,13 @@ export interface TraceOutcome {
  * Records a trace. Traces outlive their messages, so the message need not exist, unless a truncation may have erased it.
  *
  * @param offset that of the message; 0 = not known
- * @param origin if the message is a link
- * @param keepsOrigin false: the record does not name it
+ * @param origin as in `TraceRecord`
  */
 export function decideTrace(
   context: DecisionContext,
   command: TraceCommand,
   offset = 0,
-  origin?: OriginPlace,
-  keepsOrigin = true,
+  origin?: OriginPlace | null,
 ): TraceOutcome | Refusal {
   const { state, journal, tenant, nowUs } = context;
   const { partitionCreatedAtUs, ...facts } = command;
@@ -52,9 +52,33 @@ export function decideTrace(
       return refusal('not_found', 'the truncated partition has no such message');
     if (isErased(state, command.pid, offset, origin)) return refusal('not_found', 'the linked message was erased');
   }
-  const record = { stampUs: nowUs, tenant, ...facts, ...(origin && keepsOrigin && { origin }) };
+  const record = { stampUs: nowUs, tenant, ...facts };
   const pressure = state.tenants.memory.admit(weightOf(record), 0);
   if (pressure !== null) return pressure;
-  journal.trace(record);
+  journal.trace(origin !== undefined && raiseFormat(context) ? { ...record, origin } : record);
   return { ok: true, stampUs: nowUs, id: traceIdText(state.identity, nowUs) };
+}
+
+/**
+ * Precedes the erasure of records of `queue`. A trace whose origin is not known may be about one of them, if its partition may
+ * have links to them. Such a trace is from release 0.10 or a mixed cluster, or its message was not found.
+ *
+ * @param pids the partitions of those records; null = all
+ */
+export function eraseLinkTraces(context: DecisionContext, queue: Queue, pids: readonly number[] | null): void {
+  if (queue.linkHolds.length === 0) return;
+  const { state, journal } = context;
+  const names = pids && new Set(pids.map((pid) => state.partitions.nameText(state.slotOf(pid))));
+  const mayLink = (pid: number): boolean => {
+    const slot = pid === 0 ? -1 : state.slotOf(pid);
+    return queue.linkHolds.some(
+      ({ holder, isAligned }) =>
+        slot >= 0 &&
+        holder === state.partitions.queueNumber[slot] &&
+        (!isAligned || names === null || names.has(state.partitions.nameText(slot))),
+    );
+  };
+  const unknown = state.traces.of(queue.tenant).filter(({ origin }) => origin === undefined);
+  const linking = [...new Set(unknown.map(({ pid }) => pid))].filter(mayLink);
+  if (linking.length > 0 && raiseFormat(context)) journal.linkTracesErased({ pids: linking });
 }

@@ -8,6 +8,7 @@ import { decideTryNow, foreseeSeek } from './groups.ts';
 import { currentRecord } from './next-record.ts';
 import { eraseResultsBefore } from './results.ts';
 import { isLive } from './retention.ts';
+import { eraseLinkTraces } from './trace.ts';
 import { writeCursor } from './write-cursor.ts';
 
 /** Where a partition is cut. `before` may lie inside a block, which then stays and counts in full until its last record goes. */
@@ -69,6 +70,7 @@ export function decideTruncate(context: DecisionContext, cut: Cut): void {
   const { pid, before, bytes, keptSinceUs } = cut;
   const slot = state.slotOf(pid);
   for (const group of state.queueOfSlot(slot).subscriptions) release(context, group, slot, cut);
+  eraseLinkTraces(context, state.queueOfSlot(slot), [pid]);
   journal.truncated({ pid, before });
   const records = before - state.partitions.logStart[slot];
   if (records > 0) journal.logStart({ pid, logStart: before, records, bytes, keptSinceUs });

@@ -3,6 +3,7 @@ import { edgeTables } from '../edges/edge-kind.ts';
 import type { RecordHandlers } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { auditEntries } from './audit-entries.ts';
+import { dataFormat } from './data-format.ts';
 import { ephemeralDeclarations } from './ephemeral-declarations.ts';
 import { idempotencyKeys } from './idempotency-keys.ts';
 import { jobAttempts } from './job-attempts.ts';
@@ -30,6 +31,7 @@ const kinds = [
   jobAttempts,
   jobOptions,
   truncations,
+  dataFormat,
 ] as const;
 
 export const stateKinds: readonly StateKind[] = kinds;

@@ -7,7 +7,7 @@ import { jsonSection } from '../state/snapshot-section.ts';
 import { Traces } from '../state/traces.ts';
 import type { StateKind } from './state-kind.ts';
 
-export const traces: StateKind<'trace' | 'tracesErased'> = {
+export const traces: StateKind<'trace' | 'tracesErased' | 'linkTracesErased'> = {
   records: {
     trace(state, record) {
       state.traces.add(record);
@@ -18,6 +18,11 @@ export const traces: StateKind<'trace' | 'tracesErased'> = {
     tracesErased(state, { stampUs }) {
       state.traces.remove((trace) => isErasable(state, trace, stampUs));
       state.seen(stampUs);
+      state.mix(state.traces.count);
+    },
+    linkTracesErased(state, record) {
+      const pids = new Set(record.pids);
+      state.traces.remove(({ pid, origin }) => origin === undefined && pids.has(pid));
       state.mix(state.traces.count);
     },
   },

@@ -1,15 +1,31 @@
-/** Keeps routes with bracket paths from brokers that would split them at their dots, and so route other messages. */
+/** Keeps routes from older brokers that would route other messages: they split bracket paths at their dots, and round large integers. */
 import { isBracketField } from '@lanemq/protocol';
 import type { DecisionContext } from '../decisions/decision.ts';
+import { type Refusal, refusal } from '../decisions/outcomes.ts';
+import { mayRaiseFormat, raiseFormat } from '../kinds/data-format.ts';
+import type { Condition } from './conditions.ts';
 import type { RouteRecord } from './link-records.ts';
 
-function hasBracketPath({ from, where, partitionBy }: RouteRecord): boolean {
-  const filters = [where, ...(from ?? []).map((source) => source.where)];
-  return isBracketField(partitionBy) || filters.some((filter) => filter?.some(({ field }) => isBracketField(field)));
+function conditionsOf({ from, where }: RouteRecord): Condition[] {
+  return [where, ...(from ?? []).map((source) => source.where)].flatMap((filter) => filter ?? []);
 }
 
-/** An older broker that joins later stops following at `bracketRoute`. */
-export function writeRoute({ journal }: DecisionContext, record: RouteRecord): void {
-  if (hasBracketPath(record)) journal.bracketRoute(record);
-  else journal.route(record);
+function hasBracketPath(record: RouteRecord): boolean {
+  return isBracketField(record.partitionBy) || conditionsOf(record).some(({ field }) => isBracketField(field));
+}
+
+function hasLargeInteger(record: RouteRecord): boolean {
+  return conditionsOf(record).some(({ exactJson }) => exactJson !== undefined);
+}
+
+export function olderMemberRefusal({ state }: DecisionContext, record: RouteRecord): Refusal | null {
+  if (!hasLargeInteger(record) || mayRaiseFormat(state)) return null;
+  return refusal('retry', 'a filter can have an integer beyond 2^53 once all brokers are upgraded: try again then');
+}
+
+/** An older broker that joins later stops following at `bracketRoute` or `format`. */
+export function writeRoute(context: DecisionContext, record: RouteRecord): void {
+  if (hasLargeInteger(record)) raiseFormat(context);
+  if (hasBracketPath(record)) context.journal.bracketRoute(record);
+  else context.journal.route(record);
 }

@@ -5,8 +5,9 @@ import { type DecisionContext, findQueue } from '../decisions/decision.ts';
 import { type Refusal, refusal } from '../decisions/outcomes.ts';
 import { tooManyRefusal } from '../decisions/quota.ts';
 import { isKnown } from '../grants.ts';
+import { raiseFormat } from '../kinds/data-format.ts';
 import { type Queue, usPerSecond } from '../state/queue.ts';
-import { writeRoute } from './bracket-routes.ts';
+import { olderMemberRefusal, writeRoute } from './bracket-routes.ts';
 import { conditionsText } from './conditions.ts';
 import type { Conditions, RouteRecord, RouteSource } from './link-records.ts';
 
@@ -81,16 +82,14 @@ function passOnOptions({ journal }: DecisionContext, changed: Queue): void {
 }
 
 /** @param kept the sources whose messages so far were routed to the queue */
-function startBackfill(
-  { journal, nowUs }: DecisionContext,
-  queue: Queue,
-  nextUs: number,
-  kept: readonly Queue[] = [],
-): void {
+function startBackfill(context: DecisionContext, queue: Queue, nextUs: number, kept: readonly Queue[] = []): void {
+  const { journal, nowUs } = context;
   const sources = sourcesOf(queue).filter((source) => source.lastWriteUs >= nextUs && !kept.includes(source));
   const total = sources.reduce((sum, { retainedRecords }) => sum + retainedRecords, 0);
   const routed = kept.length > 0 && { routed: { queues: kept.map(({ number }) => number), untilUs: nowUs } };
-  if (total > 0) journal.backfill({ queue: queue.number, progress: { nextUs, read: 0, total, ...routed } });
+  if (total === 0) return;
+  if (kept.length + queue.readers.length > 0) raiseFormat(context);
+  journal.backfill({ queue: queue.number, progress: { nextUs, read: 0, total, ...routed } });
 }
 
 /** Refuses the backfill of a source that is added to a reading queue. */
@@ -195,7 +194,7 @@ export function planRoute(
 
 function admit(context: DecisionContext, record: RouteRecord): Refusal | null {
   const bytes = 4096 + 8 * JSON.stringify(record).length;
-  return context.state.tenants.memory.admit(bytes, 0);
+  return olderMemberRefusal(context, record) ?? context.state.tenants.memory.admit(bytes, 0);
 }
 
 function graphRefusal(reader: Queue | undefined, sources: readonly Queue[]): Refusal | null {

@@ -134,6 +134,10 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   isQueenMode = false;
   /** Likewise for decisions and reads only, because a replay has no encryption key. */
   sealing = withoutKey;
+  /** Likewise: see `mayRaiseFormat`. */
+  allMembersReadFormat = (): boolean => true;
+  /** Of the last `format` record; 0 = there was none. */
+  formatVersion = 0;
   readonly tenants = new Tenants();
   readonly auditLog = new AuditLog();
   readonly partitions: PartitionTable;

@@ -15,5 +15,5 @@ export function isErased(state: BrokerState, pid: number, offset: number, origin
 /** True once the trace's partition is deleted, or the origin of its link is erased. No read shows it then. */
 export function isTraceErased(state: BrokerState, { pid, origin }: TraceRecord): boolean {
   if (pid !== 0 && state.slotOf(pid) < 0) return true;
-  return origin !== undefined && isErased(state, origin.originPid, origin.originOffset);
+  return !!origin && isErased(state, origin.originPid, origin.originOffset);
 }

@@ -596,7 +596,7 @@ export class Subscription {
 
   /**
    * False for a group that only looked: its pops named single partitions, and it neither settled a record nor has one
-   * under lease. Its deliveries do not count as consumed, and only `forgetAfterSeconds` keeps records for it.
+   * under lease. Its deliveries do not count as consumed.
    */
   get isConsumer(): boolean {
     return this.consumesAfter(unchanged);

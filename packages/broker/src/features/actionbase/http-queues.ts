@@ -15,7 +15,7 @@ import {
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { Call, Handler } from '../../http/call.ts';
-import { endpoint } from '../../http/endpoint.ts';
+import { endpoint, onlyIfReady } from '../../http/endpoint.ts';
 import { BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { actionbaseErrors } from '../../http/exchange/error-format.ts';
@@ -219,12 +219,14 @@ function waitOf(parameters: QueryParameters): number {
 export function pollQueue(call: Call): void {
   const exchange = edgeExchangeOf(call);
   readingQuery(exchange, call.query, (parameters) => {
-    const { supervisor } = exchange.services;
+    const { supervisor, waitMemory } = exchange.services;
     const limit = limitOf(parameters, edgeQueueLimits.pollMax, edgeQueueLimits.pollDefault);
     const compound = compoundOf(parameters);
     const offset = optionalSeq(parameters, 'offset');
     const until = parameters.name('until') === 'now' ? 'now' : optionalSeq(parameters, 'until');
-    const waitMs = waitOf(parameters);
+    const askedMs = waitOf(parameters);
+    const isWaitRefused = askedMs > 0 && waitMemory.hasTooManyConnections;
+    const waitMs = isWaitRefused ? 0 : askedMs;
     const writeSeq = seqWriter(parameters);
     const [database, queue, partitionText] = call.names;
     const partition = int32(partitionText, 'partition');
@@ -235,10 +237,13 @@ export function pollQueue(call: Call): void {
     const after = compound?.seq ?? offset;
     const afterTarget = compound?.target ?? null;
     const form = { partition, offset: after, lastId: afterTarget, writeSeq };
+    const reply = new HeldReply<PolledPage>(exchange, (writer, page) => writePageV1(writer, page, form));
     const cancel = exchange.invoke(
       operations.poll,
       { command: { database, queue, partition, limit, after, afterTarget, until }, waitMs },
-      new HeldReply<PolledPage>(exchange, (writer, page) => writePageV1(writer, page, form)),
+      isWaitRefused
+        ? { ...onlyIfReady(reply, ({ page }) => page.count > 0), reserve: (bytes) => reply.reserve(bytes) }
+        : reply,
     );
     if (waitMs > 0 && cancel) exchange.cancelWith(cancel);
   });

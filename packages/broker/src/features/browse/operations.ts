@@ -72,20 +72,16 @@ export const recordTrace: Operation<TraceCommand, TraceOutcome> = {
   peer: once('recordTrace'),
   run(session, trace, reply) {
     const { context, host, state } = session;
+    const slot = trace.pid === 0 ? -1 : state.slotOf(trace.pid);
+    const hasLinks = slot >= 0 && state.queueOfSlot(slot).origins.length > 0;
     const decide = (record: RecordView | null): void => {
-      // A member of 0.10 would not erase such a trace, so its state would differ.
-      const keepsOrigin = host.allMembersHave?.('trace-origins') !== false;
+      const origin = record?.origin ?? (record !== null && hasLinks ? null : undefined);
       session.decide(
-        () =>
-          host.isDiskFull()
-            ? traceStorageFull
-            : decideTrace(context, trace, record?.offset, record?.origin, keepsOrigin),
+        () => (host.isDiskFull() ? traceStorageFull : decideTrace(context, trace, record?.offset, origin)),
         reply,
       );
     };
-    const slot = trace.pid === 0 ? -1 : state.slotOf(trace.pid);
-    const mayBeErased =
-      slot >= 0 && (state.truncatedBefore.has(trace.pid) || state.queueOfSlot(slot).origins.length > 0);
+    const mayBeErased = hasLinks || (slot >= 0 && state.truncatedBefore.has(trace.pid));
     // A queue forgets an origin that is deleted, but keeps its links to it.
     const address = (mayBeErased || state.links.isUsed) && addressOf({ state }, slot);
     if (!address) return decide(null);

@@ -140,6 +140,12 @@ export function rowWithId(session: Session, id: string): DeadLetterRecord | unde
   return row !== undefined && isReachable(session.context, state.queueByNumber.get(row.queueNumber)) ? row : undefined;
 }
 
+/** The slot of the partition of the dead letter with this id, also once that is gone; −1 = there is none. */
+export function slotOfLetter({ state }: Session, id: string): number {
+  const bytes = utf8(id);
+  return parseId(state.identity, bytes, 0, bytes.length, idParts) ? state.slotOf(idParts.number) : -1;
+}
+
 /** null: any. */
 export type LetterScope = Readonly<Record<'queue' | 'partition' | 'group', string | null>>;
 

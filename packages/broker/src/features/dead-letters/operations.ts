@@ -3,9 +3,19 @@
 import type { DeadLetterRecord } from '../../core/mod.ts';
 import type { QueueLetterFilter, ReplayOutcome, ReplayTarget } from '../../engine/mod.ts';
 import { sum } from '../../routing/merge/combine.ts';
+import { withholdIfErased } from '../../runtime/changes/erased-responses.ts';
 import { decideReplay, gone } from '../../runtime/changes/replay.ts';
+import { slotOfRef } from '../../runtime/reads/slot-of-ref.ts';
 import { type Operation, once } from '../operation.ts';
-import { isInScope, type LetterScope, purgeMatching, removeLetter, rowsAt, rowWithId } from './letter-changes.ts';
+import {
+  isInScope,
+  type LetterScope,
+  purgeMatching,
+  removeLetter,
+  rowsAt,
+  rowWithId,
+  slotOfLetter,
+} from './letter-changes.ts';
 import type { DeadLetterAddress } from './views.ts';
 
 export { countLetters, letterCauses, listLetters } from './read-operations.ts';
@@ -16,12 +26,14 @@ export const replay: Operation<
   { readonly id: string; readonly scope?: LetterScope; readonly target: ReplayTarget },
   ReplayOutcome
 > = {
-  run: (session, { id, scope, target }, reply) =>
+  run(session, { id, scope, target }, reply) {
+    withholdIfErased(session, reply.caller, () => slotOfLetter(session, id));
     session.decide(() => {
       const row = rowWithId(session, id);
       const isFound = row !== undefined && (scope === undefined || isInScope(session, row, scope));
       return isFound ? decideReplay(session, row, target) : gone;
-    }, reply),
+    }, reply);
+  },
 };
 
 /** Replays the newest dead letter of an address. */
@@ -29,7 +41,10 @@ export const replayAt: Operation<
   { readonly address: DeadLetterAddress; readonly target: ReplayTarget },
   ReplayOutcome
 > = {
-  run: (session, { address, target }, reply) =>
+  run(session, { address, target }, reply) {
+    withholdIfErased(session, reply.caller, () =>
+      address.partition ? slotOfRef(session.context, address.partition) : -1,
+    );
     session.decide(() => {
       const rows = rowsAt(session, address);
       if ('ok' in rows) return rows;
@@ -38,7 +53,8 @@ export const replayAt: Operation<
         undefined,
       );
       return newest === undefined ? gone : decideReplay(session, newest, target);
-    }, reply),
+    }, reply);
+  },
 };
 
 /** Deletes all dead letters of an address, whichever group filed them. */

@@ -512,10 +512,11 @@ export class PositionsOperation extends GroupWalk<{ readonly truncated: boolean 
     if (row < 0 || (cursors.flags[row] & cursorBit.placed) === 0) return { createdAtUs, next: null, metadata: null };
     const next = cursors.committed[row] + 1;
     const note = positionNotes.find(subscription?.number ?? 0, partitions.pid[slot]);
+    const stored = note?.offset === next ? note.metadata : null;
     return {
       createdAtUs,
       next: Math.max(next, partitions.logStart[slot]),
-      metadata: note?.offset === next && note.metadata !== null ? sealing.open(note.metadata) : null,
+      metadata: stored !== null && note?.isSealed ? sealing.open(stored) : stored,
     };
   }
 }

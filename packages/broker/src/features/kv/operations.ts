@@ -5,7 +5,6 @@ import {
   isSealed,
   type KvChanges,
   type KvOperation,
-  type KvResult,
   type KvWatchCommand,
   kvOffRefusal,
   listKeys,
@@ -14,7 +13,8 @@ import {
   storesKeys,
   unreadableValue,
 } from '../../core/mod.ts';
-import { refuseLateGrant } from '../../runtime/changes/late-grants.ts';
+import { withholdIfDeleted } from '../../runtime/changes/erased-responses.ts';
+import { withoutLateClaims } from '../../runtime/changes/late-grants.ts';
 import type { Operation } from '../operation.ts';
 import { KeyWatch } from './key-watch.ts';
 import type { KvListed, KvListRequest, KvNamespaceRow, KvOutcome } from './views.ts';
@@ -31,44 +31,13 @@ export const runKeys: Operation<readonly KvOperation[], KvOutcome> = {
   run(session, operations, reply) {
     const { context, host } = session;
     if (!storesKeys(operations) && operations.every(({ op }) => op !== 'delete')) reply.caller.request?.ignore();
-    if (reply.caller.request !== undefined) reply.caller.request.grantUs = claimLifetimeUs(operations);
-    let expiresUs = Number.POSITIVE_INFINITY;
-    const decide = (): KvOutcome | Refusal => {
-      if (storesKeys(operations) && host.isDiskFull()) return storageFull;
-      const outcome = decideKv(context, operations);
-      if ('results' in outcome) {
-        const applied = operations.filter((_, index) => isApplied(outcome.results[index]));
-        expiresUs = context.nowUs + claimLifetimeUs(applied);
-      }
-      return outcome;
-    };
-    const send = (failure: Refusal | null): void => {
-      if (failure !== null || host.clock.nowUs() < expiresUs) reply.send(failure);
-      else refuseLateGrant(session, reply.caller, (refusal) => reply.send(refusal));
-    };
-    session.decide<KvOutcome>(decide, { caller: reply.caller, encode: (outcome) => reply.encode(outcome), send });
+    withholdIfDeleted(session, reply.caller, operations, []);
+    session.decide<KvOutcome>(
+      () => (storesKeys(operations) && host.isDiskFull() ? storageFull : decideKv(context, operations)),
+      withoutLateClaims(session, operations, false, reply, (outcome) => ('results' in outcome ? outcome.results : [])),
+    );
   },
 };
-
-function isApplied(result: KvResult): boolean {
-  return 'reason' in result && result.reason === null;
-}
-
-/**
- * For a call that claims keys by a conditional put: the time after which nothing is left of it. Infinity for other calls,
- * and for one with a write that lasts, which a retry would repeat.
- */
-function claimLifetimeUs(operations: readonly KvOperation[]): number {
-  let seconds = 0;
-  let hasClaim = false;
-  for (const operation of operations) {
-    if (operation.op === 'check' || operation.op.startsWith('get')) continue;
-    if (!('value' in operation) || operation.ttlSeconds === 0) return Number.POSITIVE_INFINITY;
-    seconds = Math.max(seconds, operation.ttlSeconds);
-    hasClaim ||= operation.expect !== null;
-  }
-  return hasClaim ? seconds * 1_000_000 : Number.POSITIVE_INFINITY;
-}
 
 /**
  * Responds with the changes since a version, or waits up to `waitMs` for one. Refuses with `kv_history_gone` when not all

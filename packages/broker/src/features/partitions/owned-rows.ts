@@ -3,8 +3,10 @@ import {
   type DecisionContext,
   discardLetter,
   dutiesOf,
+  eraseLinkTraces,
   LinkRelease,
   type PartitionSelection,
+  passTime,
   type Queue,
   removeDeadLetters,
 } from '../../core/mod.ts';
@@ -48,11 +50,18 @@ export class OwnedRows {
       }
     }
     this.counts.deadLetters += letters;
+    let namedRows = 0;
     let isDone = letters < rowsPerSlice;
     for (const rows of kinds) {
       const deleted = rows.delete(context, selection, rowsPerSlice);
       this.counts[rows.reportedAs] += deleted.count;
       isDone &&= deleted.isDone;
+      namedRows += deleted.count;
+    }
+    if (namedRows > 0 && pids.length === 0 && selection.queue !== undefined) {
+      // Keys need no partition. This leaves the stamp of a deletion, by which recorded responses with their values are withheld.
+      passTime(context);
+      context.journal.partitionsErased({ queueNumber: selection.queue.number, pids });
     }
     return isDone;
   }
@@ -63,8 +72,10 @@ export class OwnedRows {
     if (this.#release?.pids !== pids.join()) {
       this.#release = { pids: pids.join(), links: new LinkRelease(context, queue, pids) };
     }
-    return this.#release.links.step(context, (pin) => {
+    const progress = this.#release.links.step(context, (pin) => {
       this.counts.deadLetters += removeDeadLetters(context, pin);
     });
+    if (progress === 'done') eraseLinkTraces(context, queue, pids);
+    return progress;
   }
 }

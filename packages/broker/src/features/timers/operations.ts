@@ -17,6 +17,7 @@ import {
 import type { ReadReply, SwitchChange } from '../../engine/mod.ts';
 import { groupBy, sum } from '../../routing/merge/combine.ts';
 import { kernelCalls } from '../../routing/operations.ts';
+import { withholdIfDeleted } from '../../runtime/changes/erased-responses.ts';
 import { prepareTimers } from '../../runtime/changes/prepare-timers.ts';
 import { decrypted } from '../../runtime/loop/sealed-journal.ts';
 import { ValueReadOperation } from '../../runtime/reads/value-read.ts';
@@ -35,6 +36,7 @@ import type {
 /** Does all operations at the same moment, or none. One outcome for each. */
 export const runTimers: Operation<readonly SentTimerOperation[], readonly TimerOutcome[]> = {
   run(session, operations, reply) {
+    withholdIfDeleted(session, reply.caller, [], operations);
     session.decide<readonly TimerOutcome[]>(() => {
       const prepared = prepareTimers(session, operations, true);
       return 'ok' in prepared ? prepared : decideTimers(session.context, prepared);

@@ -57,8 +57,11 @@ export class LockCall implements Operation {
     this.line = first === undefined ? '' : this.#lineOf(first.name);
     this.owner = first?.op === 'acquire' ? first.owner : null;
     this.#wait = new Wait(session, session.parkedLocks, this, waitMs);
-    const seconds = Math.max(0, ...operations.map((each) => ('ttlSeconds' in each ? each.ttlSeconds : 0)));
-    if (seconds > 0 && this.caller.request !== undefined) this.caller.request.grantUs = seconds * 1_000_000;
+    const ttlsUs = operations.flatMap((each) => ('ttlSeconds' in each && each.ttlSeconds * 1_000_000) || []);
+    if (ttlsUs.length > 0 && this.caller.request !== undefined) {
+      this.caller.request.grantUs = Math.max(...ttlsUs);
+      this.caller.request.firstGrantUs = Math.min(...ttlsUs);
+    }
   }
 
   decide(): 'done' | 'needs-load' | 'parked' {

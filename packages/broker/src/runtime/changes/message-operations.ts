@@ -34,7 +34,9 @@ import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
 import { loadForResults, storeResults } from './ack-results.ts';
+import { withholdIfDeleted } from './erased-responses.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
+import { withoutLateClaims } from './late-grants.ts';
 import { groupNameRefusal } from './names.ts';
 import { HandBackOperation, PopOperation } from './pop-operation.ts';
 import { prepareTimers } from './prepare-timers.ts';
@@ -203,6 +205,9 @@ export class MessageOperations implements LargePushHost {
       this.hasher.hash(partition, 0, partition.length);
       return { ...sent, partition, partitionHash: this.hasher.low };
     });
+    withholdIfDeleted(this.#session, reply.caller, kv, request.timers);
+    const hasOtherWrites = items !== null || acks.length + positions.length + request.timers.length > 0;
+    const guarded = withoutLateClaims(this.#session, kv, hasOtherWrites, reply, keyResultsOf);
     this.#session.submit(
       new SimpleOperation(() => {
         const refused = refusal();
@@ -248,7 +253,7 @@ export class MessageOperations implements LargePushHost {
           }
         }
         return outcome;
-      }, reply),
+      }, guarded),
     );
   }
 
@@ -260,6 +265,10 @@ export class MessageOperations implements LargePushHost {
     };
     this.#session.submit(new SimpleOperation(decide, reply));
   }
+}
+
+function keyResultsOf(outcome: Committed | RolledBack): Committed['kv'] {
+  return outcome.isCommitted ? outcome.kv : [];
 }
 
 function hasQueued({ statuses, count }: PushOutcome): boolean {

@@ -324,7 +324,12 @@ export class PopOperation extends Waiter implements Operation {
 
   #note(notes: PopNotes): void {
     for (const message of notes.givenUp) this.#session.givenUpLog.tell(message);
-    this.#notes = { ...notes, givenUp: [...(this.#notes?.givenUp ?? []), ...notes.givenUp] };
+    const expiredIn = this.#notes?.expiredIn;
+    this.#notes = {
+      ...(expiredIn && { expiredIn }),
+      ...notes,
+      givenUp: [...(this.#notes?.givenUp ?? []), ...notes.givenUp],
+    };
   }
 
   // The response

@@ -40,7 +40,8 @@ export class DraftJournal {
       const sealed = sealer?.hasKey ? sealer.payloads(pid, items, numbers.subarray(from, from + count)) : null;
       recordWriters.block(to, pid, offset, stampUs, items, numbers, from, count, sealed);
     };
-    this.write = methods({ ...recordWriters, ...sealer?.writers(recordWriters), block }, method) as Journal;
+    const plain = methods({ ...recordWriters, block }, method) as Journal;
+    this.write = sealer?.around(plain) ?? plain;
   }
 
   /** Called when the draft was sealed. */

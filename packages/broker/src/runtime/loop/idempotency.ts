@@ -3,6 +3,7 @@ import { errorTable } from '@lanemq/protocol';
 import {
   applied,
   checkRequest,
+  committedGrantExpired,
   expiredGrant,
   isSealed,
   type Moment,
@@ -66,25 +67,25 @@ export class Idempotency {
       note.isRepeat = true;
       return null;
     }
-    if (found.kind === 'response' && this.#hasExpiredGrant(note, operation.caller.tenant)) {
+    const { context, state } = this.#session;
+    const sinceUs = recordedUs(state.requests, note.id, operation.caller.tenant);
+    if (found.kind === 'response' && sinceUs + note.grantUs <= context.nowUs) {
       // Nothing is left of the request, so its next retry is decided anew.
       this.#record(note, operation.caller.tenant, undone);
       note.ignore();
       return (failure) => operation.release(failure ?? expiredGrant);
     }
+    if (found.kind === 'response' && sinceUs + note.firstGrantUs <= context.nowUs)
+      return (failure) => operation.release(failure ?? committedGrantExpired);
     this.#replayed.add(found);
-    const body = this.#session.state.sealing.open(found.body);
-    const kind = isSealed(body) ? 'applied' : found.kind;
+    const body = state.sealing.open(found.body);
+    const isWithheld = isSealed(body) || (found.kind === 'response' && note.isErasedSince?.(sinceUs));
+    const kind = isWithheld ? 'applied' : found.kind;
     return (failure) => {
       if (failure === null && kind !== 'applied') note.state = 'final';
       if (failure === null && kind === 'response') note.replay = { ...found, body };
       operation.release(failure ?? (kind === 'refusal' ? JSON.parse(body) : responseGone(note.id)));
     };
-  }
-
-  #hasExpiredGrant({ id, grantUs }: RequestNote, tenant: number): boolean {
-    const { context, state } = this.#session;
-    return recordedUs(state.requests, id, tenant) + grantUs <= context.nowUs;
   }
 
   #admit(note: RequestNote, tenant: number): RequestResult | Refusal | null {

@@ -14,9 +14,11 @@ import {
   type Journal,
   type KvWrittenRecord,
   type LogEntry,
+  mayRaiseFormat,
   type PushItems,
   pushSlice,
   type Queue,
+  raiseFormat,
   type Sealing,
   sealedExtraBytes,
   sealedPrefix,
@@ -73,7 +75,10 @@ export const seals: { readonly [Name in Kind]: Seal<Name> | typeof noValue } = {
     return [{ ...record, body: sealer.text(withValues(record, sealer.state.kv).body) }];
   },
   trace: (sealer, trace) => [{ ...trace, data: sealer.text(trace.data) }],
-  positionNoted: (sealer, note) => [{ ...note, metadata: note.metadata && sealer.text(note.metadata) }],
+  positionNoted(sealer, note) {
+    const metadata = note.metadata && sealer.text(note.metadata);
+    return [metadata === note.metadata ? note : { ...note, metadata, isSealed: true }];
+  },
 
   // The reason of a pause is an operator's note. A handler gives none in an encrypted queue.
   queue: noValue,
@@ -116,6 +121,8 @@ export const seals: { readonly [Name in Kind]: Seal<Name> | typeof noValue } = {
   messageCancelled: noValue,
   partitionsErased: noValue,
   truncated: noValue,
+  format: noValue,
+  linkTracesErased: noValue,
   cut: noValue,
   tierUpload: noValue,
   tiered: noValue,
@@ -134,8 +141,8 @@ export const seals: { readonly [Name in Kind]: Seal<Name> | typeof noValue } = {
   messagesWithdrawn: noValue,
 };
 
-/** Without a key these still pass through `seals`, since a text that looks sealed must not be stored as it is. */
-const freeTexts: readonly Kind[] = ['deadLetter', 'lastError', 'logRun', 'positionNoted'];
+/** Without a key these still pass through `seals`, since an error that looks sealed must not be stored as it is. */
+const errorKinds: readonly Kind[] = ['deadLetter', 'lastError', 'logRun'];
 
 function encrypted(cipher: PayloadCipher, bytes: Uint8Array): Uint8Array {
   return cipher.encrypt(bytes, 0, bytes.length);
@@ -160,17 +167,17 @@ export function ciphertextOf(sealed: string): Uint8Array | null {
   return decodeBase64(text, sealedPrefix.length, text.length) ?? null;
 }
 
-/** Precedes a clear text that begins like a sealed one. */
+/** Precedes a clear error that begins like a sealed one. */
 const escapedPrefix = `${sealedPrefix} `;
 
 export class Sealer implements Sealing {
   readonly state: BrokerState;
   readonly cipher: PayloadCipher | null;
   readonly hasKey: boolean;
-  readonly #host: Pick<ShardHost, 'allMembersHave' | 'awaitsMembers'>;
-  #allMembersOpen = false;
+  readonly #host: Pick<ShardHost, 'awaitsMembers'>;
+  #plain: Journal | null = null;
 
-  constructor(state: BrokerState, host: Pick<ShardHost, 'cipher' | 'allMembersHave' | 'awaitsMembers'>) {
+  constructor(state: BrokerState, host: Pick<ShardHost, 'cipher' | 'awaitsMembers'>) {
     this.state = state;
     this.cipher = host.cipher;
     this.hasKey = host.cipher !== null;
@@ -179,24 +186,28 @@ export class Sealer implements Sealing {
 
   /** False also while a cluster has a member of 0.10, which could not open keys, responses, traces and metadata. */
   get sealsTexts(): boolean {
-    this.#allMembersOpen ||= this.hasKey && this.#host.allMembersHave?.('sealed-texts') !== false;
-    return this.#allMembersOpen;
+    return this.hasKey && mayRaiseFormat(this.state);
   }
 
   /** True in the first seconds of a cluster with a key. Nothing may be decided then, or it would be stored in clear text. */
   get awaitsMembers(): boolean {
-    return this.hasKey && !this.#allMembersOpen && this.#host.awaitsMembers?.() === true;
+    return this.hasKey && !this.sealsTexts && this.#host.awaitsMembers?.() === true;
   }
 
-  /** Replacements for the writers of the records that have values. */
-  writers(plain: Readonly<Record<Kind, unknown>>): object {
-    const kinds = this.hasKey ? (Object.keys(seals) as Kind[]).filter((kind) => seals[kind] !== noValue) : freeTexts;
+  /** The journal that seals the values of its records, and writes them to `plain`. */
+  around(plain: Journal): Journal {
+    this.#plain = plain;
+    const kinds = this.hasKey ? (Object.keys(seals) as Kind[]).filter((kind) => seals[kind] !== noValue) : errorKinds;
     const sealing = (kind: Kind) => {
-      const write = plain[kind] as (output: unknown, ...facts: unknown[]) => void;
+      const write = plain[kind] as (...facts: unknown[]) => void;
       const seal = seals[kind] as (sealer: Sealer, ...facts: unknown[]) => unknown[];
-      return (output: unknown, ...facts: unknown[]) => write(output, ...seal(this, ...facts));
+      return (...facts: unknown[]) => write(...seal(this, ...facts));
     };
-    return Object.fromEntries(kinds.map((kind) => [kind, sealing(kind)]));
+    return { ...plain, ...Object.fromEntries(kinds.map((kind) => [kind, sealing(kind)])) };
+  }
+
+  #raiseFormat(): boolean {
+    return raiseFormat({ state: this.state, journal: this.#plain as Journal });
   }
 
   /** The payloads of a block that are written in place of those in `items`; null = none are. */
@@ -216,9 +227,7 @@ export class Sealer implements Sealing {
   }
 
   text(clear: string): string {
-    if (this.cipher !== null && this.sealsTexts) return sealedPrefix + encryptedBase64(this.cipher, clear);
-    // Otherwise a client could have any ciphertext decrypted, by sending it as a text.
-    return isSealed(clear) ? escapedPrefix + clear : clear;
+    return this.cipher !== null && this.#raiseFormat() ? sealedPrefix + encryptedBase64(this.cipher, clear) : clear;
   }
 
   /** The error of a failed delivery often quotes its payload. */
@@ -226,7 +235,10 @@ export class Sealer implements Sealing {
     if (this.cipher !== null) return sealedPrefix + encryptedBase64(this.cipher, clear);
     const { base, origins } = this.#queueOf(pid);
     const needsKey = [base, ...origins].some(({ options }) => options.encryptionEnabled);
-    return needsKey ? 'the error was not stored: start the broker with LANEMQ_ENCRYPTION_KEY' : this.text(clear);
+    if (needsKey) return 'the error was not stored: start the broker with LANEMQ_ENCRYPTION_KEY';
+    if (!isSealed(clear)) return clear;
+    // Otherwise a client could have any ciphertext decrypted, by sending it as an error. Release 0.10 knows only the space.
+    return (this.#raiseFormat() ? escapedPrefix : ' ') + clear;
   }
 
   logEntry(pid: number, entry: LogEntry): LogEntry {

@@ -159,6 +159,7 @@ export class Session {
     this.tenancy = { ...tenancyDefaults, ...options.tenancy };
     state.isQueenMode = options.isQueenMode ?? false;
     state.sealing = this.sealer;
+    state.allMembersReadFormat = () => host.allMembersHave?.('format-18') !== false;
     state.tenants.defaults = this.tenancy.quota;
     this.sharedLimits = host.siblings === undefined ? null : new SharedLimits(this, host.siblings);
     if (this.sharedLimits !== null) state.tenants.limits = this.sharedLimits;

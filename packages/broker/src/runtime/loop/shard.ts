@@ -430,6 +430,10 @@ export class Shard implements Engine {
     return this.session.tenants;
   }
 
+  get memoryRefusal(): Refusal | null {
+    return this.#session?.memory?.exhausted ?? null;
+  }
+
   /** The most urgent problem. */
   #concern(isTierFailing: boolean): Pick<HealthReport, 'detail' | 'detailCode'> {
     const memory = this.#session?.memory;

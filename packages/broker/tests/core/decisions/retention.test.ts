@@ -35,3 +35,37 @@ for (const shards of [1, 3]) {
     });
   }
 }
+
+for (const shards of [1, 3]) {
+  it(`a group gets the next message of each of many partitions that it has popped (shards: ${shards})`, async () => {
+    const broker = await new HttpMachine(shards).start();
+    await broker.configure('q', { completedRetentionSeconds: 1 });
+    await broker.pop('q', { consumerGroup: 'fast' });
+    const names = Array.from({ length: 50 * shards }, (_, i) => `p${i}`);
+    for (const name of names) assert.deepEqual(await broker.pop(`q/partition/${name}`), []);
+    // Long enough for the deletion of idle partitions.
+    await broker.pass(400);
+    const items = [...names, 'other'].map((partition) => ({ queue: 'q', partition, payload: { n: 1 } }));
+    await broker.call('POST', 'push', { items });
+    for (let left = items.length; left > 0;) {
+      const messages = await broker.pop('q', { consumerGroup: 'fast', partitions: '20' });
+      await broker.ack(messages);
+      left -= messages.length;
+    }
+    broker.cutPower();
+    await broker.start();
+    await broker.pass(400);
+    for (const name of names) assert.equal((await broker.pop(`q/partition/${name}`)).length, 1, name);
+    assert.deepEqual(await broker.pop('q/partition/other'), []);
+  });
+}
+
+it('a group whose first lease has expired gets its message again', async () => {
+  const broker = await new HttpMachine().start();
+  await broker.configure('q', { completedRetentionSeconds: 1, leaseTime: 1 });
+  await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'p', payload: { n: 1 } }] });
+  assert.equal((await broker.pop('q/partition/p')).length, 1);
+  await broker.ack(await broker.pop('q', { consumerGroup: 'fast' }));
+  await broker.pass(400);
+  assert.equal((await broker.pop('q/partition/p')).length, 1);
+});

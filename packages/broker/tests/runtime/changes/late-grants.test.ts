@@ -15,6 +15,11 @@ const claims: Record<string, (ttlSeconds: number, token: number) => [string, str
   ],
   renew: (ttlSeconds, token) => ['POST', 'locks', { operations: [{ op: 'renew', name: 'held', token, ttlSeconds }] }],
   putIfAbsent: (ttlSeconds) => ['POST', 'kv', [{ op: 'putIfAbsent', ...key, ttlSeconds }]],
+  'a transaction of only a claim': (ttlSeconds) => [
+    'POST',
+    'transaction',
+    { kv: [{ op: 'putIfAbsent', ...key, ttlSeconds }] },
+  ],
   'put with expect': (ttlSeconds) => ['PUT', 'kv/n/k', { value: 1, expect: 0, ttlSeconds }],
 };
 
@@ -50,9 +55,71 @@ for (const [name, claim] of Object.entries(claims)) {
   });
 }
 
-it('a call with a write that lasts keeps its response, because a retry would repeat that write', async () => {
+const counter = { op: 'incr', ns: 'n', key: 'count', delta: 1, forever: true };
+const push = { type: 'push', items: [{ queue: 'q', payload: 1 }] };
+
+/** Each has a claim with its TTL, and an effect that outlasts it. */
+const mixed: Record<string, (ttlSeconds: number) => [string, string, object]> = {
+  'a call with a lasting write': (ttlSeconds) => ['POST', 'kv', [{ op: 'putIfAbsent', ...key, ttlSeconds }, counter]],
+  'a call with a longer claim': (ttlSeconds) => [
+    'POST',
+    'kv',
+    [
+      { op: 'putIfAbsent', ...key, ttlSeconds },
+      { op: 'putIfAbsent', ...key, key: 'count', ttlSeconds: 600 },
+    ],
+  ],
+  'a transaction': (ttlSeconds) => [
+    'POST',
+    'transaction',
+    { operations: [push], kv: [{ op: 'putIfAbsent', ...key, ttlSeconds }, counter] },
+  ],
+};
+
+for (const [name, call] of Object.entries(mixed)) {
+  const count = async (broker: HttpMachine) => (await broker.call<{ value: number }>('GET', 'kv/n/count')).value;
+
+  for (const idempotencyKey of [undefined, 'one-key']) {
+    it(`${name} says that it has run, but that its claim has expired (key: ${idempotencyKey})`, async () => {
+      const broker = await new HttpMachine().start();
+      broker.disks[0].stallMs = 2000;
+      for (let copies = idempotencyKey ? 3 : 1; copies > 0; copies--) {
+        const { status, body } = await broker.send(...call(1), idempotencyKey);
+        assert.deepEqual([status, body.code], [409, 'request_expired']);
+        assert.match(body.error, /has run, so do not repeat it/);
+      }
+      assert.equal(await count(broker), 1);
+    });
+  }
+
+  it(`${name} is replayed only while its claim holds, and never applied again`, async () => {
+    const broker = await new HttpMachine().start();
+    broker.disks[0].stallMs = 2000;
+    const send = () => broker.send(...call(20), 'one-key');
+    const first = await send();
+    assert.equal(first.status, 200);
+    assert.deepEqual(await send(), first);
+    await broker.pass(20);
+    for (const _ of [1, 2]) assert.equal((await send()).body.code, 'request_expired');
+    assert.equal(await count(broker), 1);
+  });
+}
+
+it('a late transaction that has claimed nothing keeps its response', async () => {
   const broker = await new HttpMachine().start();
+  await broker.call('POST', 'kv', [{ op: 'put', ...key, forever: true }]);
   broker.disks[0].stallMs = 2000;
-  const counter = { op: 'incr', ns: 'n', key: 'count', delta: 1, forever: true };
-  await broker.call('POST', 'kv', [{ op: 'putIfAbsent', ...key, ttlSeconds: 1 }, counter]);
+  const kv = [
+    { op: 'putIfAbsent', ...key, ttlSeconds: 1, required: false },
+    { op: 'put', ...key, key: 'cached', ttlSeconds: 1 },
+  ];
+  assert.ok((await broker.call<{ success: boolean }>('POST', 'transaction', { operations: [push], kv })).success);
+});
+
+it('a call on locks is not replayed once the first of them has expired', async () => {
+  const broker = await new HttpMachine().start();
+  const operations = [1, 600].map((ttlSeconds) => ({ op: 'acquire', name: `lock-${ttlSeconds}`, ttlSeconds }));
+  assert.equal((await broker.send('POST', 'locks', { operations }, 'one-key')).status, 200);
+  await broker.pass(2);
+  assert.equal((await broker.send('POST', 'locks', { operations }, 'one-key')).body.code, 'request_expired');
 });

@@ -1,0 +1,51 @@
+/** A cluster keeps the data format of the latest release until all members are upgraded. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { brokerMain } from '../support/broker-process.ts';
+import { eventually } from '../support/clock.ts';
+import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
+import { withoutNats } from '../support/cluster/nats-servers.ts';
+import { send } from '../support/encrypted-copies.ts';
+import { buildRelease, latestRelease, mainOf } from '../support/release-build.ts';
+
+const main = mainOf(await buildRelease(latestRelease));
+
+test('a member of the release follows what would raise the format', { skip: withoutNats }, async (t) => {
+  const cluster = await BrokerCluster.start({ main, nats: 1, brokers: 2, shards: 1 });
+  t.after(() => cluster.dispose());
+  const old = await cluster.owner();
+  const upgraded = cluster.brokers.find((broker) => broker !== old);
+  upgraded.main = brokerMain;
+  await upgraded.restart();
+  await cluster.ready();
+  await cluster.handOver(old);
+  await cluster.owner([upgraded]);
+
+  const client = upgraded.operator;
+  await client.configure('q');
+  await client.configure('reader', { from: 'q' });
+  await client.push(['p', 'erased'].map((partition) => ({ queue: 'q', partition, payload: 1 })));
+  await send(client, 'POST consumer-groups/g/queues/q/seek', { toBeginning: true });
+  const links = await client.pop('reader', { batch: 2, partitions: 2 });
+  for (const { partitionId, transactionId } of links)
+    await send(client, 'POST traces', { partitionId, transactionId, traceNames: ['t'], data: 1 });
+  await client.ack(links, 'dlq', 'lanemq:encrypted:x');
+  await send(client, 'DELETE resources/queues/q/partitions/erased?force=true');
+  const ns = { name: 'n', queue: 'q', partition: 'only-keys' };
+  await send(client, 'POST kv', [{ op: 'put', ns, key: 'k', value: 1, forever: true }]);
+  await send(client, 'DELETE resources/queues/q/partitions/only-keys');
+  const json = { queue: 'exact', options: { from: 'q', where: 'data = 9007199254740993' } };
+  const filterExactly = () => client.request('POST', '/api/v1/configure', { json });
+  const { status, bytes } = await filterExactly();
+  assert.match(`${status} ${bytes}`, /^503 .*once all brokers are upgraded/);
+
+  await cluster.handOver(upgraded);
+  await cluster.owner([old]);
+  assert.equal((await old.operator.pop('q', { group: 'g' })).length, 1);
+  assert.match(await send(old.operator, 'GET dlq?queue=reader'), /lanemq:encrypted:x/);
+
+  old.main = brokerMain;
+  await old.restart();
+  await cluster.ready();
+  await eventually(async () => (await filterExactly()).status === 200, 60_000, 'the filter is taken');
+});
