@@ -341,6 +341,7 @@ describe('routes', () => {
         errorMessage: 'boom',
         retryCount: 3,
         failedAt: '1970-01-01T00:00:00.000001Z',
+        isEncrypted: false,
       });
     }
     assert.equal((await ask(server.port, 'GET', '/api/v1/dlq?limit=ten')).status, 400);
