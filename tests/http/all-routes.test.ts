@@ -371,7 +371,7 @@ describe('HTTP conventions', { concurrency: 8 }, () => {
     assert.equal(answer.status, 200);
     assert.equal(answer.body.status, 'healthy');
     assert.equal(answer.body.engine, 'raft');
-    assert.match(answer.body.version, /^2\.\d+\.\d+$/);
+    assert.match(answer.body.version, /^3\.\d+\.\d+$/);
     for (const key of ['role', 'leader', 'term', 'applied', 'commit', 'lag', 'storageReady', 'clusterVersion']) {
       assert.ok(key in answer.body.raft, `raft.${key}`);
     }
