@@ -66,6 +66,25 @@ export const messageScenarios: Readonly<Record<string, Scenario>> = {
     await session.pop('$q');
   },
 
+  async repeats(session) {
+    const pop = (): Promise<Json[]> => session.pop(`$q?${all}&batch=2`);
+    await session.configure('$q', noDelay);
+    await session.push('$q', 'a/1st a/2nd');
+    const [first, second] = await pop();
+    await session.ack(first);
+    await session.ack(second, 'retry');
+    await session.ack(first);
+    const [again] = await pop();
+    await session.ack(again);
+    await session.ack(again, 'failed');
+    await session.ack(again, 'completed', { leaseId: undefined });
+    await session.push('$q', 'a/3rd');
+    await session.ack((await pop())[0], 'dlq');
+    await session.send('POST consumer-groups/$g/queues/$q/seek', { timestamp: '2020-01-01T00:00:00Z' });
+    await session.pop(`$q?${all}&batch=3&autoAck=true`);
+    await session.send('GET dlq?queue=$q', undefined, ({ messages }) => messages);
+  },
+
   async leases(session) {
     await session.push('$q', 'a/1st b/2nd');
     const [expiring] = await session.pop('$q/partition/a?leaseSeconds=1');

@@ -10,14 +10,20 @@ const groups = ['', '$g', '$h'];
 const statuses = [undefined, 'completed', 'completed', 'completed', 'ok', 'failed', 'failed', 'retry', 'dlq', 'later'];
 const keys = ['k', 'l', 'm'];
 
+const sharesLease = (a: Json, b: Json): boolean => a.leaseId === b.leaseId && a.consumerGroup === b.consumerGroup;
+const placeOf = ({ consumerGroup, partition, offset }: Json): string => `${consumerGroup} ${partition} ${offset}`;
+
 export function randomScenario(seed: number, length = 60): Scenario {
   return async (session) => {
     const random = new SeededRandom(seed);
     /** The latest deliveries. Some have been acked, and some belong to leases that have ended. */
     const delivered: Json[] = [];
+    /** Those that an ack has named. */
+    const acked: Json[] = [];
     const versions = new Map<string, number>();
     const tokens = new Map<string, number>();
     let pushed = 0;
+    let hasReplayed = false;
 
     const item = (): object => ({
       queue: '$q',
@@ -28,6 +34,11 @@ export function randomScenario(seed: number, length = 60): Scenario {
     const several = <Item>(max: number, make: () => Item): Item[] =>
       Array.from({ length: random.between(1, max) }, make);
     const recent = (): Json => delivered.at(-1 - random.integer(Math.min(delivered.length, 4)));
+    const isLate = (message: Json): boolean =>
+      acked.some(
+        (other) =>
+          sharesLease(message, other) && other.partition === message.partition && other.offset >= message.offset,
+      );
     const groupName = (): string => random.pick(groups) || '__QUEUE_MODE__';
 
     function keyOperation(): object {
@@ -79,23 +90,43 @@ export function randomScenario(seed: number, length = 60): Scenario {
       if (result?.acquired || result?.renewed) tokens.set(name + owner, result.token);
     }
 
+    /**
+     * The brokers answer differently to some acks that change nothing, as the scripted scenarios show. For a late ack, or
+     * one without a lease, the later pops compare the effect.
+     */
+    async function ack(messages: readonly Json[], hasLease = true): Promise<void> {
+      const items = messages.map((message) => ({
+        ...ackOf(message, random.pick(statuses)),
+        ...(!hasLease && { leaseId: undefined }),
+      }));
+      const select = (rows: Json[]): unknown =>
+        rows.map((row, i) => {
+          if (isLate(messages[i])) return { transactionId: row.transactionId };
+          return hasLease && messages[i].leaseId ? row : { ...row, leaseReleased: undefined };
+        });
+      const batch = { consumerGroup: messages[0].consumerGroup, acknowledgments: items };
+      await session.send(
+        items.length === 1 ? 'POST ack' : 'POST ack/batch',
+        items.length === 1 ? items[0] : batch,
+        select,
+      );
+      acked.push(...messages);
+    }
+
     const push = (): Promise<unknown> => session.send('POST push', { items: several(4, item) });
-    const ack = (): Promise<unknown> => session.ack(recent(), random.pick(statuses));
     const timer = (): object => ({ queue: '$q', timerKey: random.pick(keys), txn: 'fired' });
     const actions: readonly (() => Promise<unknown>)[] = [
-      ...[push, pop, pop, ack].flatMap((action) => [action, action, action]),
-      () => session.ack(recent(), random.pick(statuses), { leaseId: undefined }),
+      ...[push, pop, pop, () => ack([recent()])].flatMap((action) => [action, action, action]),
+      () => ack([recent()], false),
       () => {
-        const { leaseId, consumerGroup } = recent();
-        const acknowledgments = delivered
-          .filter((message) => message.leaseId === leaseId && message.consumerGroup === consumerGroup)
-          .map((message) => ({ ...ackOf(message, random.pick(statuses)), consumerGroup: undefined }));
-        return session.send('POST ack/batch', { consumerGroup, acknowledgments });
+        const message = recent();
+        return ack(delivered.filter((other) => sharesLease(message, other)));
       },
       () => session.send(`POST lease/${recent().leaseId || 0}/extend`, { seconds: 3600 }),
       async () => {
+        acked.push(recent());
         const operations = [
-          { type: 'ack', ...ackOf(recent(), random.pick(statuses)) },
+          { type: 'ack', ...ackOf(acked.at(-1), random.pick(statuses)) },
           { type: 'push', items: several(2, item) },
         ];
         noteVersions(await session.send('POST transaction', { operations, kv: [keyOperation()] }));
@@ -104,7 +135,11 @@ export function randomScenario(seed: number, length = 60): Scenario {
       async () => noteVersions(await session.kv(keyOperation(), keyOperation())),
       lock,
       () => session.send(`GET resources/queues/$q/depth${random.pick(['', `?group=${groupName()}`])}`),
-      () => session.send('GET dlq?queue=$q'),
+      // A success in a replay removes a dead letter only in LaneMQ. The order of those that one ack has filed is open.
+      () =>
+        session.send('GET dlq?queue=$q', undefined, ({ messages }) =>
+          hasReplayed ? [] : messages.toSorted((a: Json, b: Json) => placeOf(a).localeCompare(placeOf(b))),
+        ),
       () => {
         const entry = { queue: '$q', partition: random.pick(partitions), offset: random.integer(6) };
         return session.send('POST fetch', { entries: [entry] });
@@ -115,6 +150,7 @@ export function randomScenario(seed: number, length = 60): Scenario {
       },
       () => {
         const target = random.pick([{ toEnd: true }, { timestamp: '2020-01-01T00:00:00Z' }]);
+        hasReplayed ||= 'timestamp' in target;
         return session.send(`POST consumer-groups/${random.pick(['$g', '$h'])}/queues/$q/seek`, target);
       },
     ];

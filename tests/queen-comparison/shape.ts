@@ -37,7 +37,7 @@ export function shapeOf(value: unknown, isOwn: (text: string) => boolean, name =
   }
   // The top of a pop's response names whichever partition came first.
   const omitted = Object(value).partitionsClaimed > 1 ? 'partition' : undefined;
-  const members = Object.entries(value).filter(([key]) => key !== omitted);
+  const members = Object.entries(value).filter(([key, member]) => key !== omitted && member !== undefined);
   return Object.fromEntries(members.map(([key, member]) => [key, shapeOf(member, isOwn, key)]));
 }
 
