@@ -20,7 +20,12 @@ export function scenariosOf(firstSeed = 1, seeds = 8): [string, Scenario][] {
 
 export async function startLaneMq(): Promise<Broker & AsyncDisposable> {
   const broker = await BrokerProcess.pooled({ args: ['--compat', 'queen'], clock });
-  return { client: broker.client, wait: (ms) => clock.advance(ms), [Symbol.asyncDispose]: () => broker.dispose() };
+  return {
+    client: broker.client,
+    wait: (ms) => clock.advance(ms),
+    waitFor: (response) => clock.advanceDuring(10, response),
+    [Symbol.asyncDispose]: () => broker.dispose(),
+  };
 }
 
 /** A scenario that cannot go on, as when a pop lacks its message, ends with an exchange that says so. */

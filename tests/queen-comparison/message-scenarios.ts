@@ -235,7 +235,7 @@ export const messageScenarios: Readonly<Record<string, Scenario>> = {
   async routing(session) {
     const next = (queue: string): Promise<Json[]> => session.pop(`${queue}?autoAck=true&wait=true&timeout=20000`);
     await session.push('$source', 'a/1st a/2nd');
-    await session.pop(`$source?${all}&wait=true&timeout=20000&where=${encodeURIComponent("data.id = '2nd'")}`);
+    await session.pop(`$source?${all}&wait=true&timeout=20000&where=${encodeURIComponent("data.text = '2nd'")}`);
     await session.configure('$reader', { from: '$source', start: 'all' });
     await next('$reader');
     await next('$reader');

@@ -46,5 +46,10 @@ export async function startQueen(program: string): Promise<Broker & AsyncDisposa
     return (await client.request('GET', '/health').catch(() => undefined))?.status === 200;
   }, 'Queen MQ is healthy');
   const resources = stack.move();
-  return { client, wait: passed, [Symbol.asyncDispose]: () => resources.disposeAsync() };
+  return {
+    client,
+    wait: passed,
+    waitFor: (response) => response,
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  };
 }

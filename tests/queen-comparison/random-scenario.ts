@@ -41,8 +41,7 @@ export function randomScenario(seed: number, length = 60): Scenario {
       );
     const groupName = (): string => random.pick(groups) || '__QUEUE_MODE__';
 
-    function keyOperation(): object {
-      const key = random.pick(keys);
+    function keyOperation(key = random.pick(keys)): object {
       const expect = random.pick([undefined, undefined, 0, versions.get(key) ?? 0]);
       const common = { ns: '$keys', key, ...(random.chance(25) && { required: true }) };
       const expiry = random.pick([{ forever: true }, { ttlSeconds: 3600 }]);
@@ -132,7 +131,7 @@ export function randomScenario(seed: number, length = 60): Scenario {
         noteVersions(await session.send('POST transaction', { operations, kv: [keyOperation()] }));
       },
       async () => noteVersions(await session.kv(keyOperation())),
-      async () => noteVersions(await session.kv(keyOperation(), keyOperation())),
+      async () => noteVersions(await session.kv(...keys.map((key) => keyOperation(key)))),
       lock,
       () => session.send(`GET resources/queues/$q/depth${random.pick(['', `?group=${groupName()}`])}`),
       // A success in a replay removes a dead letter only in LaneMQ. The order of those that one ack has filed is open.

@@ -6,6 +6,8 @@ export interface Broker {
   readonly client: BrokerClient;
   /** Lets this much of the broker's time pass. */
   wait(ms: number): Promise<void>;
+  /** Lets time pass until a long poll has its response. */
+  waitFor<Result>(response: Promise<Result>): Promise<Result>;
 }
 
 export interface Exchange {
@@ -56,7 +58,8 @@ export class Session {
     const json = body && JSON.parse(fill(JSON.stringify(body)));
     this.#note([...target.split(/[/?&=]/).map(decodeURIComponent), ...stringsIn(json)], true);
     const path = target.startsWith('/') ? target : `/api/v1/${target}`;
-    const response = await this.#broker.client.request<Json>(method, path, { json });
+    const sending = this.#broker.client.request<Json>(method, path, { json });
+    const response = await (target.includes('wait=true') ? this.#broker.waitFor(sending) : sending);
     this.#note(stringsIn(response.body), false);
     const isOwn = (text: string): boolean => this.#isOwn.get(text) === true;
     this.sent.push(json);
@@ -72,18 +75,19 @@ export class Session {
     return this.send('POST configure', { queue, options, ...rest });
   }
 
-  /** Each message is written as `partition/id`. Its ID is also its payload. */
+  /** Each message is written as `partition/id`. Its ID is also the text of its payload. */
   push(queue: string, messages: string): Promise<Json> {
     const items = messages.split(' ').map((message) => {
       const [partition, id] = message.split('/');
-      return { queue, partition, transactionId: id, payload: { id } };
+      return { queue, partition, transactionId: id, payload: { text: id } };
     });
     return this.send('POST push', { items });
   }
 
-  /** Resolves with the messages, ordered by partition. */
+  /** Resolves with the messages, ordered by partition. Without `batch`, it asks for one. */
   async pop(target: string): Promise<Json[]> {
-    const messages: Json[] = (await this.send(`GET pop/queue/${target}`))?.messages ?? [];
+    const batch = target.includes('batch=') ? '' : `${target.includes('?') ? '&' : '?'}batch=1`;
+    const messages: Json[] = (await this.send(`GET pop/queue/${target}${batch}`))?.messages ?? [];
     return messages.toSorted((a, b) => a.partition.localeCompare(b.partition));
   }
 

@@ -9,9 +9,11 @@ const keywords = /^(status|reason|code|op|type|outcome|state|policy|mode|subscri
 /** Members that the broker chooses, although a scenario may have sent the same text. */
 const identifiers = /^(id|partitionId|partition_id|leaseId)$/;
 
-/** Numbers that depend on the clock, on the storage format, or on what other scenarios have done. */
-const measurements =
-  /version$|token$|^expect$|bytes$|(lag|age|since|inactive|expiresIn)\w*seconds$|timeLag|^ts$|Us$|AtMs$/i;
+/** Numbers that depend on the storage format, or on what other scenarios have done. Only 0 has a meaning. */
+const opaque = /version$|token$|^expect$|bytes$/i;
+
+/** Numbers that depend on the clock. */
+const timed = /(lag|age|since|inactive|expiresIn)\w*seconds$|timeLag|^ts$|AtMs$/i;
 
 /** Lists whose order is not specified. */
 const sets = /^(partitions|queues|groups|consumerGroups|holders)$/;
@@ -27,7 +29,7 @@ function textShape(text: string, name: string, isOwn: (text: string) => boolean)
 
 export function shapeOf(value: unknown, isOwn: (text: string) => boolean, name = ''): unknown {
   if (typeof value === 'string') return textShape(value, name, isOwn);
-  if (typeof value === 'number') return value !== 0 && measurements.test(name) ? '<number>' : value;
+  if (typeof value === 'number') return timed.test(name) || (value !== 0 && opaque.test(name)) ? '<number>' : value;
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) {
     const items = value.map((item) => shapeOf(item, isOwn, name));

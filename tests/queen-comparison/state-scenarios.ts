@@ -48,6 +48,7 @@ export const stateScenarios: Readonly<Record<string, Scenario>> = {
     await session.kv({ op: 'getPrefix', ns: '$n', prefix: 'k' }, { op: 'get', ...key, key: 'l' });
     await session.kv({ op: 'put', ...key, value: 1 });
     await session.kv({ op: 'put', ...forever, value: 1 }, { op: 'delete', ...key });
+    await session.kv({ op: 'check', ...key, key: 'm', expect: 0 }, { op: 'delete', ...key, key: 'm' });
     await session.kv({ op: 'get', ...key, ns: 'Upper Case' });
     await session.send('PUT kv/$n/a/b', { value: 1, ttlSeconds: 3600 });
     await session.send('GET kv/$n/a/b');

@@ -2,6 +2,7 @@
 
 import {
   type BrokerState,
+  cursorBit,
   defaultGroup,
   isListed,
   leasedFrom,
@@ -32,9 +33,13 @@ import type {
   UnreadMessages,
 } from './views.ts';
 
-/** Rank of a group for counting messages: higher ranks count first. −1 = a group that never consumed. */
-function rankOf({ registered, group, isConsumer }: Subscription): number {
-  if (!registered) return isConsumer ? 0 : -1;
+/**
+ * Rank of a group for counting messages: higher ranks count first. −1 = a group that never consumed.
+ * @param hasPosition in the partition that is counted. There, a group that pops only by name ranks like any other.
+ */
+function rankOf({ registered, group, isConsumer }: Subscription, hasPosition = false): number {
+  if (!isConsumer) return -1;
+  if (!registered && !hasPosition) return 0;
   return group === defaultGroup ? 1 : 2;
 }
 
@@ -194,7 +199,8 @@ export function slowestIn(state: BrokerState, schedule: Schedule, slot: number) 
   const kept = total - state.due.cancelledIn(partitions.pid[slot], partitions.logStart[slot], Number.POSITIVE_INFINITY);
   let counted = { rank: -1, unsettled: kept, processing: 0, row: -1, slot, next: partitions.logStart[slot] };
   for (const subscription of queue.groups) {
-    const rank = rankOf(subscription);
+    const named = subscription.registered ? -1 : cursors.find(partitions.firstCursor[slot], subscription.number);
+    const rank = rankOf(subscription, named >= 0 && (cursors.flags[named] & cursorBit.placed) !== 0);
     if (rank < Math.max(0, counted.rank)) continue;
     const { own, pending, processing, committed } = lagIn(state, schedule, subscription, slot);
     const row = own < 0 ? -1 : cursors.find(partitions.firstCursor[own], subscription.number);
