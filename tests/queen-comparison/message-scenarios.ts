@@ -85,6 +85,14 @@ export const messageScenarios: Readonly<Record<string, Scenario>> = {
     await session.send('GET dlq?queue=$q', undefined, ({ messages }) => messages);
   },
 
+  async namesakes(session) {
+    await session.configure('$q', { ...noDelay, dedupWindowSeconds: 0 });
+    for (let i = 0; i < 2; i++) await session.push('$q', 'a/twin');
+    const [first, second] = await session.pop('$q?batch=2');
+    await session.send('POST ack/batch', { acknowledgments: [ackOf(first), ackOf(second, 'retry')] });
+    await session.pop('$q?batch=2');
+  },
+
   async leases(session) {
     await session.push('$q', 'a/1st b/2nd');
     const [expiring] = await session.pop('$q/partition/a?leaseSeconds=1');

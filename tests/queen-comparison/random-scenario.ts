@@ -18,17 +18,18 @@ export function randomScenario(seed: number, length = 60): Scenario {
     const random = new SeededRandom(seed);
     /** The latest deliveries. Some have been acked, and some belong to leases that have ended. */
     const delivered: Json[] = [];
-    /** Those that an ack has named. */
+    /** Those that an ack has named, or that a seek may have passed. */
     const acked: Json[] = [];
     const versions = new Map<string, number>();
     const tokens = new Map<string, number>();
+    const hasWindow = random.chance(70);
     let pushed = 0;
     let hasReplayed = false;
 
     const item = (): object => ({
       queue: '$q',
       partition: random.pick(partitions),
-      transactionId: `t${random.chance(15) ? random.integer(pushed + 1) : ++pushed}`,
+      transactionId: `t${hasWindow && random.chance(15) ? random.integer(pushed + 1) : ++pushed}`,
       payload: { n: random.integer(100) },
     });
     const several = <Item>(max: number, make: () => Item): Item[] =>
@@ -134,10 +135,12 @@ export function randomScenario(seed: number, length = 60): Scenario {
       async () => noteVersions(await session.kv(...keys.map((key) => keyOperation(key)))),
       lock,
       () => session.send(`GET resources/queues/$q/depth${random.pick(['', `?group=${groupName()}`])}`),
-      // A success in a replay removes a dead letter only in LaneMQ. The order of those that one ack has filed is open.
+      // Compares which messages have a dead letter. Only LaneMQ removes one whose message succeeds in a replay.
       () =>
         session.send('GET dlq?queue=$q', undefined, ({ messages }) =>
-          hasReplayed ? [] : messages.toSorted((a: Json, b: Json) => placeOf(a).localeCompare(placeOf(b))),
+          hasReplayed
+            ? []
+            : Object.fromEntries(messages.map((letter: Json) => [placeOf(letter), letter.transactionId])),
         ),
       () => {
         const entry = { queue: '$q', partition: random.pick(partitions), offset: random.integer(6) };
@@ -149,8 +152,10 @@ export function randomScenario(seed: number, length = 60): Scenario {
       },
       () => {
         const target = random.pick([{ toEnd: true }, { timestamp: '2020-01-01T00:00:00Z' }]);
+        const group = session.name(random.pick(['g', 'h']));
+        acked.push(...delivered.filter(({ consumerGroup }) => consumerGroup === group));
         hasReplayed ||= 'timestamp' in target;
-        return session.send(`POST consumer-groups/${random.pick(['$g', '$h'])}/queues/$q/seek`, target);
+        return session.send(`POST consumer-groups/${group}/queues/$q/seek`, target);
       },
     ];
 
@@ -158,7 +163,7 @@ export function randomScenario(seed: number, length = 60): Scenario {
       leaseTime: 3600,
       retryDelay: 0,
       retryLimit: random.integer(4),
-      dedupWindowSeconds: random.pick([0, 3600, 3600]),
+      dedupWindowSeconds: hasWindow ? 3600 : 0,
     });
     await session.push('$q', 'a/first b/second c/third');
     await pop();

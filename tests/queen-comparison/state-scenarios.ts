@@ -32,6 +32,15 @@ export const stateScenarios: Readonly<Record<string, Scenario>> = {
     await session.send('GET resources/queues/$q/depth?group=__QUEUE_MODE__');
   },
 
+  async verdicts(session) {
+    await session.configure('$q', { retryLimit: 0 });
+    await session.push('$q', 'a/1st');
+    const ack = { type: 'ack', ...ackOf((await session.pop('$q'))[0], 'failed') };
+    const push = { type: 'push', items: [{ queue: '$r', transactionId: 'out', payload: 1 }] };
+    for (let i = 0; i < 2; i++) await session.send('POST transaction', { operations: [ack, push] });
+    await session.send('GET dlq?queue=$q');
+  },
+
   async keys(session) {
     await session.kv({ op: 'get', ...key });
     await session.kv({ op: 'put', ...forever, value: 1, expect: 5 });

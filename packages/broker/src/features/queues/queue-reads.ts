@@ -38,8 +38,7 @@ import type {
  * @param hasPosition in the partition that is counted. There, a group that pops only by name ranks like any other.
  */
 function rankOf({ registered, group, isConsumer }: Subscription, hasPosition = false): number {
-  if (!isConsumer) return -1;
-  if (!registered && !hasPosition) return 0;
+  if (!registered && !hasPosition) return isConsumer ? 0 : -1;
   return group === defaultGroup ? 1 : 2;
 }
 
