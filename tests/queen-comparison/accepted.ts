@@ -3,7 +3,7 @@
 export interface Accepted {
   /** Matches `scenario request path: difference`. */
   readonly finding: RegExp;
-  /** Words of the row in the manual. */
+  /** Words of its entry in the manual. */
   readonly row: string;
 }
 
@@ -30,10 +30,6 @@ export const accepted: readonly Accepted[] = [
   { finding: / POST transaction body\/results\/0\/dlq: false in Queen MQ, true/, row: '`dlq` is also true' },
   { finding: / POST transaction body\/reason: "rejected_ack" in Queen MQ, "duplicate"/, row: '`duplicate` precedes' },
   { finding: /\/kafkaTopic: /, row: 'There is no `kafkaTopic`' },
-  { finding: / DELETE consumer-groups\/\$g body\/queues: /, row: 'Lists only the queues that had it' },
+  { finding: / DELETE consumer-groups\/\$g body\/queues: /, row: 'lists only the queues that had it' },
   { finding: / POST kv body\/reason: "kv_bad_request"/, row: 'The `reason` of a 400' },
-  {
-    finding: /^locks POST locks body\/results\/0\/(slot|holders\/\d\/owner): /,
-    row: 'The slot that a semaphore grants',
-  },
 ];

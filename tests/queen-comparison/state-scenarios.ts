@@ -98,7 +98,11 @@ export const stateScenarios: Readonly<Record<string, Scenario>> = {
       for (const { token } of [first, renewed, renewed]) await call('release', { token });
       await session.send('POST transaction', { kv: [first.guard] });
     }
-    for (const owner of ['x', 'y', 'z']) await acquire(owner, { name: '$semaphore', limit: 2 });
+    for (const owner of ['x', 'y', 'z']) {
+      const operations = [{ op: 'acquire', name: '$semaphore', owner, ttlSeconds: 3600, limit: 2 }];
+      // Queen MQ chooses the slot at random.
+      await session.send('POST locks', { operations }, ({ results }) => results[0].acquired);
+    }
     await call('acquire', { owner: 'x' });
   },
 
