@@ -1,7 +1,7 @@
 /** Requests whose effect or response is that of Queen MQ 3.0: with `--compat queen`, or in both modes. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { LaneClient } from '@lanemq/client';
+import { LaneClient, Queen } from '@lanemq/client';
 import { ackOf, freshName } from '../support/broker-client.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { clock } from '../support/manual-clock.ts';
@@ -113,6 +113,21 @@ for (const shards of ['1', '2']) {
       assert.deepEqual(await queen.pop(queue, 'g'), []);
     });
 
+    it('drops the filter of a reading queue whose sources are named again without one', async () => {
+      const source = await create();
+      const queue = await create({ from: source, where: 'data = 1' });
+      await queen.post('configure', { queue, options: { from: source } });
+      await queen.push(source, 'p', 1, 2);
+      assert.equal((await queen.pop(queue, 'g', 9)).length, 2);
+    });
+
+    it('refuses a strict push to several partitions of a reading queue', async () => {
+      const queue = await create({ from: await create() });
+      const items = [...'abcdefgh'].map((partition) => ({ queue, partition, payload: 1 }));
+      const { status, body } = await queen.request('POST', 'push', { items }, strict);
+      assert.deepEqual([status, body.code], [400, 'reading_queue']);
+    });
+
     it('lists timers by queue', async () => {
       const queue = await create();
       const timer = (timerKey: string) => ({ op: 'schedule', queue, partition: timerKey, timerKey, txn: timerKey });
@@ -140,6 +155,44 @@ for (const shards of ['1', '2']) {
       await queen.post('configure', { queue, options: { maxSize: 1 } }, strict);
       assert.equal((await queen.post('configure', { queue, options: { maxSize: 1 } })).warnings, undefined);
       assert.equal((await queen.request('POST', 'push', { items: [{ queue, payload: 3 }] })).status, 429);
+    });
+
+    it('keeps the filter of a reading queue for where: null, or refuses it', async () => {
+      const source = await create();
+      const queue = await create({ from: source, where: 'data = 1' });
+      await queen.post('configure', { queue, options: { where: null } });
+      await queen.push(source, 'p', 1, 2);
+      assert.equal((await queen.pop(queue, 'g', 9)).length, 1);
+    });
+
+    it('takes no message of the default group for an empty consumerGroup', async () => {
+      const queue = await create();
+      await queen.push(queue, 'p', 1);
+      await queen.get(`pop/queue/${queue}?consumerGroup=&autoAck=true`);
+      assert.equal((await queen.get(`pop/queue/${queue}`))?.messages.length, 1);
+    });
+
+    it('retires an ephemeral message only for the exact words of success', async () => {
+      for (const status of ['', 'OK']) {
+        const queue = freshName('e');
+        await queen.post('ephemeral/push', { queue, messages: [{ payload: 1 }] });
+        const [{ id }] = (await queen.get(`ephemeral/pop?queue=${queue}`)).messages;
+        const { results } = await queen.post('ephemeral/ack', { queue, acks: [{ id, status }] });
+        assert.equal(results[0].outcome, 'redelivered', `status "${status}"`);
+      }
+    });
+
+    it('refuses an ephemeral push that would drop its own messages', async () => {
+      const queue = freshName('e');
+      await queen.post('ephemeral/configure', { queue, options: { maxLength: 2, policy: 'dropOldest' } });
+      const messages = [1, 2, 3].map((payload) => ({ payload }));
+      assert.notEqual((await queen.request('POST', 'ephemeral/push', { queue, messages })).status, 201);
+    });
+
+    it('tells the Queen class why an item for a reading queue failed', async () => {
+      const queue = await create({ from: await create() });
+      await using sdk = new Queen(queen.process.url);
+      await assert.rejects(async () => await sdk.queue(queue).push([{ data: 1 }]), /reading queue/);
     });
 
     it('refuses retention that a sink should hold back', async () => {
