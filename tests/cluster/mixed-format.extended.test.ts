@@ -49,3 +49,36 @@ test('a member of the release follows what would raise the format', { skip: with
   await cluster.ready();
   await eventually(async () => (await filterExactly()).status === 200, 60_000, 'the filter is taken');
 });
+
+test('a leader of the release honours what an upgraded one has accepted', { skip: withoutNats }, async (t) => {
+  const cluster = await BrokerCluster.start({ main, nats: 1, brokers: 2, shards: 1 });
+  t.after(() => cluster.dispose());
+  const old = await cluster.owner();
+  const upgraded = cluster.brokers.find((broker) => broker !== old);
+  upgraded.main = brokerMain;
+  await upgraded.restart();
+  await cluster.ready();
+  await cluster.handOver(old);
+  await cluster.owner([upgraded]);
+
+  const client = upgraded.operator;
+  const acquires = async (owner: string): Promise<boolean> => {
+    const json = { operations: [{ op: 'acquire', namespace: 'billing', name: 'run', owner, ttlSeconds: 600 }] };
+    return (await client.request('POST', '/api/v1/locks', { json })).bytes.includes('"acquired":true');
+  };
+  const isHeld = await acquires('first');
+  await client.configure('q');
+  const json = { queue: 'reader', options: { from: 'q', where: 'partition = 42' } };
+  const filter = await client.request('POST', '/api/v1/configure', { json });
+
+  await cluster.handOver(upgraded);
+  await cluster.owner([old]);
+  await t.test('a lock in a namespace has one holder', async () => {
+    assert.notDeepEqual([isHeld, await acquires('second')], [true, true]);
+  });
+  await t.test('a filter that compares a name with a number is refused, or matches', async () => {
+    await client.push([{ queue: 'q', partition: '42', payload: 1 }]);
+    if (filter.status === 200) assert.equal((await client.pop('reader')).length, 1);
+    else assert.equal(filter.status, 503);
+  });
+});

@@ -69,3 +69,29 @@ it('a group whose first lease has expired gets its message again', async () => {
   await broker.pass(400);
   assert.equal((await broker.pop('q/partition/p')).length, 1);
 });
+
+/** Each leaves the group `g` without a position in the partition `p`, which it has popped by name. */
+const withoutPosition: Record<string, (broker: HttpMachine) => Promise<unknown>> = {
+  async 'the partition was deleted'(broker) {
+    await broker.configure('q', { completedRetentionSeconds: 1 });
+    await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'p', payload: { n: 1 } }] });
+    await broker.ack(await broker.pop('q/partition/p'));
+    await broker.call('DELETE', 'resources/queues/q/partitions/p?force=true');
+  },
+  async 'retention was turned on'(broker) {
+    await broker.configure('q');
+    await broker.pop('q/partition/p');
+    await broker.configure('q', { completedRetentionSeconds: 1 });
+  },
+};
+
+for (const [name, prepare] of Object.entries(withoutPosition)) {
+  it(`a group that pops by name gets the next message after ${name}`, async () => {
+    const broker = await new HttpMachine().start();
+    await prepare(broker);
+    await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'p', payload: { n: 2 } }] });
+    await broker.ack(await broker.pop('q', { consumerGroup: 'fast' }));
+    await broker.pass(400);
+    assert.equal((await broker.pop('q/partition/p')).length, 1);
+  });
+}

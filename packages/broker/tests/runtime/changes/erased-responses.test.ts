@@ -106,3 +106,10 @@ it('a dead letter that an operator moves is a new message of its destination, an
   await broker.call('DELETE', 'resources/queues/repairs/partitions/a:1');
   assert.deepEqual(await stored(), []);
 });
+
+it('the keys of a partition without messages are replayed after the deletion of another partition', async () => {
+  const broker = await start(1);
+  const { send, first } = await record(broker, ['POST', 'kv', await storeKey(broker, 'c:1')], 'c');
+  await broker.call(...erasures['partition']);
+  assert.deepEqual(await send(), first);
+});

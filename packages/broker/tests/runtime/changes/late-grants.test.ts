@@ -123,3 +123,30 @@ it('a call on locks is not replayed once the first of them has expired', async (
   await broker.pass(2);
   assert.equal((await broker.send('POST', 'locks', { operations }, 'one-key')).body.code, 'request_expired');
 });
+
+for (const [name, call] of Object.entries(mixed)) {
+  it(`the retry of ${name} whose condition failed is not told that it has run`, async () => {
+    const broker = await new HttpMachine().start();
+    await broker.call('POST', 'kv', [{ op: 'put', ...key, forever: true }]);
+    const send = () => broker.send<{ reason: string }>(...call(5), 'one-key');
+    const first = await send();
+    assert.equal(first.body.reason, 'kv_precondition');
+    await broker.pass(6);
+    assert.deepEqual(await send(), first);
+  });
+}
+
+it('the retry of a claim with a plain put does not undo a later write', async () => {
+  const broker = await new HttpMachine().start();
+  const status = { op: 'put', ns: 'n', key: 'status' };
+  const operations = [
+    { op: 'putIfAbsent', ...key, ttlSeconds: 5 },
+    { ...status, value: 'running', ttlSeconds: 5 },
+  ];
+  const send = () => broker.send('POST', 'kv', operations, 'one-key');
+  assert.equal((await send()).status, 200);
+  await broker.call('POST', 'kv', [{ ...status, value: 'cancelled', forever: true }]);
+  await broker.pass(6);
+  for (const _ of [1, 2]) await send();
+  assert.equal((await broker.call<{ value: string }>('GET', 'kv/n/status')).value, 'cancelled');
+});
