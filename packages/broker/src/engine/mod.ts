@@ -90,7 +90,7 @@ export {
   type ReplayTarget,
   toItsGroup,
 } from './replay.ts';
-export { RequestNote } from './request-note.ts';
+export { type GrantLifetimes, RequestNote } from './request-note.ts';
 export type { SeekOutcome, SeekRequest } from './seek.ts';
 export type { LimitMessage, LimitShare, Siblings } from './siblings.ts';
 export type { StreamCopy } from './stream-copy.ts';

@@ -1,5 +1,13 @@
 import type { RequestId, RequestResult } from '../core/mod.ts';
 
+/** In microseconds from the decision. */
+export interface GrantLifetimes {
+  /** Until the first grant expires. The response is not replayed later, but the request stays applied. */
+  readonly firstUs: number;
+  /** Until nothing is left of the request, so that it may be decided anew. Infinity if a write lasts. */
+  readonly lastUs: number;
+}
+
 /** One copy of a request with an idempotency key. Its sender makes the note, and the loop checks and records it. */
 export class RequestNote {
   id: RequestId;
@@ -21,10 +29,8 @@ export class RequestNote {
   shownPlaces: string[] | null = null;
   /** A push that takes several turns, so that its messages have several stamps. */
   hasParts = false;
-  /** The time after which all locks or keys that the request claims have expired. Its response is not replayed later. */
-  grantUs = Number.POSITIVE_INFINITY;
-  /** The time after which the first of them has. The response is not replayed then either, but the request stays applied. */
-  firstGrantUs = Number.POSITIVE_INFINITY;
+  /** For a request that claims locks or keys: how long those last that this recorded response has granted. */
+  grantsIn: ((response: string) => GrantLifetimes) | null = null;
   /** For a request whose response shows stored data: true if that may have been erased since the stamp. */
   isErasedSince: ((stampUs: number) => boolean) | null = null;
 

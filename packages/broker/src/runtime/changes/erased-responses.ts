@@ -3,7 +3,7 @@
  * Dropping all responses at each erasure would fail the retries of other partitions. But a retry repeats its request, which says
  * where that data was, so each such operation tells `Idempotency` how to check for it.
  */
-import { findQueue, type KvOperation, type TimerOperation } from '../../core/mod.ts';
+import { findQueue, type KvOperation, kvPlace, storedOperation, type TimerOperation } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { slotOfName } from './names.ts';
@@ -19,6 +19,20 @@ function isDeletedSince(session: Session, name: string, partition: string | unde
   return slot < 0 || state.partitions.createdAtUs[slot] > sinceUs;
 }
 
+/** A key that has not changed since the stamp shows that its partition was not deleted, even if that has no messages. */
+function isUnchangedSince({ context, state }: Session, operation: KvOperation, sinceUs: number): boolean {
+  const stored = storedOperation(context, operation);
+  if (!('key' in stored)) return false;
+  const entry = state.kv.find(kvPlace(context.tenant, stored.namespace, stored.key), context.nowUs);
+  return entry !== null && entry.updatedUs <= sinceUs;
+}
+
+function showsDeletedKeys(session: Session, operation: KvOperation, sinceUs: number): boolean {
+  const { scope } = operation;
+  if (scope === undefined || !isDeletedSince(session, scope.queue, scope.partition, sinceUs)) return false;
+  return !isUnchangedSince(session, operation, sinceUs);
+}
+
 /** For a call on keys or timers. A cancellation shows the `txn` of its timer. */
 export function withholdIfDeleted(
   session: Session,
@@ -28,7 +42,7 @@ export function withholdIfDeleted(
 ): void {
   if (request === undefined || keys.length + timers.length === 0) return;
   request.isErasedSince = (sinceUs) =>
-    keys.some(({ scope }) => scope !== undefined && isDeletedSince(session, scope.queue, scope.partition, sinceUs)) ||
+    keys.some((operation) => showsDeletedKeys(session, operation, sinceUs)) ||
     timers.some(({ op, queue, partition }) => op === 'cancel' && isDeletedSince(session, queue, partition, sinceUs));
 }
 

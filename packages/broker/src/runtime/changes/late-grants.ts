@@ -3,7 +3,7 @@
  * TTL, somebody else may hold it already, so the response must not say that it was granted.
  */
 import { committedGrantExpired, expiredGrant, type KvOperation, type KvResult, type Refusal } from '../../core/mod.ts';
-import type { Caller, Reply } from '../../engine/mod.ts';
+import type { Caller, GrantLifetimes, Reply } from '../../engine/mod.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 
@@ -28,29 +28,32 @@ export function refuseLateGrant(
   session.submit(new SimpleOperation(decide, reply));
 }
 
-/** How long a call's claims last, in microseconds from its decision. A claim is a conditional put with a TTL. */
-interface Lifetimes {
-  /** Until the first claim expires. */
-  readonly firstUs: number;
-  /** Until nothing is left of the call. Infinity if a write lasts. */
-  readonly lastUs: number;
+/** The operations on keys or locks that have taken effect, according to the recorded response to their call. */
+export function appliedIn<Sent>(response: string, operations: readonly Sent[]): Sent[] {
+  const body = JSON.parse(response);
+  if (body.success === false || body.ok === false) return [];
+  const results: Record<string, unknown>[] = body.results ?? [body];
+  const own = results.filter(({ type = 'kv' }) => type === 'kv');
+  return operations.filter((_, i) => (own[i]?.['applied'] ?? own[i]?.['acquired'] ?? own[i]?.['renewed']) !== false);
 }
 
-function isClaim(operation: KvOperation): boolean {
+/** Each lifetime is that of a grant, or Infinity for another write. */
+export function grantLifetimes(lifetimesUs: readonly number[]): GrantLifetimes {
+  const firstUs = Math.min(...lifetimesUs);
+  return { firstUs, lastUs: Math.max(firstUs, ...lifetimesUs) };
+}
+
+/** A claim is a conditional put with a TTL. */
+function isClaim(operation: KvOperation): operation is KvOperation & { readonly ttlSeconds: number } {
   return 'value' in operation && operation.expect !== null && operation.ttlSeconds > 0;
 }
 
-function lifetimeUs(operation: KvOperation): number {
-  if (operation.op === 'check' || operation.op.startsWith('get')) return 0;
-  return ('value' in operation && operation.ttlSeconds * 1_000_000) || Number.POSITIVE_INFINITY;
-}
-
-function lifetimesOf(operations: readonly KvOperation[], hasOtherWrites: boolean): Lifetimes {
-  const firstUs = Math.min(...operations.filter(isClaim).map(lifetimeUs));
-  return {
-    firstUs,
-    lastUs: hasOtherWrites ? Number.POSITIVE_INFINITY : Math.max(firstUs, ...operations.map(lifetimeUs)),
-  };
+/** Only a claim can be repeated after it has expired. A plain put would undo a later write, even if it has a TTL. */
+function lifetimesOf(operations: readonly KvOperation[], hasOtherWrites: boolean): GrantLifetimes {
+  const lifetimesUs = operations
+    .filter(({ op }) => op !== 'check' && !op.startsWith('get'))
+    .map((write) => (isClaim(write) ? write.ttlSeconds * 1_000_000 : Number.POSITIVE_INFINITY));
+  return grantLifetimes(hasOtherWrites ? [...lifetimesUs, Number.POSITIVE_INFINITY] : lifetimesUs);
 }
 
 /**
@@ -68,11 +71,8 @@ export function withoutLateClaims<Outcome>(
 ): Reply<Outcome> {
   if (!operations.some(isClaim)) return reply;
   const { caller } = reply;
-  if (caller.request !== undefined) {
-    const { firstUs, lastUs } = lifetimesOf(operations, hasOtherWrites);
-    caller.request.firstGrantUs = firstUs;
-    caller.request.grantUs = lastUs;
-  }
+  if (caller.request !== undefined)
+    caller.request.grantsIn = (response) => lifetimesOf(appliedIn(response, operations), hasOtherWrites);
   let decidedUs = 0;
   let applied: readonly KvOperation[] = [];
   return {

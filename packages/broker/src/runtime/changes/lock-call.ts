@@ -19,7 +19,7 @@ import { isRefusal, type Operation, SimpleOperation } from '../loop/operations.t
 import { Wait } from '../loop/parked.ts';
 import type { Session } from '../loop/session.ts';
 import { FetchedFacts } from '../store/store-access.ts';
-import { refuseLateGrant } from './late-grants.ts';
+import { appliedIn, grantLifetimes, refuseLateGrant } from './late-grants.ts';
 import { lineOf } from './lock-lines.ts';
 
 type Grant = Extract<LockResult, { readonly isRepeat: boolean }>;
@@ -57,11 +57,9 @@ export class LockCall implements Operation {
     this.line = first === undefined ? '' : this.#lineOf(first.name);
     this.owner = first?.op === 'acquire' ? first.owner : null;
     this.#wait = new Wait(session, session.parkedLocks, this, waitMs);
-    const ttlsUs = operations.flatMap((each) => ('ttlSeconds' in each && each.ttlSeconds * 1_000_000) || []);
-    if (ttlsUs.length > 0 && this.caller.request !== undefined) {
-      this.caller.request.grantUs = Math.max(...ttlsUs);
-      this.caller.request.firstGrantUs = Math.min(...ttlsUs);
-    }
+    const ttlUsOf = (each: LockOperation): number[] => ('ttlSeconds' in each ? [each.ttlSeconds * 1_000_000] : []);
+    if (this.caller.request !== undefined)
+      this.caller.request.grantsIn = (response) => grantLifetimes(appliedIn(response, operations).flatMap(ttlUsOf));
   }
 
   decide(): 'done' | 'needs-load' | 'parked' {

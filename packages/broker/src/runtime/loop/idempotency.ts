@@ -69,16 +69,17 @@ export class Idempotency {
     }
     const { context, state } = this.#session;
     const sinceUs = recordedUs(state.requests, note.id, operation.caller.tenant);
-    if (found.kind === 'response' && sinceUs + note.grantUs <= context.nowUs) {
+    const body = state.sealing.open(found.body);
+    const grants = found.kind === 'response' && !isSealed(body) ? note.grantsIn?.(body) : undefined;
+    if (grants !== undefined && sinceUs + grants.lastUs <= context.nowUs) {
       // Nothing is left of the request, so its next retry is decided anew.
       this.#record(note, operation.caller.tenant, undone);
       note.ignore();
       return (failure) => operation.release(failure ?? expiredGrant);
     }
-    if (found.kind === 'response' && sinceUs + note.firstGrantUs <= context.nowUs)
+    if (grants !== undefined && sinceUs + grants.firstUs <= context.nowUs)
       return (failure) => operation.release(failure ?? committedGrantExpired);
     this.#replayed.add(found);
-    const body = state.sealing.open(found.body);
     const isWithheld = isSealed(body) || (found.kind === 'response' && note.isErasedSince?.(sinceUs));
     const kind = isWithheld ? 'applied' : found.kind;
     return (failure) => {
