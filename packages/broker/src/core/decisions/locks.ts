@@ -6,12 +6,13 @@
  * Each operation of a call is about another lock, so none sees the changes of the others; all are written together.
  */
 import type { Grants } from '../grants.ts';
+import { mayRaiseFormat } from '../kinds/data-format.ts';
 import type { KvExtendedRecord } from '../record-kinds.ts';
 import { type KvEntry, kvPlace } from '../state/kv-table.ts';
 import { usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import { emitKv, kvOffRefusal, listKeys, PlannedKeys, quotaRefusal } from './kv.ts';
-import type { Refusal } from './outcomes.ts';
+import { type Refusal, refusal } from './outcomes.ts';
 
 export const lockNamespace = 'queen-locks';
 
@@ -116,10 +117,13 @@ export function decideLocks(
 ): LockOutcome | Refusal {
   const isOff = kvOffRefusal(context);
   if (isOff !== null) return isOff;
+  // A leader of release 0.10 ignores the namespace, so it would grant the same lock to a second holder.
+  if (namespace !== lockNamespace && !mayRaiseFormat(context.state))
+    return refusal('retry', 'a lock can have a namespace once all brokers are upgraded: try again then');
   const planned = new PlannedLocks(namespace);
   const results = operations.map((operation) => plan(context, planned, operation, isAwaited));
-  const refusal = quotaRefusal(context, planned);
-  if (refusal !== null) return refusal;
+  const overQuota = quotaRefusal(context, planned);
+  if (overQuota !== null) return overQuota;
   emitKv(context, planned);
   for (const record of planned.extensions) context.journal.kvExtended(record);
   return { results };

@@ -67,10 +67,15 @@ function literalOf(text: FieldValue): FieldValue {
   return String(literal) === text ? literal : text;
 }
 
+/** True if the condition compares a name or a header with a number or a boolean. */
+export function comparesTextWithLiteral({ field, value }: Pick<Condition, 'field' | 'value'>): boolean {
+  return !/^data\b/.test(field) && [value ?? ''].flat().some((each) => typeof each !== 'string');
+}
+
 export function predicateOf(condition: Condition): Predicate {
   const { field, op, value } = exactCondition(condition);
   const test = testOf({ field, op, value: value ?? null });
-  if (/^data\b/.test(field) || [value ?? ''].flat().every((each) => typeof each === 'string')) return { field, test };
+  if (!comparesTextWithLiteral(condition)) return { field, test };
   // Names and headers are always text, so `partition = 42` can only mean the partition that is called 42.
   return { field, test: (found) => (op === 'in' && test(found)) || test(literalOf(found)) };
 }
