@@ -199,6 +199,7 @@ export {
   supersedeResults,
 } from './decisions/results.ts';
 export {
+  awaitByName,
   completedRule,
   decideCleanup,
   decideTrim,

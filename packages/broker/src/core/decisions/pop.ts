@@ -123,7 +123,8 @@ class Pop {
       if (needsPosition || (!subscription.registered && queue.hasForgettableJobs))
         this.#ensurePosition(subscription, slot);
     }
-    if (subscription !== null && this.#isAwaited(subscription)) this.#noteName(subscription, target, slot);
+    // Retention may be turned on before the group's next pop.
+    if (subscription !== null && this.#popsByName(subscription)) this.#noteName(subscription, target, slot);
     return this.#decision(this.#outcome(target.queue, queue, subscription), subscription);
   }
 
@@ -305,8 +306,13 @@ class Pop {
 
   /** True for an unregistered group for which retention must wait in the partitions that it pops. */
   #isAwaited(subscription: Subscription): boolean {
+    return !subscription.registered && subscription.queue.keptFinishedUs > 0 && this.#popsByName(subscription);
+  }
+
+  /** True for an unregistered group whose start has passed. */
+  #popsByName(subscription: Subscription): boolean {
     const context = this.#context;
-    if (subscription.registered || subscription.queue.keptFinishedUs === 0 || followsQueen(context)) return false;
+    if (subscription.registered || followsQueen(context)) return false;
     return startOf(context, subscription, this.#command).sinceUs <= context.nowUs;
   }
 

@@ -145,6 +145,14 @@ export function noteAwaitedName(
   }
 }
 
+/** Before the partition is erased with its positions. Retention goes on waiting for the groups that pop it by name. */
+export function awaitByName(context: DecisionContext, slot: number): void {
+  const { state, nowUs } = context;
+  for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
+    if (!subscription.registered) noteAwaitedName(context, subscription, state.partitions.nameHash(slot), false);
+  }
+}
+
 /** True if retention can wait for the group in this partition only by a position there. */
 export function isBeyondAwaitedNames({ droppedNameHashes: names }: Subscription, nameHash: number): boolean {
   return names !== null && names.length >= droppedNamesMax && !names.includes(nameHash);

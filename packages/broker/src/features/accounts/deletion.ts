@@ -5,6 +5,7 @@
 import { type AccountDeletion, accountOf } from '@lanemq/protocol';
 import {
   accountRefusal,
+  awaitByName,
   dependentsOf,
   findQueue,
   hasReadersRefusal,
@@ -120,6 +121,7 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
       if (released !== 'done') return released;
       const names = own.map((slot) => partitions.nameText(slot));
       if (slots.length > 0) passTime(context);
+      for (const slot of own) awaitByName(context, slot);
       for (const record of doomed) if (record.pids.length > 0) context.journal.partitionsErased(record);
       for (const name of names) parkedFetches.partitionRemoved(base, name);
     }

@@ -4,6 +4,7 @@
  */
 import type { PartitionDeletion } from '@lanemq/protocol';
 import {
+  awaitByName,
   dependentsOf,
   findQueue,
   hasReadersRefusal,
@@ -64,6 +65,7 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
       }
       if (hasOverride) context.journal.partitionRate({ ...override, perSecond: null });
       if (pids.length > 0) passTime(context);
+      if (slot >= 0) awaitByName(context, slot);
       for (const pid of pids) context.journal.partitionDeleted({ pid });
       if (queue !== undefined && slot >= 0) session.parkedFetches.partitionRemoved(queue, partition);
     }

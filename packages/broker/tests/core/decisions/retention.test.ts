@@ -95,3 +95,14 @@ for (const [name, prepare] of Object.entries(withoutPosition)) {
     assert.equal((await broker.pop('q/partition/p')).length, 1);
   });
 }
+
+it('retention waits for the default group in a missing partition that it has popped', async () => {
+  const broker = await new HttpMachine().start();
+  await broker.configure('q', { completedRetentionSeconds: 1 });
+  const pop = () => broker.send('GET', 'pop/queue/q/partition/p');
+  assert.equal((await pop()).status, 204);
+  await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'p', payload: { n: 1 } }] });
+  await broker.ack(await broker.pop('q', { consumerGroup: 'fast' }));
+  await broker.pass(400);
+  assert.equal((await pop()).status, 200);
+});
