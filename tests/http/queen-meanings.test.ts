@@ -195,6 +195,11 @@ for (const shards of ['1', '2']) {
       await assert.rejects(async () => await sdk.queue(queue).push([{ data: 1 }]), /reading queue/);
     });
 
+    it('stores no key among the locks of a namespace', async () => {
+      const { status, body } = await queen.request('PUT', 'kv/queen-locks.cache/k', { value: 1, forever: true });
+      assert.deepEqual([status, body.reason], [400, 'kv_bad_namespace']);
+    });
+
     it('refuses retention that a sink should hold back', async () => {
       const queue = await create({ retentionSinkHold: 'lake' });
       const options = { retentionEnabled: true, retentionSeconds: 60 };

@@ -169,6 +169,9 @@ class FieldReader {
   #operation(): KvOperation {
     const op = this.#fields.get('op') as KvOperationName;
     const namespace = this.#namespace();
+    // Locks are never encrypted, so a client's value would stay in clear text there.
+    if (namespace.startsWith('queen-locks.') && ['put', 'putIfAbsent', 'incr'].includes(op))
+      throw new Fault('kv_bad_namespace', 'a namespace that begins with "queen-locks." holds locks: choose another');
     switch (op) {
       case 'get':
         return { op, namespace, key: this.#key() };

@@ -99,8 +99,11 @@ export function fenced({ tenant, shard }: Caller, epoch: number): Caller {
   return shard === undefined ? { tenant, epoch, isAdmitted: false } : { tenant, epoch, isAdmitted: false, shard };
 }
 
-function callerWith(known: Caller, { epoch, audit: sent, scope }: Context): Caller {
-  const scoped = scope && { scope: { grants: new Grants(scope), action: scope.action, missed: null } };
+function callerWith(known: Caller, { epoch, audit: sent, scope, isStrict }: Context): Caller {
+  const scoped = (scope || isStrict) && {
+    ...(scope && { scope: { grants: new Grants(scope), action: scope.action, missed: null } }),
+    ...(isStrict && { isStrict }),
+  };
   if (sent === undefined) return scoped ? { ...fenced(known, epoch), ...scoped } : fenced(known, epoch);
   const audit = new AuditNote(sent.facts);
   audit.request = sent.request;

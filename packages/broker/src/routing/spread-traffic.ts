@@ -21,7 +21,7 @@ import { refreshMap } from './refresh-map.ts';
 import type { Routing } from './router.ts';
 import { changing, changingRefusal, type ShardMap, type SpreadTenant, tenantChanging } from './shard-map.ts';
 import { stepOf, withStep } from './steps.ts';
-import { scopedContext } from './transport.ts';
+import { scopedContext, strictContext } from './transport.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -81,7 +81,7 @@ export class SpreadTraffic implements Traffic {
     items: PushItems,
     shards = shardsOfItems(items, tenant),
   ): Called<PushOutcome> {
-    const context = this.#map.contextOf(tenant);
+    const context = strictContext(this.#map.contextOf(tenant), caller);
     const retry = this.#retrying(tenant, (part: PushItems, partStep) => this.#push(tenant, caller, partStep, part));
     if (isRefused(shards)) return retry(items, shards, step);
     if (items.isAtomic && soleOf(shards) === null) return Promise.resolve(notAtomic);

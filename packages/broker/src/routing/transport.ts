@@ -1,6 +1,6 @@
 /** The contract between the router and its transports. Requests and responses belong to a front end, and are opaque here. */
 import type { GrantList, GrantScope, RequestId, Viewer } from '../core/mod.ts';
-import type { AuditNote } from '../engine/mod.ts';
+import type { AuditNote, Caller } from '../engine/mod.ts';
 
 export type Cancel = () => void;
 
@@ -12,6 +12,8 @@ export interface Context {
   readonly epoch: number;
   /** Of a scoped token: see `GrantScope`. */
   readonly scope?: GrantList & Pick<GrantScope, 'action'>;
+  /** As in `Caller`. */
+  readonly isStrict?: true;
   readonly audit?: Pick<AuditNote, 'facts' | 'request' | 'isPart' | 'effects'>;
   /** Of a write whose request has an idempotency key: see steps.ts. */
   readonly request?: RequestId;
@@ -19,8 +21,14 @@ export interface Context {
 
 export const noTenant: Context = { tenant: '', epoch: 0 };
 
+export function strictContext(context: Context, { isStrict }: Pick<Caller, 'isStrict'>): Context {
+  return isStrict ? { ...context, isStrict } : context;
+}
+
 /** The context of a call that is made for this caller. */
-export function scopedContext(context: Context, { scope }: Pick<Viewer, 'scope'>): Context {
+export function scopedContext(known: Context, caller: Pick<Viewer, 'scope'> & Pick<Caller, 'isStrict'>): Context {
+  const { scope } = caller;
+  const context = strictContext(known, caller);
   return scope === undefined ? context : { ...context, scope: { ...scope.grants.plain, action: scope.action } };
 }
 

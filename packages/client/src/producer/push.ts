@@ -321,7 +321,8 @@ function refusalOf(items: readonly SentItem[], results: readonly PushResult[]): 
   if (refused === 0) return null;
   const nextOffset = results.find(({ status }) => status === 'conflict')?.nextOffset;
   if (nextOffset !== undefined) return offsetConflict(items[0], nextOffset, results);
-  const message = `${refused} of ${results.length} pushed items were not stored: they exceed the broker's --max-entry-bytes`;
+  const cause = results.find(({ error }) => error)?.error ?? "they exceed the broker's --max-entry-bytes";
+  const message = `${refused} of ${results.length} pushed items were not stored: ${cause}`;
   return new LaneError({ code: 'items_refused', status: 201, message, results });
 }
 

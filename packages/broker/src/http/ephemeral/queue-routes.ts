@@ -53,13 +53,18 @@ const ackFields = new DeclaredFields(
 );
 
 /** An ephemeral queue has no dead letters, so `dlq` fails the message as an unknown word does. */
-function statusOf(word: string): EphemeralAckStatus {
+function statusOf(word: string, asQueen: boolean): EphemeralAckStatus {
+  // Unlike on a durable queue, Queen MQ knows only the words in lower case.
+  if (asQueen && !/^[a-z]+$/.test(word)) return 'failed';
   const status = ackStatusOf(word);
   return status === ackStatus.completed ? 'completed' : status === ackStatus.retry ? 'retry' : 'failed';
 }
 
 /** Runs once per message, so it uses no schema. */
-function readAcks(acks: readonly unknown[]): { readonly id: string; readonly item: EphemeralAckItem }[] {
+function readAcks(
+  acks: readonly unknown[],
+  asQueen: boolean,
+): { readonly id: string; readonly item: EphemeralAckItem }[] {
   if (acks.length > limits.ephemeralBatchMax) {
     throw new BadBody(`acks has more than ${limits.ephemeralBatchMax} entries, the limit ephemeralBatchMax`);
   }
@@ -68,10 +73,10 @@ function readAcks(acks: readonly unknown[]): { readonly id: string; readonly ite
     const undeclared = ackFields.faultIn(Object.entries(ack));
     if (undeclared !== null) throw new BadBody(`acks[${i}]: ${undeclared}`);
     const { id } = ack;
-    const status = ack['status'] ?? '';
+    const status = ack['status'] ?? 'completed';
     if (typeof status !== 'string') throw new BadBody(`acks[${i}].status must be one of completed, failed, retry`);
     const place = ephemeralPlace(id as string) ?? { incarnation: '', sequence: 0 };
-    return { id: id as string, item: { ...place, status: statusOf(status) } };
+    return { id: id as string, item: { ...place, status: statusOf(status, asQueen) } };
   });
 }
 
@@ -83,7 +88,7 @@ const ackBody = field.object({
 
 /** POST /api/v1/ephemeral/ack */
 export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
-  const acks = readAcks(body.acks);
+  const acks = readAcks(body.acks, asksAsQueen(exchange.call));
   const { caller } = exchange;
   const { ephemeral } = exchange.services.engine;
   const items = acks.map(({ item }) => item);

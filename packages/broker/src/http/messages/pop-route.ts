@@ -24,6 +24,7 @@ import {
   trialName,
 } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
+import { asksAsQueen } from '../queen-mode.ts';
 import { badQueueList, listedQueues, popAny } from './pop-any.ts';
 import { type PopParameters, readPopRequest } from './pop-parameters.ts';
 
@@ -79,6 +80,9 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     try {
       const address = this.call.request.clientAddress;
       request = readPopRequest(target, this.call.query, options.defaultSubscriptionMode, times, address);
+      // To Queen MQ, the empty name is a group of its own.
+      if (asksAsQueen(this.call) && /(^|&)consumerGroup=?(&|$)/.test(this.call.query))
+        throw new BadParameter('consumerGroup is empty: name a group, or leave it out for the default group');
     } catch (error) {
       this.send(
         error instanceof BadParameter

@@ -143,7 +143,7 @@ export const configureBody = v.pipe(
 
 /**
  * What a body means to Queen MQ. `replace` also resets the labels and the sources, and an empty label among the options
- * removes that label.
+ * removes that label. A filter belongs to its sources: it ends when they are named again, and only then.
  */
 export function asInQueen(request: ConfigureRequest, sent: JsonObject): ConfigureRequest {
   const isReplace = request.mode === 'replace';
@@ -151,8 +151,10 @@ export function asInQueen(request: ConfigureRequest, sent: JsonObject): Configur
   const clearedLabels = (['namespace', 'task'] as const).filter((name) =>
     name in options ? !options[name] : isReplace && !request[name],
   );
-  const reading = isReplace && { reading: { from: null, where: null, partitionBy: 'same', ...request.reading } };
-  return { ...request, ...reading, isLiteral: true, clearedLabels };
+  const { reading: sentReading, ...rest } = request;
+  const { where = null, ...others } = { ...(isReplace && { from: null, partitionBy: 'same' }), ...sentReading };
+  const reading = 'from' in others || where !== null ? { ...others, where } : others;
+  return { ...rest, ...(Object.keys(reading).length > 0 && { reading }), isLiteral: true, clearedLabels };
 }
 
 /** Resolves `spread` to a number of shards; 1 (sent as true) means all `shards`. */

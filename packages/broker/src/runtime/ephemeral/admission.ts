@@ -44,10 +44,12 @@ export class Admission {
 
   /** A refusal of a push that can never fit. */
   sizeRefusal(tenant: number, name: string, payloads: SentPayloads): Refusal | null {
-    const { bytesMax } = this.#table.settings;
+    const { bytesMax, isQueenMode } = this.#table.settings;
+    const options = this.#table.optionsOf(tenant, name);
     const bytes = EphemeralQueue.memoryWith(sizeOf(payloads));
+    // In Queen MQ, a push never drops its own messages.
     if (!exceedsShare(this.#table.state.tenants, bytesMax, 0, 0, bytes))
-      return pushTooLarge(this.#table.optionsOf(tenant, name), payloads);
+      return pushTooLarge(isQueenMode ? { ...options, policy: 'reject' } : options, payloads);
     const message = `the push needs ${bytes} bytes of memory, the limit of --ephemeral-bytes is ${bytesMax}${this.#shareNote()}: nothing was stored`;
     return refused('payload_too_large', message);
   }
