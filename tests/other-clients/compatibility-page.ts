@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { repositoryRoot } from '../support/broker-process.ts';
 
-/** What each example on the compatibility page prints. */
+/** What the example on the compatibility page prints. */
 export const exampleOutput = 'customer-42 9137\n';
 
-/** Source of an example on the compatibility page. It takes the broker's URL from `LANEMQ_URL`. */
-export function compatibilityExample(language: 'python' | 'rust'): string {
+/** Source of the example on the compatibility page. It takes the broker's URL from `LANEMQ_URL`. */
+export function compatibilityExample(language: 'python'): string {
   const page = readFileSync(join(repositoryRoot, 'docs/reference/compatibility.md'), 'utf8');
   const block = page.split('```').find((text) => text.startsWith(`${language}\n`));
   assert.ok(block !== undefined, `the page has a ${language} example`);

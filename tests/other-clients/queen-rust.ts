@@ -1,6 +1,6 @@
 /**
- * `npm run test:queen-rust`: runs the integration tests of the crate `queen-mq`, and the Rust example of the compatibility
- * page, against a fresh broker. Cargo downloads and builds the crate outside the repository. Arguments go to `lanemq serve`.
+ * `npm run test:queen-rust`: runs the integration tests of the crate `queen-mq` against a fresh broker.
+ * Cargo downloads and builds the crate outside the repository. Arguments go to `lanemq serve`.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -10,7 +10,6 @@ import { cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { BrokerProcess } from '../support/broker-process.ts';
-import { compatibilityExample, exampleOutput } from './compatibility-page.ts';
 
 const version = '2.7.0';
 const expectedTests = 198;
@@ -43,11 +42,9 @@ async function download(): Promise<void> {
   const { packages } = JSON.parse(metadata) as { packages: { name: string; manifest_path: string }[] };
   const [{ manifest_path }] = packages.filter(({ name }) => name === 'queen-mq');
   cpSync(dirname(manifest_path), crate, { recursive: true });
-  writeFileSync(join(crate, 'Cargo.toml'), '\n[[example]]\nname = "page"\npath = "page.rs"\n', { flag: 'a' });
 }
 
-if (!existsSync(join(crate, 'page.rs'))) await download();
-writeFileSync(join(crate, 'page.rs'), compatibilityExample('rust'));
+if (!existsSync(join(crate, 'Cargo.toml'))) await download();
 const test = ['test', '--quiet', '--no-fail-fast', ...suites.flatMap((suite) => ['--test', suite])];
 await cargo(crate, [...test, '--no-run']);
 
@@ -56,12 +53,11 @@ const broker = await BrokerProcess.start({
   env: { LANEMQ_COMPAT: 'queen', LANEMQ_ENCRYPTION_KEY: randomBytes(32).toString('hex') },
 });
 try {
-  const env = { LANEMQ_URL: broker.url, QUEEN_TEST_URL: broker.url, QUEEN_TEST_STRICT: '1' };
-  assert.equal(await cargo(crate, ['run', '--quiet', '--example', 'page'], env), exampleOutput);
+  const env = { QUEEN_TEST_URL: broker.url, QUEEN_TEST_STRICT: '1' };
   const output = await cargo(crate, [...test, '--', ...skipped.flatMap((name) => ['--skip', name])], env);
   const passed = [...output.matchAll(/(\d+) passed;/g)].reduce((sum, [, count]) => sum + Number(count), 0);
   assert.equal(passed, expectedTests);
-  process.stdout.write(`queen-mq ${version}: ${passed} tests and the example passed\n`);
+  process.stdout.write(`queen-mq ${version}: ${passed} tests passed\n`);
 } finally {
   await broker.dispose();
 }

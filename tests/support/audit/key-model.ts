@@ -78,6 +78,8 @@ function waysOf(state: KeyState, call: KeyCall): readonly Way[] {
     case 'check':
       return versionIs(state, call.expect).map((way) => ({ ...way, write: undefined }));
     case 'delete':
+      // With `expect: 0` there is nothing to delete, so it is a check.
+      if (call.expect === 0) return waysOf(state, { ...call, op: 'check' });
       return versionIs(state, call.expect).map((way) => ({
         ...way,
         isMet: way.isMet && state.value !== null,

@@ -65,6 +65,7 @@ describe('the parameters of a pop', () => {
       subscriptionFrom: null,
       commitOnDelivery: false,
       conflation: false,
+      declinesConflation: false,
       backoff: false,
       autopilot: false,
       tellsLease: false,
