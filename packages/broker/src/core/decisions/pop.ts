@@ -124,7 +124,8 @@ class Pop {
         this.#ensurePosition(subscription, slot);
     }
     // Retention may be turned on before the group's next pop.
-    if (subscription !== null && this.#popsByName(subscription)) this.#noteName(subscription, target, slot);
+    if (subscription !== null && !needsPosition && this.#popsByName(subscription))
+      this.#noteName(subscription, target, slot);
     return this.#decision(this.#outcome(target.queue, queue, subscription), subscription);
   }
 

@@ -125,7 +125,8 @@ function withDroppedPosition(subscription: Subscription, nameHash: number, nowUs
 
 /**
  * After a pop by name. A missing or empty partition gives an unregistered group no position, so retention waits for the group
- * there by the name, as after a deletion, until it has one. A full list takes no more: see `isBeyondAwaitedNames`.
+ * there by the name, as after a deletion, until it has one. Once the list overflows, retention waits in every partition,
+ * so a pop avoids that where it can: see `isBeyondAwaitedNames`.
  */
 export function noteAwaitedName(
   { journal, nowUs }: DecisionContext,
@@ -140,9 +141,7 @@ export function noteAwaitedName(
     const { droppedNameHashes = [], positionDroppedUs: _, ...record } = subscription.record();
     const others = droppedNameHashes.filter((hash) => hash !== nameHash);
     journal.subscription({ ...record, ...(others.length > 0 && { positionDroppedUs, droppedNameHashes: others }) });
-  } else if ((names?.length ?? 0) < droppedNamesMax) {
-    journal.subscription(withDroppedPosition(subscription, nameHash, nowUs));
-  }
+  } else journal.subscription(withDroppedPosition(subscription, nameHash, nowUs));
 }
 
 /** Before the partition is erased with its positions. Retention goes on waiting for the groups that pop it by name. */
@@ -153,7 +152,7 @@ export function awaitByName(context: DecisionContext, slot: number): void {
   }
 }
 
-/** True if retention can wait for the group in this partition only by a position there. */
+/** True if this name would overflow the list. A position in the partition makes retention wait only there. */
 export function isBeyondAwaitedNames({ droppedNameHashes: names }: Subscription, nameHash: number): boolean {
   return names !== null && names.length >= droppedNamesMax && !names.includes(nameHash);
 }

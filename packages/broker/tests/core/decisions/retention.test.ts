@@ -70,30 +70,37 @@ it('a group whose first lease has expired gets its message again', async () => {
   assert.equal((await broker.pop('q/partition/p')).length, 1);
 });
 
-/** Each leaves the group `g` without a position in the partition `p`, which it has popped by name. */
-const withoutPosition: Record<string, (broker: HttpMachine) => Promise<unknown>> = {
-  async 'the partition was deleted'(broker) {
+const itemsFor = (names: string[], n: number) => names.map((partition) => ({ queue: 'q', partition, payload: { n } }));
+
+/** Each leaves the group `g` without a position in these partitions, which it has popped by name. */
+const withoutPosition: Record<string, (broker: HttpMachine, names: string[]) => Promise<unknown>> = {
+  async 'they were deleted'(broker, names) {
     await broker.configure('q', { completedRetentionSeconds: 1 });
-    await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'p', payload: { n: 1 } }] });
-    await broker.ack(await broker.pop('q/partition/p'));
-    await broker.call('DELETE', 'resources/queues/q/partitions/p?force=true');
+    await broker.call('POST', 'push', { items: itemsFor(names, 1) });
+    for (const name of names) {
+      await broker.ack(await broker.pop(`q/partition/${name}`));
+      await broker.call('DELETE', `resources/queues/q/partitions/${name}?force=true`);
+    }
   },
-  async 'retention was turned on'(broker) {
+  async 'retention was turned on'(broker, names) {
     await broker.configure('q');
-    await broker.pop('q/partition/p');
+    for (const name of names) await broker.pop(`q/partition/${name}`);
     await broker.configure('q', { completedRetentionSeconds: 1 });
   },
 };
 
-for (const [name, prepare] of Object.entries(withoutPosition)) {
-  it(`a group that pops by name gets the next message after ${name}`, async () => {
-    const broker = await new HttpMachine().start();
-    await prepare(broker);
-    await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'p', payload: { n: 2 } }] });
-    await broker.ack(await broker.pop('q', { consumerGroup: 'fast' }));
-    await broker.pass(400);
-    assert.equal((await broker.pop('q/partition/p')).length, 1);
-  });
+for (const [cause, prepare] of Object.entries(withoutPosition)) {
+  for (const length of [1, 40]) {
+    it(`a group that pops ${length} partitions by name gets their next messages after ${cause}`, async () => {
+      const broker = await new HttpMachine().start();
+      const names = Array.from({ length }, (_, i) => `p${i}`);
+      await prepare(broker, names);
+      await broker.call('POST', 'push', { items: itemsFor(names, 2) });
+      for (const _ of names) await broker.ack(await broker.pop('q', { consumerGroup: 'fast', partitions: 1 }));
+      await broker.pass(400);
+      for (const name of names) assert.equal((await broker.pop(`q/partition/${name}`)).length, 1, name);
+    });
+  }
 }
 
 it('retention waits for the default group in a missing partition that it has popped', async () => {
