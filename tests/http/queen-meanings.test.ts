@@ -195,6 +195,38 @@ for (const shards of ['1', '2']) {
       await assert.rejects(async () => await sdk.queue(queue).push([{ data: 1 }]), /reading queue/);
     });
 
+    it("a filter without `from` replaces each source's own filter, or is refused", async () => {
+      const [own, plain] = [await create(), await create()];
+      const queue = await create({ from: [{ queue: own, where: 'data = 1' }, plain] });
+      const { status, body } = await queen.request('POST', 'configure', { queue, options: { where: 'data = 2' } });
+      const filters = status === 400 ? [] : body.route.from.map(({ where }: Json) => where);
+      assert.deepEqual(filters, status === 400 ? [] : ['data = 2', 'data = 2']);
+    });
+
+    it('a null partitionBy changes nothing', async () => {
+      const queue = freshName('r');
+      const from = await create({ spread: null });
+      await queen.post('configure', { queue, options: { from, partitionBy: 'data.customer' } });
+      const { route } = await queen.post('configure', { queue, options: { partitionBy: null } });
+      assert.equal(route.partitionBy, 'data.customer');
+    });
+
+    it('an empty filter ends the filter', async () => {
+      for (const where of ['', []]) {
+        const queue = await create({ from: await create(), where: 'data = 1' });
+        const { status, body } = await queen.request('POST', 'configure', { queue, options: { where } });
+        assert.deepEqual([status, body.route?.from[0].where], [200, '']);
+      }
+    });
+
+    it('an ephemeral push drops only messages of its own partition', async () => {
+      const queue = freshName('e');
+      await queen.post('ephemeral/configure', { queue, options: { maxLength: 3, policy: 'dropOldest' } });
+      for (const [payload, partition] of ['quiet', 'busy', 'busy', 'busy'].entries())
+        await queen.post('ephemeral/push', { queue, partition, messages: [{ payload }] });
+      assert.equal((await queen.get(`ephemeral/pop?queue=${queue}&partition=quiet`)).messages.length, 1);
+    });
+
     it('stores no key among the locks of a namespace', async () => {
       const { status, body } = await queen.request('PUT', 'kv/queen-locks.cache/k', { value: 1, forever: true });
       assert.deepEqual([status, body.reason], [400, 'kv_bad_namespace']);

@@ -110,6 +110,8 @@ interface RouteCommand {
   readonly queue: string;
   readonly options: { readonly [Name in keyof QueueOptions]?: QueueOptions[Name] | null };
   readonly reading?: ReadingChange;
+  /** The options have Queen MQ's meaning. */
+  readonly isLiteral?: boolean;
   /** The feature gate `added-sources`. Missing = it is open. */
   readonly canExtendReaders?: () => boolean;
 }
@@ -143,9 +145,10 @@ export function planRoute(
     }
     sources.push(source);
   }
-  // The queue's filter applies only to sources without their own.
-  const isShadowed = reading.where !== undefined && reading.from === undefined && named.every(({ where }) => where);
-  if (isShadowed && named.length > 1) {
+  // The queue's filter applies only to sources without their own. In Queen MQ, a filter that is sent alone replaces theirs.
+  const isAlone = reading.where !== undefined && reading.from === undefined;
+  const replacesOwn = isAlone && (command.isLiteral === true || named.every(({ where }) => where));
+  if (replacesOwn && named.length > 1 && !command.isLiteral) {
     const advice = 'send from with the new filters';
     return refusal(
       'bad_request',
@@ -162,7 +165,7 @@ export function planRoute(
   });
   const record: RouteRecord = {
     queue: existing?.number ?? context.state.nextQueueNumber,
-    from: named.map(({ where }, i) => sourceOf(sources[i], isShadowed ? null : where)),
+    from: named.map(({ where }, i) => sourceOf(sources[i], replacesOwn ? null : where)),
     where: reading.where === undefined ? (before?.where ?? null) : reading.where,
     partitionBy: reading.partitionBy ?? before?.partitionBy ?? 'same',
   };

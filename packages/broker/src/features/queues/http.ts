@@ -11,7 +11,7 @@ import { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, errorAnswer, ok, readPage, readPartitionPage, replyWith } from '../../http/exchange/read-route.ts';
 import { parseWithFilters } from '../../http/exchange/where-parameter.ts';
 import { asInQueen, configureBody, forShards } from '../../http/operators/configure-body.ts';
-import { readingChange } from '../../http/operators/reading-options.ts';
+import { readingAsInQueen, readingChange } from '../../http/operators/reading-options.ts';
 import { asksAsQueen } from '../../http/queen-mode.ts';
 import {
   configuredJson,
@@ -32,15 +32,16 @@ const bodyOptions = { name: 'bad configure body', parse: parseWithFilters };
 
 /** POST /api/v1/configure */
 export const configure = withBody(configureBody, bodyOptions, (exchange, body, sent) => {
-  const reading = readingChange(body.reading);
+  // A period that deletes nothing on Queen MQ must not delete messages after a migration. Only our own clients are strict.
+  const isQueen = asksAsQueen(exchange.call);
+  const isReplace = body.request.mode === 'replace';
+  const reading = readingChange(isQueen ? readingAsInQueen(body.reading, isReplace) : body.reading);
   if ('ok' in reading) {
     exchange.refuse(reading);
     return;
   }
   const isStrict = prefersStrict(exchange.request);
   const { options, supervisor } = exchange.services;
-  // A period that deletes nothing on Queen MQ must not delete messages after a migration. Only our own clients are strict.
-  const isQueen = asksAsQueen(exchange.call);
   const own = { ...body.request, isStrict, ...(Object.keys(reading).length > 0 && { reading }) };
   const request = isQueen ? asInQueen(own, sent) : own;
   // Only the coordinator may spread a queue, and only it sends an epoch.

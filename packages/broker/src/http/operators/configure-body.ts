@@ -142,8 +142,8 @@ export const configureBody = v.pipe(
 );
 
 /**
- * What a body means to Queen MQ. `replace` also resets the labels and the sources, and an empty label among the options
- * removes that label. A filter belongs to its sources: it ends when they are named again, and only then.
+ * What a body means to Queen MQ. `replace` also resets the labels, and an empty label among the options removes that
+ * label. See also `readingAsInQueen`.
  */
 export function asInQueen(request: ConfigureRequest, sent: JsonObject): ConfigureRequest {
   const isReplace = request.mode === 'replace';
@@ -151,10 +151,7 @@ export function asInQueen(request: ConfigureRequest, sent: JsonObject): Configur
   const clearedLabels = (['namespace', 'task'] as const).filter((name) =>
     name in options ? !options[name] : isReplace && !request[name],
   );
-  const { reading: sentReading, ...rest } = request;
-  const { where = null, ...others } = { ...(isReplace && { from: null, partitionBy: 'same' }), ...sentReading };
-  const reading = 'from' in others || where !== null ? { ...others, where } : others;
-  return { ...rest, ...(Object.keys(reading).length > 0 && { reading }), isLiteral: true, clearedLabels };
+  return { ...request, isLiteral: true, clearedLabels };
 }
 
 /** Resolves `spread` to a number of shards; 1 (sent as true) means all `shards`. */

@@ -61,6 +61,18 @@ function readSources(from: unknown): NonNullable<ReadingChange['from']> | Refusa
   return sources;
 }
 
+/**
+ * What these options mean to Queen MQ. `replace` resets them all. Otherwise a null filter or key counts as omitted, and a filter
+ * ends with an empty one, or when the sources are named again.
+ */
+export function readingAsInQueen(sent: SentOptions, isReplace: boolean): SentOptions {
+  const from = isReplace ? (sent.from ?? null) : sent.from;
+  const where = sent.where ?? (from === undefined ? undefined : null);
+  const isEmpty = where === '' || (Array.isArray(where) && where.length === 0);
+  const partitionBy = sent.partitionBy === '' ? null : (sent.partitionBy ?? (isReplace ? null : undefined));
+  return { ...sent, from, where: isEmpty ? null : where, partitionBy };
+}
+
 export function readingChange({ from, where, partitionBy, start }: SentOptions): ReadingChange | Refusal {
   try {
     const sources = from === undefined || from === null ? null : readSources(from);

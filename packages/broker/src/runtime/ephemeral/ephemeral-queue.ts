@@ -23,7 +23,7 @@ import type { QueueEnd } from './cursor.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
 import type { MessageMemory } from './message-memory.ts';
-import { exceeds, type Size, sizeOf, sumOf } from './size.ts';
+import { exceeds, minus, type Size, sizeOf, sumOf } from './size.ts';
 
 /**
  * Memory beside payloads and names, in bytes: growth of the process on Node 20, rounded up. For a message that includes what blocks of payloads
@@ -83,7 +83,7 @@ export class EphemeralQueue {
   newestMs = 0;
   #formerIncarnation = '';
   #returns = 0;
-  readonly #firstAttempt: number;
+  readonly #isQueenMode: boolean;
 
   constructor(
     tenant: number,
@@ -92,7 +92,7 @@ export class EphemeralQueue {
     options: EphemeralOptionsInForce,
     { nowMs, memory, isQueenMode }: QueueSetting,
   ) {
-    this.#firstAttempt = isQueenMode ? 1 : 0;
+    this.#isQueenMode = isQueenMode === true;
     this.#memory = memory;
     this.messages = new MessageList(memory);
     this.tenant = tenant;
@@ -162,9 +162,18 @@ export class EphemeralQueue {
   }
 
   /** False when the messages do not fit, and none may be dropped for them. */
-  hasRoomFor(payloads: SentPayloads): boolean {
-    if (this.options.policy === 'dropOldest') return largestOf(payloads) <= this.options.maxBytes;
-    return !exceeds(sumOf([this.firmSize, sizeOf(payloads)]), this.bounds);
+  hasRoomFor(partitionName: string, payloads: SentPayloads): boolean {
+    const dropsOldest = this.options.policy === 'dropOldest';
+    if (dropsOldest && !this.#isQueenMode) return largestOf(payloads) <= this.options.maxBytes;
+    const fitsBeside = (kept: Size): boolean => !exceeds(sumOf([kept, sizeOf(payloads)]), this.bounds);
+    return fitsBeside(this.firmSize) || (dropsOldest && fitsBeside(this.#firmSizeOutside(partitionName)));
+  }
+
+  #firmSizeOutside(partitionName: string): Size {
+    const own = this.partitions.get(partitionName);
+    const sizes: Size[] = [minus(this.firmSize, [own?.messages.size ?? 0, own?.bytes ?? 0])];
+    for (const spare of this.#spare) if (spare.partition === own) sizes.push([1, spare.bytes]);
+    return sumOf(sizes);
   }
 
   /** Stores messages for which there is room, and drops what they need room for. */
@@ -179,7 +188,7 @@ export class EphemeralQueue {
       message.isSettled = false;
       this.#add(message);
     }
-    while (this.#isOverBounds) this.#dropOne();
+    while (this.#isOverBounds) this.#dropOne(this.#isQueenMode ? partition.messages : this.messages);
     assert(this.options.policy === 'dropOldest' || this.drops.bounds === dropped, 'only dropOldest drops for a push');
   }
 
@@ -236,9 +245,9 @@ export class EphemeralQueue {
   }
 
   /** Drops the message that is needed least. */
-  #dropOne(): void {
+  #dropOne(among = this.messages): void {
     const spare = this.#spare.oldest;
-    const { oldest } = this.messages;
+    const oldest = among.oldest ?? this.messages.oldest;
     if (spare !== null) this.#remove(spare);
     else if (oldest !== null) this.#drop(oldest, 'bounds');
   }
@@ -386,7 +395,7 @@ export class EphemeralQueue {
 
   /** Ends a lease whose message was not settled: it comes again (true), or is dropped after its last retry. */
   giveBack(group: EphemeralGroup, delivery: Delivery): boolean {
-    if (this.#firstAttempt + delivery.attempts < this.options.retryLimit) {
+    if (delivery.attempts + (this.#isQueenMode ? 1 : 0) < this.options.retryLimit) {
       group.giveBack(delivery);
       this.#returns++;
       return true;
