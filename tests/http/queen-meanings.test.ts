@@ -219,12 +219,17 @@ for (const shards of ['1', '2']) {
       }
     });
 
-    it('an ephemeral push drops only messages of its own partition', async () => {
-      const queue = freshName('e');
-      await queen.post('ephemeral/configure', { queue, options: { maxLength: 3, policy: 'dropOldest' } });
-      for (const [payload, partition] of ['quiet', 'busy', 'busy', 'busy'].entries())
-        await queen.post('ephemeral/push', { queue, partition, messages: [{ payload }] });
-      assert.equal((await queen.get(`ephemeral/pop?queue=${queue}&partition=quiet`)).messages.length, 1);
+    it('starts the error of an item for a reading queue with its code', async () => {
+      const queue = await create({ from: await create() });
+      const [{ error }] = await queen.post('push', { items: [{ queue, payload: 1 }] });
+      assert.match(error, /^reading_queue: /);
+    });
+
+    it("refuses retention on a reading queue, even if it equals the source's", async () => {
+      const from = await create({ retentionEnabled: true, completedRetentionSeconds: 60 });
+      const options = { ...spread, from, retentionEnabled: true };
+      const { status, body } = await queen.request('POST', 'configure', { queue: freshName('r'), options });
+      assert.deepEqual([status, body.code], [400, 'reading_queue']);
     });
 
     it('stores no key among the locks of a namespace', async () => {

@@ -30,7 +30,7 @@ const dueAtIs = asciiBytes(',"dueAt":"');
 const conflictAt = asciiBytes(',"status":"conflict","nextOffset":');
 const failed = asciiBytes(',"status":"error"');
 const notPushable = asciiBytes(
-  ',"error":"a reading queue gets its messages only from its sources: push to one of those"',
+  ',"error":"reading_queue: a reading queue gets its messages only from its sources: push to one of those"',
 );
 
 const openBracket = 91;

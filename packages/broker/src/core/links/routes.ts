@@ -249,12 +249,12 @@ function spreadRefusal(
   return refusal('bad_source', 'a spread reading queue must keep partition names: partitionBy must be "same"');
 }
 
-function optionsRefusal({ options }: RouteCommand, sources: readonly Queue[]): Refusal | null {
+function optionsRefusal({ options, isLiteral }: RouteCommand, sources: readonly Queue[]): Refusal | null {
   const inherited = inheritedFrom(sources);
   for (const name of Object.keys(inherited) as (keyof typeof inherited)[]) {
     // Clients send defaults unasked, and forms send back what they were shown.
     const value = options[name] ?? undefined;
-    if (isDefaultOption(name, value) || value === inherited[name]) continue;
+    if (isDefaultOption(name, value) || (value === inherited[name] && !isLiteral)) continue;
     return refusal('reading_queue', `${name} cannot be set on a reading queue: set it on the sources`);
   }
   return null;

@@ -23,7 +23,7 @@ import type { QueueEnd } from './cursor.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
 import type { MessageMemory } from './message-memory.ts';
-import { exceeds, minus, type Size, sizeOf, sumOf } from './size.ts';
+import { exceeds, type Size, sizeOf, sumOf } from './size.ts';
 
 /**
  * Memory beside payloads and names, in bytes: growth of the process on Node 20, rounded up. For a message that includes what blocks of payloads
@@ -83,7 +83,7 @@ export class EphemeralQueue {
   newestMs = 0;
   #formerIncarnation = '';
   #returns = 0;
-  readonly #isQueenMode: boolean;
+  readonly #firstAttempt: number;
 
   constructor(
     tenant: number,
@@ -92,7 +92,7 @@ export class EphemeralQueue {
     options: EphemeralOptionsInForce,
     { nowMs, memory, isQueenMode }: QueueSetting,
   ) {
-    this.#isQueenMode = isQueenMode === true;
+    this.#firstAttempt = isQueenMode ? 1 : 0;
     this.#memory = memory;
     this.messages = new MessageList(memory);
     this.tenant = tenant;
@@ -162,18 +162,9 @@ export class EphemeralQueue {
   }
 
   /** False when the messages do not fit, and none may be dropped for them. */
-  hasRoomFor(partitionName: string, payloads: SentPayloads): boolean {
-    const dropsOldest = this.options.policy === 'dropOldest';
-    if (dropsOldest && !this.#isQueenMode) return largestOf(payloads) <= this.options.maxBytes;
-    const fitsBeside = (kept: Size): boolean => !exceeds(sumOf([kept, sizeOf(payloads)]), this.bounds);
-    return fitsBeside(this.firmSize) || (dropsOldest && fitsBeside(this.#firmSizeOutside(partitionName)));
-  }
-
-  #firmSizeOutside(partitionName: string): Size {
-    const own = this.partitions.get(partitionName);
-    const sizes: Size[] = [minus(this.firmSize, [own?.messages.size ?? 0, own?.bytes ?? 0])];
-    for (const spare of this.#spare) if (spare.partition === own) sizes.push([1, spare.bytes]);
-    return sumOf(sizes);
+  hasRoomFor(payloads: SentPayloads): boolean {
+    if (this.options.policy === 'dropOldest') return largestOf(payloads) <= this.options.maxBytes;
+    return !exceeds(sumOf([this.firmSize, sizeOf(payloads)]), this.bounds);
   }
 
   /** Stores messages for which there is room, and drops what they need room for. */
@@ -188,7 +179,7 @@ export class EphemeralQueue {
       message.isSettled = false;
       this.#add(message);
     }
-    while (this.#isOverBounds) this.#dropOne(this.#isQueenMode ? partition.messages : this.messages);
+    while (this.#isOverBounds) this.#dropOne();
     assert(this.options.policy === 'dropOldest' || this.drops.bounds === dropped, 'only dropOldest drops for a push');
   }
 
@@ -245,9 +236,9 @@ export class EphemeralQueue {
   }
 
   /** Drops the message that is needed least. */
-  #dropOne(among = this.messages): void {
+  #dropOne(): void {
     const spare = this.#spare.oldest;
-    const oldest = among.oldest ?? this.messages.oldest;
+    const { oldest } = this.messages;
     if (spare !== null) this.#remove(spare);
     else if (oldest !== null) this.#drop(oldest, 'bounds');
   }
@@ -395,7 +386,7 @@ export class EphemeralQueue {
 
   /** Ends a lease whose message was not settled: it comes again (true), or is dropped after its last retry. */
   giveBack(group: EphemeralGroup, delivery: Delivery): boolean {
-    if (delivery.attempts + (this.#isQueenMode ? 1 : 0) < this.options.retryLimit) {
+    if (this.#firstAttempt + delivery.attempts < this.options.retryLimit) {
       group.giveBack(delivery);
       this.#returns++;
       return true;

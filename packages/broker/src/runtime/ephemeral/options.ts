@@ -11,10 +11,7 @@ export interface EphemeralSettings {
   readonly queueLength: number;
   /** Seconds after which a queue that was not declared, or a group, is forgotten when nobody uses it; 0 = never. */
   readonly idleSeconds: number;
-  /**
-   * `retryLimit` counts the first delivery too, the ack that drops a message has the outcome `acked`, and a push
-   * drops messages only from its own partition.
-   */
+  /** `retryLimit` counts the first delivery too, and the ack that drops a message has the outcome `acked`. */
   readonly isQueenMode?: boolean;
 }
 
