@@ -1,9 +1,10 @@
 /** Writes what only the packed packages need: the SDK reference, the CommonJS form of the libraries, and the list of the broker's public types. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { lineMap } from './line-map.mjs';
 import { writeSdkPages } from './manual/sdk-pages.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -29,6 +30,10 @@ for (const library of ['protocol', 'client', 'tasks']) {
     sourcesContent: false,
     tsconfigRaw: { compilerOptions: { alwaysStrict: true } },
   });
+  for (const name of readdirSync(outdir).filter((each) => each.endsWith('.js'))) {
+    const [code, map] = [name, `${name}.map`].map((file) => readFileSync(join(outdir, file), 'utf8'));
+    writeFileSync(join(outdir, `${name}.map`), lineMap(map, code));
+  }
   writeFileSync(join(outdir, 'package.json'), '{"type":"commonjs"}\n');
 }
 
