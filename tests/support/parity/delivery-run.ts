@@ -50,6 +50,8 @@ export class DeliveryRun {
   readonly #random: Random;
   readonly #leases: { readonly group: string; readonly messages: readonly Message[] }[] = [];
   readonly #pushed: { readonly partition: string; readonly transactionId: string }[] = [];
+  /** The leases that an ack has named, by their messages. */
+  readonly #acked = new Set<readonly Message[]>();
   #isLateRegistered = false;
 
   constructor(machine: Machine, random: Random) {
@@ -179,7 +181,9 @@ export class DeliveryRun {
         ...(this.#random.chance(nackShare) ? this.#pick(nacks) : { status: 'completed' }),
       }));
     const { body } = await this.#send<Json.AckResult[]>('POST', 'ack/batch', { consumerGroup: group, acknowledgments });
-    this.#note(body);
+    // The release takes a further ack of a lease for a repeat even if its message was skipped. Later pops compare the effect.
+    this.#note(hasLease && this.#acked.has(messages) ? body.map(({ dlq, noop }) => ({ dlq, noop })) : body);
+    this.#acked.add(messages);
   }
 
   async #listDeadLetters(group: string): Promise<void> {

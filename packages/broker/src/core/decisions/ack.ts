@@ -295,29 +295,33 @@ export class AckDecider {
       const offset = this.#resolver.offsets[i];
       const comesAgain = revisit >= 0 && offset >= againFrom && offset <= revisits.toOf(revisit);
       if (!(offset >= cursor.memoFrom && offset <= span.to) || comesAgain) this.#outcome.errors[item] = ackError.lease;
-      else if (this.#isLateNack(subscription, item, offset)) this.#outcome.errors[item] = ackError.stale;
+      else if (this.#isLate(subscription, item, offset)) this.#outcome.errors[item] = ackError.stale;
       else this.#outcome.leaseReleased[item] = 1;
       this.#noteCompletedEarlier(cursor, item, offset);
     }
     return 'nothing';
   }
 
-  /** A nack moves the cursor only by dead-lettering or dropping its message. Otherwise this nack is no repeat: it has come too late. */
-  #isLateNack(subscription: Subscription, item: number, offset: number): boolean {
+  /**
+   * True if the item is no repeat, because its message has ended in another way. An expiry or a seek may have passed it after the
+   * lease ended. A nack moves the cursor only by dead-lettering or dropping its message.
+   */
+  #isLate(subscription: Subscription, item: number, offset: number): boolean {
     const status = this.#items.statuses[item];
-    if (status === ackStatus.completed) return false;
     const { deadLetters, due, partitions } = this.#context.state;
     const { pid, slot } = this.#span;
     const { number, group, queue } = subscription;
     const { options } = queue;
     const planned = this.#overlay?.reasonOf(this.#context.schedule.rowOf(subscription, slot), offset);
+    const outcome = (): string => planned ?? outcomeOf(this.#context, { pid, subscription: number, offset });
+    if (status === ackStatus.completed) return ['expired', 'skipped'].includes(outcome());
     // A success removes the dead letter of an earlier run.
     const keepsLetter = planned !== 'succeeded' && deadLetters.rowsIn(pid, group, offset, offset + 1).length > 0;
     if (planned === 'failed' || keepsLetter) return false;
     if (status === ackStatus.dlq || options.deadLetterQueue || options.dlqAfterMaxRetries) return true;
     // No outcome is recorded for these.
     if (offset < partitions.logStart[slot] || due.isCancelledAt(pid, offset)) return false;
-    return (planned ?? outcomeOf(this.#context, { pid, subscription: number, offset })) === 'succeeded';
+    return outcome() === 'succeeded';
   }
 }
 
