@@ -42,6 +42,7 @@ test('a member of the release follows what would raise the format', { skip: with
   await cluster.handOver(upgraded);
   await cluster.owner([old]);
   assert.equal((await old.operator.pop('q', { group: 'g' })).length, 1);
+  assert.match(await send(old.operator, 'GET resources/queues/q'), /"partitionsTotal":1\b/);
   assert.match(await send(old.operator, 'GET dlq?queue=reader'), /lanemq:encrypted:x/);
 
   old.main = brokerMain;

@@ -339,7 +339,7 @@ export class Queue {
   /** Removes the slots at these positions, ascending; the others keep their order. */
   removeSlots(positions: readonly number[]): void {
     const { slots } = this;
-    let kept = positions[0];
+    let kept = positions[0] ?? this.slotCount;
     positions.forEach((position, i) => {
       const until = positions[i + 1] ?? this.slotCount;
       slots.copyWithin(kept, position + 1, until);

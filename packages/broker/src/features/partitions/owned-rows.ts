@@ -8,6 +8,7 @@ import {
   type PartitionSelection,
   passTime,
   type Queue,
+  raiseFormat,
   removeDeadLetters,
 } from '../../core/mod.ts';
 
@@ -58,7 +59,7 @@ export class OwnedRows {
       isDone &&= deleted.isDone;
       namedRows += deleted.count;
     }
-    if (namedRows > 0 && pids.length === 0 && selection.queue !== undefined) {
+    if (namedRows > 0 && pids.length === 0 && selection.queue !== undefined && raiseFormat(context)) {
       // Keys need no partition. This leaves the stamp of a deletion, by which recorded responses with their values are withheld.
       passTime(context);
       context.journal.partitionsErased({ queueNumber: selection.queue.number, pids });

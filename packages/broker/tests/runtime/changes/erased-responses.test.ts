@@ -113,3 +113,15 @@ it('the keys of a partition without messages are replayed after the deletion of 
   await broker.call(...erasures['partition']);
   assert.deepEqual(await send(), first);
 });
+
+it('the deletion of a partition that has only keys leaves the others in their queue', async () => {
+  const broker = await start(1);
+  const count = async () =>
+    (await broker.call<{ partitionsTotal: number }>('GET', 'resources/queues/q')).partitionsTotal;
+  await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'a:1', payload: 1 }] });
+  await storeKey(broker, 'c:1');
+  const before = await count();
+  await broker.call('DELETE', 'resources/queues/q/partitions/c:1');
+  assert.ok(before > 0);
+  assert.equal(await count(), before);
+});
