@@ -307,7 +307,7 @@ class Pop {
 
   /** True for an unregistered group for which retention must wait in the partitions that it pops. */
   #isAwaited(subscription: Subscription): boolean {
-    return !subscription.registered && subscription.queue.keptFinishedUs > 0 && this.#popsByName(subscription);
+    return this.#popsByName(subscription) && subscription.queue.keptFinishedUs > 0;
   }
 
   /** True for an unregistered group whose start has passed. */

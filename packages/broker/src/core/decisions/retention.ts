@@ -144,7 +144,7 @@ export function noteAwaitedName(
   } else journal.subscription(withDroppedPosition(subscription, nameHash, nowUs));
 }
 
-/** Before the partition is erased with its positions. Retention goes on waiting for the groups that pop it by name. */
+/** Before the partition is deleted with its positions. Retention goes on waiting for the groups that pop it by name. */
 export function awaitByName(context: DecisionContext, slot: number): void {
   const { state, nowUs } = context;
   for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
@@ -308,9 +308,7 @@ export function decideCleanup(
     if (state.partitions.queueNumber[slot] !== queue.number) continue;
     if (!isAbandoned(state, slot, nowUs, idleUs)) continue;
     pids.push(state.partitions.pid[slot]);
-    for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
-      journal.subscription(withDroppedPosition(subscription, state.partitions.nameHash(slot), nowUs));
-    }
+    awaitByName(context, slot);
   }
   if (pids.length === 0) return pids;
   pids.sort((a, b) => a - b);

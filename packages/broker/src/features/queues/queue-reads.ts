@@ -2,7 +2,6 @@
 
 import {
   type BrokerState,
-  cursorBit,
   defaultGroup,
   isListed,
   leasedFrom,
@@ -199,7 +198,7 @@ export function slowestIn(state: BrokerState, schedule: Schedule, slot: number) 
   let counted = { rank: -1, unsettled: kept, processing: 0, row: -1, slot, next: partitions.logStart[slot] };
   for (const subscription of queue.groups) {
     const named = subscription.registered ? -1 : cursors.find(partitions.firstCursor[slot], subscription.number);
-    const rank = rankOf(subscription, named >= 0 && (cursors.flags[named] & cursorBit.placed) !== 0);
+    const rank = rankOf(subscription, named >= 0 && cursors.isPlaced(named));
     if (rank < Math.max(0, counted.rank)) continue;
     const { own, pending, processing, committed } = lagIn(state, schedule, subscription, slot);
     const row = own < 0 ? -1 : cursors.find(partitions.firstCursor[own], subscription.number);

@@ -70,6 +70,7 @@ export function readStart(
  *
  * @param target null for a discover pop, whose target is in the query
  * @param address network address of the client
+ * @param asQueen see `asksAsQueen`
  */
 export function readPopRequest(
   target: PopRequest['target'] | null,
@@ -77,6 +78,7 @@ export function readPopRequest(
   defaultSubscriptionMode: 'new' | 'all',
   times: Times,
   address: string | null = null,
+  asQueen = false,
 ): PopParameters {
   const parameters = new QueryParameters(query);
   const batch = parameters.integer('batch');
@@ -92,7 +94,11 @@ export function readPopRequest(
   const tellsLease = parameters.flag('tellLease');
   const continued = parameters.integer('continues');
   const consumer = parameters.name('consumer');
-  const group = parameters.name('consumerGroup') ?? defaultGroup;
+  const sentGroup = parameters.text('consumerGroup');
+  const group = sentGroup || defaultGroup;
+  // To Queen MQ, the empty name is a group of its own.
+  if (asQueen && sentGroup === '')
+    throw new BadParameter('consumerGroup is empty: name a group, or leave it out for the default group');
   if (timeoutMs < 0) throw new BadParameter(`timeout must not be negative, got ${timeoutMs}`);
   if (conflation && group === defaultGroup) throw new BadParameter('conflation needs a consumerGroup');
   if (conflation && commitOnDelivery) {

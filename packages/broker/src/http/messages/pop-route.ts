@@ -79,10 +79,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     let request: PopParameters;
     try {
       const address = this.call.request.clientAddress;
-      request = readPopRequest(target, this.call.query, options.defaultSubscriptionMode, times, address);
-      // To Queen MQ, the empty name is a group of its own.
-      if (asksAsQueen(this.call) && /(^|&)consumerGroup=?(&|$)/.test(this.call.query))
-        throw new BadParameter('consumerGroup is empty: name a group, or leave it out for the default group');
+      const asQueen = asksAsQueen(this.call);
+      request = readPopRequest(target, this.call.query, options.defaultSubscriptionMode, times, address, asQueen);
     } catch (error) {
       this.send(
         error instanceof BadParameter
