@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { it } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { staleAckText } from '@lanemq/protocol';
 import { build, type Plugin } from 'esbuild';
 import { DeliveryRun, type Machine, type Random } from '../support/parity/delivery-run.ts';
 import { buildRelease, latestRelease } from '../support/release-build.ts';
@@ -67,6 +68,18 @@ async function machineOf(root: string): Promise<MachineClass> {
   }
 }
 
+/** The release takes a further ack of a lease for a repeat even if its message was skipped. This build refuses that item. */
+function withLateAcksRefused(released: string, current = ''): string {
+  if (!released.includes('{"again":')) return released;
+  const repeat = '"success":true,"error":null,"leaseReleased":true';
+  const refusal = `"success":false,"error":"${staleAckText}","leaseReleased":false`;
+  const items = current.split('},{');
+  return released
+    .split('},{')
+    .map((item, i) => (item.replace(repeat, refusal) === items[i] ? items[i] : item))
+    .join('},{');
+}
+
 it(`delivers as ${latestRelease} does`, async (t) => {
   const simulation = pathToFileURL(join(checkout, 'packages/broker/dist/tests/simulation')).href;
   const { SimulatedRandom } = (await import(`${simulation}/host/simulated-random.js`)) as {
@@ -82,7 +95,8 @@ it(`delivers as ${latestRelease} does`, async (t) => {
       );
       transcripts.push(transcript);
     }
-    const [expected, actual] = transcripts;
+    const [released, actual] = transcripts;
+    const expected = released.map((line, index) => withLateAcksRefused(line, actual[index]));
     const end = expected.findIndex((line, index) => line !== actual[index]) + 1 || undefined;
     assert.deepEqual({ seed, end: actual.slice(0, end).slice(-8) }, { seed, end: expected.slice(0, end).slice(-8) });
     lines.push(...actual);

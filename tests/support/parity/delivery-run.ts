@@ -181,8 +181,7 @@ export class DeliveryRun {
         ...(this.#random.chance(nackShare) ? this.#pick(nacks) : { status: 'completed' }),
       }));
     const { body } = await this.#send<Json.AckResult[]>('POST', 'ack/batch', { consumerGroup: group, acknowledgments });
-    // The release takes a further ack of a lease for a repeat even if its message was skipped. Later pops compare the effect.
-    this.#note(hasLease && this.#acked.has(messages) ? body.map(({ dlq, noop }) => ({ dlq, noop })) : body);
+    this.#note(hasLease && this.#acked.has(messages) ? { again: body } : body);
     this.#acked.add(messages);
   }
 
