@@ -1,6 +1,6 @@
 /** A cluster keeps the data format of the latest release until all members are upgraded. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { brokerMain } from '../support/broker-process.ts';
 import { eventually } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
@@ -10,7 +10,8 @@ import { buildRelease, latestRelease, mainOf } from '../support/release-build.ts
 
 const main = mainOf(await buildRelease(latestRelease));
 
-test('a member of the release follows what would raise the format', { skip: withoutNats }, async (t) => {
+/** Two members, of which the upgraded one leads. */
+async function startMixed(t: TestContext) {
   const cluster = await BrokerCluster.start({ main, nats: 1, brokers: 2, shards: 1 });
   t.after(() => cluster.dispose());
   const old = await cluster.owner();
@@ -20,7 +21,11 @@ test('a member of the release follows what would raise the format', { skip: with
   await cluster.ready();
   await cluster.handOver(old);
   await cluster.owner([upgraded]);
+  return { cluster, old, upgraded };
+}
 
+test('a member of the release follows what would raise the format', { skip: withoutNats }, async (t) => {
+  const { cluster, old, upgraded } = await startMixed(t);
   const client = upgraded.operator;
   await client.configure('q');
   await client.configure('reader', { from: 'q' });
@@ -52,16 +57,7 @@ test('a member of the release follows what would raise the format', { skip: with
 });
 
 test('a leader of the release honours what an upgraded one has accepted', { skip: withoutNats }, async (t) => {
-  const cluster = await BrokerCluster.start({ main, nats: 1, brokers: 2, shards: 1 });
-  t.after(() => cluster.dispose());
-  const old = await cluster.owner();
-  const upgraded = cluster.brokers.find((broker) => broker !== old);
-  upgraded.main = brokerMain;
-  await upgraded.restart();
-  await cluster.ready();
-  await cluster.handOver(old);
-  await cluster.owner([upgraded]);
-
+  const { cluster, old, upgraded } = await startMixed(t);
   const client = upgraded.operator;
   const acquires = async (owner: string): Promise<boolean> => {
     const json = { operations: [{ op: 'acquire', namespace: 'billing', name: 'run', owner, ttlSeconds: 600 }] };

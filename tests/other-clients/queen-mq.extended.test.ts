@@ -78,7 +78,7 @@ describe('the Python client of queen-mq 2.6.0', { skip, timeout: 400_000 }, () =
   it('runs the example of the compatibility page', async () => {
     assert.ok('python' in client);
     const env = { ...process.env, LANEMQ_URL: broker.url };
-    const { stdout } = await run(client.python, ['-c', compatibilityExample('python')], { env });
+    const { stdout } = await run(client.python, ['-c', compatibilityExample()], { env });
     assert.ok(stdout.startsWith(exampleOutput), stdout);
   });
 

@@ -3,23 +3,17 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempDisposable } from 'node:fs/promises';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerClient } from '../support/broker-client.ts';
 import { passed, until } from '../support/clock.ts';
 import type { Broker } from './session.ts';
 
-async function freePort(): Promise<number> {
-  await using server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return (server.address() as AddressInfo).port;
-}
-
 export async function startQueen(program: string): Promise<Broker & AsyncDisposable> {
   await using stack = new AsyncDisposableStack();
   const folder = stack.use(await mkdtempDisposable(join(tmpdir(), 'queen-')));
-  const port = await freePort();
+  const [port] = await freePorts(1);
   const child = spawn(program, {
     cwd: folder.path,
     stdio: ['ignore', 'ignore', 'inherit'],
