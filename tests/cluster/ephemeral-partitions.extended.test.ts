@@ -327,3 +327,25 @@ describe('an ephemeral queue with 60 partitions', { skip: withoutNats }, () => {
     }
   });
 });
+
+it('with --compat queen, a busy partition evicts no message of another member', { skip: withoutNats }, async (t) => {
+  const cluster = await BrokerCluster.start({ nats: 1, args: ['--compat', 'queen'] });
+  t.after(() => cluster.dispose());
+  const { client } = cluster.brokers[0];
+  const post = (path: string, json: object) => client.request('POST', `/api/v1/ephemeral/${path}`, { json });
+  const push = (queue: string, partition: string) => post('push', { queue, partition, messages: [{ payload: 1 }] });
+  const isSpread = async () => {
+    for (const partition of partitions) await push('probe', partition);
+    const metrics = await Promise.all(cluster.brokers.map((broker) => broker.client.metrics()));
+    return metrics.every(({ ephemeralPushed }) => Number(ephemeralPushed) > 0);
+  };
+  await eventually(isSpread, patienceMs, 'each member owns partitions');
+  await post('configure', { queue: 'q', options: { maxLength: 20, policy: 'dropOldest' } });
+  const quiet = partitions.slice(0, 10);
+  for (const partition of quiet) assert.equal((await push('q', partition)).status, 201);
+  for (const _ of upTo(40)) assert.equal((await push('q', 'busy')).status, 201);
+  for (const partition of quiet) {
+    const { body } = await client.request('GET', `/api/v1/ephemeral/pop?queue=q&partition=${partition}`);
+    assert.equal(body.messages.length, 1, partition);
+  }
+});

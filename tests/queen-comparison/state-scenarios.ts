@@ -144,6 +144,15 @@ export const stateScenarios: Readonly<Record<string, Scenario>> = {
     await session.send('GET ephemeral/queues/$r/depth');
   },
 
+  async evictions(session) {
+    await session.send('POST ephemeral/configure', { queue: '$q', options: { maxLength: 3, policy: 'dropOldest' } });
+    for (const [payload, partition] of ['quiet', 'busy', 'busy', 'busy', 'third'].entries()) {
+      await session.send('POST ephemeral/push', { queue: '$q', partition, messages: [{ payload }] });
+    }
+    for (const partition of ['quiet', 'busy'])
+      await session.send(`GET ephemeral/pop?queue=$q&partition=${partition}&batch=9`);
+  },
+
   async streams(session) {
     const query = { name: '$query', source_queue: '$q', sink_queue: '$sink', config_hash: 'h' };
     const { query_id } = await session.send('POST /streams/v1/queries', query);

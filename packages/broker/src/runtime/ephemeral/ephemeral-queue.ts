@@ -23,7 +23,7 @@ import type { QueueEnd } from './cursor.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
 import type { MessageMemory } from './message-memory.ts';
-import { exceeds, type Size, sizeOf, sumOf } from './size.ts';
+import { exceeds, minus, type Size, sizeOf, sumOf } from './size.ts';
 
 /**
  * Memory beside payloads and names, in bytes: growth of the process on Node 20, rounded up. For a message that includes what blocks of payloads
@@ -83,7 +83,7 @@ export class EphemeralQueue {
   newestMs = 0;
   #formerIncarnation = '';
   #returns = 0;
-  readonly #firstAttempt: number;
+  readonly #isQueenMode: boolean;
 
   constructor(
     tenant: number,
@@ -92,7 +92,7 @@ export class EphemeralQueue {
     options: EphemeralOptionsInForce,
     { nowMs, memory, isQueenMode }: QueueSetting,
   ) {
-    this.#firstAttempt = isQueenMode ? 1 : 0;
+    this.#isQueenMode = isQueenMode === true;
     this.#memory = memory;
     this.messages = new MessageList(memory);
     this.tenant = tenant;
@@ -161,10 +161,36 @@ export class EphemeralQueue {
     return memoryOf.queue + EphemeralQueue.memoryFor(size);
   }
 
+  /** True if room is made in any partition. In Queen MQ, `dropOldest` lets a push drop only from its own. */
+  get dropsAnywhere(): boolean {
+    return this.options.policy === 'dropOldest' && !this.#isQueenMode;
+  }
+
   /** False when the messages do not fit, and none may be dropped for them. */
-  hasRoomFor(payloads: SentPayloads): boolean {
-    if (this.options.policy === 'dropOldest') return largestOf(payloads) <= this.options.maxBytes;
-    return !exceeds(sumOf([this.firmSize, sizeOf(payloads)]), this.bounds);
+  hasRoomFor(partitionName: string, payloads: SentPayloads): boolean {
+    if (this.dropsAnywhere) return largestOf(payloads) <= this.options.maxBytes;
+    const fitsBeside = (kept: Size): boolean => !exceeds(sumOf([kept, sizeOf(payloads)]), this.bounds);
+    if (fitsBeside(this.firmSize)) return true;
+    const { oldest } = this.messages;
+    if (this.options.policy === 'reject' || oldest === null) return false;
+    if (oldest.partition.name !== partitionName && this.#isLeftOver(oldest)) return false;
+    return fitsBeside(this.#firmSizeOutside(partitionName));
+  }
+
+  /**
+   * True if a group has settled the message, and it stays only for groups that have not popped its partition. Queen MQ may have
+   * freed it, because its groups belong to single partitions. So a push is refused rather than drop a message to leave it room.
+   */
+  #isLeftOver(message: EphemeralMessage): boolean {
+    if (message.waiting === 0 || message.waiting === this.groups.size) return false;
+    return !this.groups.values().some((group) => group.awaits(message) && group.hasPopped(message.partition));
+  }
+
+  #firmSizeOutside(partitionName: string): Size {
+    const own = this.partitions.get(partitionName);
+    const sizes: Size[] = [minus(this.firmSize, [own?.messages.size ?? 0, own?.bytes ?? 0])];
+    for (const spare of this.#spare) if (spare.partition === own) sizes.push([1, spare.bytes]);
+    return sumOf(sizes);
   }
 
   /** Stores messages for which there is room, and drops what they need room for. */
@@ -179,12 +205,12 @@ export class EphemeralQueue {
       message.isSettled = false;
       this.#add(message);
     }
-    while (this.#isOverBounds) this.#dropOne();
+    while (this.#isOverBounds) this.#dropOne(this.#isQueenMode ? partition.messages : this.messages);
     assert(this.options.policy === 'dropOldest' || this.drops.bounds === dropped, 'only dropOldest drops for a push');
   }
 
   get canDrop(): boolean {
-    return (this.options.policy === 'dropOldest' ? this.messages : this.#spare).size > 0;
+    return (this.dropsAnywhere ? this.messages : this.#spare).size > 0;
   }
 
   /** The messages that are needed least, as far as the policy lets them go. */
@@ -197,8 +223,7 @@ export class EphemeralQueue {
       return found.push(message) > 0;
     };
     for (const message of this.#spare) if (!add(message)) break;
-    if (this.options.policy === 'dropOldest')
-      this.messages.visit(0, (message) => message.list !== null || add(message));
+    if (this.dropsAnywhere) this.messages.visit(0, (message) => message.list !== null || add(message));
     return found;
   }
 
@@ -206,7 +231,7 @@ export class EphemeralQueue {
   dropAt(sequence: number): void {
     const message = this.messages.find(sequence);
     if (message?.list) this.#remove(message);
-    else if (message && this.options.policy === 'dropOldest') this.#drop(message, 'bounds');
+    else if (message && this.dropsAnywhere) this.#drop(message, 'bounds');
   }
 
   get #isOverBounds(): boolean {
@@ -236,9 +261,9 @@ export class EphemeralQueue {
   }
 
   /** Drops the message that is needed least. */
-  #dropOne(): void {
+  #dropOne(among = this.messages): void {
     const spare = this.#spare.oldest;
-    const { oldest } = this.messages;
+    const oldest = among.oldest ?? this.messages.oldest;
     if (spare !== null) this.#remove(spare);
     else if (oldest !== null) this.#drop(oldest, 'bounds');
   }
@@ -386,7 +411,7 @@ export class EphemeralQueue {
 
   /** Ends a lease whose message was not settled: it comes again (true), or is dropped after its last retry. */
   giveBack(group: EphemeralGroup, delivery: Delivery): boolean {
-    if (this.#firstAttempt + delivery.attempts < this.options.retryLimit) {
+    if (delivery.attempts + (this.#isQueenMode ? 1 : 0) < this.options.retryLimit) {
       group.giveBack(delivery);
       this.#returns++;
       return true;

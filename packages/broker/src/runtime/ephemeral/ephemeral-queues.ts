@@ -90,7 +90,7 @@ export class EphemeralQueues implements EphemeralEngine {
     if (queue.isTimed) queue.passTime(nowMs);
     const size = sizeOf(payloads);
     const part = this.#table.partOf(queue);
-    if (!queue.hasRoomFor(payloads) || part?.hasRoomFor(size) === false)
+    if (!queue.hasRoomFor(partition, payloads) || part?.hasRoomFor(size) === false)
       return queueFull(queue, part?.total ?? queue.size);
     const noRoom = this.#admission.memoryRefusal(tenant, EphemeralQueue.memoryFor(size));
     if (noRoom !== null && !this.#parts.dropFor(queue, size)) return noRoom;

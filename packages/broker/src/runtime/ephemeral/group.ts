@@ -52,6 +52,11 @@ export class EphemeralGroup {
     return sequence < this.#next || sequence < (this.#nextOf.get(partition) ?? 0);
   }
 
+  /** True once a pop of this partition, or of any, has delivered something. */
+  hasPopped(partition: EphemeralPartition): boolean {
+    return this.#next > 1 || this.#nextOf.has(partition);
+  }
+
   /** Messages for a pop of a partition, or of any, at most `max`. Nothing changes. */
   available(partition: EphemeralPartition | null, all: MessageList, max: number): EphemeralMessage[] {
     const found: EphemeralMessage[] = [];

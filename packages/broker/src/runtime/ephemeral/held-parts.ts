@@ -163,7 +163,7 @@ export class HeldParts {
   /** The push needs memory that only other parts can free, so the part must know how much they hold. */
   #needsOthersMemory(part: Part, size: Size): boolean {
     const { queue } = part;
-    if (queue.options.policy !== 'dropOldest' || !exceeds(part.debtWith(size), queue.size)) return false;
+    if (!queue.dropsAnywhere || !exceeds(part.debtWith(size), queue.size)) return false;
     const tenant = this.#table.state.tenants.of(queue.tenant);
     return this.#admission.memoryRefusal(tenant, EphemeralQueue.memoryFor(size)) !== null;
   }
@@ -173,7 +173,7 @@ export class HeldParts {
    * reserve for leases until the home has dropped them.
    */
   dropFor(queue: EphemeralQueue, size: Size): boolean {
-    if (queue.options.policy !== 'dropOldest') return false;
+    if (!queue.dropsAnywhere) return false;
     const mayBorrow = this.#admission.leaseRefusal(this.#table.state.tenants.of(queue.tenant)) === null;
     return (mayBorrow && this.#table.partOf(queue)?.borrow(size)) || queue.dropFor(EphemeralQueue.memoryFor(size));
   }

@@ -11,7 +11,10 @@ export interface EphemeralSettings {
   readonly queueLength: number;
   /** Seconds after which a queue that was not declared, or a group, is forgotten when nobody uses it; 0 = never. */
   readonly idleSeconds: number;
-  /** `retryLimit` counts the first delivery too, and the ack that drops a message has the outcome `acked`. */
+  /**
+   * `retryLimit` counts the first delivery too, the ack that drops a message has the outcome `acked`, and `dropOldest` drops from
+   * the pushed partition.
+   */
   readonly isQueenMode?: boolean;
 }
 

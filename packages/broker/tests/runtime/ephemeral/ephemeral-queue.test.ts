@@ -76,7 +76,7 @@ it('does what a queue does that keeps a note about every message for every group
           switch (each.do) {
             case 'push': {
               const sent = payloads(each.count, queue.last);
-              const hasRoom = queue.hasRoomFor(sent);
+              const hasRoom = queue.hasRoomFor(partitions[each.in], sent);
               if (hasRoom) queue.push(partitions[each.in], sent, nowMs);
               assert.equal(hasRoom, twin.push(partitions[each.in], each.count, nowMs));
               break;
