@@ -107,6 +107,8 @@ test('a worker does not start on a queue of events, and changes nothing in it', 
     [[todo, job], false, true],
     [[1, 2, 3], true, true],
     [[...Array(11).fill(1), ...Array(30).fill(job)], true, true],
+    [[...Array(11).fill(1), ...Array(1200).fill(job)], true, true],
+    [[1, ...Array(1200).fill(job)], true, false],
     // Jobs from SQL or HTTP, and a task queue with one malformed job.
     [[job, { task: 'work' }], false, false],
     [[1], true, false],
@@ -115,7 +117,7 @@ test('a worker does not start on a queue of events, and changes nothing in it', 
     const work = app.queue(name).task({ name: 'work' }, () => {});
     // Plain queues have accounts too.
     await app.client.queue(name).configure({ accountSeparator: ':' });
-    for (const message of messages) await app.client.queue(name).push(message);
+    await Promise.all(messages.map((message) => app.client.queue(name).push(message)));
     if (enqueues) await work.enqueue();
     const before = await app.client.admin.getQueue(name);
     if (isRefused) {

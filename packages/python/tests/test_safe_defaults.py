@@ -46,6 +46,7 @@ def test_a_job_in_a_child_process_does_not_see_the_context_of_an_earlier_one(lan
         ([{"task": "buy milk", "done": False}, {"task": "work", "args": {}}], False, True),
         ([1, 2, 3], True, True),
         ([1] * 11 + [{"task": "work"}] * 30, True, True),
+        ([1] * 11 + [{"task": "work"}] * 1200, True, True),
         ([{"task": "work", "args": {}}, {"task": "work"}], False, False),
         ([1], True, False),
     ],

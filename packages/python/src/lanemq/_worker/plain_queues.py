@@ -11,14 +11,27 @@ from .._transport.transport import Request, Transport
 from .._values.encoding import path
 
 _SAMPLE_SIZE = 1000
-"""The newest messages stand for all."""
+"""Of the newest messages."""
 _STRAYS_MAX = 10
 """A task queue with more plain messages than this has not got them by accident."""
+_OLDEST_COUNT = 2 * _STRAYS_MAX
+"""Of the oldest partitions, and of the first messages in each."""
 
 
 def _is_job(data: object) -> bool:
     """An event may have a field `task` too, but then it has others, and no `args`."""
     return isinstance(data, dict) and isinstance(data.get("task"), str) and ("args" in data or len(data) == 1)
+
+
+async def _oldest_messages(transport: Transport, name: str) -> list[dict[str, Any]]:
+    """A queue that was a plain one before its first job begins with plain messages."""
+    target = path("resources/queues/{}", name) + f"?partitionsLimit={_OLDEST_COUNT}"
+    messages: list[dict[str, Any]] = []
+    for row in (await transport.send(Request("GET", target)))["partitions"]:
+        target = path("resources/queues/{}/partitions/{}/peek", name, row["name"]) + f"?offset=0&limit={_OLDEST_COUNT}"
+        records = (await transport.send(Request("GET", target)))["records"]
+        messages += (record | {"partition": row["name"]} for record in records)
+    return messages
 
 
 async def refuse_plain_queue(transport: Transport, name: str, has_defaults: Callable[[dict[str, Any]], bool]) -> None:
@@ -37,6 +50,8 @@ async def refuse_plain_queue(transport: Transport, name: str, has_defaults: Call
         return
     target = path("messages?queue={}", name) + f"&from=1970-01-01T00:00:00Z&limit={_SAMPLE_SIZE}"
     messages = (await transport.send(Request("GET", target)))["messages"]
+    if len(messages) == _SAMPLE_SIZE:
+        messages = list({each["id"]: each for each in messages + await _oldest_messages(transport, name)}.values())
     plain = [each for each in messages if each.get("payloadAvailable", True) and not _is_job(each["data"])]
     # One enqueue makes a task queue, also of the wrong queue. One malformed job must not stop its first worker, though.
     if len(plain) > (min(_STRAYS_MAX, len(messages) / 2) if is_task_queue else 0):
