@@ -232,6 +232,52 @@ for (const shards of ['1', '2']) {
       assert.deepEqual([status, body.code], [400, 'reading_queue']);
     });
 
+    it('drops only from the pushed partition of an ephemeral queue, or refuses the push', async () => {
+      const queue = freshName('e');
+      await queen.post('ephemeral/configure', { queue, options: { maxLength: 3, policy: 'dropOldest' } });
+      const statuses: number[] = [];
+      for (const [payload, partition] of ['quiet', 'busy', 'busy', 'busy', 'third'].entries()) {
+        const body = { queue, partition, messages: [{ payload }] };
+        statuses.push((await queen.request('POST', 'ephemeral/push', body)).status);
+      }
+      assert.deepEqual(statuses, [201, 201, 201, 201, 429]);
+      const { messages } = await queen.get(`ephemeral/pop?queue=${queue}&batch=9`);
+      assert.deepEqual(
+        messages.map(({ payload }: Json) => payload),
+        [0, 2, 3],
+      );
+    });
+
+    it('drops no ephemeral message to keep one for a group that pops another partition', async () => {
+      const queue = freshName('e');
+      await queen.post('ephemeral/configure', { queue, options: { maxLength: 2, policy: 'dropOldest' } });
+      const push = async (partition: string) =>
+        (await queen.request('POST', 'ephemeral/push', { queue, partition, messages: [{ payload: 1 }] })).status;
+      const consume = (name: string) =>
+        queen.get(`ephemeral/pop?queue=${queue}&partition=${name}&group=${name}&autoAck=true`);
+      for (const name of ['a', 'b']) await consume(name);
+      await push('a');
+      await consume('a');
+      assert.deepEqual([await push('b'), await push('b')], [201, 429]);
+    });
+
+    it('lists the locks of all namespaces, page by page', async () => {
+      const prefix = freshName('lock');
+      const held = ['', 'a', 'b'].flatMap((namespace) => [0, 1].map((n) => ({ namespace, name: prefix + n })));
+      for (const lock of held) await queen.post('locks', { operations: [{ op: 'acquire', ...lock, ttlSeconds: 600 }] });
+      for (const limit of [1, 2, 3, 9]) {
+        const listed: Json[] = [];
+        for (let after: string | null = ''; after !== null;) {
+          const page = await queen.get(
+            `resources/locks?${new URLSearchParams({ prefix, limit, ...(after && { after }) })}`,
+          );
+          listed.push(...page.locks.map(({ namespace = '', name }: Json) => ({ namespace, name })));
+          after = page.nextAfter;
+        }
+        assert.deepEqual(listed, held, `limit ${limit}`);
+      }
+    });
+
     it('stores no key among the locks of a namespace', async () => {
       const { status, body } = await queen.request('PUT', 'kv/queen-locks.cache/k', { value: 1, forever: true });
       assert.deepEqual([status, body.reason], [400, 'kv_bad_namespace']);

@@ -120,8 +120,8 @@ export interface LockResults {
 
 /** Response to `GET /api/v1/resources/locks`. */
 export interface LockList {
-  /** Slots that are held, by the names of their locks. */
-  readonly locks: readonly ({ readonly name: string } & LockHolderDetail)[];
+  /** Slots that are held, by the namespaces and names of their locks. */
+  readonly locks: readonly ({ readonly name: string; readonly namespace?: string } & LockHolderDetail)[];
   /** `after` of the next page; null on the last one. */
   readonly nextAfter: string | null;
 }

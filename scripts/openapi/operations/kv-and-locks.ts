@@ -33,6 +33,6 @@ export interface Keys {
 export interface Locks {
   /** Runs up to 64 lock operations, each on a different `name`. A lock that is not granted still returns 200. */
   runLockOperations: { route: 'POST locks'; body: { operations: P.LockOperationBody[] }; 200: P.LockResults };
-  /** Lists the held locks that have no namespace. */
+  /** Lists held locks. */
   listLocks: { route: 'GET resources/locks'; query: { prefix?: string } & Q.Cursor<'kv'>; 200: P.LockList };
 }

@@ -1,6 +1,6 @@
 /** Who holds which lock, and taking one away from its holder. */
 
-import type { LockList } from '@lanemq/protocol';
+import type { LockGetResult, LockList, LockReleaseResult } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { changeQuery, place } from '../frame/place.ts';
@@ -19,11 +19,14 @@ const pageSize = 100;
 type HeldSlot = LockList['locks'][number];
 
 /** Releases the slot if the same holder still has it. Each renewal gives it another token, so the present one is asked for. */
-async function release({ name, slot, owner, since }: HeldSlot): Promise<boolean> {
+async function release({ name, namespace, slot, owner, since }: HeldSlot): Promise<boolean> {
   const { locks } = client.value;
-  const { holders } = await locks.get(name);
+  const lock = { name, ...(namespace && { namespace }) };
+  const [{ holders }] = (await locks.batch([{ op: 'get', ...lock }])) as LockGetResult[];
   const holder = holders.find((each) => each.slot === slot && each.owner === owner && each.since === since);
-  return holder !== undefined && (await locks.release(name, holder)).released;
+  if (holder === undefined) return false;
+  const [result] = await locks.batch([{ op: 'release', ...lock, slot, token: holder.token }]);
+  return (result as LockReleaseResult).released;
 }
 
 /** `name`: how people call what is held. */
@@ -60,8 +63,8 @@ export function Locks() {
     admin.listLocks({ prefix, limit: limit.rows }),
   );
   const page = list.value.value;
-  const isSemaphore = ({ name }: HeldSlot): boolean =>
-    page?.locks.some((other) => other.name === name && other.slot > 0) === true;
+  const isSemaphore = ({ name, namespace }: HeldSlot): boolean =>
+    page?.locks.some((other) => other.name === name && other.namespace === namespace && other.slot > 0) === true;
   return (
     <>
       <Failure of={list} />
@@ -70,7 +73,7 @@ export function Locks() {
         limit={limit}
         hasMore={page?.nextAfter != null}
         rows={page?.locks}
-        keyOf={({ name, slot }) => `${name}#${slot}`}
+        keyOf={({ namespace, name, slot }) => `${namespace}#${name}#${slot}`}
         beside={<Filter label="Lock prefix" value={prefix} change={(text) => changeQuery({ lock: text })} />}
         columns={[
           {
@@ -78,6 +81,7 @@ export function Locks() {
             cell: (held: HeldSlot) => (
               <span class="state">
                 <Mark state="leased" /> {held.name}
+                {held.namespace && <span class="quiet">in {held.namespace}</span>}
                 {isSemaphore(held) && <span class="quiet">slot {held.slot}</span>}
               </span>
             ),
@@ -88,7 +92,11 @@ export function Locks() {
           {
             name: 'Actions',
             cell: (held) => (
-              <Allowed right="read-write" on={held.name} action="keys">
+              <Allowed
+                right="read-write"
+                on={held.namespace ? `queen-locks.${held.namespace}` : held.name}
+                action="keys"
+              >
                 <button
                   type="button"
                   onClick={() => askToRelease(held, isSemaphore(held) ? `${held.name}, slot ${held.slot}` : held.name)}

@@ -61,7 +61,7 @@ export const locks = callCommand({
     const more = nextAfter === null ? '' : `, and there are more: --after '${nextAfter}'`;
     printer.say(rows.length === 0 ? 'no locks are held' : `${count(rows.length, 'holder')}${more}`);
     printer.rows(rows, {
-      LOCK: ({ name }: LockList['locks'][number]) => name,
+      LOCK: ({ name, namespace }: LockList['locks'][number]) => (namespace ? `${name} (in ${namespace})` : name),
       SLOT: ({ slot }) => slot,
       HOLDER: ({ owner }) => owner,
       SINCE: ({ since }) => age(since),

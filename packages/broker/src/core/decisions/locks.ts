@@ -94,8 +94,8 @@ export interface LockListRequest {
 }
 
 export interface LockPage {
-  /** Held slots, in the order of the bytes of their keys. */
-  readonly locks: readonly { readonly name: string; readonly holder: LockHolder }[];
+  /** Held slots, by namespace, and then in the order of the bytes of their keys. '' = no namespace. */
+  readonly locks: readonly { readonly namespace: string; readonly name: string; readonly holder: LockHolder }[];
   /** Null on the last page. */
   readonly nextAfter: string | null;
 }
@@ -212,18 +212,39 @@ function hold(
   return { ...holder, token };
 }
 
-/** A page of the slots that are held, of all locks. */
-export function listLocks(context: DecisionContext, request: LockListRequest): LockPage {
-  if (context.scope === undefined) return locksWithPrefix(context, request);
+/** A page of the slots that are held, of all locks. In `after`, a namespace and a `#` precede the key. */
+export function listLocks(context: DecisionContext, { prefix: wanted, after, limit }: LockListRequest): LockPage {
+  const [, start = '', afterKey = after] = /^([^#]*)#([^#]+#\d+)$/.exec(after ?? '') ?? [];
   const locks: LockPage['locks'][number][] = [];
-  for (const prefix of grantedPrefixes(context.scope.grants, request.prefix)) {
-    const last = locks.at(request.limit - 1);
-    if (last !== undefined) return { locks, nextAfter: lockKey(last.name, last.holder.slot) };
-    const page = locksWithPrefix(context, { ...request, prefix, limit: request.limit - locks.length });
-    locks.push(...page.locks);
-    if (page.nextAfter !== null) return { locks, nextAfter: page.nextAfter };
+  for (const { namespace, prefix } of listedRanges(context, wanted)) {
+    if (namespace < start) continue;
+    const rest = { prefix, after: namespace === start ? afterKey : null, limit: limit - locks.length };
+    const page = rest.limit > 0 ? locksWithPrefix(context, namespace, rest) : null;
+    locks.push(...(page?.locks ?? []));
+    if (page?.nextAfter === null) continue;
+    const last = locks.at(-1);
+    const [within, key] = page
+      ? [namespace, page.nextAfter]
+      : [last?.namespace, last && lockKey(last.name, last.holder.slot)];
+    return { locks, nextAfter: within ? `${within}#${key}` : (key ?? null) };
   }
   return { locks, nextAfter: null };
+}
+
+/** A token sees a lock without a namespace by its name, and any other by the namespace of its keys. */
+function listedRanges(
+  { state, tenant, scope }: DecisionContext,
+  wanted: string,
+): { namespace: string; prefix: string }[] {
+  const prefixes = scope === undefined ? [wanted] : grantedPrefixes(scope.grants, wanted);
+  const others = state.kv
+    .namespacesOf(tenant)
+    .map(({ namespace }) => namespace)
+    .filter((keys) => keys !== lockNamespace && holdsLocks(keys) && scope?.grants.allows('keys', keys) !== false);
+  return [
+    ...prefixes.map((prefix) => ({ namespace: '', prefix })),
+    ...others.map((keys) => ({ namespace: keys.slice(lockNamespace.length + 1), prefix: wanted })),
+  ];
 }
 
 /** The disjoint ranges of keys within `wanted` that a token may list, in the order of the keys. */
@@ -236,12 +257,12 @@ function grantedPrefixes(grants: Grants, wanted: string): string[] {
   return widest.sort((a, b) => (kvPlace(0, '', a) < kvPlace(0, '', b) ? -1 : 1));
 }
 
-function locksWithPrefix(context: DecisionContext, { prefix, after, limit }: LockListRequest): LockPage {
-  const operation = { op: 'getPrefix', namespace: lockNamespace, prefix, after, limit, keysOnly: false } as const;
+function locksWithPrefix(context: DecisionContext, namespace: string, request: LockListRequest): LockPage {
+  const operation = { op: 'getPrefix', namespace: lockKeysOf(namespace), ...request, keysOnly: false } as const;
   const { rows, nextAfter } = listKeys(context, operation, false);
   const locks = rows.flatMap((row) => {
     const [, name, slot] = /^([^#]+)#(\d+)$/.exec(row.key) ?? [];
-    return name === undefined ? [] : [{ name, holder: holderOf(Number(slot), row) }];
+    return name === undefined ? [] : [{ namespace, name, holder: holderOf(Number(slot), row) }];
   });
   return { locks, nextAfter };
 }

@@ -16,7 +16,14 @@ export function lockResultsJson({ results }: LockOutcome, namespace: string, tim
 }
 
 export function lockPageJson({ locks, nextAfter }: LockPage, times: Times): Json.LockList {
-  return { locks: locks.map(({ name, holder }) => ({ name, ...holderJson(holder, times) })), nextAfter };
+  return {
+    locks: locks.map(({ namespace, name, holder }) => ({
+      name,
+      ...(namespace && { namespace }),
+      ...holderJson(holder, times),
+    })),
+    nextAfter,
+  };
 }
 
 function resultJson(result: LockResult, index: number, namespace: string, times: Times): Json.LockResult {
