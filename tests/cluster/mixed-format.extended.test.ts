@@ -35,7 +35,8 @@ test('a member of the release follows what would raise the format', { skip: with
   for (const { partitionId, transactionId } of links)
     await send(client, 'POST traces', { partitionId, transactionId, traceNames: ['t'], data: 1 });
   await client.ack(links, 'dlq', 'lanemq:encrypted:x');
-  await send(client, 'DELETE resources/queues/q/partitions/erased?force=true');
+  const erase = (path: string) => client.request('DELETE', `/api/v1/resources/queues/q${path}?force=true`);
+  for (const path of ['/partitions/erased', '']) assert.match(String((await erase(path)).bytes), /traces .* upgraded/);
   const ns = { name: 'n', queue: 'q', partition: 'only-keys' };
   await send(client, 'POST kv', [{ op: 'put', ns, key: 'k', value: 1, forever: true }]);
   await send(client, 'DELETE resources/queues/q/partitions/only-keys');
@@ -46,14 +47,16 @@ test('a member of the release follows what would raise the format', { skip: with
 
   await cluster.handOver(upgraded);
   await cluster.owner([old]);
-  assert.equal((await old.operator.pop('q', { group: 'g' })).length, 1);
-  assert.match(await send(old.operator, 'GET resources/queues/q'), /"partitionsTotal":1\b/);
+  assert.equal((await old.operator.pop('q', { group: 'g', partitions: 1 })).length, 1);
+  assert.match(await send(old.operator, 'GET resources/queues/q'), /"partitionsTotal":2\b/);
   assert.match(await send(old.operator, 'GET dlq?queue=reader'), /lanemq:encrypted:x/);
 
   old.main = brokerMain;
   await old.restart();
   await cluster.ready();
   await eventually(async () => (await filterExactly()).status === 200, 60_000, 'the filter is taken');
+  assert.equal((await erase('/partitions/erased')).status, 200);
+  assert.doesNotMatch(await send(client, 'GET traces/by-name/t'), /"erased"/);
 });
 
 test('a leader of the release honours what an upgraded one has accepted', { skip: withoutNats }, async (t) => {

@@ -212,6 +212,7 @@ export {
   isGone,
   isLive,
   isWhollyExpired,
+  portableRecord,
   type Trim,
 } from './decisions/retention.ts';
 export { configuredWaitMs, isGivenUpText, retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';
@@ -266,7 +267,13 @@ export {
   type TimerOutcome,
   type TimerSchedule,
 } from './decisions/timers.ts';
-export { decideTrace, eraseLinkTraces, type TraceCommand, type TraceOutcome } from './decisions/trace.ts';
+export {
+  decideTrace,
+  eraseLinkTraces,
+  linkTracesRefusal,
+  type TraceCommand,
+  type TraceOutcome,
+} from './decisions/trace.ts';
 export { type Cut, decideTruncate, eraseRunsBefore, isBehindCut, purgeLettersBefore } from './decisions/truncation.ts';
 export { type EdgeContext, edgeContextOf } from './edges/edge-context.ts';
 export {

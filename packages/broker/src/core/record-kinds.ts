@@ -111,8 +111,7 @@ export interface SubscriptionRecord {
    */
   readonly restarted?: boolean;
   /**
-   * Of a group that is not registered: the stamp at which an idle partition was first deleted with one of its positions,
-   * or at which the group first popped a partition without getting a position there.
+   * Of a group that is not registered: the stamp at which an idle partition was first deleted with one of its positions.
    * Where it has no position, the group starts no later than this. Releases before 0.7 ignore it.
    */
   readonly positionDroppedUs?: number;
@@ -290,6 +289,13 @@ export interface TraceRecord {
 /** Removes the traces of these partitions whose `origin` is not known. */
 export interface LinkTracesErasedRecord {
   readonly pids: readonly number[];
+}
+
+/** Retention begins or ceases to wait for an unregistered group in the partitions whose names have this hash. */
+export interface AwaitedNameRecord {
+  readonly subscription: number;
+  readonly nameHash: number;
+  readonly isAwaited: boolean;
 }
 
 /** From here on, records may use what this version of the data adds. */
@@ -543,6 +549,7 @@ export const recordType = {
   truncated: json<TruncatedRecord>(61),
   format: json<FormatRecord>(62),
   linkTracesErased: json<LinkTracesErasedRecord>(63),
+  awaitedName: json<AwaitedNameRecord>(64),
   cut: json<CutRecord>(71),
   tierUpload: json<TierUploadRecord>(72),
   tiered: json<TieredRecord>(73),

@@ -21,6 +21,7 @@ import { inertFault, optionFaults, sinkHoldRefusal } from './option-faults.ts';
 import type { Refusal } from './outcomes.ts';
 import { joinPools, keepPools } from './pools.ts';
 import { oneQueue, tooManyRefusal } from './quota.ts';
+import { portableRecord } from './retention.ts';
 import { eraseLinkTraces } from './trace.ts';
 
 export interface ConfigureCommand {
@@ -137,7 +138,7 @@ export function decideConfigure(
   if (command.isStrict && faults.length > 0)
     return { ok: false, code: 'bad_request', message: `nothing was changed: ${faults.join('. ')}` };
   const isFirstSeparator = options['accountSeparator'] !== undefined && !existing?.accountSeparator;
-  const groups = isMadeAnew ? named.subscriptions.map((each) => each.record()) : [];
+  const groups = isMadeAnew ? named.subscriptions.map((each) => portableRecord(context, each)) : [];
   if (isMadeAnew) {
     keepFilters(context, named);
     journal.queueDeleted({ number: named.number });

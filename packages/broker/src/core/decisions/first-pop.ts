@@ -66,7 +66,7 @@ export function decideArrival(context: DecisionContext, command: PopCommand): Re
   if (skipped !== null || target.kind !== 'partition' || command.where) return skipped;
   const queue = findQueue(context, target.queue)?.forGroup(group);
   // The default group starts with the oldest message anyway, but retention must know that it reads.
-  const needsRecord = group !== defaultGroup || (queue?.keptFinishedUs ?? 0) > 0;
+  const needsRecord = group !== defaultGroup || queue !== undefined;
   if (!needsRecord || queue?.subscription(group) !== undefined || followsQueen(context)) return null;
   const refused =
     nameRefusal(command.queueBytes, Math.max(command.groupBytes, target.partitionBytes.length), 'consumerGroup') ??

@@ -18,8 +18,7 @@ import { notePool } from './pools.ts';
 import type { PopCommand, PopDecision, PopTarget } from './pop-command.ts';
 import { PopResponse } from './pop-response.ts';
 import { tooManyRefusal } from './quota.ts';
-import { isBeyondAwaitedNames, mayHaveMissed, noteAwaitedName } from './retention.ts';
-import { partitionElsewhere } from './spread.ts';
+import { awaitName, forgetName, mayHaveMissed } from './retention.ts';
 import { passedOver, register, requestedStart, startOf, subscribe } from './subscribe.ts';
 
 type PartitionTarget = PopTarget & { readonly kind: 'partition' };
@@ -111,21 +110,16 @@ class Pop {
     if (known !== undefined && 'ok' in known) return known;
     if (known !== undefined) this.#notePoll(known);
     const { partitionHash, partitionBytes: name } = target;
-    const found = this.#context.state.partitions.find(queue.number, partitionHash, name, 0, name.length);
-    const needsPosition = known !== undefined && this.#isAwaited(known) && isBeyondAwaitedNames(known, partitionHash);
-    const slot = found < 0 && needsPosition ? this.#createPartition(queue, target) : found;
-    if (typeof slot !== 'number') return slot;
-    if (found >= 0) this.#noteExpired(queue, found);
+    const slot = this.#context.state.partitions.find(queue.number, partitionHash, name, 0, name.length);
+    if (slot >= 0) this.#noteExpired(queue, slot);
     const subscription = slot < 0 ? (known ?? null) : this.#join(queue, known, slot);
     if (subscription !== null && 'ok' in subscription) return subscription;
     if (subscription !== null && slot >= 0) {
       this.#claimPartition(subscription, slot);
-      if (needsPosition || (!subscription.registered && queue.hasForgettableJobs))
-        this.#ensurePosition(subscription, slot);
+      if (!subscription.registered && queue.hasForgettableJobs) this.#ensurePosition(subscription, slot);
     }
-    // Retention may be turned on before the group's next pop.
-    if (subscription !== null && !needsPosition && this.#popsByName(subscription))
-      this.#noteName(subscription, target, slot);
+    const refusal = subscription && this.#noteName(subscription, target, slot);
+    if (refusal !== null) return refusal;
     return this.#decision(this.#outcome(target.queue, queue, subscription), subscription);
   }
 
@@ -305,11 +299,6 @@ class Pop {
     schedule.setLoading(row);
   }
 
-  /** True for an unregistered group for which retention must wait in the partitions that it pops. */
-  #isAwaited(subscription: Subscription): boolean {
-    return this.#popsByName(subscription) && subscription.queue.keptFinishedUs > 0;
-  }
-
   /** True for an unregistered group whose start has passed. */
   #popsByName(subscription: Subscription): boolean {
     const context = this.#context;
@@ -317,33 +306,26 @@ class Pop {
     return startOf(context, subscription, this.#command).sinceUs <= context.nowUs;
   }
 
-  /** Returns its slot. */
-  #createPartition(queue: Queue, { partitionHash, partitionBytes: name }: PartitionTarget): number | Refusal {
-    const { state, journal, tenant, nowUs } = this.#context;
-    const refusal =
-      partitionElsewhere(state, queue, name, 0, name.length) ??
-      tooManyRefusal(state.tenants, tenant, { partitions: 1, positions: queue.registrations + 1 });
-    if (refusal !== null) return refusal;
-    journal.partition(state.nextPid, queue.number, nowUs, partitionHash, name, 0, name.length);
-    return state.partitions.find(queue.number, partitionHash, name, 0, name.length);
-  }
-
   /** Tells an unregistered group what it may have missed in partitions that it pops for the first time. Default: all. */
   #noteExpired(queue: Queue | undefined, only?: number): void {
     if (!queue?.keptFinishedUs) return;
     const subscription = queue.subscription(this.#command.group);
-    if (subscription === undefined || !this.#isAwaited(subscription)) return;
+    if (subscription === undefined || !this.#popsByName(subscription)) return;
     const isMissed = (slot: number): boolean => mayHaveMissed(this.#context, subscription, slot);
     const slot = (only === undefined ? queue.slots.subarray(0, queue.slotCount) : Int32Array.of(only)).find(isMissed);
     if (slot === undefined) return;
     this.#response.expiredIn ??= { queue: queue.name, partition: this.#context.state.partitions.nameText(slot) };
   }
 
-  #noteName(subscription: Subscription, { partitionHash }: PartitionTarget, slot: number): void {
+  /** Also without retention, which may be turned on before the group's next pop. A pop that has claimed something is never refused. */
+  #noteName(subscription: Subscription, { partitionHash }: PartitionTarget, slot: number): Refusal | null {
     const context = this.#context;
     const { state, schedule } = context;
-    const hasPosition = slot >= 0 && state.cursors.isPlaced(schedule.rowOf(subscription, slot));
-    noteAwaitedName(context, subscription, partitionHash, hasPosition);
+    if (!this.#popsByName(subscription)) return null;
+    if (slot < 0 || !state.cursors.isPlaced(schedule.rowOf(subscription, slot)))
+      return this.#response.missing.length > 0 ? null : awaitName(context, subscription, partitionHash);
+    forgetName(context, subscription, partitionHash);
+    return null;
   }
 
   // The result

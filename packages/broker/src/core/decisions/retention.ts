@@ -11,6 +11,8 @@
 
 import { lastJobOffset } from '../job-options/job-progress.ts';
 import { endedThrough } from '../jobs/forgetting.ts';
+import { awaitedNameBytes } from '../kinds/awaited-names.ts';
+import { mayRaiseFormat, raiseFormat } from '../kinds/data-format.ts';
 import { dutiesOf } from '../kinds/state-kinds.ts';
 import { heldSinceUs } from '../links/holds.ts';
 import type { OriginPlace } from '../links/link-records.ts';
@@ -20,11 +22,14 @@ import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
+import { type Refusal, refusal } from './outcomes.ts';
 import { forgetProgress } from './results.ts';
 
 const partitionRows = dutiesOf('partitionDeletion');
 /** Bounds `droppedNameHashes`, which is part of the group's record. */
 const droppedNamesMax = 32;
+/** Half of what a Set can hold. */
+const awaitedNamesMax = 2 ** 23;
 
 /** The rule by which appends of a partition expire now. One object, reused for every partition. */
 export interface ExpiryRule {
@@ -89,7 +94,10 @@ export function completedRule(
   for (const subscription of queue.subscriptions) {
     if (placed.has(subscription)) continue;
     // A group without a position here has consumed none of the records that it is to get.
-    rule.completedUntilUs = Math.min(rule.completedUntilUs, promisedFromUs(subscription, partitions.nameHash(slot)));
+    rule.completedUntilUs = Math.min(
+      rule.completedUntilUs,
+      promisedFromUs(state, subscription, partitions.nameHash(slot)),
+    );
   }
   // Records that no group or reader ever consumed are kept.
   rule.completedThrough = isConsumed || isRead(queue, partitions.lastStampUs[slot]) ? lowest : -1;
@@ -108,53 +116,60 @@ export function completedRule(
 }
 
 /** The stamp from which the group gets every message of a partition in which it has no position; Infinity = each pop decides. */
-function promisedFromUs(subscription: Subscription, nameHash: number): number {
-  const { registered, mode, sinceUs, positionDroppedUs, droppedNameHashes } = subscription;
+function promisedFromUs({ awaitedNames }: BrokerState, subscription: Subscription, nameHash: number): number {
+  const { number, registered, mode, sinceUs, positionDroppedUs, droppedNameHashes } = subscription;
   if (registered) return mode === 'all' ? 0 : sinceUs;
+  if (awaitedNames.get(number)?.has(nameHash)) return 0;
   return droppedNameHashes === null || droppedNameHashes.includes(nameHash)
     ? positionDroppedUs
     : Number.POSITIVE_INFINITY;
 }
 
-/** The group's record after its position was deleted with the partition of this name. */
-function withDroppedPosition(subscription: Subscription, nameHash: number, nowUs: number): SubscriptionRecord {
+/** The group's record after its positions were deleted with the partitions of these names. */
+function withDroppedPositions(subscription: Subscription, names: Iterable<number>, nowUs: number): SubscriptionRecord {
   const { droppedNameHashes = [], positionDroppedUs = nowUs, ...record } = subscription.record();
-  const hashes = [...droppedNameHashes, nameHash];
+  const hashes = [...droppedNameHashes, ...names];
   return { ...record, positionDroppedUs, ...(hashes.length <= droppedNamesMax && { droppedNameHashes: hashes }) };
 }
 
-/**
- * After a pop by name. A missing or empty partition gives an unregistered group no position, so retention waits for the group
- * there by the name, as after a deletion, until it has one. Once the list overflows, retention waits in every partition,
- * so a pop avoids that where it can: see `isBeyondAwaitedNames`.
- */
-export function noteAwaitedName(
-  { journal, nowUs }: DecisionContext,
-  subscription: Subscription,
-  nameHash: number,
-  hasPosition: boolean,
-): void {
-  const { positionDroppedUs, droppedNameHashes: names } = subscription;
-  if (names === null && Number.isFinite(positionDroppedUs)) return;
-  if (hasPosition !== (names?.includes(nameHash) ?? false)) return;
-  if (hasPosition) {
-    const { droppedNameHashes = [], positionDroppedUs: _, ...record } = subscription.record();
-    const others = droppedNameHashes.filter((hash) => hash !== nameHash);
-    journal.subscription({ ...record, ...(others.length > 0 && { positionDroppedUs, droppedNameHashes: others }) });
-  } else journal.subscription(withDroppedPosition(subscription, nameHash, nowUs));
+/** The record from which a group is made anew, also in another shard. Its awaited names travel in it. */
+export function portableRecord({ state, nowUs }: DecisionContext, subscription: Subscription): SubscriptionRecord {
+  const names = state.awaitedNames.get(subscription.number);
+  return names === undefined ? subscription.record() : withDroppedPositions(subscription, names, nowUs);
 }
 
-/** Before the partition is deleted with its positions. Retention goes on waiting for the groups that pop it by name. */
+/** Makes retention wait for an unregistered group in a partition in which it has no position. */
+export function awaitName(context: DecisionContext, { number }: Subscription, nameHash: number): Refusal | null {
+  const { state, journal } = context;
+  const names = state.awaitedNames.get(number);
+  if (names?.has(nameHash) || !mayRaiseFormat(state)) return null;
+  if ((names?.size ?? 0) >= awaitedNamesMax)
+    return refusal(
+      'conflict',
+      `the group waits for ${awaitedNamesMax} missing partitions: delete it, or pop the queue`,
+    );
+  const pressure = state.tenants.memory.admit(awaitedNameBytes, 0, true);
+  if (pressure !== null) return pressure;
+  raiseFormat(context);
+  journal.awaitedName({ subscription: number, nameHash, isAwaited: true });
+  return null;
+}
+
+/** The group has a position in that partition now. */
+export function forgetName({ state, journal }: DecisionContext, { number }: Subscription, nameHash: number): void {
+  if (state.awaitedNames.get(number)?.has(nameHash))
+    journal.awaitedName({ subscription: number, nameHash, isAwaited: false });
+}
+
+/** Before the partition is erased with its positions. Retention goes on waiting for the groups that pop it by name. */
 export function awaitByName(context: DecisionContext, slot: number): void {
-  const { state, nowUs } = context;
+  const { state, journal, nowUs } = context;
+  const nameHash = state.partitions.nameHash(slot);
   for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
-    if (!subscription.registered) noteAwaitedName(context, subscription, state.partitions.nameHash(slot), false);
+    // An erasure is never refused, so without room for the name it takes the bounded form.
+    if (!subscription.registered && awaitName(context, subscription, nameHash) !== null)
+      journal.subscription(withDroppedPositions(subscription, [nameHash], nowUs));
   }
-}
-
-/** True if this name would overflow the list. A position in the partition makes retention wait only there. */
-export function isBeyondAwaitedNames({ droppedNameHashes: names }: Subscription, nameHash: number): boolean {
-  return names !== null && names.length >= droppedNamesMax && !names.includes(nameHash);
 }
 
 /**
@@ -165,7 +180,7 @@ export function mayHaveMissed({ state, nowUs }: DecisionContext, subscription: S
   const { partitions, cursors, timeline, truncatedBefore } = state;
   if (partitions.logStart[slot] <= (truncatedBefore.get(partitions.pid[slot]) ?? 0)) return false;
   const row = cursors.find(partitions.firstCursor[slot], subscription.number);
-  if ((row >= 0 && cursors.isPlaced(row)) || promisedFromUs(subscription, partitions.nameHash(slot)) <= nowUs)
+  if ((row >= 0 && cursors.isPlaced(row)) || promisedFromUs(state, subscription, partitions.nameHash(slot)) <= nowUs)
     return false;
   const removedUs = partitions.oldestStampUs(slot) || partitions.lastStampUs[slot];
   const sinceUs = Math.max(subscription.sinceUs, subscription.createdAtUs);
@@ -179,7 +194,7 @@ function groupsNeedingPosition(state: BrokerState, slot: number, nowUs: number):
   for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
     const subscription = cursors.isPlaced(row) ? state.subscriptionOf(row) : undefined;
     if (subscription === undefined) continue;
-    if (promisedFromUs(subscription, partitions.nameHash(slot)) > nowUs) groups.push(subscription);
+    if (promisedFromUs(state, subscription, partitions.nameHash(slot)) > nowUs) groups.push(subscription);
   }
   return groups;
 }
@@ -308,7 +323,9 @@ export function decideCleanup(
     if (state.partitions.queueNumber[slot] !== queue.number) continue;
     if (!isAbandoned(state, slot, nowUs, idleUs)) continue;
     pids.push(state.partitions.pid[slot]);
-    awaitByName(context, slot);
+    for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
+      journal.subscription(withDroppedPositions(subscription, [state.partitions.nameHash(slot)], nowUs));
+    }
   }
   if (pids.length === 0) return pids;
   pids.sort((a, b) => a - b);

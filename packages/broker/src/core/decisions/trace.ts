@@ -1,5 +1,5 @@
 /** Recording and erasing traces: the notes of consumers about messages. */
-import { raiseFormat } from '../kinds/data-format.ts';
+import { mayRaiseFormat, raiseFormat } from '../kinds/data-format.ts';
 import type { OriginPlace } from '../links/link-records.ts';
 import { isErased } from '../state/erased.ts';
 import type { Queue } from '../state/queue.ts';
@@ -66,8 +66,22 @@ export function decideTrace(
  * @param pids the partitions of those records; null = all
  */
 export function eraseLinkTraces(context: DecisionContext, queue: Queue, pids: readonly number[] | null): void {
-  if (queue.linkHolds.length === 0) return;
-  const { state, journal } = context;
+  const linking = linkingPids(context, queue, pids);
+  if (linking.length > 0 && raiseFormat(context)) context.journal.linkTracesErased({ pids: linking });
+}
+
+/** Before an erasure in `queue` changes anything. A member of 0.10 could not follow `eraseLinkTraces`, so the traces would stay. */
+export function linkTracesRefusal(context: DecisionContext, queue: Queue | undefined): Refusal | null {
+  if (queue === undefined || mayRaiseFormat(context.state) || linkingPids(context, queue, null).length === 0)
+    return null;
+  return refusal(
+    'retry',
+    `traces of links to ${queue.name} can be erased once all brokers are upgraded: try again then`,
+  );
+}
+
+function linkingPids({ state }: DecisionContext, queue: Queue, pids: readonly number[] | null): number[] {
+  if (queue.linkHolds.length === 0) return [];
   const names = pids && new Set(pids.map((pid) => state.partitions.nameText(state.slotOf(pid))));
   const mayLink = (pid: number): boolean => {
     const slot = pid === 0 ? -1 : state.slotOf(pid);
@@ -79,6 +93,5 @@ export function eraseLinkTraces(context: DecisionContext, queue: Queue, pids: re
     );
   };
   const unknown = state.traces.of(queue.tenant).filter(({ origin }) => origin === undefined);
-  const linking = [...new Set(unknown.map(({ pid }) => pid))].filter(mayLink);
-  if (linking.length > 0 && raiseFormat(context)) journal.linkTracesErased({ pids: linking });
+  return [...new Set(unknown.map(({ pid }) => pid))].filter(mayLink);
 }

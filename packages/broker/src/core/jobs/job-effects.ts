@@ -19,7 +19,7 @@ type Unrelated =
   | `${'kv' | 'timer' | 'tier' | 'tenant' | 'trace' | 'request' | 'ephemeral'}${string}`
   | ('genesis' | 'forked' | 'cut' | 'clock' | 'switched' | 'audit' | 'placement' | 'account' | 'queue')
   | ('subscription' | 'positionNoted' | 'partition' | 'partitionPaused' | 'partitionRate' | 'dueRecord')
-  | ('route' | 'bracketRoute' | 'hold' | 'backfill' | 'pin' | 'linkTracesErased' | 'format')
+  | ('route' | 'bracketRoute' | 'hold' | 'backfill' | 'pin' | 'linkTracesErased' | 'format' | 'awaitedName')
   | ('logRun' | 'logAwaited' | 'logsDropped' | 'attempt' | 'lastError' | 'endMark')
   // These end in `partitionsDeleted` or `released`.
   | ('partitionDeleted' | 'partitionsErased' | 'redrivesForgotten');

@@ -3,6 +3,7 @@ import { edgeTables } from '../edges/edge-kind.ts';
 import type { RecordHandlers } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { auditEntries } from './audit-entries.ts';
+import { awaitedNames } from './awaited-names.ts';
 import { dataFormat } from './data-format.ts';
 import { ephemeralDeclarations } from './ephemeral-declarations.ts';
 import { idempotencyKeys } from './idempotency-keys.ts';
@@ -32,6 +33,7 @@ const kinds = [
   jobOptions,
   truncations,
   dataFormat,
+  awaitedNames,
 ] as const;
 
 export const stateKinds: readonly StateKind[] = kinds;

@@ -164,6 +164,8 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   /** Keys with their values; names as in `kvPlace`. */
   readonly kv = new KvTable();
   readonly positionNotes = new PositionNotes();
+  /** By subscription number: see kinds/awaited-names.ts. */
+  readonly awaitedNames = new Map<number, Set<number>>();
   /** Messages that are pushed later. */
   readonly timers = new TimerTable();
   /** Declared ephemeral queues. What they hold is in memory alone. */
@@ -654,6 +656,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
       this.nextSubscriptionNumber = Math.max(this.nextSubscriptionNumber, record.number + 1);
       this.observer?.subscriptionAdded(subscription);
     }
+    if (record.registered) this.awaitedNames.delete(record.number);
     // A new group that is not registered counts only where it gets a position.
     if (existing !== undefined || record.registered) {
       const fromUs = existing === undefined && record.mode !== 'all' ? record.sinceUs : 0;
@@ -690,6 +693,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     this.#countSubscription(subscription, -1);
     queue.owner.metadataBytes -= this.positionNotes.forget(number);
     this.subscriptions.delete(number);
+    this.awaitedNames.delete(number);
     this.revisits.forget(number);
   }
 

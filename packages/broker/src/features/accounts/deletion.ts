@@ -9,6 +9,7 @@ import {
   dependentsOf,
   findQueue,
   hasReadersRefusal,
+  linkTracesRefusal,
   type NeedsLoad,
   namesakeIn,
   needsLoad,
@@ -60,9 +61,11 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
       if (refusal !== null) return refusal;
       if (this.#readers === null) {
         const table = context.schedule.accounts.tableOf(queue);
-        this.#readers = table?.partitions[table.named(account)] ? dependentsOf(context, queue) : [];
+        const hasPartitions = Boolean(table?.partitions[table.named(account)]);
+        this.#readers = hasPartitions ? dependentsOf(context, queue) : [];
         const hasReaders = hasReadersRefusal(name, dryRun || force ? [] : this.#readers);
-        if (hasReaders !== null) return hasReaders;
+        const refused = hasReaders ?? (dryRun || !hasPartitions ? null : linkTracesRefusal(context, queue));
+        if (refused !== null) return refused;
       }
       const batch = this.#nextBatch(queue);
       const step = batch === null ? this.#finish(queue) : this.#take(queue, batch);

@@ -2,7 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import type { GroupFilter, SubscriptionRecord } from '../../core/mod.ts';
-import { decideReplaceFilter, findQueue } from '../../core/mod.ts';
+import { decideReplaceFilter, findQueue, portableRecord } from '../../core/mod.ts';
 import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import { missingIn, sum } from '../../routing/merge/combine.ts';
 import { type Input, kernelCalls, type Output } from '../../routing/operations.ts';
@@ -120,7 +120,10 @@ export const watchReady: Operation<Input<'watchReady'>, Output<'watchReady'>> = 
 export const registrations: Operation<string, readonly SubscriptionRecord[]> = {
   peer: kernelCalls.registrations.peer,
   run: (session, queue, reply) =>
-    session.decide(() => findQueue(session.context, queue)?.subscriptions.map((each) => each.record()) ?? [], reply),
+    session.decide(
+      () => findQueue(session.context, queue)?.subscriptions.map((each) => portableRecord(session.context, each)) ?? [],
+      reply,
+    ),
 };
 
 export const adopt: Operation<Input<'adopt'>, object> = {

@@ -8,6 +8,7 @@ import {
   dependentsOf,
   findQueue,
   hasReadersRefusal,
+  linkTracesRefusal,
   type NeedsLoad,
   needsLoad,
   passTime,
@@ -49,7 +50,9 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
     if (dryRun) this.#rows.count(context, scope);
     else {
       // Once rows are gone, a refusal would be untrue.
-      const refusal = this.changed ? null : hasReadersRefusal(name, force ? [] : readers);
+      const refusal = this.changed
+        ? null
+        : (hasReadersRefusal(name, force ? [] : readers) ?? linkTracesRefusal(context, slot < 0 ? undefined : queue));
       if (refusal !== null) return refusal;
       if (!this.#rows.delete(context, scope)) {
         this.changed = true;

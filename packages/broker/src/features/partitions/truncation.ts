@@ -12,6 +12,7 @@ import {
   hasReadersRefusal,
   isBehindCut,
   LinkRelease,
+  linkTracesRefusal,
   type NeedsLoad,
   needsLoad,
   purgeLettersBefore,
@@ -67,7 +68,8 @@ export class Truncation extends SlicedOperation<PartitionTruncation> {
     if ('ok' in found) return found;
     const cuts = found.filter(isNew);
     // Once rows are gone, a refusal would be untrue.
-    const refused = force || this.changed ? null : this.#unlessPassed(queue, cuts);
+    const unpassed = force || this.changed ? null : this.#unlessPassed(queue, cuts);
+    const refused = unpassed ?? (this.changed ? null : linkTracesRefusal(context, queue));
     if (refused !== null) return refused;
     this.changed = true;
     const letters = cuts.reduce((sum, cut) => sum + purgeLettersBefore(context, cut, lettersPerSlice), 0);

@@ -7,6 +7,7 @@ import {
   findQueue,
   hasReadersRefusal,
   LinkRelease,
+  linkTracesRefusal,
   type NeedsLoad,
   needsLoad,
   type Refusal,
@@ -50,6 +51,9 @@ class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
     // A later coordinator has fenced the queue, and relies on whether it exists now.
     if (placements.isStale(this.caller))
       return { ...refusals.outcomeUnknown, message: 'the deletion was interrupted: send it again' };
+    const { context } = this.#session;
+    const refusal = this.changed ? null : linkTracesRefusal(context, findQueue(context, this.#queue));
+    if (refusal !== null) return refusal;
     const timers = this.#timerCount;
     const released = this.#deleteRows();
     if (released === 'done') {

@@ -123,6 +123,7 @@ export const seals: { readonly [Name in Kind]: Seal<Name> | typeof noValue } = {
   truncated: noValue,
   format: noValue,
   linkTracesErased: noValue,
+  awaitedName: noValue,
   cut: noValue,
   tierUpload: noValue,
   tiered: noValue,

@@ -95,21 +95,40 @@ for (const [cause, prepare] of Object.entries(withoutPosition)) {
       const broker = await new HttpMachine().start();
       const names = Array.from({ length }, (_, i) => `p${i}`);
       await prepare(broker, names);
-      await broker.call('POST', 'push', { items: itemsFor(names, 2) });
-      for (const _ of names) await broker.ack(await broker.pop('q', { consumerGroup: 'fast', partitions: 1 }));
+      await broker.call('POST', 'push', { items: itemsFor([...names, 'other'], 2) });
+      for (const _ of [...names, 'other'])
+        await broker.ack(await broker.pop('q', { consumerGroup: 'fast', partitions: 1 }));
       await broker.pass(400);
       for (const name of names) assert.equal((await broker.pop(`q/partition/${name}`)).length, 1, name);
+      assert.deepEqual(await broker.pop('q/partition/other'), [], 'retention does not wait elsewhere');
     });
   }
 }
 
 it('retention waits for the default group in a missing partition that it has popped', async () => {
   const broker = await new HttpMachine().start();
-  await broker.configure('q', { completedRetentionSeconds: 1 });
+  await broker.configure('q');
   const pop = () => broker.send('GET', 'pop/queue/q/partition/p');
   assert.equal((await pop()).status, 204);
+  await broker.configure('q', { completedRetentionSeconds: 1 });
   await broker.call('POST', 'push', { items: [{ queue: 'q', partition: 'p', payload: { n: 1 } }] });
   await broker.ack(await broker.pop('q', { consumerGroup: 'fast' }));
   await broker.pass(400);
   assert.equal((await pop()).status, 200);
+});
+
+it('the names that a group awaits outlast a snapshot, and create no partitions', async () => {
+  const broker = await new HttpMachine().start();
+  await broker.configure('q', { completedRetentionSeconds: 1 });
+  // Enough records for a snapshot.
+  for (let i = 0; i < 1000; i++) await broker.pop(`q/partition/p${i}`);
+  await broker.pass(10);
+  assert.equal((await broker.call<{ partitionsTotal: number }>('GET', 'resources/queues/q')).partitionsTotal, 0);
+  broker.cutPower();
+  await broker.start();
+  await broker.call('POST', 'push', { items: itemsFor(['p0', 'other'], 1) });
+  await broker.ack(await broker.pop('q', { consumerGroup: 'fast', partitions: 2 }));
+  await broker.pass(400);
+  assert.equal((await broker.pop('q/partition/p0')).length, 1);
+  assert.deepEqual(await broker.pop('q/partition/other'), []);
 });
