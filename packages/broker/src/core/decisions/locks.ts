@@ -212,21 +212,22 @@ function hold(
   return { ...holder, token };
 }
 
-/** A page of the slots that are held, of all locks. In `after`, a namespace and a `#` precede the key. */
+function cursorOf(namespace: string, key: string): string {
+  return namespace === '' ? key : `${namespace}#${key}`;
+}
+
+/** A page of the slots that are held, of all locks. */
 export function listLocks(context: DecisionContext, { prefix: wanted, after, limit }: LockListRequest): LockPage {
   const [, start = '', afterKey = after] = /^([^#]*)#([^#]+#\d+)$/.exec(after ?? '') ?? [];
   const locks: LockPage['locks'][number][] = [];
   for (const { namespace, prefix } of listedRanges(context, wanted)) {
     if (namespace < start) continue;
+    const last = locks.at(limit - 1);
+    if (last !== undefined) return { locks, nextAfter: cursorOf(last.namespace, lockKey(last.name, last.holder.slot)) };
     const rest = { prefix, after: namespace === start ? afterKey : null, limit: limit - locks.length };
-    const page = rest.limit > 0 ? locksWithPrefix(context, namespace, rest) : null;
-    locks.push(...(page?.locks ?? []));
-    if (page?.nextAfter === null) continue;
-    const last = locks.at(-1);
-    const [within, key] = page
-      ? [namespace, page.nextAfter]
-      : [last?.namespace, last && lockKey(last.name, last.holder.slot)];
-    return { locks, nextAfter: within ? `${within}#${key}` : (key ?? null) };
+    const page = locksWithPrefix(context, namespace, rest);
+    locks.push(...page.locks);
+    if (page.nextAfter !== null) return { locks, nextAfter: cursorOf(namespace, page.nextAfter) };
   }
   return { locks, nextAfter: null };
 }
