@@ -55,8 +55,13 @@ test('a member of the release follows what would raise the format', { skip: with
   await old.restart();
   await cluster.ready();
   await eventually(async () => (await filterExactly()).status === 200, 60_000, 'the filter is taken');
+  const isTraced = async (name: string): Promise<boolean> => {
+    const { transactionId } = links.find(({ partition }) => partition === name);
+    return (await send(client, 'GET traces/by-name/t')).includes(transactionId);
+  };
+  assert.ok(await isTraced('erased'));
   assert.equal((await erase('/partitions/erased')).status, 200);
-  assert.doesNotMatch(await send(client, 'GET traces/by-name/t'), /"erased"/);
+  assert.deepEqual([await isTraced('erased'), await isTraced('p')], [false, true]);
 });
 
 test('a leader of the release honours what an upgraded one has accepted', { skip: withoutNats }, async (t) => {

@@ -393,6 +393,19 @@ describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
     assert.equal((await stage.client.locks.get('nightly-report')).held, false);
   });
 
+  it('a lock in a namespace is released, and its namesake is not', async () => {
+    const lock = { name: 'export', namespace: 'billing' };
+    await stage.client.locks.batch([{ op: 'acquire', ...lock, ttlSeconds: 3600 }]);
+    const plain = await stage.client.locks.acquire('export', { ttl: '1h' });
+    await stage.show('#/keys', async (page) => {
+      await page.getByRole('row', { name: 'in billing' }).getByRole('button', { name: 'Release' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Release the lock' }).click();
+      await page.getByRole('status').getByText('is released').waitFor();
+    });
+    assert.equal((await stage.client.locks.batch([{ op: 'get', ...lock }]))[0].held, false);
+    assert.ok((await stage.client.locks.release('export', plain)).released);
+  });
+
   it('a message leads to its trace', async () => {
     const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
     await stage.client.queue('orders').partition('traced').push({ order: 1 }, { headers: { traceparent } });
