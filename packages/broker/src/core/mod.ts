@@ -212,7 +212,8 @@ export {
   isGone,
   isLive,
   isWhollyExpired,
-  portableRecord,
+  type PortableGroup,
+  portableGroups,
   type Trim,
 } from './decisions/retention.ts';
 export { configuredWaitMs, isGivenUpText, retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';

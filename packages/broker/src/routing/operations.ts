@@ -5,10 +5,10 @@ import {
   type AppliedRequest,
   type GroupStart,
   type PlacementInventory,
+  type PortableGroup,
   type PushItems,
   type PushOutcome,
   pushHash,
-  type SubscriptionRecord,
   type SwitchesRecord,
   type TenantPlacements,
 } from '../core/mod.ts';
@@ -205,12 +205,12 @@ export const kernelCalls = {
   seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
   introduce: { peer: idempotent<GroupOnQueue & { readonly start?: GroupStart }, object>('introduce') },
   watchReady: { peer: read<ReadyWatchRequest, ReadyWatchOutcome>('watchReady') },
-  registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },
+  registrations: { peer: read<string, readonly PortableGroup[]>('registrations') },
   adopt: {
     peer: idempotent<
       {
         readonly queue: string;
-        readonly records: readonly SubscriptionRecord[];
+        readonly records: readonly PortableGroup[];
         readonly deletedFilters?: readonly string[];
       },
       object

@@ -12,7 +12,6 @@ import {
 } from '@lanemq/protocol';
 import { planRoute, type ReadingChange } from '../links/routes.ts';
 import { labelKey } from '../readiness/labels.ts';
-import type { SubscriptionRecord } from '../record-kinds.ts';
 import { defaultOptions, type Queue } from '../state/queue.ts';
 import { accountOptionsRefusal, accountRecord } from './accounts.ts';
 import { type DecisionContext, findQueue, nameRefusal, passTime } from './decision.ts';
@@ -21,7 +20,7 @@ import { inertFault, optionFaults, sinkHoldRefusal } from './option-faults.ts';
 import type { Refusal } from './outcomes.ts';
 import { joinPools, keepPools } from './pools.ts';
 import { oneQueue, tooManyRefusal } from './quota.ts';
-import { portableRecord } from './retention.ts';
+import { type PortableGroup, portableGroups, writeAwaitedName } from './retention.ts';
 import { eraseLinkTraces } from './trace.ts';
 
 export interface ConfigureCommand {
@@ -138,7 +137,8 @@ export function decideConfigure(
   if (command.isStrict && faults.length > 0)
     return { ok: false, code: 'bad_request', message: `nothing was changed: ${faults.join('. ')}` };
   const isFirstSeparator = options['accountSeparator'] !== undefined && !existing?.accountSeparator;
-  const groups = isMadeAnew ? named.subscriptions.map((each) => portableRecord(context, each)) : [];
+  const groups = isMadeAnew ? portableGroups(context, named) : [];
+  if (!Array.isArray(groups)) return groups;
   if (isMadeAnew) {
     keepFilters(context, named);
     journal.queueDeleted({ number: named.number });
@@ -200,20 +200,19 @@ function withAccountDefaults(command: ConfigureCommand, queue: Queue | undefined
 }
 
 /** Gives an empty spread queue the groups that it had before it was spread. */
-export function adoptGroups(
-  { state, journal, nowUs }: DecisionContext,
-  queue: Queue,
-  groups: readonly SubscriptionRecord[],
-): void {
-  for (const record of groups) {
+export function adoptGroups(context: DecisionContext, queue: Queue, groups: readonly PortableGroup[]): void {
+  const { state, journal, nowUs } = context;
+  for (const { awaitedNames = [], ...record } of groups) {
+    const number = queue.subscription(record.group)?.number ?? state.nextSubscriptionNumber;
     journal.subscription({
       ...record,
-      number: queue.subscription(record.group)?.number ?? state.nextSubscriptionNumber,
+      number,
       queueNumber: queue.number,
       // Timestamps from another shard can be slightly ahead, and the group must get the very next push.
       sinceUs: record.mode === 'new' ? Math.min(record.sinceUs, nowUs) : record.sinceUs,
       createdAtUs: Math.min(record.createdAtUs, nowUs),
     });
+    for (const nameHash of awaitedNames) writeAwaitedName(context, number, nameHash);
   }
 }
 

@@ -30,6 +30,8 @@ const partitionRows = dutiesOf('partitionDeletion');
 const droppedNamesMax = 32;
 /** Half of what a Set can hold. */
 const awaitedNamesMax = 2 ** 23;
+/** Of a queue that is being spread. Each shard writes them all in one entry. */
+const portableNamesMax = 100_000;
 
 /** The rule by which appends of a partition expire now. One object, reused for every partition. */
 export interface ExpiryRule {
@@ -125,22 +127,40 @@ function promisedFromUs({ awaitedNames }: BrokerState, subscription: Subscriptio
     : Number.POSITIVE_INFINITY;
 }
 
-/** The group's record after its positions were deleted with the partitions of these names. */
-function withDroppedPositions(subscription: Subscription, names: Iterable<number>, nowUs: number): SubscriptionRecord {
+/** The group's record after its position was deleted with the partition of this name. */
+function withDroppedPosition(subscription: Subscription, nameHash: number, nowUs: number): SubscriptionRecord {
   const { droppedNameHashes = [], positionDroppedUs = nowUs, ...record } = subscription.record();
-  const hashes = [...droppedNameHashes, ...names];
+  const hashes = [...droppedNameHashes, nameHash];
   return { ...record, positionDroppedUs, ...(hashes.length <= droppedNamesMax && { droppedNameHashes: hashes }) };
 }
 
-/** The record from which a group is made anew, also in another shard. Its awaited names travel in it. */
-export function portableRecord({ state, nowUs }: DecisionContext, subscription: Subscription): SubscriptionRecord {
-  const names = state.awaitedNames.get(subscription.number);
-  return names === undefined ? subscription.record() : withDroppedPositions(subscription, names, nowUs);
+/** What a group is made anew from when its queue is spread, also in another shard. */
+export interface PortableGroup extends SubscriptionRecord {
+  readonly awaitedNames?: readonly number[];
+}
+
+/** Too many names keep a queue from being spread. The groups of one that is spread already come without them. */
+export function portableGroups({ state }: DecisionContext, queue: Queue): PortableGroup[] | Refusal {
+  const count = queue.subscriptions.reduce((sum, { number }) => sum + (state.awaitedNames.get(number)?.size ?? 0), 0);
+  const fits = count <= portableNamesMax;
+  if (!fits && queue.spread === 0) {
+    const fault = `the groups of queue ${queue.name} have popped more than ${portableNamesMax} missing partitions`;
+    return refusal('conflict', `${fault}: delete those groups before you spread it`);
+  }
+  return queue.subscriptions.map((subscription) => {
+    const names = fits && state.awaitedNames.get(subscription.number);
+    return { ...subscription.record(), ...(names && { awaitedNames: [...names] }) };
+  });
 }
 
 /** Makes retention wait for an unregistered group in a partition in which it has no position. */
+export function writeAwaitedName(context: DecisionContext, subscription: number, nameHash: number): void {
+  if (raiseFormat(context)) context.journal.awaitedName({ subscription, nameHash, isAwaited: true });
+}
+
+/** The same for a pop, which is refused if there is no room for the name. */
 export function awaitName(context: DecisionContext, { number }: Subscription, nameHash: number): Refusal | null {
-  const { state, journal } = context;
+  const { state } = context;
   const names = state.awaitedNames.get(number);
   if (names?.has(nameHash) || !mayRaiseFormat(state)) return null;
   if ((names?.size ?? 0) >= awaitedNamesMax)
@@ -149,10 +169,8 @@ export function awaitName(context: DecisionContext, { number }: Subscription, na
       `the group waits for ${awaitedNamesMax} missing partitions: delete it, or pop the queue`,
     );
   const pressure = state.tenants.memory.admit(awaitedNameBytes, 0, true);
-  if (pressure !== null) return pressure;
-  raiseFormat(context);
-  journal.awaitedName({ subscription: number, nameHash, isAwaited: true });
-  return null;
+  if (pressure === null) writeAwaitedName(context, number, nameHash);
+  return pressure;
 }
 
 /** The group has a position in that partition now. */
@@ -166,9 +184,11 @@ export function awaitByName(context: DecisionContext, slot: number): void {
   const { state, journal, nowUs } = context;
   const nameHash = state.partitions.nameHash(slot);
   for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
-    // An erasure is never refused, so without room for the name it takes the bounded form.
-    if (!subscription.registered && awaitName(context, subscription, nameHash) !== null)
-      journal.subscription(withDroppedPositions(subscription, [nameHash], nowUs));
+    if (subscription.registered) continue;
+    // An erasure frees more memory than the name takes, and is never refused. Only a full set needs the bounded form.
+    const isFull = (state.awaitedNames.get(subscription.number)?.size ?? 0) >= awaitedNamesMax;
+    if (isFull) journal.subscription(withDroppedPosition(subscription, nameHash, nowUs));
+    else writeAwaitedName(context, subscription.number, nameHash);
   }
 }
 
@@ -324,7 +344,7 @@ export function decideCleanup(
     if (!isAbandoned(state, slot, nowUs, idleUs)) continue;
     pids.push(state.partitions.pid[slot]);
     for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
-      journal.subscription(withDroppedPositions(subscription, [state.partitions.nameHash(slot)], nowUs));
+      journal.subscription(withDroppedPosition(subscription, state.partitions.nameHash(slot), nowUs));
     }
   }
   if (pids.length === 0) return pids;

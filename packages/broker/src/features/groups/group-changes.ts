@@ -23,11 +23,11 @@ import {
   type NeedsLoad,
   needsLoad,
   type PauseTerms,
+  type PortableGroup,
   positionOf,
   Queue,
   type Refusal,
   registerBySeek,
-  type SubscriptionRecord,
   streamGroupRefusal,
   tooManyRefusal,
 } from '../../core/mod.ts';
@@ -52,7 +52,7 @@ const sliceLimits = {
 export function decideAdoption(
   { context }: Session,
   name: string,
-  groups: readonly SubscriptionRecord[],
+  groups: readonly PortableGroup[],
   deletedFilters: readonly string[],
 ): object | Refusal {
   const queue = findQueue(context, name);

@@ -1,8 +1,8 @@
 /** Operations that change consumer groups. Those that read them are in read-operations.ts. */
 
 import { limits } from '@lanemq/protocol';
-import type { GroupFilter, SubscriptionRecord } from '../../core/mod.ts';
-import { decideReplaceFilter, findQueue, portableRecord } from '../../core/mod.ts';
+import type { GroupFilter, PortableGroup } from '../../core/mod.ts';
+import { decideReplaceFilter, findQueue, portableGroups } from '../../core/mod.ts';
 import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import { missingIn, sum } from '../../routing/merge/combine.ts';
 import { type Input, kernelCalls, type Output } from '../../routing/operations.ts';
@@ -117,13 +117,13 @@ export const watchReady: Operation<Input<'watchReady'>, Output<'watchReady'>> = 
 };
 
 /** The groups of a queue that is about to be spread, for `adopt` in the other shards. */
-export const registrations: Operation<string, readonly SubscriptionRecord[]> = {
+export const registrations: Operation<string, readonly PortableGroup[]> = {
   peer: kernelCalls.registrations.peer,
   run: (session, queue, reply) =>
-    session.decide(
-      () => findQueue(session.context, queue)?.subscriptions.map((each) => portableRecord(session.context, each)) ?? [],
-      reply,
-    ),
+    session.decide(() => {
+      const found = findQueue(session.context, queue);
+      return found === undefined ? [] : portableGroups(session.context, found);
+    }, reply),
 };
 
 export const adopt: Operation<Input<'adopt'>, object> = {

@@ -132,3 +132,16 @@ it('the names that a group awaits outlast a snapshot, and create no partitions',
   assert.equal((await broker.pop('q/partition/p0')).length, 1);
   assert.deepEqual(await broker.pop('q/partition/other'), []);
 });
+
+it('the names that a group awaits go with its queue when that is spread', async () => {
+  const broker = await new HttpMachine(3).start();
+  const names = Array.from({ length: 40 }, (_, i) => `p${i}`);
+  for (const name of names) await broker.pop(`q/partition/${name}`);
+  await broker.configure('q', { completedRetentionSeconds: 1 });
+  await broker.call('POST', 'push', { items: itemsFor([...names, 'other'], 1) });
+  for (const _ of [...names, 'other'])
+    await broker.ack(await broker.pop('q', { consumerGroup: 'fast', partitions: 1 }));
+  await broker.pass(400);
+  for (const name of names) assert.equal((await broker.pop(`q/partition/${name}`)).length, 1, name);
+  assert.deepEqual(await broker.pop('q/partition/other'), []);
+});
