@@ -30,6 +30,7 @@ import { manyPartitions } from './cases/many-partitions.ts';
 import { outbox } from './cases/outbox.ts';
 import { pendingTimers } from './cases/pending-timers.ts';
 import { python, pythonEnqueue } from './cases/python.ts';
+import { queen } from './cases/queen.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { replicatedBytes } from './cases/replicated-bytes.ts';
 import { scaling } from './cases/scaling.ts';
@@ -107,6 +108,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...cluster, name: 'cluster', summary: 'one broker and a cluster of three, beside JetStream and Kafka' },
   { ...idle, name: 'idle', summary: 'CPU and disk writes of a cluster without clients, with 1 and 12 shards' },
   { ...replicatedBytes, name: 'replication', summary: 'pushes to a cluster: orders, words, random text and encrypted' },
+  { ...queen, name: 'queen', summary: "beside Queen MQ, under that broker's own load generator" },
   { ...headline, name: 'headline', summary: "Queen MQ's published workload on three replicas, at a fixed rate" },
   { ...sustained, name: 'sustained', summary: 'the same at full speed, with 10,000,000 partitions and retention' },
   { ...distance, name: 'distance', summary: 'pushes to a cluster with a round trip of 2 ms between its servers' },

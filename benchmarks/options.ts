@@ -36,6 +36,9 @@ export interface BenchOptions {
   readonly nodeArgs: readonly string[];
   /** Another built checkout. */
   readonly baseline: string | null;
+  /** Paths of Queen MQ's server and of its load generator. */
+  readonly queen: string | null;
+  readonly qload: string | null;
 }
 
 export const usage = (caseLines: readonly string[]): string => `npm run bench -- CASE … [options]
@@ -48,17 +51,19 @@ options
   --connections N    instead of the case's own number of connections
   --partitions N     instead of the case's own number of partitions
   --messages N       instead of the case's own number of messages
-  --rate N           cases fleet, isolation, outbox, soak and headline: messages per second
+  --rate N           cases fleet, isolation, outbox, soak, queen and headline: messages per second
   --minutes N        length of the cases soak and sustained, and of outbox's steady load (30)
   --scale N          cases fairness and fleet: factor on all sizes and durations (1)
   --chart FILE       case fairness: also write the flood's chart there, as SVG
   --payload N        bytes of each payload (256); the case application always has 200
-  --only WORD        cases application, cluster, fleet, idle, replication, sdk, tasks, python, steps, backlog, fairness, filters, outbox, scaling, throughput, tier, job-logs, job-records, job-options: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases application, cluster, fleet, idle, replication, sdk, tasks, python, steps, backlog, fairness, filters, outbox, queen, scaling, throughput, tier, job-logs, job-records, job-options: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases baseline, filters and *-vs-redis: send JSON instead of the binary encoding
   --tokens           the broker asks for tokens, and each request carries one
   --folder DIR       where data directories are created (.bench-data)
-  --baseline DIR     cases application, baseline, fleet, idle, replication, sdk, backlog, fairness, throughput, ephemeral-members and embedded-start: the built checkout to compare with; scaling: the one to measure
+  --baseline DIR     cases application, baseline, fleet, idle, queen, replication, sdk, backlog, fairness, throughput, ephemeral-members and embedded-start: the built checkout to compare with; scaling: the one to measure
+  --queen FILE       case queen: Queen MQ's server
+  --qload FILE       case queen: its load generator
   --json FILE        also write the results there
   --broker-args=STR  more arguments of "lanemq serve", separated by spaces
   --node-args=STR    arguments of the broker's node, such as --cpu-prof
@@ -86,6 +91,8 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
       folder: { type: 'string', default: '.bench-data' },
       json: { type: 'string' },
       baseline: { type: 'string' },
+      queen: { type: 'string' },
+      qload: { type: 'string' },
       'broker-args': { type: 'string', default: '' },
       'node-args': { type: 'string', default: '' },
       help: { type: 'boolean', default: false },
@@ -114,6 +121,8 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
     folder,
     jsonFile: values.json === undefined ? null : resolve(values.json),
     baseline: values.baseline ?? null,
+    queen: values.queen ?? null,
+    qload: values.qload ?? null,
     brokerArgs: words(values['broker-args']),
     nodeArgs: words(values['node-args']),
   };

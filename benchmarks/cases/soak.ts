@@ -2,15 +2,14 @@
  * A job queue with a partition per job, at a fixed rate under a memory limit, through the SDK. Resources are level if
  * the last quarter of the run needs no more of them than the third.
  */
-import { readdirSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LaneClient } from '@lanemq/client';
 import { atFixedRate } from '../support/fixed-rate.ts';
 import { askJson } from '../support/json-request.ts';
 import { Latency } from '../support/latency.ts';
 import { ProbedBroker } from '../support/probed-broker.ts';
-import { processUsage } from '../support/process-usage.ts';
+import { diskBytes, processUsage } from '../support/process-usage.ts';
 import type { BenchCase } from './case.ts';
 
 type Sample = Readonly<Record<string, number>>;
@@ -45,12 +44,6 @@ const gauges = [
 ];
 
 /** Allocated bytes. The broker may remove files meanwhile. */
-function diskBytes(path: string): number {
-  const stats = statSync(path, { throwIfNoEntry: false });
-  if (!stats?.isDirectory()) return (stats?.blocks ?? 0) * 512;
-  return readdirSync(path).reduce((sum, name) => sum + diskBytes(join(path, name)), 0);
-}
-
 /** The peak since the last call: samples of the current size would meet a snapshot only by chance. */
 function takePeakBytes(pid: number): number {
   const { rssPeakBytes } = processUsage(pid);

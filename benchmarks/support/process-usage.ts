@@ -1,6 +1,7 @@
 /** Resource usage of a process and all its threads, from the kernel's accounting. */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 
 export interface ProcessUsage {
   /** User and system time, microseconds, in steps of 10 ms. */
@@ -44,6 +45,13 @@ export function evictPageCache(folder: string): void {
 /** Bytes that a process has caused to be written to disks. */
 export function writtenBytes(pid: number): number {
   return counterIn(`/proc/${pid}/io`, 'write_bytes');
+}
+
+/** Disk space of a file, or of all files in a directory. */
+export function diskBytes(path: string): number {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (!stats?.isDirectory()) return (stats?.blocks ?? 0) * 512;
+  return readdirSync(path).reduce((sum, name) => sum + diskBytes(join(path, name)), 0);
 }
 
 /** Times that the threads of a process have slept and woken. */
