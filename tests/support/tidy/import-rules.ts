@@ -36,7 +36,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   base: { parts: [], ...pure },
   ports: { parts: [], ...pure },
   core: { parts: ['protocol'], ...pure },
-  codec: { parts: ['protocol', 'core'], packages: ['xxhash-wasm'], host: false },
+  codec: { parts: ['protocol', 'core'], packages: ['xxhash-wasm', 'node:zlib'], host: false },
   engine: { parts: ['protocol', 'core', 'codec'], ...pure },
   answers: { parts: ['protocol', 'core', 'codec', 'engine'], ...pure },
   ephemeral: { parts: ['protocol', 'base', 'codec', 'core', 'ports', 'engine'], ...pure },

@@ -1,6 +1,6 @@
 /** What the binary answers of a pop have in common. Numbers are little-endian. */
-import { BlockReader, type ByteWriter } from '../codec/mod.ts';
-import { type BrokerIdentity, type DeliveredRun, idText, type PopOutcome } from '../core/mod.ts';
+import { BlockReader, type ByteWriter, blockCount, CompressedParts, isCompressed } from '../codec/mod.ts';
+import { type BrokerIdentity, type DeliveredPiece, type DeliveredRun, idText, type PopOutcome } from '../core/mod.ts';
 import type { Times } from './iso-time.ts';
 
 /** Bytes of a message id. */
@@ -13,11 +13,17 @@ export abstract class BinaryPopWriter {
   protected readonly identity: BrokerIdentity;
   protected readonly times: Times;
   protected readonly reader = new BlockReader();
+  readonly #parts = new CompressedParts();
 
   constructor(writer: ByteWriter, identity: BrokerIdentity, times: Times) {
     this.writer = writer;
     this.identity = identity;
     this.times = times;
+  }
+
+  /** Null unless the piece is a whole compressed block. The rest of a frame may be cancelled or erased, so no part is sent as one. */
+  protected wholeFrameOf({ view, at, fromIndex, toIndex }: DeliveredPiece): CompressedParts | null {
+    return isCompressed(view, at) && toIndex - fromIndex === blockCount(view, at) ? this.#parts.of(view, at) : null;
   }
 
   /** Writes a text, behind its length in `lengthBytes` bytes. */

@@ -90,15 +90,17 @@ export class BlockPopWriter extends BinaryPopWriter {
     return true;
   }
 
-  #block({ bytes, view, at, fromIndex, toIndex }: DeliveredPiece): boolean {
+  #block(piece: DeliveredPiece): boolean {
     const writer = this.writer;
-    const { firstOffset, stampUs, pid, count } = this.reader.open(bytes, view, at);
+    const { fromIndex, toIndex } = piece;
+    const { firstOffset, stampUs, pid, count } = this.reader.open(piece.bytes, piece.view, piece.at);
     writer.number(firstOffset + fromIndex, 8);
     writer.number(this.times.of(stampUs), 8);
     writer.ensure(idBytes);
     writeIdBytes(writer.bytes, writer.length, this.identity, stampUs, pid, fromIndex);
     writer.length += idBytes;
     writer.number(toIndex - fromIndex, 4);
+    const { bytes, view, at } = this.reader;
     const table = at + block.tableAt;
     const data = table + count * block.rowBytes;
     const from = fromIndex === 0 ? 0 : view.getUint32(table + (fromIndex - 1) * block.rowBytes, true);

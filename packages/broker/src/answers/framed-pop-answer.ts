@@ -5,7 +5,7 @@
  *
  *   "QPF1" | u8 1 | u32 n, JSON object with the other members of the answer | queue | leaseId | consumerGroup | u32 claims
  *   claim:  u64 pid | partition | u64 first offset | u64 last offset | u32 delivery attempt | u32 blocks
- *   block:  u64 first offset | i64 creation time, µs | u32 records | u8 0: not packed | u32 n, records
+ *   block:  u64 first offset | i64 creation time, µs | u32 records | u8 1 for a zstd frame, else 0 | u32 n, records
  *   record: u32 bytes that follow | u8 flags | 16 bytes message id | [16 bytes traceId, flag 1] | transactionId
  *           | [producerSub, flag 2] | payload
  */
@@ -57,12 +57,20 @@ export class FramedPopWriter extends BinaryPopWriter {
     return pieces.every((piece) => this.#block(piece));
   }
 
-  #block({ bytes, view, at, fromIndex, toIndex }: DeliveredPiece): boolean {
+  #block(piece: DeliveredPiece): boolean {
+    const { bytes, view, at, fromIndex, toIndex } = piece;
     const writer = this.writer;
     const reader = this.reader.open(bytes, view, at);
     writer.number(reader.firstOffset + fromIndex, 8);
     writer.number(this.times.of(reader.stampUs), 8);
     writer.number(toIndex - fromIndex, 4);
+    const frame = this.wholeFrameOf(piece);
+    if (frame?.hasAllIds && frame.subjectAt === frame.frameAt) {
+      writer.byte(1);
+      writer.number(frame.frameEnd - frame.frameAt, 4);
+      writer.copy(bytes, frame.frameAt, frame.frameEnd);
+      return true;
+    }
     writer.byte(0);
     const lengthAt = writer.length;
     writer.number(0, 4);

@@ -8,7 +8,6 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { createHasher } from '../codec/hasher.ts';
 import { NodeDisk } from '../platform/system/node-disk.ts';
 import { collectGarbage } from '../platform/system/system-memory.ts';
-import { zlibCompression as compression } from '../platform/system/zlib-compression.ts';
 import { writePack } from '../storage/packs/write-pack.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
 import { readSegment } from '../storage/segments/log-reader.ts';
@@ -45,13 +44,13 @@ function pacing({ stop, running }: Job & { kind: 'pack' }): () => Promise<void> 
 async function work(job: Job): Promise<JobAnswer> {
   try {
     if (job.kind === 'pack') {
-      await writePack(disk, compression, job.pack, pacing(job));
+      await writePack(disk, job.pack, pacing(job));
       return { number: job.number, built: null };
     }
     if (job.kind === 'index') {
       const hasher = await createHasher(0, 0);
       if (job.rows === null) {
-        const visitSegment: VisitSegment = (base, visit) => readSegment(disk, hasher, base, visit, { compression });
+        const visitSegment: VisitSegment = (base, visit) => readSegment(disk, hasher, base, visit);
         await buildSidecar(disk, hasher, visitSegment, job.base, job.end);
       } else await buildSidecarOf(disk, hasher, job.rows);
       return { number: job.number, built: null };

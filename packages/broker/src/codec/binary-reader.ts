@@ -13,6 +13,9 @@ export interface BinaryTools {
   unpack(packed: Uint8Array, bytes: number): Uint8Array | undefined;
 }
 
+/** For bytes that are passed over, or were checked before. */
+export const noTools: BinaryTools = { isUtf8: () => true, unpack: () => undefined };
+
 /** Longer texts are checked by the host, which takes as long for a short one as this many bytes take here. */
 const ownCheckMax = 512;
 

@@ -3,6 +3,7 @@
  * because indexes and counts of bytes depend on them.
  */
 import { BlockReader } from './block-reader.ts';
+import { isCompressed, withBlankItems } from './compressed-block.ts';
 import { block } from './format.ts';
 import type { Hasher } from './hasher.ts';
 
@@ -38,7 +39,8 @@ export function blankIdentity(record: BlockReader, index: number): void {
 }
 
 /**
- * Overwrites the identity and payload of the erased records, and of the links to them, in the block at `at`.
+ * Overwrites the identity and payload of the erased records, and of the links to them, in the block at `at`. A compressed block is
+ * left as it is, and a changed copy is returned; otherwise null.
  *
  * @param erasedBefore by pid: the offset before which the partition's records are erased
  */
@@ -48,9 +50,16 @@ export function blankErased(
   at: number,
   erasedBefore: ReadonlyMap<number, number>,
   hasher: Hasher,
-): void {
+): Uint8Array | null {
   const record = reader.open(bytes, view, at);
   const truncated = (erasedBefore.get(record.pid) ?? 0) - record.firstOffset;
+  if (isCompressed(view, at)) {
+    if (truncated <= 0) return null;
+    const copy = withBlankItems(bytes, view, at, Math.min(truncated, record.count));
+    hasher.checksum(copy, block.tableAt, copy.length);
+    new DataView(copy.buffer).setUint32(block.checksumAt, hasher.low, true);
+    return copy;
+  }
   let isChanged = false;
   for (let index = 0; index < record.count && (record.hasLinks || index < truncated); index++) {
     const { originPid, originOffset } = record.select(index);
@@ -59,7 +68,8 @@ export function blankErased(
     blankIdentity(record, index);
     bytes.fill(space, record.payloadStart, record.payloadEnd);
   }
-  if (!isChanged) return;
+  if (!isChanged) return null;
   hasher.checksum(bytes, at + block.tableAt, at + record.length);
   view.setUint32(at + block.checksumAt, hasher.low, true);
+  return null;
 }

@@ -1,19 +1,18 @@
 /**
  * Reads block records in place, without copying or allocating. One reader serves many blocks: `open` selects a block,
  * `select` one of its records.
+ *
+ * Callers see only plain blocks. A compressed one is expanded when its bytes are first needed, so the header and the table cost nothing.
  */
-import { linkFingerprint } from '../core/mod.ts';
+import { type DeliveredPiece, linkFingerprint } from '../core/mod.ts';
+import { CompressedParts, isCompressed } from './compressed-block.ts';
+import { expandedBlock } from './expanded-blocks.ts';
 import { block, blockFlag, originBytes, readU64, recordFlag } from './format.ts';
 
 const noBytes = new Uint8Array(0);
 const noView = new DataView(noBytes.buffer);
 
 export class BlockReader {
-  bytes: Uint8Array = noBytes;
-  view: DataView = noView;
-  /** Index of the block record in `bytes`. */
-  at = 0;
-  length = 0;
   pid = 0;
   firstOffset = 0;
   stampUs = 0;
@@ -41,38 +40,85 @@ export class BlockReader {
   originOffset = 0;
   originUs = 0;
 
+  #storedBytes: Uint8Array = noBytes;
+  #storedView: DataView = noView;
+  #storedAt = 0;
+  /** The plain block. `#bytes` is null while a compressed one is not expanded. */
+  #bytes: Uint8Array | null = noBytes;
+  #view: DataView = noView;
+  #at = 0;
   #dataAt = 0;
   /** Bytes that a message id takes, with its fingerprint if it has one. */
   #messageIdBytes = 16;
 
   open(bytes: Uint8Array, view: DataView, at: number): this {
-    this.bytes = bytes;
-    this.view = view;
-    this.at = at;
-    this.length = view.getUint32(at, true);
+    this.#storedBytes = bytes;
+    this.#storedView = view;
+    this.#storedAt = at;
     this.pid = readU64(view, at + block.pidAt);
     this.firstOffset = readU64(view, at + block.firstOffsetAt);
     this.stampUs = readU64(view, at + block.stampAt);
     this.count = view.getUint32(at + block.countAt, true);
-    this.#dataAt = at + block.tableAt + this.count * block.rowBytes;
+    this.originPid = 0;
+    if (isCompressed(view, at)) {
+      this.#bytes = null;
+      this.#messageIdBytes = 16;
+      this.hasLinks = false;
+      return this;
+    }
     this.#messageIdBytes = (view.getUint16(at + 6, true) & blockFlag.hasMessageKeys) === 0 ? 16 : 24;
     this.hasLinks = hasLinks(view, at);
-    this.originPid = 0;
+    this.#use(bytes, view, at);
     return this;
   }
 
+  #use(bytes: Uint8Array, view: DataView, at: number): Uint8Array {
+    this.#bytes = bytes;
+    this.#view = view;
+    this.#at = at;
+    this.#dataAt = at + block.tableAt + this.count * block.rowBytes;
+    return bytes;
+  }
+
+  #expand(): Uint8Array {
+    const { bytes, view } = expandedBlock(this.#storedBytes, this.#storedView, this.#storedAt);
+    return this.#use(bytes, view, 0);
+  }
+
+  get bytes(): Uint8Array {
+    return this.#bytes ?? this.#expand();
+  }
+
+  get view(): DataView {
+    if (this.#bytes === null) this.#expand();
+    return this.#view;
+  }
+
+  /** Index of the block record in `bytes`. */
+  get at(): number {
+    if (this.#bytes === null) this.#expand();
+    return this.#at;
+  }
+
+  get length(): number {
+    return this.view.getUint32(this.#at, true);
+  }
+
+  piece(fromIndex: number, toIndex: number): DeliveredPiece {
+    return { bytes: this.#storedBytes, view: this.#storedView, at: this.#storedAt, fromIndex, toIndex };
+  }
+
   hashHigh(index: number): number {
-    return this.view.getUint32(this.at + block.tableAt + index * block.rowBytes + 4, true);
+    return this.#storedView.getUint32(this.#storedAt + block.tableAt + index * block.rowBytes + 4, true);
   }
 
   hashLow(index: number): number {
-    return this.view.getUint32(this.at + block.tableAt + index * block.rowBytes + 8, true);
+    return this.#storedView.getUint32(this.#storedAt + block.tableAt + index * block.rowBytes + 8, true);
   }
 
   /** Size of a record with its ids and flags, as counted by limits on bytes. */
   sizeOf(index: number): number {
-    const row = this.at + block.tableAt + index * block.rowBytes;
-    return this.view.getUint32(row, true) - (index === 0 ? 0 : this.view.getUint32(row - block.rowBytes, true));
+    return endOf(this.#storedView, this.#storedAt, index) - endOf(this.#storedView, this.#storedAt, index - 1);
   }
 
   /** In a stored block with links: true for a link with the stamp of its origin. That is a link's last field, so nothing is parsed. */
@@ -83,11 +129,12 @@ export class BlockReader {
 
   /** Selects record `index` (0 … count − 1). */
   select(index: number): this {
-    const view = this.view;
-    const row = this.at + block.tableAt + index * block.rowBytes;
+    const bytes = this.#bytes ?? this.#expand();
+    const view = this.#view;
+    const row = this.#at + block.tableAt + index * block.rowBytes;
     let p = this.#dataAt + (index === 0 ? 0 : view.getUint32(row - block.rowBytes, true));
     this.payloadEnd = this.#dataAt + view.getUint32(row, true);
-    const flags = this.bytes[p++];
+    const flags = bytes[p++];
     this.flags = flags;
     if ((flags & recordFlag.transactionId) !== 0) {
       const length = view.getUint16(p, true);
@@ -142,7 +189,13 @@ export function hasLinks(view: DataView, at: number): boolean {
   return (view.getUint16(at + 6, true) & blockFlag.hasLinks) !== 0;
 }
 
+/** Where a record ends in the data of its block, before compression; 0 for the index −1. */
+function endOf(view: DataView, at: number, index: number): number {
+  return index < 0 ? 0 : view.getInt32(at + block.tableAt + index * block.rowBytes, true) & 0x7fff_ffff;
+}
+
 const keyReader = new BlockReader();
+const keyParts = new CompressedParts();
 
 /**
  * Passes on the second fingerprints of the block at `at`: those of the message ids that it stores beside another
@@ -154,6 +207,15 @@ export function visitMessageKeys(
   at: number,
   visit: (index: number, hashHigh: number, hashLow: number) => void,
 ): void {
+  if (isCompressed(view, at)) {
+    const { keysAt, subjectAt } = keyParts.of(view, at);
+    for (let p = keysAt, index = 0; p >= 0 && p < subjectAt; p += 8, index++) {
+      const high = view.getUint32(p, true);
+      const low = view.getUint32(p + 4, true);
+      if (high !== 0 || low !== 0) visit(index, high, low);
+    }
+    return;
+  }
   if (hasLinks(view, at)) visitLateLinks(keyReader.open(bytes, view, at), visit);
   if ((view.getUint16(at + 6, true) & blockFlag.hasMessageKeys) === 0) return;
   const reader = keyReader.open(bytes, view, at);
@@ -179,13 +241,6 @@ function visitLateLinks(reader: BlockReader, visit: (index: number, hashHigh: nu
 }
 
 /** Size of the records fromIndex (inclusive) to toIndex (exclusive) of the block at `at`, with their ids and flags. */
-export function recordBytes(piece: {
-  readonly view: DataView;
-  readonly at: number;
-  readonly fromIndex: number;
-  readonly toIndex: number;
-}): number {
-  const endOf = (index: number): number =>
-    index < 0 ? 0 : piece.view.getUint32(piece.at + block.tableAt + index * block.rowBytes, true);
-  return endOf(piece.toIndex - 1) - endOf(piece.fromIndex - 1);
+export function recordBytes({ view, at, fromIndex, toIndex }: Omit<DeliveredPiece, 'bytes'>): number {
+  return endOf(view, at, toIndex - 1) - endOf(view, at, fromIndex - 1);
 }

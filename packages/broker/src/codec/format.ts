@@ -54,6 +54,8 @@ export const block = {
   checksumAt: 36,
   tableAt: 40,
   rowBytes: 12,
+  /** Added to each `end` of a compressed block: see compressed-block.ts. */
+  compressedBit: 2 ** 31,
 } as const;
 
 /** Bits of a record's flags byte inside a block. */

@@ -6,6 +6,7 @@ export { decodeBase64, encodeBase64 } from './base64.ts';
 export type { BinaryTools } from './binary-reader.ts';
 export { blankErased, blankIdentity, isBlank } from './blanking.ts';
 export { BlockReader, hasLinks, recordBytes, visitMessageKeys } from './block-reader.ts';
+export { CompressedParts, frameOf, isCompressed, writeCompressedBlock } from './compressed-block.ts';
 export { cronPitfall } from './cron-pitfalls.ts';
 export { DeclaredFields, namesOf, undeclaredText, withHint } from './declared-fields.ts';
 export { type EnqueueLimits, readSeq, type ScannedEnqueue, scanEnqueueBody } from './enqueue-items.ts';
@@ -66,4 +67,5 @@ export {
 } from './transaction-items.ts';
 export { textOf, utf8BytesMax, writeUtf8 } from './utf8.ts';
 export { uuidBytes } from './uuid.ts';
+export { packZstd, unpackWholeZstd, unpackZstd } from './zstd.ts';
 export { type ZstdSize, zstdSize } from './zstd-size.ts';

@@ -7,23 +7,22 @@
  *   per item:  [transactionId, with flag 4; empty: none] | u32 n, payload: one JSON text
  *
  * Flags: 1 = what follows the length is one zstd frame; 2 = the answer has counts only; 4 = items have transactionIds;
- * 8 = the items of each group are one zstd frame (`FramedGroups`). Texts and payloads stay in the body, or in what it
+ * 8 = the items of each group are one zstd frame (`readFramedGroups`). Texts and payloads stay in the body, or in what it
  * unpacks to.
  */
 import { limits } from '@lanemq/protocol';
 import { messageIdBytes, type PushItems, type PushNames, pushHash, pushSlice } from '../core/mod.ts';
-import { BadBinary, BinaryReader, type BinaryTools } from './binary-reader.ts';
+import { BadBinary, BinaryReader, type BinaryTools, noTools } from './binary-reader.ts';
+import { isUuid7, itemFlag, readHeaders } from './framed-items.ts';
 import { asciiBytes, ByteWriter } from './json-writer.ts';
 import type { ScannedPush } from './push-items.ts';
-import { textOf } from './utf8.ts';
-import { statedZstdSize } from './zstd-size.ts';
+import { isPortableFrame, statedZstdSize } from './zstd-size.ts';
 
 const magic = asciiBytes('QPB1');
 const flagsAt = magic.length;
 const groupsAt = flagsAt + 1;
 const headerBytes = groupsAt + 4;
 const flag = { packed: 1, counts: 2, transactionIds: 4, framed: 8 } as const;
-const itemFlag = { traceId: 1, headers: 8 } as const;
 const defaultPartition = asciiBytes('Default');
 
 /** True for a body of this form. No JSON text begins with these bytes. */
@@ -106,17 +105,15 @@ function readGroups(reader: BinaryReader, hasIds: boolean): PushItems {
  * Reads groups whose items are packed, from `at` to the end of the body:
  *
  *   u32 groups | per group: queue | partition | u32 items | u32 n, one zstd frame, which states its size
- *   per item in the frame: u32 bytes that follow | u8 flags | 16 bytes message id | [16 bytes traceId, flag 1]
- *                          | transactionId | [headers, flag 8] | payload: one JSON text
- *   headers: u16 bytes that follow | u16 count | per header: u8 n, name | value
  *
- * The message id is made by the client. An item to which the program gave no id has its text as transactionId. Throws BadBinary.
+ * framed-items.ts has the layout of the items in a frame. Throws BadBinary.
  */
 export function readFramedGroups(body: Uint8Array, at: number, tools: BinaryTools): PushItems {
   const bytes = new Uint8Array(body.length + statedGroupBytes(body, at));
   bytes.set(body);
   const reader = new BinaryReader(bytes, tools, at, body.length);
   const items = new FoundItems();
+  const frames: number[] = [];
   let end = body.length;
   const groups = reader.u32();
   for (let i = 0; i < groups; i++) {
@@ -130,12 +127,26 @@ export function readFramedGroups(body: Uint8Array, at: number, tools: BinaryTool
       throw new BadBinary(`the items of group ${i} are not one zstd frame that states its size`);
     bytes.set(unpacked, end);
     const framed = new BinaryReader(bytes, tools, end, end + unpacked.length);
-    end += unpacked.length;
+    const tracesBefore = items.traces;
     for (let j = 0; j < count; j++) readFramedItem(framed, items);
+    if (items.traces === tracesBefore && isWorthKeeping(packed, unpacked.length))
+      frames.push(end, count, frame, reader.at);
+    end += unpacked.length;
     if (!framed.isAtEnd) throw new BadBinary(`group ${i} has bytes after its last item`);
   }
   if (!reader.isAtEnd) throw new BadBinary('there are bytes after the last group');
-  return items.of(bytes);
+  return frames.length === 0 ? items.of(bytes) : { ...items.of(bytes), frames: Int32Array.from(frames) };
+}
+
+/**
+ * Each reader that needs single messages decompresses the whole frame. That has a fixed cost, which a small frame does not repay,
+ * and would make a large one slow to consume one message at a time.
+ */
+const keptFrame = { contentBytesMin: 4096, contentBytesMax: 1024 * 1024 } as const;
+
+function isWorthKeeping(frame: Uint8Array, contentBytes: number): boolean {
+  const isInRange = contentBytes >= keptFrame.contentBytesMin && contentBytes <= keptFrame.contentBytesMax;
+  return isInRange && frame.length < contentBytes && isPortableFrame(frame);
 }
 
 function readFramedItem(reader: BinaryReader, items: FoundItems): void {
@@ -155,22 +166,6 @@ function readFramedItem(reader: BinaryReader, items: FoundItems): void {
   items.addMessageId(reader.bytes, messageIdAt);
   items.add(reader, idStart, idEnd, reader.payload(payloadBytes));
   if (headers !== null) items.addHeaders(reader, headers);
-}
-
-/** A header block as a JSON object; null if it is empty. */
-function readHeaders(reader: BinaryReader): string | null {
-  const end = reader.u16() + reader.at;
-  const text = (length: number): string => textOf(reader.bytes, reader.text('header', length), reader.at);
-  const count = reader.u16();
-  const headers = new Map<string, string>();
-  for (let i = 0; i < count && reader.at < end; i++) {
-    headers.set(text(reader.u8()), text(reader.u16()));
-    if (headers.size === i) throw new BadBinary(`item ${reader.item} has a header twice`);
-  }
-  if (reader.at !== end || headers.size !== count) {
-    throw new BadBinary(`the headers of item ${reader.item} do not have the stated length`);
-  }
-  return count === 0 ? null : JSON.stringify(Object.fromEntries(headers));
 }
 
 /** Bytes to which the frames of all groups unpack, as they state; 0 when the groups are damaged. */
@@ -199,15 +194,14 @@ function statedGroupBytes(body: Uint8Array, at: number): number {
   return bytes;
 }
 
-/** For readers that only pass over bytes. */
-const noTools: BinaryTools = { isUtf8: () => true, unpack: () => undefined };
-
 /** Bodies are read one at a time, and each takes a copy of its rows. */
 const sharedRows = new Int32Array(1024 * pushSlice.stride);
 
 /** The items found in a body, as slices of its bytes. */
 class FoundItems {
   count = 0;
+  /** Items with a traceId. */
+  traces = 0;
   #rows = sharedRows;
   /** Empty = the items have no message ids. */
   #messageIds = new Uint8Array(0);
@@ -232,14 +226,15 @@ class FoundItems {
 
   /** Notes the message id at `at` for the item that is added next. One that is no UUIDv7 is left out: the broker makes one. */
   addMessageId(bytes: Uint8Array, at: number): void {
-    const end = (this.count + 1) * messageIdBytes;
-    if (end > this.#messageIds.length) {
-      const larger = new Uint8Array(Math.max(64 * messageIdBytes, end * 2));
+    if (!isUuid7(bytes, at)) return;
+    const start = this.count * messageIdBytes;
+    if (start >= this.#messageIds.length) {
+      const larger = new Uint8Array(Math.max(128 * messageIdBytes, start * 2));
       larger.set(this.#messageIds);
       this.#messageIds = larger;
     }
-    const isId = bytes[at + 6] >>> 4 === 7 && bytes[at + 8] >>> 6 === 2;
-    if (isId) this.#messageIds.set(bytes.subarray(at, at + messageIdBytes), end - messageIdBytes);
+    const ids = this.#messageIds;
+    for (let i = 0; i < messageIdBytes; i++) ids[start + i] = bytes[at + i];
   }
 
   /** Adds an item of the group whose payload ends where the reader is. */
@@ -270,6 +265,7 @@ class FoundItems {
 
   /** For the item that is added next. */
   addTraceId(traceId: Uint8Array): void {
+    this.traces++;
     this.#traceIds ??= [];
     this.#traceIds[this.count] = traceId;
   }
@@ -302,7 +298,8 @@ class FoundItems {
       bytes.set(headers, found.length + defaultPartition.length);
     }
     const slices = this.#rows.slice(0, count * pushSlice.stride);
-    const messageIds = this.#messageIds.length === 0 ? null : this.#messageIds.slice(0, count * messageIdBytes);
+    const messageIds = this.#messageIds.length === 0 ? null : new Uint8Array(count * messageIdBytes);
+    messageIds?.set(this.#messageIds.subarray(0, messageIds.length));
     const hashes = new Uint32Array(count * pushHash.stride);
     return {
       bytes,

@@ -9,30 +9,28 @@ import {
   CursorRecord,
   type EdgeRecordHandlers,
   edgeRecordType,
-  fillMessageKey,
   hasMessageId,
   type Journal,
   type LogStartRecord,
   messageIdBytes,
-  newMessageKey,
   type PushItems,
   pushHash,
   pushSlice,
   type RecordHandlers,
-  readUuid,
   recordType,
 } from '../core/mod.ts';
 import { readAttemptRecord, writeAttempt } from './attempt-record.ts';
 import { BlockReader } from './block-reader.ts';
+import { compressedBlockVersion, hasItsCount, isCompressed } from './compressed-block.ts';
 import { readDeadLetter, readLetterRemoved, writeDeadLetter, writeLetterRemoved } from './dead-letter-records.ts';
 import { edgeReaders, edgeWriters } from './edge-records.ts';
 import { block, blockFlag, readU64, recordFlag, recordHeaderBytes, writeU64 } from './format.ts';
 import type { Hasher } from './hasher.ts';
 import { readJobOptions, readWithdrawn, writeJobOptions, writeWithdrawn } from './job-option-records.ts';
-import { sameBytes } from './json-text.ts';
 import { readKvWritten, writeKvWritten } from './kv-record.ts';
 import { type SealedPayloads, someAreLinks, writeLinkBlock } from './link-block.ts';
 import { readLogRun, writeLogRun } from './log-record.ts';
+import { fingerprintMessageId } from './message-fingerprint.ts';
 import { type ReadRecord, type RecordOutput, recordCodec, recordVersion, writeHeader } from './record-layout.ts';
 import { callerRequestVersion, readRequest, writeRequest } from './request-record.ts';
 import { readTimer, writeTimer } from './timer-record.ts';
@@ -242,28 +240,19 @@ const shortCopyBytes = 40;
 
 /** A message id and its fingerprint. */
 const keyedIdBytes = messageIdBytes + 8;
-const messageKey = newMessageKey();
-const transactionKey = newMessageKey();
 
 /** Writes the message id of an item, and the fingerprint by which it is found unless the item has it as transactionId, too. */
 function writeMessageId(
   { space: { bytes: target, view }, hasher }: RecordOutput,
   at: number,
-  { bytes, slices }: PushItems,
+  items: PushItems,
   messageIds: Uint8Array,
   item: number,
 ): void {
-  fillMessageKey(messageKey, messageIds, item * messageIdBytes);
-  target.set(messageKey.subarray(1), at);
-  const idStart = slices[item * pushSlice.stride + pushSlice.idStart];
-  const idEnd = slices[item * pushSlice.stride + pushSlice.idEnd];
-  const isSame =
-    idStart >= 0 &&
-    readUuid(bytes, idStart, idEnd, transactionKey, 1) &&
-    sameBytes(transactionKey, 1, messageKey.length, messageKey, 1, messageKey.length);
-  if (!isSame) hasher.hash(messageKey, 0, messageKey.length);
-  view.setUint32(at + messageIdBytes, isSame ? 0 : hasher.high, true);
-  view.setUint32(at + messageIdBytes + 4, isSame ? 0 : hasher.low, true);
+  for (let i = 0; i < messageIdBytes; i++) target[at + i] = messageIds[item * messageIdBytes + i];
+  const hasKey = fingerprintMessageId(hasher, items, messageIds, item);
+  view.setUint32(at + messageIdBytes, hasKey ? hasher.high : 0, true);
+  view.setUint32(at + messageIdBytes + 4, hasKey ? hasher.low : 0, true);
 }
 
 /**
@@ -417,7 +406,10 @@ export function isWholeBlock(
   if (readU64(view, at + block.stampAt) !== stampUs) return false;
   const dataAt = block.tableAt + view.getUint32(at + block.countAt, true) * block.rowBytes;
   if (dataAt > length || dataAt === block.tableAt) return false;
-  if (dataAt + view.getUint32(at + dataAt - block.rowBytes, true) !== length) return false;
+  const isConsistent = isCompressed(view, at)
+    ? hasItsCount(view, at, dataAt, length)
+    : dataAt + view.getUint32(at + dataAt - block.rowBytes, true) === length;
+  if (!isConsistent) return false;
   hasher.checksum(bytes, at + block.tableAt, at + length);
   return hasher.low === view.getUint32(at + block.checksumAt, true);
 }
@@ -497,6 +489,12 @@ const allReaders: readonly (ReadRecord<SomeHandlers> | undefined)[] = readers.ma
   (read, type) => read ?? edgeReader(edgeReaders[type]),
 );
 
+/** The kinds that have a further layout, with its version. */
+const secondVersions: Readonly<Record<number, number>> = {
+  [recordType.block]: compressedBlockVersion,
+  [recordType.request]: callerRequestVersion,
+};
+
 function edgeReader(read: ReadRecord<EdgeRecordHandlers> | undefined): ReadRecord<SomeHandlers> | undefined {
   if (read === undefined) return undefined;
   return (bytes, view, at, length, { edges }) => {
@@ -517,7 +515,7 @@ export function readRecord(bytes: Uint8Array, view: DataView, at: number, end: n
   if (read === undefined) {
     throw new Error(`the log holds a record of unknown type ${type}: it was written by a newer release`);
   }
-  if (version !== recordVersion && (type !== recordType.request || version !== callerRequestVersion)) {
+  if (version !== recordVersion && version !== secondVersions[type]) {
     throw new Error(`the log holds a record of type ${type} in version ${version}, which this release cannot read`);
   }
   if (length < recordHeaderBytes || at + length > end) throw new Error(`record of ${length} bytes leaves its entry`);

@@ -7,6 +7,7 @@
 export interface ZstdSize {
   readonly least: number;
   readonly most: number;
+  readonly frames: number;
 }
 
 const frameMagic = 0xfd2fb528;
@@ -67,15 +68,18 @@ export function zstdSize(packed: Uint8Array): ZstdSize | undefined {
   let least = 0;
   let most = 0;
   let blocks = 0;
+  let frames = 0;
   let at = 0;
   while (at < end) {
     if (at + 8 <= end && view.getUint32(at, true) >>> 4 === skippableMagic >>> 4) {
       at += 8 + view.getUint32(at + 4, true);
+      frames++;
       continue;
     }
     const header = frameHeader(view, at);
     if (header === undefined) return undefined;
     const hasChecksum = (view.getUint8(at + 4) & 4) !== 0;
+    frames++;
     at += header.bytes;
     let known = 0;
     let unknown = 0;
@@ -95,5 +99,14 @@ export function zstdSize(packed: Uint8Array): ZstdSize | undefined {
     least += unpackedBytes < 0 ? known : unpackedBytes;
     most += unpackedBytes < 0 ? known + unknown : unpackedBytes;
   }
-  return at === end ? { least, most } : undefined;
+  return at === end ? { least, most, frames } : undefined;
+}
+
+/** RFC 8878 recommends that decoders accept windows of up to 8 MiB, for which this is the descriptor. */
+const windowDescriptorMax = 13 << 3;
+
+/** True if `packed` is one frame and nothing else, with a window that every decoder accepts. Only such a frame is passed on to consumers. */
+export function isPortableFrame(packed: Uint8Array): boolean {
+  const isSingleSegment = (packed[4] & 32) !== 0;
+  return zstdSize(packed)?.frames === 1 && (isSingleSegment || packed[5] <= windowDescriptorMax);
 }

@@ -275,6 +275,21 @@ export function readUuid(bytes: Uint8Array, start: number, end: number, into: Ui
   return true;
 }
 
+/** Where the digits of each byte are in the text of a UUID. */
+const digitsAt = Uint8Array.of(0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34);
+
+/** True if `text[start, end)` is the lower-case text of the 16 bytes at `at` in `ids`. */
+export function spellsUuid(text: Uint8Array, start: number, end: number, ids: Uint8Array, at: number): boolean {
+  if (end - start !== idTextLength) return false;
+  let differs =
+    (text[start + 8] ^ dash) | (text[start + 13] ^ dash) | (text[start + 18] ^ dash) | (text[start + 23] ^ dash);
+  for (let i = 0; i < 16; i++) {
+    const p = start + digitsAt[i];
+    differs |= (text[p] ^ firstDigit[ids[at + i]]) | (text[p + 1] ^ secondDigit[ids[at + i]]);
+  }
+  return differs === 0;
+}
+
 /** Like `parseId`, from the 16 bytes at `at`. */
 export function readIdBytes(identity: BrokerIdentity, b: Uint8Array, at: number, into: IdParts): boolean {
   if (b[at + 6] >>> 4 !== 7 || b[at + 8] >>> 6 !== 2) return false;

@@ -8,6 +8,8 @@
 import { type BrokerIdentity, type IdParts, readIdBytes, readUuid, shardOf } from './ids.ts';
 
 export const messageIdBytes = 16;
+/** Shortest time for which ids are kept, also when no queue has such a window: late acks name them. */
+export const idsKeptUsMin = 900 * 1_000_000;
 const mark = 0xff;
 const keyBytes = 1 + messageIdBytes;
 

@@ -15,6 +15,7 @@ export {
   ackStatus,
   type PushItems,
   type PushNames,
+  pushFrame,
   pushHash,
   pushSlice,
   type SentResult,
@@ -371,6 +372,7 @@ export {
   redriveIdIndex,
   shardOf,
   shardsMax,
+  spellsUuid,
   streamIdIndex,
   traceIdIndex,
   transactionIdIndex,
@@ -410,7 +412,7 @@ export { mayHaveStarted } from './jobs/started.ts';
 export { resumeIfReady, suspensionOf, untilTimeOnly } from './jobs/suspension.ts';
 export { declareTaskQueue } from './jobs/task-queues.ts';
 export type { JsonKind } from './json-kinds.ts';
-export { mayRaiseFormat, raiseFormat } from './kinds/data-format.ts';
+export { hasNewestFormat, mayRaiseFormat, raiseFormat } from './kinds/data-format.ts';
 export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
 export { dutiesOf, kindUseOf } from './kinds/state-kinds.ts';
 export { hasRepeatingTimer } from './kinds/timers.ts';
@@ -433,6 +435,7 @@ export {
 export {
   fillMessageKey,
   hasMessageId,
+  idsKeptUsMin,
   isMessageKey,
   messageIdBytes,
   messageKeyOf,

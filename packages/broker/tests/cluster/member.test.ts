@@ -5,11 +5,11 @@ import { decodeFacts, decodeFrame, encodeFacts, encodeFrame, frameKind } from '.
 import { FrameCodec } from '../../src/cluster/frame-codec.ts';
 import { beginHistory } from '../../src/cluster/history.ts';
 import { createHasher, type Hasher, scanPushBody } from '../../src/codec/mod.ts';
+import { packZstd } from '../../src/codec/zstd.ts';
 import { defaultCaller, type Reply } from '../../src/engine/mod.ts';
 import { runKeys } from '../../src/features/kv/operations.ts';
 import { forceDelete } from '../../src/features/queues/operations.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
-import { zlibCompression } from '../../src/platform/system/zlib-compression.ts';
 import { type Owner, readMembership } from '../../src/storage/folder/membership.ts';
 import { hashState } from '../../src/storage/folder/snapshots.ts';
 import { filesWith } from '../runtime/upkeep/pack-machine.ts';
@@ -642,7 +642,7 @@ describe('large frames', () => {
   });
 
   it('are compressed if that saves a third, as with text', () => {
-    const codec = new FrameCodec({ plain, zstd: { compress: (bytes) => zlibCompression.deflate(bytes) } }, 1, {});
+    const codec = new FrameCodec({ plain, zstd: { compress: packZstd } }, 1, {});
     const fiveBitsPerByte = new Uint8Array(randomBytes(20_000)).map((byte) => byte % 32);
     assert.ok(codec.encode(frameKind.entries, 1, 0, fiveBitsPerByte).length < 14_000);
   });
@@ -651,7 +651,7 @@ describe('large frames', () => {
     let tries = 0;
     const compress = (bytes) => {
       tries++;
-      return zlibCompression.deflate(bytes);
+      return packZstd(bytes);
     };
     const codec = new FrameCodec({ plain, zstd: { compress } }, 1, {});
     const body = new Uint8Array(randomBytes(20_000));

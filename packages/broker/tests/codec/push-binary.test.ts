@@ -4,10 +4,10 @@ import { describe, it } from 'node:test';
 import * as fc from 'fast-check';
 import type { BinaryTools } from '../../src/codec/binary-reader.ts';
 import { startKernel } from '../../src/codec/kernel.ts';
+import { unpackWholeZstd } from '../../src/codec/mod.ts';
 import { isBinaryPush, scanBinaryPush, unpackedPushBytes } from '../../src/codec/push-binary.ts';
 import { scanPushBody } from '../../src/codec/push-items.ts';
 import { type PushItems, pushSlice } from '../../src/core/decisions/commands.ts';
-import { unpackWholeZstd } from '../../src/http/exchange/zstd.ts';
 import { sized } from '../sized.ts';
 import { type BinaryGroup, binaryPush, flag } from './binary-bodies.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as fc from 'fast-check';
+import { unpackZstd } from '../../src/codec/mod.ts';
 import { statedZstdSize, zstdSize } from '../../src/codec/zstd-size.ts';
-import { unpackZstd } from '../../src/http/exchange/zstd.ts';
 import { zstdBomb, zstdFrame } from './binary-bodies.ts';
 
 /** 'lane ' 200 times, as the encoder of Facebook packs it: at once, and as a stream, which does not know its size. */

@@ -5,7 +5,6 @@ import { NodeDisk } from '../../src/platform/system/node-disk.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
 import { SystemRandom } from '../../src/platform/system/system-random.ts';
 import { SystemScheduler } from '../../src/platform/system/system-scheduler.ts';
-import { zlibCompression } from '../../src/platform/system/zlib-compression.ts';
 import { Shard, type Store } from '../../src/runtime/mod.ts';
 import { openDataFolder } from '../../src/storage/folder/open-folder.ts';
 import type { LogOptions } from '../../src/storage/segments/log-options.ts';
@@ -29,7 +28,6 @@ export async function openShard(
         scheduler,
         clock,
         random: new SystemRandom(),
-        compression: zlibCompression,
         background: {
           buildSegmentIndex: refuse,
           // Housekeeping asks for one in a long test, and goes on without it.

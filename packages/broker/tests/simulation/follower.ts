@@ -6,7 +6,6 @@ import assert from 'node:assert/strict';
 import { createHasher, readRecords } from '../../src/codec/mod.ts';
 import type { Background, LogAddress } from '../../src/platform/ports/mod.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
-import { zlibCompression } from '../../src/platform/system/zlib-compression.ts';
 import type { Store } from '../../src/runtime/mod.ts';
 import { StoreAccess } from '../../src/runtime/store/store-access.ts';
 import { Reclaimer } from '../../src/runtime/upkeep/reclaimer.ts';
@@ -68,7 +67,6 @@ export class Follower {
       }),
       random: new SimulatedRandom(2),
       background: this.#background(),
-      compression: zlibCompression,
       logOptions: { segmentBytes: this.#segmentBytes, slabBytes: 4096, tailBytes: 4096, coldBytes: 0 },
       rowsAtFirst,
       log: (level, text) => assert.notEqual(level, 'error', text),
@@ -147,7 +145,7 @@ export class Follower {
         await buildSidecar(disk, hasher, (from, visit) => readSegment(disk, hasher, from, visit), base, end);
       },
       buildSnapshot: (through) => buildSnapshot(disk, through, () => undefined, rowsAtFirst),
-      writePack: (job) => writePack(disk, zlibCompression, job, async () => undefined),
+      writePack: (job) => writePack(disk, job, async () => undefined),
       cancel: async () => undefined,
       close: async () => undefined,
     };

@@ -15,7 +15,6 @@ import { AesCipher } from '../../platform/system/aes-cipher.ts';
 import { connectionsThatFit } from '../../platform/system/open-files.ts';
 import { SystemMemory } from '../../platform/system/system-memory.ts';
 import { onTicks } from '../../platform/system/ticker.ts';
-import { zlibCompression } from '../../platform/system/zlib-compression.ts';
 import type { HousekeepingOptions, ShardOptions } from '../../runtime/mod.ts';
 import type { KeptFolderParts } from '../../storage/folder/kept-folder.ts';
 import { routes } from '../routes.ts';
@@ -32,12 +31,11 @@ const sharedLogGatherMs = 1000;
 export function folderOptions(
   config: BrokerConfig,
   isClustered: boolean,
-): Pick<KeptFolderParts, 'compression' | 'diskFullShare' | 'diskFreeShare' | 'logOptions' | 'rowsAtFirst'> {
+): Pick<KeptFolderParts, 'diskFullShare' | 'diskFreeShare' | 'logOptions' | 'rowsAtFirst'> {
   const { segmentBytes, tailBytes, coldBytes, diskFullShare, diskFreeShare } = config;
   const gatherMs = isClustered ? sharedLogGatherMs : 0;
   return {
     ...tableCapacity(),
-    compression: zlibCompression,
     diskFullShare,
     diskFreeShare,
     logOptions: { segmentBytes, tailBytes, coldBytes, gatherMs },

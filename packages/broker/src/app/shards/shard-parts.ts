@@ -1,5 +1,5 @@
 /** The adapters of one shard: its disk, clock and data directory. The main thread and the further threads build a shard from them alike. */
-import { createHasher } from '../../codec/mod.ts';
+import { createHasher, packZstd, unpackWholeZstd } from '../../codec/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import { allMembersHave, awaitsMembers } from '../../engine/mod.ts';
 import type { BrokerConfig } from '../../platform/config/mod.ts';
@@ -72,7 +72,6 @@ export class ShardParts {
   async join(shared: SharedLog, beginsAs: BrokerIdentity | null): Promise<ClusterSide> {
     const { config, identity, scheduler, fatal, fail, say } = this.#setup;
     const { ClusterSide } = await import('../cluster/cluster-side.ts');
-    const { packZstd, unpackWholeZstd } = await import('../../http/exchange/zstd.ts');
     this.#cluster = new ClusterSide(config, {
       shard: identity?.shard ?? 0,
       beginsAs,

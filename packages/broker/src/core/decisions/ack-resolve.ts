@@ -38,7 +38,7 @@ export class AckResolver {
       for (let i = 0; i < target.count; i++) target.offsets[i] = items.offsets[target.itemAt(i)];
       return true;
     }
-    return this.#resolveIds() && this.#applyHints();
+    return (this.#scan.matchesInOrder() || this.#resolveIds()) && this.#applyHints();
   }
 
   /**

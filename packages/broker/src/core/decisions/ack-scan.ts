@@ -42,6 +42,39 @@ export class SpanScan {
     return true;
   }
 
+  /**
+   * Resolves an ack that names each delivered message once and in order, as most do. False: it is not one, and nothing is resolved.
+   *
+   * Only fingerprints are compared, so no block is expanded. That is exact here: when all of them match, an ID could be mistaken
+   * only for one in the same lease with the same fingerprint, and only if the client had also exchanged the two.
+   */
+  matchesInOrder(): boolean {
+    const target = this.#target;
+    const { context, span, offsets, count } = target;
+    const { hashes } = target.items;
+    if (span.delivered !== 'each' || count !== span.to - span.from + 1 || context.blocks.searches.size > 0)
+      return false;
+    const { due } = context.state;
+    for (let i = 0; i < count;) {
+      const view = context.blocks.open(span.slot, span.pid, span.from + i, span.to);
+      if (view === undefined) return false;
+      for (let index = span.from + i - view.firstOffset; index < view.count && i < count; index++, i++) {
+        const item = target.itemAt(i);
+        const high = view.hashHigh(index);
+        const low = view.hashLow(index);
+        if (high !== 0 || low !== 0) {
+          if (hashes[item * 2] !== high || hashes[item * 2 + 1] !== low) return false;
+          continue;
+        }
+        const id = target.generatedIdOf(item);
+        if (id?.stampUs !== view.stampUs || id.index !== index) return false;
+        if (due.size > 0 && due.withdrawalAt(span.pid, span.from + i) === 'merged') return false;
+      }
+    }
+    for (let i = 0; i < count; i++) offsets[i] = span.from + i;
+    return true;
+  }
+
   /** Items that name an ID more often than it was delivered mean the last message that has it. */
   resolveRepeats(): void {
     const target = this.#target;

@@ -208,6 +208,7 @@ export class Batch {
   }
 
   #isGone(view: BlockView, index: number): boolean {
+    if (!view.hasLinks) return false;
     view.select(index);
     return isGone(this.#context.state, view);
   }
@@ -226,7 +227,7 @@ export class Batch {
 
   #add(view: BlockView, fromIndex: number, toIndex: number): void {
     if (this.count === 0) this.stampUs = view.stampUs;
-    this.pieces.push({ bytes: view.bytes, view: view.view, at: view.at, fromIndex, toIndex });
+    this.pieces.push(view.piece(fromIndex, toIndex));
     this.count += toIndex - fromIndex;
     this.#next = view.firstOffset + toIndex;
     this.end = this.#next;

@@ -29,6 +29,16 @@ export const pushHash = {
   stride: 4,
 } as const;
 
+/** Fields per frame in `PushItems.frames`. Positions are indexes into `bytes`. */
+export const pushFrame = {
+  /** Where its decompressed items begin. */
+  contentStart: 0,
+  count: 1,
+  start: 2,
+  end: 3,
+  stride: 4,
+} as const;
+
 /**
  * The items of one push, in input order, as slices of the request body. Names and ids are UTF-8 with JSON escapes
  * already resolved; payloads are the client's own JSON text.
@@ -63,6 +73,11 @@ export interface PushItems {
   readonly hasClientIds?: boolean;
   /** The 16 bytes of each item's traceId, where it has one. Absent or null = none has. */
   readonly traceIds?: readonly (Uint8Array | undefined)[] | null;
+  /**
+   * The zstd frames that are worth storing as the client sent them, in order; absent = none is. Whoever changes the texts of an item
+   * must leave them out.
+   */
+  readonly frames?: Int32Array | undefined;
   /** True: a producer has sent the items by themselves, so a plain queue stores them in clear text. */
   readonly isOwnPush?: boolean;
   /** 1 for each item whose payload was read from storage and is still encrypted. Absent = none is. */

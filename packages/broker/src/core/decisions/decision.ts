@@ -15,12 +15,13 @@ import { implicitOptions, labelsOf, type Queue } from '../state/queue.ts';
 import type { PushItems } from './commands.ts';
 import { formerFilters } from './deleted-filters.ts';
 import type { NewestIds } from './newest-ids.ts';
-import type { Refusal } from './outcomes.ts';
+import type { DeliveredPiece, Refusal } from './outcomes.ts';
 import { joinPools } from './pools.ts';
 
 /** A block as decisions read it. Implemented by codec's BlockReader; valid until the next `open`. */
 export interface BlockView {
   readonly pid: number;
+  /** Reading one of these four, like `select`, expands a compressed block. */
   readonly bytes: Uint8Array;
   readonly view: DataView;
   readonly at: number;
@@ -52,6 +53,8 @@ export interface BlockView {
   hashLow(index: number): number;
   sizeOf(index: number): number;
   select(index: number): unknown;
+  /** Some of its records, in the block as it is stored. */
+  piece(fromIndex: number, toIndex: number): DeliveredPiece;
 }
 
 /** Progress of a search through a span of records that stopped at a missing block. */

@@ -81,7 +81,8 @@ export function somePushed(items: PushItems, places: ArrayLike<number>, isCopy: 
     if (due && part.due !== null) part.due[i] = due[item];
     if (messageIds !== null) copyId(messageIds, item, part.messageIds, i);
   }
-  return isCopy ? { ...part, bytes: copyTexts(bytes, part.slices) } : part;
+  if (isCopy) return { ...part, bytes: copyTexts(bytes, part.slices) };
+  return items.frames === undefined ? part : { ...part, frames: items.frames };
 }
 
 /** Copies the texts of the slices, and makes the slices point to the copies. */

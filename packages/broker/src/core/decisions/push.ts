@@ -12,11 +12,20 @@ import { type IdParts, idIndexMax, idText, parseId, resemblesId } from '../ids.t
 import { PushOptions, readPushOptions } from '../job-options/push-options.ts';
 import { offsetOfJob, uniqueKeyIn } from '../job-options/unique-jobs.ts';
 import { type Declarations, declareTaskQueue, takeDeclarations } from '../jobs/task-queues.ts';
+import { raiseFormat } from '../kinds/data-format.ts';
 import type { PlannedLinks, Run } from '../links/fan-out.ts';
 import { holdOrigins } from '../links/holds.ts';
 import { findBehindLink, haveSameSource, offsetOfLinked } from '../links/link-identity.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
-import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, messageKeyOf, newMessageKey } from '../message-key.ts';
+import {
+  fillMessageKey,
+  hasMessageId,
+  idsKeptUsMin,
+  looksOwn,
+  messageIdBytes,
+  messageKeyOf,
+  newMessageKey,
+} from '../message-key.ts';
 import { totalDepth } from '../state/limit-gate.ts';
 import type { Queue } from '../state/queue.ts';
 import { missingKeyRefusal, sealedExtraBytes, sealsPayload } from '../state/sealing.ts';
@@ -34,7 +43,7 @@ import {
   needsLoad,
 } from './decision.ts';
 import { dueUsOf, outlivedRefusal, tooDistantRefusal, tooManyDueRefusal } from './due.ts';
-import { timeOfId } from './newest-ids.ts';
+import { timeOfId, timeOfMessageId } from './newest-ids.ts';
 import { itemStatus, type PushOutcome, type Refusal, readingQueueOffset } from './outcomes.ts';
 import type { Overlay } from './overlay.ts';
 import { newOutcome, type WholeOutcome } from './push-parts.ts';
@@ -376,6 +385,7 @@ export class PushDecider {
         }
       }
       options?.emitOptions(group);
+      if (items.frames !== undefined) raiseFormat(context);
       journal.block(pid, offsets[first], nowUs, items, numbers, from, count);
       supersedeResults(context, queue, pid, items, numbers, from, count);
       if (items.links !== undefined) holdOrigins(context, pid, items, numbers.subarray(from, from + count));
@@ -576,6 +586,9 @@ export class PushDecider {
       const mayKnow = slot >= 0 && windowUs > 0 && partitions.lastStampUs[slot] >= context.nowUs - windowUs;
       const sinceUs = context.nowUs - windowUs;
       const newest = mayKnow ? context.newestIds?.timeIn(pid, Math.max(sinceUs, partitions.createdAtUs[slot])) : 0;
+      const keptSinceUs = Math.max(context.nowUs - Math.max(windowUs, idsKeptUsMin), partitions.createdAtUs[slot]);
+      const newestKept =
+        items.hasClientIds && slot >= 0 ? (context.newestIds?.timeIn(pid, keptSinceUs) ?? Number.POSITIVE_INFINITY) : 0;
       const hasJobRetention = this.#groupQueue[group]?.hasJobRetention;
       // With `forgetAfterSeconds`, every unfinished message holds its ID. Without it, only a keyed job does.
       const holdsKeys = slot >= 0 && windowUs > 0 && this.#groupQueue[group]?.holdsJobKeys;
@@ -608,7 +621,8 @@ export class PushDecider {
           if (known === idLookup.missing) complete = false;
           if (known !== idLookup.absent) continue;
         } else this.isDeduplicated = false;
-        if (items.hasClientIds === true && !this.#checkClientId(context, items, item, slot, pid)) complete = false;
+        if (items.hasClientIds === true && !this.#checkClientId(context, items, item, slot, newestKept))
+          complete = false;
         fresh++;
       }
       this.#groupFresh[group] = fresh;
@@ -646,20 +660,24 @@ export class PushDecider {
     return queue === undefined || queue.dedupUs >= retriesUs;
   }
 
-  /** Forgets the message id that a client gave to an item when it belongs to another message. False when ids must be loaded. */
+  /**
+   * Forgets the message id that a client gave to an item when it belongs to another message. False when ids must be loaded.
+   *
+   * @param newest no ID that the index still has of the partition has a later time
+   */
   #checkClientId(
     { state, ids }: DecisionContext,
     { messageIds }: PushItems,
     item: number,
     slot: number,
-    pid: number,
+    newest: number,
   ): boolean {
     if (!messageIds || !hasMessageId(messageIds, item)) return true;
     const at = item * messageIdBytes;
     let isTaken = looksOwn(state.identity, state.nextPid, messageIds, at);
-    if (!isTaken && slot >= 0) {
+    if (!isTaken && slot >= 0 && timeOfMessageId(messageIds, item) <= newest) {
       fillMessageKey(this.#messageKey, messageIds, at);
-      const known = ids.findKey(slot, pid, state.partitions.logStart[slot], this.#messageKey);
+      const known = ids.findKey(slot, state.partitions.pid[slot], state.partitions.logStart[slot], this.#messageKey);
       if (known === idLookup.missing) return false;
       isTaken = known >= 0;
     }
@@ -674,7 +692,8 @@ export class PushDecider {
       if (this.#messageIds.length < bytes) this.#messageIds = new Uint8Array(bytes);
       outcome.messageIds = this.#messageIds.fill(0, 0, bytes);
     }
-    outcome.messageIds.set(ids.subarray(from, from + messageIdBytes), item * messageIdBytes);
+    const { messageIds } = outcome;
+    for (let i = 0; i < messageIdBytes; i++) messageIds[item * messageIdBytes + i] = ids[from + i];
   }
 
   /** The earlier item of the group with the same id; −1 when there is none, and this item is then remembered. */

@@ -281,7 +281,7 @@ export function decideTrim(context: DecisionContext, trim: Trim): boolean {
     pid: trim.pid,
     logStart: trim.to,
     records: trim.to - trim.from,
-    bytes: whole ? partitions.retainedBytes[slot] : trim.bytes,
+    bytes: Math.min(partitions.retainedBytes[slot], whole ? Number.POSITIVE_INFINITY : trim.bytes),
     keptSinceUs: whole ? 0 : trim.keptSinceUs,
   });
   return true;

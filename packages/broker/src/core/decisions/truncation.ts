@@ -67,8 +67,10 @@ export function eraseRunsBefore(context: DecisionContext, { pid, before }: Cut):
 /** The dead letters before the cut must be gone. */
 export function decideTruncate(context: DecisionContext, cut: Cut): void {
   const { state, journal } = context;
-  const { pid, before, bytes, keptSinceUs } = cut;
+  const { pid, before, keptSinceUs } = cut;
   const slot = state.slotOf(pid);
+  // A compressed block may have grown when its erased messages were blanked.
+  const bytes = Math.min(cut.bytes, state.partitions.retainedBytes[slot]);
   for (const group of state.queueOfSlot(slot).subscriptions) release(context, group, slot, cut);
   eraseLinkTraces(context, state.queueOfSlot(slot), [pid]);
   journal.truncated({ pid, before });

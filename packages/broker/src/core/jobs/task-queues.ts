@@ -53,7 +53,7 @@ export function takeDeclarations(sent: PushItems): Declarations | null {
   if (taken === null) return null;
   const bytes = added.length === 0 ? sent.bytes : joined([sent.bytes, ...added], length);
   // The arguments of a child may repeat those of an encrypted parent.
-  const items = { ...sent, bytes, slices: taken.slices, ...(hasChildren && { isOwnPush: false }) };
+  const items = { ...sent, bytes, slices: taken.slices, frames: undefined, ...(hasChildren && { isOwnPush: false }) };
   return { items, declares: taken.declares };
 }
 

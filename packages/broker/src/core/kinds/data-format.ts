@@ -19,7 +19,7 @@ export const dataFormat: StateKind<'format'> = {
     },
   },
   snapshot: jsonSection(
-    { position: 30, name: 'format', formats: { [newestFormat]: (state) => state.formatVersion === newestFormat } },
+    { position: 30, name: 'format', formats: { [newestFormat]: hasNewestFormat } },
     ({ formatVersion: version }) => (version === 0 ? [] : [{ version }]),
     setFormat,
   ),
@@ -39,9 +39,13 @@ function setFormat(state: BrokerState, { version }: FormatRecord): void {
   state.formatVersion = version;
 }
 
+export function hasNewestFormat(state: BrokerState): boolean {
+  return state.formatVersion === newestFormat;
+}
+
 /** False while a member of the cluster could not read the newest format. */
 export function mayRaiseFormat(state: BrokerState): boolean {
-  return state.formatVersion === newestFormat || state.allMembersReadFormat();
+  return hasNewestFormat(state) || state.allMembersReadFormat();
 }
 
 /** Precedes a record that needs the newest format. False: a member could not read that, and nothing was written. */

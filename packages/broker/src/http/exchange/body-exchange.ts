@@ -18,7 +18,7 @@ import { isUtf8 } from 'node:buffer';
 import type { Transform } from 'node:stream';
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
 import type { ErrorCode } from '@lanemq/protocol';
-import { zstdSize } from '../../codec/mod.ts';
+import { unpackZstd, zstdSize } from '../../codec/mod.ts';
 import { authorizeBody } from '../access/authorize.ts';
 import { notedBody } from '../access/noted-request.ts';
 import type { Call } from '../call.ts';
@@ -30,7 +30,6 @@ import { freeMemory } from './free-memory.ts';
 import { requestIdOf } from './idempotency-key.ts';
 import { largeBodyBytes } from './large-bodies.ts';
 import { failUnexpectedly } from './unexpected-error.ts';
-import { unpackZstd } from './zstd.ts';
 
 /** Largest piece that node reads from a connection at once. A larger body has a buffer of its own. */
 export const smallBytes = 64 * 1024;

@@ -1,10 +1,9 @@
 /** The worker thread that parses large bodies; see large-bodies.ts. */
 
 import { parentPort } from 'node:worker_threads';
-import { scanCycleBody, startKernel } from '../../codec/mod.ts';
+import { scanCycleBody, startKernel, unpackZstd } from '../../codec/mod.ts';
 import type { ScanJob, Scanned, ScannedBody } from './large-bodies.ts';
 import { scanAck, scanPush, scanTimers, scanTransaction } from './scan-body.ts';
-import { unpackZstd } from './zstd.ts';
 
 startKernel();
 

@@ -18,10 +18,11 @@ import {
   scanTimerBody,
   scanTransactionBody,
   type TimerTools,
+  unpackWholeZstd,
+  unpackZstd,
 } from '../../codec/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import { packedPayloadBytes } from './packed-payloads.ts';
-import { unpackWholeZstd, unpackZstd } from './zstd.ts';
 
 const tools: BinaryTools = { isUtf8, unpack: unpackWholeZstd };
 

@@ -67,6 +67,8 @@ export interface PackJob {
   readonly inputs: readonly PackInput[];
   /** Address, length and checksum of each live value, in order of address. */
   readonly values: Float64Array;
+  /** False: the pack is deflated, so that release 0.10 can read it. */
+  readonly usesZstd: boolean;
   /** By pid: the offset before which its records, and the links to them, are blanked. */
   readonly erasedBefore?: ReadonlyMap<number, number>;
   /** Makes the pack an object for the bucket. It must have blocks and no values. */

@@ -11,7 +11,6 @@ export {
   type SegmentRows,
 } from './background.ts';
 export type { PayloadCipher } from './cipher.ts';
-export type { Compression } from './compression.ts';
 export type { Disk, DiskFile, DiskSpace, FolderLock, ReadableDisk, ReadableFile, WriteMode } from './disk.ts';
 export { type Calendar, type Clock, type ClockFacts, type Random, type Scheduler, tickMs } from './host.ts';
 export {

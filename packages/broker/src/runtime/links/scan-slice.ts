@@ -100,9 +100,12 @@ export class ScanSlice {
         if ((await access.loadStamp(slot, pid, next)) >= this.untilUs) break;
         const read = await access.readBlockIfKept(state, slot, pid, next, reader);
         // The payloads of links are looked up when their turn comes.
-        if (read !== reader || reader.hasLinks || filled + reader.length > this.#bytes.length) break;
-        this.#bytes.set(reader.bytes.subarray(reader.at, reader.at + reader.length), filled);
-        filled += reader.length;
+        if (read !== reader || reader.hasLinks) break;
+        const { bytes, view, at } = reader.piece(0, reader.count);
+        const length = view.getUint32(at, true);
+        if (filled + length > this.#bytes.length) break;
+        this.#bytes.set(bytes.subarray(at, at + length), filled);
+        filled += length;
         range.end = filled;
       }
     }

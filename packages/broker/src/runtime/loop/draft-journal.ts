@@ -3,8 +3,15 @@
  * those bytes. So live operation, recovery and the snapshot builder run the same code on the same bytes.
  */
 
-import { type Hasher, type RecordOutput, readRecords, recordWriters } from '../../codec/mod.ts';
-import { type BrokerState, type Journal, NewestIds } from '../../core/mod.ts';
+import {
+  frameOf,
+  type Hasher,
+  type RecordOutput,
+  readRecords,
+  recordWriters,
+  writeCompressedBlock,
+} from '../../codec/mod.ts';
+import { type BrokerState, hasNewestFormat, type Journal, NewestIds } from '../../core/mod.ts';
 import type { EntryDraft } from '../../platform/ports/mod.ts';
 import type { Sealer } from './sealed-journal.ts';
 
@@ -38,7 +45,10 @@ export class DraftJournal {
     const block: typeof recordWriters.block = (to, pid, offset, stampUs, items, numbers, from, count) => {
       this.newestIds.note(pid, items, numbers, from, count);
       const sealed = sealer?.hasKey ? sealer.payloads(pid, items, numbers.subarray(from, from + count)) : null;
-      recordWriters.block(to, pid, offset, stampUs, items, numbers, from, count, sealed);
+      const frame = sealed === null ? frameOf(items, numbers, from, count) : -1;
+      if (frame >= 0 && hasNewestFormat(state))
+        writeCompressedBlock(to, pid, offset, stampUs, items, numbers, from, frame);
+      else recordWriters.block(to, pid, offset, stampUs, items, numbers, from, count, sealed);
     };
     const plain = methods({ ...recordWriters, block }, method) as Journal;
     this.write = sealer?.around(plain) ?? plain;

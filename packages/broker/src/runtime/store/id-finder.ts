@@ -255,6 +255,7 @@ export class IdFinder {
     const high = table.view.getUint32(table.at + before + 4, true);
     const low = table.view.getUint32(table.at + before + 8, true);
     const dataAt = block.tableAt + cells[at + lookupCell.count] * block.rowBytes;
+    // A compressed block is read whole too: its ends have the highest bit set.
     if (from + idAt > to || dataAt + to > cells[at + lookupCell.length]) return 'odd';
     const recordAt = address + dataAt + from;
     const textStart = ids.textStart(row);

@@ -316,7 +316,10 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
       const block = this.#facts.blockAt(pid, offset) ?? this.#staged.find(slot, pid, offset);
       if (block !== undefined) return openStaged(this.#reader, block);
     }
-    this.needs.push({ kind: 'block', slot, pid, at: offset, count: (through ?? offset) - offset + 1 });
+    const count = (through ?? offset) - offset + 1;
+    const last = this.needs.at(-1);
+    const isNoted = last?.kind === 'block' && last.pid === pid && last.at === offset && last.count === count;
+    if (!isNoted) this.needs.push({ kind: 'block', slot, pid, at: offset, count });
     return undefined;
   }
 
@@ -857,7 +860,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
 }
 
 function factsOf(view: BlockReader, index: number): RecordFacts {
-  const { stampUs, originPid, originOffset } = view.select(index);
+  const { stampUs, originPid, originOffset } = view.hasLinks ? view.select(index) : view;
   const hasOwnId = view.hashHigh(index) !== 0 || view.hashLow(index) !== 0;
   if (originPid !== 0) return { stampUs, hasOwnId, origin: { originPid, originOffset } };
   return { stampUs, hasOwnId };

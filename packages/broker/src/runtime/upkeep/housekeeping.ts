@@ -19,6 +19,7 @@ import {
   dutiesOf,
   type ExpiryRule,
   expiryRule,
+  hasNewestFormat,
   isAbandoned,
   isExpired,
   markEnd,
@@ -27,6 +28,7 @@ import {
   passWithdrawn,
   type Queue,
   type Refusal,
+  raiseFormat,
   type Schedule,
   type Trim,
 } from '../../core/mod.ts';
@@ -131,6 +133,9 @@ export class Housekeeping {
         pause: () => this.#steps.pause(),
         wait: (ms) => this.#steps.wait(ms),
         isStopped: () => this.#steps.isStopped,
+        raiseFormat: async () => {
+          if (!hasNewestFormat(host.store.state)) await this.#decide(() => void raiseFormat(host.context));
+        },
       },
       options,
       {

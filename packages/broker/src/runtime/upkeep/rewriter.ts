@@ -27,6 +27,8 @@ export interface Steps {
   pause(): Promise<void>;
   wait(ms: number): Promise<void>;
   isStopped(): boolean;
+  /** Records the format in which packs use zstd, if the cluster can read that. Missing on a follower. */
+  raiseFormat?(): Promise<void>;
 }
 
 export interface ReclaimCounts {
@@ -97,6 +99,7 @@ export class Rewriter {
     if (!plan) return null;
     const { valueBytes } = plan;
     const bytes = plan.blockBytes + valueBytes;
+    if (plan.blockBytes > 0) await this.#steps.raiseFormat?.();
     const isPacked = await this.#heedingDamage(group, async () => {
       await this.#host.store.segments.pack(plan, this.watcher);
       return true;

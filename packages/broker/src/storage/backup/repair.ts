@@ -6,7 +6,6 @@ import { join, resolve } from 'node:path';
 import { createHasher } from '../../codec/mod.ts';
 import type { ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { zlibCompression } from '../../platform/system/zlib-compression.ts';
 import { readMembership } from '../folder/membership.ts';
 import { DamagedLog } from '../folder/repair/damaged-log.ts';
 import { type DroppedTail, describeTail } from '../folder/repair/dropped-tail.ts';
@@ -81,7 +80,6 @@ async function planShard(location: string, findings: Findings, objects: ObjectSt
   const log = await DamagedLog.open(
     new NodeDisk(shardLocation(location, shard)),
     await createHasher(0, 0),
-    zlibCompression,
     damagedPaths,
   );
   const salvaged = await salvageState(log);

@@ -3,7 +3,6 @@ import { createHasher } from '../../codec/mod.ts';
 import { sizeText } from '../../platform/config/mod.ts';
 import type { Disk, ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { zlibCompression } from '../../platform/system/zlib-compression.ts';
 import type { DamageReport } from '../offline.ts';
 import type { FrameCodec } from '../packs/frames.ts';
 import { indexPosition } from '../packs/run-index.ts';
@@ -18,7 +17,7 @@ import { type CopiedFolder, type CopyWatcher, readMark } from './folder-copy.ts'
 import { listShards, shardLocation } from './shard-folders.ts';
 
 async function openCodec(): Promise<FrameCodec> {
-  return { checksum: await createHasher(0, 0), compression: zlibCompression };
+  return { checksum: await createHasher(0, 0) };
 }
 
 /** Without those whose header is damaged. */

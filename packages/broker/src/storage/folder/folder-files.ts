@@ -30,7 +30,7 @@ export class FolderFiles {
   #snapshotBytes = 0;
 
   constructor(parts: DataFolderParts, checksum: Hasher, log: SoloLog, start: Start) {
-    const { disk, scheduler, background, clock, compression, random, log: say } = parts;
+    const { disk, scheduler, background, clock, random, log: say } = parts;
     this.#parts = parts;
     this.#checksum = checksum;
     this.#log = log;
@@ -51,7 +51,7 @@ export class FolderFiles {
       make: (base) => copySidecar(disk, checksum, base),
       restore: (base) => restoreSidecar(disk, checksum, base),
     });
-    const shared = { disk, checksum, compression, log, state: start.state, index: this.index };
+    const shared = { disk, checksum, log, state: start.state, index: this.index };
     const forTier = {
       clock,
       scheduler,

@@ -32,7 +32,7 @@ export interface TierParts extends TierOptions {
   readonly objects: ObjectStore;
 }
 
-type TierHost = Pick<PackerParts, 'disk' | 'checksum' | 'compression' | 'state' | 'log' | 'index'> & {
+type TierHost = Pick<PackerParts, 'disk' | 'checksum' | 'state' | 'log' | 'index'> & {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;

@@ -4,7 +4,7 @@
  */
 import { createHasher, type Hasher } from '../../codec/mod.ts';
 import type { BrokerIdentity, BrokerState } from '../../core/mod.ts';
-import type { Background, Clock, ClockFacts, Compression, Disk, Random, Scheduler } from '../../platform/ports/mod.ts';
+import type { Background, Clock, ClockFacts, Disk, Random, Scheduler } from '../../platform/ports/mod.ts';
 import { DraftJournal, type Store } from '../../runtime/mod.ts';
 import type { IndexOptions, SegmentedIndex } from '../index/index-segmented.ts';
 import { SoloLog } from '../log/solo-log.ts';
@@ -34,7 +34,6 @@ export interface DataFolderParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly background: Background;
-  readonly compression: Compression;
   readonly logOptions: Partial<LogOptions>;
   readonly indexOptions?: IndexOptions;
   /** Initial room of the state, in partitions and cursors. */
@@ -141,7 +140,7 @@ async function catchUp(
   files: FolderFiles,
   start: Start,
 ): Promise<Replayed> {
-  const { disk, clock, compression, identity, log } = parts;
+  const { disk, clock, identity, log } = parts;
   const { state } = start;
   await files.packer.openPacks();
   const replayed = await replayLog(disk, plain, soloLog, files.index, start);
@@ -150,7 +149,7 @@ async function catchUp(
   // Legacy ids have no room for a shard, so a new shard starts behind them even when the clock was set back.
   const earliestUs = identity?.legacyIdsBeforeUs ?? 0;
   clock.startAt(Math.max(state.lastStampUs, soloLog.recovery.lastStampUs, earliestUs), state.clockFacts);
-  await adoptPacked(disk, plain, compression, soloLog, files.index, files.idsNeededSinceUs(), log);
+  await adoptPacked(disk, plain, soloLog, files.index, files.idsNeededSinceUs(), log);
   state.collectGarbage(Number.POSITIVE_INFINITY);
   if (!state.exists) await beginState(parts.genesis ?? newGenesis(parts), plain, soloLog, state);
   else if (identity !== undefined) checkIdentity(state.identity, identity);

@@ -12,8 +12,8 @@
  * whichever file a start picks, old or new, all that follow it exist.
  */
 import type { Hasher } from '../../codec/mod.ts';
-import type { BrokerState } from '../../core/mod.ts';
-import type { Background, Compression, Disk, LogAddress, PackJob } from '../../platform/ports/mod.ts';
+import { type BrokerState, hasNewestFormat } from '../../core/mod.ts';
+import type { Background, Disk, LogAddress, PackJob } from '../../platform/ports/mod.ts';
 import { type PackPlan, type PackWatcher, StoreDamage } from '../../runtime/mod.ts';
 import type { SegmentedIndex } from '../index/index-segmented.ts';
 import type { SoloLog } from '../log/solo-log.ts';
@@ -38,7 +38,6 @@ import type { IndexQueue } from './segment-indexes.ts';
 export interface PackerParts {
   readonly disk: Disk;
   readonly checksum: Hasher;
-  readonly compression: Compression;
   readonly log: SoloLog;
   readonly state: BrokerState;
   readonly index: SegmentedIndex;
@@ -103,13 +102,18 @@ export class SegmentPacker {
   }
 
   /** Has the worker write the temporary pack. */
-  async write(job: Omit<PackJob, 'inputs'> & Pick<PackPlan, 'inputs'>, { isStopped }: PackWatcher): Promise<void> {
-    const { log, background } = this.#parts;
+  async write(
+    job: Omit<PackJob, 'inputs' | 'usesZstd'> & Pick<PackPlan, 'inputs'>,
+    { isStopped }: PackWatcher,
+  ): Promise<void> {
+    const { log, background, state } = this.#parts;
     const packs = new Map(log.segments().map((segment) => [segment.base, segment.pack]));
     const inputs = job.inputs.map((input) => ({ ...input, pack: packs.get(input.base) ?? null }));
-    await background.writePack({ ...job, inputs }, isStopped).catch((error: Error & { code?: unknown }) => {
-      throw error.code === 'ELOGDAMAGE' ? new StoreDamage(error.message) : error;
-    });
+    await background
+      .writePack({ ...job, inputs, usesZstd: hasNewestFormat(state) }, isStopped)
+      .catch((error: Error & { code?: unknown }) => {
+        throw error.code === 'ELOGDAMAGE' ? new StoreDamage(error.message) : error;
+      });
   }
 
   /** Puts consecutive packs in the place of the files in their range. */
@@ -183,7 +187,7 @@ export class SegmentPacker {
   }
 
   #mount(pack: PackFacts, head: Head | null): IndexedPack | null {
-    const { checksum, compression, log, index, state, cache } = this.#parts;
+    const { checksum, log, index, state, cache } = this.#parts;
     const facts = head?.blocks ?? pack.sorted;
     if (facts === null) return null;
     const address = log.mount(packPath(pack), facts.chunks * chunkBytes, {
@@ -192,7 +196,6 @@ export class SegmentPacker {
     });
     const reading = (read: SortedPackHost['read']): SortedPackHost => ({
       checksum,
-      compression,
       cache: index.packTables,
       read,
       queueOf: (pid) => state.partitions.queueNumber[state.slotOf(pid)] ?? -1,

@@ -1,7 +1,7 @@
 /** Sidecars of sealed segments: built one after the other, repaired when damaged, and kept for their ids. */
 import type { Hasher } from '../../codec/mod.ts';
-import type { BrokerState } from '../../core/mod.ts';
-import type { Background, Compression, Disk, LogAddress } from '../../platform/ports/mod.ts';
+import { type BrokerState, idsKeptUsMin } from '../../core/mod.ts';
+import type { Background, Disk, LogAddress } from '../../platform/ports/mod.ts';
 import { StoreDamage } from '../../runtime/mod.ts';
 import type { Adoption, SegmentedIndex } from '../index/index-segmented.ts';
 import type { SoloLog } from '../log/solo-log.ts';
@@ -20,7 +20,6 @@ import type { Say } from './snapshots.ts';
 export async function adoptPacked(
   disk: Disk,
   plain: Hasher,
-  compression: Compression,
   soloLog: SoloLog,
   index: SegmentedIndex,
   idsNeededSinceUs: number,
@@ -52,7 +51,7 @@ export async function adoptPacked(
     if (needsIds) log('error', `${damage}: ${forgottenIds}`);
     await index.discard(base);
     if (pack.blockBytes === 0 || pack.base !== base) continue;
-    const visitPack: VisitSegment = (from, visit) => readSegment(disk, plain, from, visit, { compression });
+    const visitPack: VisitSegment = (from, visit) => readSegment(disk, plain, from, visit);
     await buildSidecar(disk, plain, visitPack, base, pack.end);
     if (!(await index.adopt(base, part, end)).ok)
       throw new Error(`the index of ${base} is damaged right after it was built`);
@@ -67,9 +66,6 @@ export function segmentWith(segments: readonly SegmentRange[], address: LogAddre
 const takenFromCopy = 'its segment was packed, and its copy takes its place';
 const forgottenIds =
   'its segment was packed, and it has no copy, so that the ids in it are forgotten; duplicates of them are not recognised';
-
-/** Shortest time for which ids are kept, also when no queue has such a window: late acks name them. */
-const idsKeptUsMin = 900 * 1_000_000;
 
 /** Longest time in microseconds for which a push or an ack may ask for an id. */
 export function longestWindowUs(state: BrokerState): number {

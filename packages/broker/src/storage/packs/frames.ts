@@ -1,6 +1,8 @@
 /** Frames: the checksummed and compressed parts of a sorted pack. docs/internals/formats.md shows the layout. */
+import { deflate, inflate } from '../../codec/deflate.ts';
 import { readU64, writeU64 } from '../../codec/format.ts';
-import type { Compression, ReadableFile } from '../../platform/ports/mod.ts';
+import { packZstd, unpackWholeZstd } from '../../codec/zstd.ts';
+import type { ReadableFile } from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 
 export const frameHead = {
@@ -18,7 +20,7 @@ export const frameHead = {
 export const frameKind = { chunk: 1, page: 2, directory: 3, pids: 4, object: 5 } as const;
 export type FrameKind = (typeof frameKind)[keyof typeof frameKind];
 
-const codec = { plain: 0, deflate: 1 } as const;
+const codec = { plain: 0, deflate: 1, zstd: 2 } as const;
 /** Content that does not shrink to this share, such as encrypted payloads, is stored plain. */
 const compressedShareMax = 0.9;
 
@@ -27,28 +29,31 @@ export const chunkBytes = 32 * 1024;
 
 export interface FrameCodec {
   readonly checksum: Checksum;
-  readonly compression: Compression;
+  /** False or missing: new frames are deflated, because the data has a format that release 0.10 opens. */
+  readonly usesZstd?: boolean;
 }
 
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
+/** @param isCompressed the content consists mostly of compressed blocks, so it is stored as it is */
 export function encodeFrame(
-  { checksum, compression }: FrameCodec,
+  { checksum, usesZstd }: FrameCodec,
   kind: FrameKind,
   content: Uint8Array,
   blockBytesBefore: number,
+  isCompressed = false,
 ): Uint8Array {
   const h = frameHead;
-  const deflated = compression.deflate(content);
-  const stored = deflated.length <= content.length * compressedShareMax ? deflated : content;
+  const packed = isCompressed ? content : usesZstd ? packZstd(content) : deflate(content);
+  const stored = packed.length <= content.length * compressedShareMax ? packed : content;
   const frame = new Uint8Array(h.bytes + stored.length);
   const view = viewOf(frame);
   view.setUint32(h.magicAt, h.magic, true);
   view.setUint32(h.lengthAt, frame.length, true);
   frame[h.kindAt] = kind;
-  frame[h.codecAt] = stored === content ? codec.plain : codec.deflate;
+  frame[h.codecAt] = stored === content ? codec.plain : usesZstd ? codec.zstd : codec.deflate;
   view.setUint32(h.plainLengthAt, content.length, true);
   writeU64(view, h.blockBytesBeforeAt, blockBytesBefore);
   frame.set(stored, h.bytes);
@@ -81,14 +86,18 @@ export function areFrames(bytes: Uint8Array, checksum: Checksum): boolean {
 }
 
 /** The content of an intact frame; null when it cannot be decoded. */
-export function contentOf(frame: Uint8Array, compression: Compression): Uint8Array | null {
+export function contentOf(frame: Uint8Array): Uint8Array | null {
   const stored = frame.subarray(frameHead.bytes);
-  if (frame[frameHead.codecAt] === codec.plain) return stored;
-  if (frame[frameHead.codecAt] !== codec.deflate) return null;
-  try {
-    return compression.inflate(stored, viewOf(frame).getUint32(frameHead.plainLengthAt, true));
-  } catch {
-    return null;
+  const length = viewOf(frame).getUint32(frameHead.plainLengthAt, true);
+  switch (frame[frameHead.codecAt]) {
+    case codec.plain:
+      return stored;
+    case codec.deflate:
+      return inflate(stored, length) ?? null;
+    case codec.zstd:
+      return unpackWholeZstd(stored, length) ?? null;
+    default:
+      return null;
   }
 }
 

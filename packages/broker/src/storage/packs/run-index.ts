@@ -26,10 +26,10 @@ export function indexPosition({ directoryAt, directoryBytes, pidsBytes }: Sorted
 /** The facts at the start of `bytes`, and the length of their frame; null when it is damaged, or of another kind. */
 export function readObjectFacts(
   bytes: Uint8Array,
-  { checksum, compression }: FrameCodec,
+  { checksum }: FrameCodec,
 ): (ObjectFacts & { readonly frameBytes: number }) | null {
   const frame = frameAt(bytes, checksum);
-  const content = frame?.[frameHead.kindAt] === frameKind.object ? contentOf(frame, compression) : null;
+  const content = frame?.[frameHead.kindAt] === frameKind.object ? contentOf(frame) : null;
   if (frame === null || content === null) return null;
   return { ...(JSON.parse(String.fromCharCode(...content)) as ObjectFacts), frameBytes: frame.length };
 }

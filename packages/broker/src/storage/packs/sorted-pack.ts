@@ -273,7 +273,7 @@ export class SortedPack {
 
   #content(stored: Uint8Array, kind: FrameKind): Uint8Array | null {
     const frame = frameAt(stored, this.#host.checksum);
-    return frame === null || frame[frameHead.kindAt] !== kind ? null : contentOf(frame, this.#host.compression);
+    return frame === null || frame[frameHead.kindAt] !== kind ? null : contentOf(frame);
   }
 
   #damage(part: string): LogDamage {

@@ -1,4 +1,5 @@
 /** Writes the sorted part of a pack: chunks of blocks and their index pages, then the directory and the pids. */
+import { isCompressed } from '../../codec/compressed-block.ts';
 import { block, readU64 } from '../../codec/format.ts';
 import { packRow } from '../../platform/ports/mod.ts';
 import { assertStorage } from '../index/index-assert.ts';
@@ -6,6 +7,9 @@ import type { PackWriter, SortedFacts } from '../segments/pack-format.ts';
 import { chunkBytes, encodeFrame, type FrameCodec, type FrameKind, frameKind } from './frames.ts';
 import { RunIndexWriter } from './run-index.ts';
 import { encodeTables, extentRow, fenceRow, positionFor, pushRow, rowsPerPage } from './tables.ts';
+
+/** A chunk with a larger share of compressed blocks cannot shrink enough. */
+const compressedShareMin = 0.85;
 
 export class SortedWriter {
   /** Lower half of the checksum of each frame's content, for reading the file back. */
@@ -22,6 +26,8 @@ export class SortedWriter {
   #pending: Uint8Array[] = [];
   #filePosition: number;
   #filled = 0;
+  /** The part of `#filled` that compressed blocks take. */
+  #compressed = 0;
   #blockBytes = 0;
   #blocks = 0;
   #newestUs = 0;
@@ -50,6 +56,7 @@ export class SortedWriter {
       const piece = Math.min(length - done, chunkBytes - this.#filled);
       this.#chunk.set(bytes.subarray(at + done, at + done + piece), this.#filled);
       this.#filled += piece;
+      if (isCompressed(view, at)) this.#compressed += piece;
       done += piece;
       if (this.#filled === chunkBytes) this.#endChunk();
     }
@@ -93,9 +100,11 @@ export class SortedWriter {
   }
 
   #endChunk(): void {
-    this.#chunks.push(...this.#emit(frameKind.chunk, this.#chunk.subarray(0, this.#filled)));
+    const isAsItIs = this.#compressed > this.#filled * compressedShareMin;
+    this.#chunks.push(...this.#emit(frameKind.chunk, this.#chunk.subarray(0, this.#filled), isAsItIs));
     this.#blockBytes += this.#filled;
     this.#filled = 0;
+    this.#compressed = 0;
   }
 
   #endPage(): void {
@@ -104,11 +113,11 @@ export class SortedWriter {
     this.#page = [];
   }
 
-  #emit(kind: FrameKind, content: Uint8Array): [position: number, length: number] {
+  #emit(kind: FrameKind, content: Uint8Array, isAsItIs = false): [position: number, length: number] {
     const { checksum } = this.#codec;
     checksum.checksum(content, 0, content.length);
     this.contentChecksums.push(checksum.low);
-    const frame = encodeFrame(this.#codec, kind, content, this.#blockBytes);
+    const frame = encodeFrame(this.#codec, kind, content, this.#blockBytes, isAsItIs);
     this.#pending.push(frame);
     this.#filePosition += frame.length;
     return [this.#filePosition - frame.length, frame.length];

@@ -1,13 +1,6 @@
 /** Merges the live data of neighbouring segments and packs into the temporary pack, and reads that back. Runs in the worker. */
 import { blankErased, createHasher, type Hasher } from '../../codec/mod.ts';
-import {
-  type Compression,
-  type Disk,
-  type DiskFile,
-  type PackInput,
-  type PackJob,
-  packRow,
-} from '../../platform/ports/mod.ts';
+import { type Disk, type DiskFile, type PackInput, type PackJob, packRow } from '../../platform/ports/mod.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import {
   checkPackFile,
@@ -19,7 +12,7 @@ import {
   readPackFacts,
 } from '../segments/pack-format.ts';
 import { positionInSegment, segmentPath } from '../segments/segment-format.ts';
-import { contentOf, type FrameCodec } from './frames.ts';
+import { contentOf, type FrameCodec, viewOf } from './frames.ts';
 import { type Batch, type InputFile, sortedBatches, unsortedBatches } from './live-blocks.ts';
 import { SortedPack } from './sorted-pack.ts';
 import { SortedWriter } from './sorted-writer.ts';
@@ -39,8 +32,8 @@ interface Input extends InputFile {
 }
 
 /** See `Background.writePack`. An error of `pause` ends the job. */
-export async function writePack(disk: Disk, compression: Compression, job: PackJob, pause: Pause): Promise<void> {
-  const codec = { checksum: await createHasher(0, 0), compression };
+export async function writePack(disk: Disk, job: PackJob, pause: Pause): Promise<void> {
+  const codec = { checksum: await createHasher(0, 0), usesZstd: job.usesZstd };
   const files: DiskFile[] = [];
   const open = async (path: string): Promise<DiskFile> => files[files.push(await disk.open(path, 'read')) - 1];
   const writer = await PackWriter.begin(disk, codec.checksum);
@@ -51,8 +44,9 @@ export async function writePack(disk: Disk, compression: Compression, job: PackJ
     const sorted = await SortedWriter.begin(writer, codec, job.objectKey);
     const { erasedBefore = new Map() } = job;
     const add: SortedWriter['add'] = (queue, bytes, view, at) => {
-      if (erasedBefore.size > 0) blankErased(bytes, view, at, erasedBefore, codec.checksum);
-      sorted.add(queue, bytes, view, at);
+      const copy = erasedBefore.size > 0 ? blankErased(bytes, view, at, erasedBefore, codec.checksum) : null;
+      if (copy === null) sorted.add(queue, bytes, view, at);
+      else sorted.add(queue, copy, viewOf(copy), 0);
     };
     await mergeBlocks(inputs, { add, flush: () => sorted.flush() }, pause);
     await writer.seal(job.facts, await sorted.end(), job.runIndex);
@@ -158,12 +152,12 @@ async function mergeBlocks(
   }
 }
 
-/** The inputs are deleted next, so every frame must inflate to what was written. A failure says nothing about the inputs. */
+/** The inputs are deleted next, so every frame must decompress to what was written. A failure says nothing about the inputs. */
 async function readBack(
   file: DiskFile,
   { facts, runIndex }: PackJob,
   contentChecksums: readonly number[],
-  { checksum, compression }: Codec,
+  { checksum }: Codec,
   pause: Pause,
 ): Promise<void> {
   let frames = 0;
@@ -171,10 +165,10 @@ async function readBack(
     await checkPackFile(file, facts, checksum, async (frame) => {
       // A run index is copied as it is.
       if (runIndex !== undefined) return;
-      const content = contentOf(frame, compression);
+      const content = contentOf(frame);
       if (content !== null) checksum.checksum(content, 0, content.length);
       if (content === null || checksum.low !== contentChecksums[frames++]) {
-        throw new LogDamage(packTemporaryPath, facts.base, `frame ${frames} inflates to other bytes`);
+        throw new LogDamage(packTemporaryPath, facts.base, `frame ${frames} decompresses to other bytes`);
       }
       if (frames % 32 === 0) await pause();
     });

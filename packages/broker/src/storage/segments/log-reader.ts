@@ -3,7 +3,7 @@
  *
  * Never writes. A log that a broker is appending to may be read up to a durable sequence.
  */
-import type { Compression, Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import { contentOf, frameHead, frameKind, viewOf } from '../packs/frames.ts';
 import { EntryScanner, type EntryVisitor } from './entry-scanner.ts';
 import type { Checksum } from './log-checksum.ts';
@@ -41,7 +41,7 @@ export async function readLog(
 
 /**
  * Visits the entries of the sealed segment that begins at `base`. In a packed segment, each remaining run of blocks is
- * passed as if it were an entry. Sorted blocks need `options.compression`, and get addresses that mean nothing. Rejects as
+ * passed as if it were an entry. Sorted blocks get addresses that mean nothing. Rejects as
  * `readLog` does.
  */
 export async function readSegment(
@@ -49,7 +49,7 @@ export async function readSegment(
   checksum: Checksum,
   base: LogAddress,
   visit: EntryVisitor,
-  options: ReadOptions & { readonly compression?: Compression } = {},
+  options: ReadOptions = {},
 ): Promise<void> {
   const [segment, next] = await listSegmentAndNext(disk, checksum, base, refuse);
   if (segment?.base !== base || next === undefined)
@@ -61,8 +61,7 @@ export async function readSegment(
   try {
     if (segment.pack === null) await readEntries(file, checksum, segment, next.base, visit, options);
     else if (segment.pack.sorted === null) await readPack(file, checksum, segment.pack, visit);
-    else if (options.compression === undefined) throw new Error(`${path} is compressed`);
-    else await readSorted(file, checksum, options.compression, segment.pack, visit);
+    else await readSorted(file, checksum, segment.pack, visit);
   } finally {
     await file.close();
   }
@@ -106,20 +105,14 @@ async function readPack(file: DiskFile, checksum: Checksum, pack: PackFacts, vis
   });
 }
 
-async function readSorted(
-  file: DiskFile,
-  checksum: Checksum,
-  compression: Compression,
-  pack: PackFacts,
-  visit: EntryVisitor,
-): Promise<void> {
+async function readSorted(file: DiskFile, checksum: Checksum, pack: PackFacts, visit: EntryVisitor): Promise<void> {
   const entry = { ...emptyEntryFacts(), address: pack.base - entryHeaderBytes };
   // Starts with a block, which may go on in the next chunks.
   let bytes = new Uint8Array(0);
   let filled = 0;
   await checkPackFile(file, pack, checksum, (frame) => {
     if (frame[frameHead.kindAt] !== frameKind.chunk) return;
-    const content = contentOf(frame, compression);
+    const content = contentOf(frame);
     if (content === null) throw new LogDamage(packPath(pack), pack.base, 'a chunk cannot be inflated');
     if (filled + content.length > bytes.length) {
       const grown = new Uint8Array(2 * (filled + content.length));

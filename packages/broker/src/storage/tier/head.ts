@@ -108,7 +108,7 @@ async function copyValues(file: DiskFile, pack: PackFacts, writer: PackWriter, c
 }
 
 function movedDirectory(frame: Uint8Array, shift: number, blockBytes: number, codec: FrameCodec): Uint8Array {
-  const content = contentOf(frame, codec.compression) as Uint8Array;
+  const content = contentOf(frame) as Uint8Array;
   const [chunks, fences] = decodeTables(content, extentRow.columns, fenceRow.columns);
   for (let at: number = extentRow.position; at < chunks.length; at += extentRow.columns) chunks[at] += shift;
   for (let at: number = fenceRow.extent; at < fences.length; at += fenceRow.columns) fences[at] += shift;

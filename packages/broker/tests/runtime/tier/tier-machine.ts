@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { createHasher } from '../../../src/codec/mod.ts';
 import { deletePartition } from '../../../src/features/partitions/operations.ts';
-import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import { framesOf } from '../../../src/storage/folder/repair/sorted-pieces.ts';
 import { contentOf } from '../../../src/storage/packs/frames.ts';
 import { SimulatedBucket } from '../../simulation/host/simulated-bucket.ts';
@@ -10,7 +9,7 @@ import type { ProcessHost } from '../../simulation/host/simulated-process.ts';
 import { SimulatedRandom } from '../../simulation/host/simulated-random.ts';
 import { PackMachine, partitionNames } from '../upkeep/pack-machine.ts';
 
-const codec = { checksum: await createHasher(0, 0), compression: zlibCompression };
+const codec = { checksum: await createHasher(0, 0) };
 
 export const keepSeconds = 60;
 export const customers = partitionNames(10);
@@ -80,7 +79,7 @@ export class TierMachine extends PackMachine {
   objectsWith(text: string): string[] {
     return this.bucket.packs().filter((key) => {
       const frames = framesOf(new Uint8Array(this.bucket.objects.get(key) ?? []), codec);
-      return Buffer.concat(frames.map((frame) => contentOf(frame, zlibCompression) ?? assert.fail(key))).includes(text);
+      return Buffer.concat(frames.map((frame) => contentOf(frame) ?? assert.fail(key))).includes(text);
     });
   }
 }

@@ -4,14 +4,13 @@ import { createHasher } from '../../../src/codec/mod.ts';
 import { defaultCaller } from '../../../src/engine/mod.ts';
 import { fetchInShard } from '../../../src/features/fetch/operations.ts';
 import type { FetchReply } from '../../../src/features/fetch/views.ts';
-import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import { framesOf } from '../../../src/storage/folder/repair/sorted-pieces.ts';
 import { contentOf, frameHead } from '../../../src/storage/packs/frames.ts';
 import type { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import type { ProcessHost } from '../../simulation/host/simulated-process.ts';
 import { MessageMachine } from '../message-machine.ts';
 
-const codec = { checksum: await createHasher(0, 0), compression: zlibCompression };
+const codec = { checksum: await createHasher(0, 0) };
 
 export const payloadOf = (partition: string, offset: number): string =>
   `<${partition}:${offset}>`.padEnd(200, 'order ');
@@ -21,7 +20,7 @@ export function filesWith(disk: SimulatedDisk, text: string): string[] {
   return disk.paths().filter((path) => {
     const file = new Uint8Array(disk.contents(path));
     const frames = path.endsWith('.pack') ? framesOf(file, codec) : [];
-    const inflated = frames.map((frame) => contentOf(frame, zlibCompression) ?? assert.fail(path));
+    const inflated = frames.map((frame) => contentOf(frame) ?? assert.fail(path));
     return Buffer.concat([file, ...inflated]).includes(text);
   });
 }

@@ -6,10 +6,9 @@
 
 import type { ClusterParts, ClusterSide } from '../../../src/app/cluster/cluster-side.ts';
 import { ClusterMember } from '../../../src/cluster/member.ts';
-import { createHasher, type Hasher } from '../../../src/codec/mod.ts';
+import { createHasher, type Hasher, packZstd, unpackWholeZstd } from '../../../src/codec/mod.ts';
 import type { BrokerIdentity } from '../../../src/core/mod.ts';
 import { allMembersHave, awaitsMembers, type Siblings } from '../../../src/engine/mod.ts';
-import { packZstd, unpackWholeZstd } from '../../../src/http/exchange/zstd.ts';
 import type {
   Background,
   BuiltSnapshot,
@@ -29,7 +28,6 @@ import type {
 } from '../../../src/platform/ports/mod.ts';
 import { CronCalendar } from '../../../src/platform/system/cron-calendar.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
-import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import {
   type HousekeepingOptions,
   Shard,
@@ -154,7 +152,6 @@ export class SimulatedProcess {
       clock: this.clock,
       random: host.random,
       background: this.#background,
-      compression: zlibCompression,
       logOptions: host.logOptions,
       indexOptions: host.indexOptions,
       rowsAtFirst,
@@ -479,8 +476,7 @@ class InlineBackground implements Background {
         await buildSidecarOf(this.#disk, hasher, rows);
         return;
       }
-      const visit: VisitSegment = (segment, visitor) =>
-        readSegment(this.#disk, hasher, segment, visitor, { compression: zlibCompression });
+      const visit: VisitSegment = (segment, visitor) => readSegment(this.#disk, hasher, segment, visitor);
       await buildSidecar(this.#disk, hasher, segmentVisitor?.(visit) ?? visit, base, end);
     });
   }
@@ -491,7 +487,7 @@ class InlineBackground implements Background {
   }
 
   writePack(job: PackJob, isStopped: () => boolean): Promise<void> {
-    const written = writePack(this.#disk, zlibCompression, job, async () => {
+    const written = writePack(this.#disk, job, async () => {
       await new Promise<void>((resolve) => this.#scheduler.after(this.#host.packPauseMs ?? 0, resolve));
       if (isStopped()) throw new Error('packing was stopped');
     });

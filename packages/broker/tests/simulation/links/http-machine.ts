@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import type * as Json from '@lanemq/protocol';
 import { createHasher } from '../../../src/codec/mod.ts';
-import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import type { Store } from '../../../src/runtime/mod.ts';
 import { DamagedLog } from '../../../src/storage/folder/repair/damaged-log.ts';
 import type { Losses, LostMessages } from '../../../src/storage/folder/repair/losses.ts';
@@ -180,7 +179,7 @@ export class HttpMachine {
       // With a snapshot after the damage, the repair keeps the tail of the log.
       await buildSnapshot(damaged, (await inspectLog(damaged, hasher)).lastSequence, () => undefined, 4);
       damaged.place(path, damaged.contents(path).fill(0x3d, index, index + text.length));
-      const log = await DamagedLog.open(damaged, hasher, zlibCompression, [path]);
+      const log = await DamagedLog.open(damaged, hasher, [path]);
       const salvaged = await salvageState(log);
       const files = await planFiles(log, salvaged, lost);
       const repaired = new SimulatedDisk({ scheduler: this.scheduler, latencyMsMax: 0.01 });

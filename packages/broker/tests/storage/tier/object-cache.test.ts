@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { it } from 'node:test';
 import { createHasher } from '../../../src/codec/mod.ts';
-import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import { encodeFrame, frameKind } from '../../../src/storage/packs/frames.ts';
 import { Bucket } from '../../../src/storage/tier/bucket.ts';
 import { ObjectCache } from '../../../src/storage/tier/object-cache.ts';
@@ -18,7 +17,7 @@ const frames = 80;
 for (const objects of [1, 10]) {
   it(`downloads each page once when a sweep spans ${objects} objects`, async () => {
     const checksum = await createHasher(0, 0);
-    const frame = encodeFrame({ checksum, compression: zlibCompression }, frameKind.chunk, randomBytes(16_000), 0);
+    const frame = encodeFrame({ checksum }, frameKind.chunk, randomBytes(16_000), 0);
     const content = Buffer.concat(Array(frames).fill(frame));
     const scheduler = new SimulatedScheduler();
     const store = new SimulatedBucket(scheduler);

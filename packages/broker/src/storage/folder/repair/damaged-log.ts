@@ -1,6 +1,6 @@
 /** Reads whatever is left of a log, one whole file at a time. Never writes. */
 import { entryHeader, type Hasher } from '../../../codec/mod.ts';
-import type { Compression, Disk, LogAddress } from '../../../platform/ports/mod.ts';
+import type { Disk, LogAddress } from '../../../platform/ports/mod.ts';
 import { emptyEntryFacts, entryChecksumHolds, readEntryHeader, unknownEntryVersion } from '../../segments/log-entry.ts';
 import { packHeader } from '../../segments/pack-format.ts';
 import { segmentFolder, segmentHeader, segmentPath } from '../../segments/segment-format.ts';
@@ -26,7 +26,6 @@ const searchesMax = 64;
 export class DamagedLog {
   readonly disk: Disk;
   readonly hasher: Hasher;
-  readonly compression: Compression;
   /** They cover all addresses: the range of a missing file belongs to the file before it. */
   readonly files: readonly LogFile[];
   /** Highest epoch of the entries read so far. */
@@ -39,20 +38,14 @@ export class DamagedLog {
   /** Of the sorted packs read so far: the length of the part with the values, by base. */
   readonly #valueParts = new Map<LogAddress, number>();
 
-  private constructor(disk: Disk, hasher: Hasher, compression: Compression, files: readonly LogFile[]) {
+  private constructor(disk: Disk, hasher: Hasher, files: readonly LogFile[]) {
     this.disk = disk;
     this.hasher = hasher;
-    this.compression = compression;
     this.files = files;
   }
 
   /** @param damagedPaths the files in which `verifyLog` found damage */
-  static async open(
-    disk: Disk,
-    hasher: Hasher,
-    compression: Compression,
-    damagedPaths: readonly string[],
-  ): Promise<DamagedLog> {
+  static async open(disk: Disk, hasher: Hasher, damagedPaths: readonly string[]): Promise<DamagedLog> {
     const { segments } = segmentsAmong(await disk.list(segmentFolder));
     if (segments[0]?.base !== 0) segments.unshift({ path: segmentPath(0), base: 0, pack: null });
     const headers = new Map((await listSegments(disk, hasher, () => undefined)).map((file) => [file.base, file]));
@@ -62,7 +55,7 @@ export class DamagedLog {
       const isDamaged = header === undefined || header.roomEnd < (next ?? 0) || damagedPaths.includes(segment.path);
       return { ...segment, header, isDamaged, end: next ?? Number.POSITIVE_INFINITY };
     });
-    return new DamagedLog(disk, hasher, compression, files);
+    return new DamagedLog(disk, hasher, files);
   }
 
   /** Addresses of the bytes that were corrected in the files read so far. */
@@ -85,7 +78,7 @@ export class DamagedLog {
   async pieces(file: LogFile): Promise<Piece[]> {
     const { base, pack, path, header } = file;
     const bytes = await this.#read(path);
-    const codec = { checksum: this.hasher, compression: this.compression };
+    const codec = { checksum: this.hasher };
     const hasNoFrames = pack === null || (header?.pack?.sorted === null && header.pack.runIndex === undefined);
     const frames = hasNoFrames ? [] : framesOf(bytes, codec);
     const own = this.#ownPieces(file, bytes, frames);
@@ -97,10 +90,9 @@ export class DamagedLog {
 
   #ownPieces(file: LogFile, bytes: Uint8Array, frames: readonly Uint8Array[]): Piece[] {
     const { base, end, pack, path } = file;
-    const codec = { checksum: this.hasher, compression: this.compression };
     if (frames.length > 0) {
       this.#valueParts.set(base, frames[0].byteOffset);
-      return sortedPieces(frames, base, file.isDamaged, codec);
+      return sortedPieces(frames, base, file.isDamaged);
     }
     const pieces =
       pack === null

@@ -38,7 +38,7 @@ export async function objectPieces(
   const pieces: Piece[] = [];
   for (const source of sources) {
     const bytes = await readObject(objects, source.key, source.indexAt);
-    pieces.push(...sortedPieces(framesOf(bytes, codec), source.base, isDamaged, codec));
+    pieces.push(...sortedPieces(framesOf(bytes, codec), source.base, isDamaged));
   }
   return pieces;
 }

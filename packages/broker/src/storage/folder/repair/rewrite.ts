@@ -3,7 +3,7 @@
  * no entries; a sorted pack stays one. A snapshot of the salvaged state and an empty segment follow them. Other files are used as they are.
  */
 import { block } from '../../../codec/mod.ts';
-import { type BrokerState, dutiesOf, type StoredValue } from '../../../core/mod.ts';
+import { type BrokerState, dutiesOf, hasNewestFormat, type StoredValue } from '../../../core/mod.ts';
 import type { Disk } from '../../../platform/ports/mod.ts';
 import { SortedWriter } from '../../packs/sorted-writer.ts';
 import { replaceFile } from '../../replace-file.ts';
@@ -160,7 +160,7 @@ export async function writeFiles(
   files: readonly PlannedFile[],
   target: Disk,
 ): Promise<void> {
-  const { hasher, compression } = log;
+  const { hasher } = log;
   const { state, sequence, address } = salvaged;
   const toIndex: PlannedFile[] = [];
   let firstSequence = 0;
@@ -190,7 +190,7 @@ export async function writeFiles(
       else toSort.push({ ...content, queue: state.queueOfSlot(state.slotOf(content.pid)).number });
       if (isBlock) idsStampUs = Math.max(idsStampUs, content.stampUs);
     }
-    const sorted = await SortedWriter.begin(writer, { checksum: hasher, compression });
+    const sorted = await SortedWriter.begin(writer, { checksum: hasher, usesZstd: hasNewestFormat(state) });
     toSort.sort((a, b) => a.queue - b.queue || a.pid - b.pid || a.firstOffset - b.firstOffset);
     for (const content of toSort) {
       const bytes = bytesOf(content);
@@ -207,13 +207,7 @@ export async function writeFiles(
   );
   await replaceFile(target, segmentFolder, segmentPath(address).slice(segmentFolder.length + 1), header);
   for (const { base, end } of toIndex) {
-    await buildSidecar(
-      target,
-      hasher,
-      (from, visit) => readSegment(target, hasher, from, visit, { compression }),
-      base,
-      end,
-    );
+    await buildSidecar(target, hasher, (from, visit) => readSegment(target, hasher, from, visit), base, end);
     await copySidecar(target, hasher, base);
   }
   await saveSnapshot(target, hasher, salvaged, 0);

@@ -51,19 +51,14 @@ export function framesOf(file: Uint8Array, codec: FrameCodec): Uint8Array[] {
  * The blocks in some frames, back to back from `base` on. Those addresses only keep their order, and leave room for the
  * placeholders of lost chunks; values may have the same ones.
  */
-export function sortedPieces(
-  frames: readonly Uint8Array[],
-  base: LogAddress,
-  isDamaged: boolean,
-  { compression }: FrameCodec,
-): Piece[] {
+export function sortedPieces(frames: readonly Uint8Array[], base: LogAddress, isDamaged: boolean): Piece[] {
   const chunks = frames.filter((frame) => frame[frameHead.kindAt] === frameKind.chunk);
   const data = new Uint8Array(chunks.length * chunkBytes);
   const pieces: Piece[] = [];
   let filled = 0;
   let reached = base;
   for (const chunk of chunks) {
-    const content = contentOf(chunk, compression);
+    const content = contentOf(chunk);
     const address = base + blockBytesBefore(chunk);
     if (content === null || address < reached) continue;
     const before = address === reached ? (pieces.pop()?.bytes.length ?? 0) : 0;

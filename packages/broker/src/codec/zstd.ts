@@ -10,12 +10,13 @@ const params = { [constants.ZSTD_c_compressionLevel]: 1 };
 function takeOutput(output: Uint8Array<ArrayBuffer>, chunkSize: number): Uint8Array {
   const { buffer, byteOffset, length } = output;
   // A small output lies in Node's shared pool, which must not be transferred.
-  const isExclusive = buffer.byteLength === chunkSize && chunkSize >= Buffer.poolSize / 2;
+  const isExclusive = buffer.byteLength === chunkSize;
   return isExclusive ? new Uint8Array(buffer.transfer(), byteOffset, length) : new Uint8Array(output);
 }
 
 export function packZstd(bytes: Uint8Array): Uint8Array {
-  return takeOutput(zstdCompressSync(bytes, { chunkSize: bytes.length, params }), bytes.length);
+  const chunkSize = Math.max(bytes.length, constants.Z_MIN_CHUNK);
+  return takeOutput(zstdCompressSync(bytes, { chunkSize, params }), chunkSize);
 }
 
 /**

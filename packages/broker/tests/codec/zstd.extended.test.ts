@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { it } from 'node:test';
-import { packZstd, unpackWholeZstd } from '../../../src/http/exchange/zstd.ts';
+import { packZstd, unpackWholeZstd } from '../../src/codec/mod.ts';
 
 it('compresses frames of any size, into memory that can be transferred without harm to other buffers', () => {
   for (let power = 7; power <= 18; power++) {
