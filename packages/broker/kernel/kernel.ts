@@ -70,8 +70,14 @@ function skipNumber(from: u32): u32 {
   return p;
 }
 
-/** The byte at `end` must be 0. JSON allows it nowhere, so no loop needs to check for the end. */
-function scan(start: u32, end: u32): i32 {
+/** Set by `scan`: not 0 if a string has a byte beyond ASCII. */
+let hasNonAscii = 0;
+
+/**
+ * Returns the address after the value at `start`, or 0 if there is none of at most 63 levels. A byte 0 must follow somewhere. JSON
+ * allows it nowhere, so no loop needs to check for the end.
+ */
+function scan(start: u32): u32 {
   const quotes = i8x16.splat(i8(quote));
   const backslashes = i8x16.splat(i8(backslash));
   const spaces = i8x16.splat(0x20);
@@ -97,20 +103,20 @@ function scan(start: u32, end: u32): i32 {
         p += ctz(stops);
         if (byteAt(p) === quote) break;
         p = byteAt(p) === backslash ? skipEscape(p) : 0;
-        if (p === 0) return undecided;
+        if (p === 0) return 0;
       }
       p++;
       if (isName) {
         if (byteAt(p) <= 0x20) p = skipSpace(p);
-        if (byteAt(p++) !== colon) return undecided;
+        if (byteAt(p++) !== colon) return 0;
         isName = false;
         continue;
       }
-    } else if (isName) return undecided;
+    } else if (isName) return 0;
     else if (first === braceOpen || first === bracketOpen) {
       if (byteAt(++p) <= 0x20) p = skipSpace(p);
       if (byteAt(p) !== (first === braceOpen ? braceClose : bracketClose)) {
-        if (open >> 63 !== 0) return undecided;
+        if (open >> 63 !== 0) return 0;
         isName = first === braceOpen;
         open = (open << 1) | u64(isName);
         continue;
@@ -120,16 +126,19 @@ function scan(start: u32, end: u32): i32 {
     else if (first === 0x66 && load<i32>(p + 1) === lettersAlse) p += 5;
     else {
       p = skipNumber(p);
-      if (p === 0) return undecided;
+      if (p === 0) return 0;
     }
     // A value is complete: close the containers that end here.
     while (true) {
+      if (open === 1) {
+        hasNonAscii = beyondAscii;
+        return p;
+      }
       if (byteAt(p) <= 0x20) p = skipSpace(p);
-      if (open === 1) return p !== end ? undecided : beyondAscii === 0 ? json : jsonIfUtf8;
       isName = (open & 1) === 1;
       const next = byteAt(p++);
       if (next === comma) break;
-      if (next !== (isName ? braceClose : bracketClose)) return undecided;
+      if (next !== (isName ? braceClose : bracketClose)) return 0;
       open >>= 1;
     }
   }
@@ -139,9 +148,17 @@ function scan(start: u32, end: u32): i32 {
 export function checkJson(start: u32, end: u32): i32 {
   const following = load<u8>(end);
   store<u8>(end, 0);
-  const result = scan(start, end);
+  const after = scan(start);
+  const isWhole = after !== 0 && skipSpace(after) === end;
   store<u8>(end, following);
-  return result;
+  return !isWhole ? undecided : hasNonAscii === 0 ? json : jsonIfUtf8;
+}
+
+/** The address after the JSON value at `start`, or 0 if there is none that ends before `end`. Reads up to 16 bytes from `end` on. */
+export function skipJson(start: u32, end: u32): u32 {
+  store<u8>(end, 0);
+  const after = scan(start);
+  return after < end ? after : 0;
 }
 
 const prime1: u64 = (u64(0x9e3779b1) << 32) | 0x85ebca87;

@@ -1,16 +1,16 @@
 /** The answer of an ack: one element per item, in input order. */
 
 import { cancelledText, staleAckText } from '@lanemq/protocol';
-import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
+import { asciiBytes, type ByteWriter, literal } from '../codec/mod.ts';
 import { type AckItems, type AckOutcome, ackError } from '../core/mod.ts';
 
-const indexIs = asciiBytes('{"index":');
-const transactionIdIs = asciiBytes(',"transactionId":');
-const leaseReleasedIs = asciiBytes(',"leaseReleased":');
-const dlqIs = asciiBytes(',"dlq":');
-const noopIs = asciiBytes(',"noop":');
-const no = asciiBytes('false');
-const yes = asciiBytes('true');
+const indexIs = literal('{"index":');
+const transactionIdIs = literal(',"transactionId":');
+const leaseReleasedIs = literal(',"leaseReleased":');
+const dlqIs = literal(',"dlq":');
+const noopIs = literal(',"noop":');
+const no = literal('false');
+const yes = literal('true');
 
 /** By `ackError`. The Queen MQ API defines all but the last. */
 export const errorTexts: (string | null)[] = [];
@@ -21,7 +21,7 @@ errorTexts[ackError.lease] = 'invalid or expired lease';
 errorTexts[ackError.stale] = staleAckText;
 errorTexts[ackError.unsuspendable] =
   'only the first unacked message of a lease can be suspended, and not in a group with conflation';
-const verdicts = errorTexts.map((error) => asciiBytes(`,"success":${error === null},"error":${JSON.stringify(error)}`));
+const verdicts = errorTexts.map((error) => literal(`,"success":${error === null},"error":${JSON.stringify(error)}`));
 
 const openBracket = 91;
 const closeBracket = 93;
@@ -76,17 +76,17 @@ export function writeAckAnswer(writer: ByteWriter, items: AckItems, outcome: Ack
   writer.byte(openBracket);
   for (let i = 0; i < outcome.count; i++) {
     if (i > 0) writer.byte(comma);
-    writer.raw(indexIs);
+    writer.literal(indexIs);
     writer.integer(i);
-    writer.raw(transactionIdIs);
+    writer.literal(transactionIdIs);
     writer.jsonBytes(bytes, ends[i], ends[i + 1]);
-    writer.raw(verdicts[errors[i]]);
-    writer.raw(leaseReleasedIs);
-    writer.raw(leaseReleased[i] === 0 ? no : yes);
-    writer.raw(dlqIs);
-    writer.raw(deadLettered[i] === 0 ? no : yes);
-    writer.raw(noopIs);
-    writer.raw(noop[i] === 0 ? no : yes);
+    writer.literal(verdicts[errors[i]]);
+    writer.literal(leaseReleasedIs);
+    writer.literal(leaseReleased[i] === 0 ? no : yes);
+    writer.literal(dlqIs);
+    writer.literal(deadLettered[i] === 0 ? no : yes);
+    writer.literal(noopIs);
+    writer.literal(noop[i] === 0 ? no : yes);
     writeResultError(writer, items, outcome, i);
     writer.byte(closeBrace);
   }

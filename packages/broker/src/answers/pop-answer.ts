@@ -5,8 +5,15 @@
  * message. Payloads are copied as the client sent them.
  */
 
-import { asciiBytes, BlockReader, ByteWriter, recordFlag } from '../codec/mod.ts';
-import type { BrokerIdentity, DeliveredPiece, DeliveredRun, PopOutcome } from '../core/mod.ts';
+import { asciiBytes, BlockReader, ByteWriter, literal, recordFlag } from '../codec/mod.ts';
+import {
+  type BrokerIdentity,
+  type DeliveredPiece,
+  type DeliveredRun,
+  idTextLength,
+  type PopOutcome,
+  writeUuidText,
+} from '../core/mod.ts';
 import type { Times } from './iso-time.ts';
 
 type Decrypt = ((bytes: Uint8Array, start: number, end: number) => Uint8Array) | null;
@@ -33,15 +40,15 @@ const conflationConflict = asciiBytes(',"conflationConflict":true');
 const autopilotPartitionsAre = asciiBytes(',"autopilot":{"partitions":');
 const batchIs = asciiBytes(',"batch":');
 
-const idIs = asciiBytes('{"id":"');
-const quoteTransactionIdIs = asciiBytes('","transactionId":');
+const idIs = literal('{"id":"');
+const quoteTransactionIdIs = literal('","transactionId":');
 const traceIdIs = asciiBytes(',"traceId":"');
-const noTraceId = asciiBytes(',"traceId":null,"data":');
+const noTraceId = literal(',"traceId":null,"data":');
 const quoteDataIs = asciiBytes('","data":');
-const headersAre = asciiBytes(',"headers":');
-const producerSubIs = asciiBytes(',"producerSub":');
-const noProducerSub = asciiBytes(',"producerSub":null');
-const createdAtIs = asciiBytes(',"createdAt":"');
+const headersAre = literal(',"headers":');
+const producerSubIs = literal(',"producerSub":');
+const noProducerSub = literal(',"producerSub":null');
+const createdAtIs = literal(',"createdAt":"');
 const quotePartitionIdIs = asciiBytes('","partitionId":"');
 const quotePartitionIs = asciiBytes('","partition":');
 const queueIs = asciiBytes(',"queue":');
@@ -56,17 +63,11 @@ const expiresAtIs = asciiBytes(',"expiresAt":"');
 const comma = 44;
 const quote = 34;
 const closeBrace = 125;
-const dash = 45;
-const hex = asciiBytes('0123456789abcdef');
 
 /** Writes the UUID text of 16 stored bytes. */
 export function writeUuid(writer: ByteWriter, bytes: Uint8Array, at: number): void {
-  for (let i = 0; i < 16; i++) {
-    if (i === 4 || i === 6 || i === 8 || i === 10) writer.byte(dash);
-    const value = bytes[at + i];
-    writer.byte(hex[value >>> 4]);
-    writer.byte(hex[value & 15]);
-  }
+  writer.ensure(idTextLength);
+  writer.length = writeUuidText(writer.bytes, writer.length, bytes, at);
 }
 
 export class PopAnswerWriter {
@@ -165,14 +166,14 @@ export class PopAnswerWriter {
     const { isRedriven, withLogs, deadlinesUs, movesUs } = run;
     const writer = this.#writer;
     const reader = this.#reader.open(piece.bytes, piece.view, piece.at);
-    const runTail = this.#runTail;
+    const runTail = this.#runTail.bytes.subarray(0, this.#runTail.length);
     const createdAtUs = this.#times.of(reader.stampUs);
     for (let i = piece.fromIndex; i < piece.toIndex; i++) {
       reader.select(i);
       if (writer.length > firstMessageAt) writer.byte(comma);
-      writer.raw(idIs);
+      writer.literal(idIs);
       this.#messageId(i);
-      writer.raw(quoteTransactionIdIs);
+      writer.literal(quoteTransactionIdIs);
       if (reader.idStart >= 0) {
         writer.jsonBytes(reader.bytes, reader.idStart, reader.idEnd);
       } else {
@@ -181,7 +182,7 @@ export class PopAnswerWriter {
         writer.byte(quote);
       }
       if (reader.traceStart < 0) {
-        writer.raw(noTraceId);
+        writer.literal(noTraceId);
       } else {
         writer.raw(traceIdIs);
         writeUuid(writer, reader.bytes, reader.traceStart);
@@ -193,18 +194,18 @@ export class PopAnswerWriter {
         writer.raw(this.#decrypted());
       }
       if (reader.subjectStart < 0) {
-        writer.raw(noProducerSub);
+        writer.literal(noProducerSub);
       } else {
-        writer.raw(producerSubIs);
+        writer.literal(producerSubIs);
         writer.jsonBytes(reader.bytes, reader.subjectStart, reader.subjectEnd);
       }
       if (reader.headersStart >= 0) {
-        writer.raw(headersAre);
+        writer.literal(headersAre);
         writer.copy(reader.bytes, reader.headersStart, reader.headersEnd);
       }
-      writer.raw(createdAtIs);
+      writer.literal(createdAtIs);
       writer.timestamp(createdAtUs);
-      writer.copy(runTail.bytes, 0, runTail.length);
+      writer.raw(runTail);
       writer.integer(reader.firstOffset + i);
       if (isRedriven) writer.raw(redrivenOn);
       if (withLogs?.has(reader.firstOffset + i)) writer.raw(hasLogOn);

@@ -1,6 +1,6 @@
 /** The answer of a push: one element per item, in input order. The casing of its names is the contract's. */
 
-import { asciiBytes, type ByteWriter, textOf } from '../codec/mod.ts';
+import { asciiBytes, type ByteWriter, literal, textOf } from '../codec/mod.ts';
 import {
   type BrokerIdentity,
   hasMessageId,
@@ -16,18 +16,18 @@ import {
 import type { Times } from './iso-time.ts';
 import { writeUuid } from './pop-answer.ts';
 
-const indexIs = asciiBytes('{"index":');
-const messageIdIs = asciiBytes(',"message_id":"');
-const transactionIdIs = asciiBytes('","transaction_id":');
-const queueNameIs = asciiBytes(',"queueName":');
+const indexIs = literal('{"index":');
+const messageIdIs = literal(',"message_id":"');
+const transactionIdIs = literal('","transaction_id":');
+const queueNameIs = literal(',"queueName":');
 const quote = 34;
 const comma = 44;
 
 /** Text after the queue's name, by status. The offset and a brace follow where the offset is known. */
-const queuedAt = asciiBytes(',"status":"queued","offset":');
-const duplicateOf = asciiBytes(',"status":"duplicate","offset":');
+const queuedAt = literal(',"status":"queued","offset":');
+const duplicateOf = literal(',"status":"duplicate","offset":');
 const dueAtIs = asciiBytes(',"dueAt":"');
-const conflictAt = asciiBytes(',"status":"conflict","nextOffset":');
+const conflictAt = literal(',"status":"conflict","nextOffset":');
 const failed = asciiBytes(',"status":"error"');
 const notPushable = asciiBytes(
   ',"error":"reading_queue: a reading queue gets its messages only from its sources: push to one of those"',
@@ -88,11 +88,11 @@ export function writePushAnswer(
   for (let i = from; i < to; i++) {
     if (i > 0) writer.byte(comma);
     const row = i * pushSlice.stride;
-    writer.raw(indexIs);
+    writer.literal(indexIs);
     writer.integer(i);
-    writer.raw(messageIdIs);
+    writer.literal(messageIdIs);
     writePushedId(writer, identity, outcome, i);
-    writer.raw(transactionIdIs);
+    writer.literal(transactionIdIs);
     const idStart = slices[row + pushSlice.idStart];
     if (idStart >= 0) {
       writer.jsonBytes(bytes, idStart, slices[row + pushSlice.idEnd]);
@@ -101,14 +101,16 @@ export function writePushAnswer(
       writePushedId(writer, identity, outcome, i);
       writer.byte(quote);
     }
-    writer.raw(queueNameIs);
+    writer.literal(queueNameIs);
     writer.jsonBytes(bytes, slices[row + pushSlice.queueStart], slices[row + pushSlice.queueEnd]);
     const status = statuses[i];
     if (status === itemStatus.error) {
       writer.raw(failed);
       if (offsets[i] === readingQueueOffset) writer.raw(notPushable);
     } else {
-      writer.raw(status === itemStatus.queued ? queuedAt : status === itemStatus.duplicate ? duplicateOf : conflictAt);
+      writer.literal(
+        status === itemStatus.queued ? queuedAt : status === itemStatus.duplicate ? duplicateOf : conflictAt,
+      );
       writer.integer(offsets[i]);
       if (dues !== null && dues[i] > 0) {
         writer.raw(dueAtIs);

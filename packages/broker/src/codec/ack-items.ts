@@ -25,6 +25,7 @@ import {
 } from '../core/mod.ts';
 import { DeclaredFields, messageFields } from './declared-fields.ts';
 import type { Hasher } from './hasher.ts';
+import { ItemPattern } from './item-pattern.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { noText, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes, ByteWriter } from './json-writer.ts';
@@ -89,6 +90,9 @@ const property = {
   acknowledgments: 15,
   answer: 16,
 } as const;
+
+/** The values in which the items of a batch usually differ. */
+const hole = { transactionId: property.transactionId, partitionId: property.partitionId } as const;
 
 const countsWord = asciiBytes('"counts"');
 
@@ -194,6 +198,7 @@ export class AckScan {
   private readonly field = new TextField();
   private readonly outer = openItem();
   private readonly inner = openItem();
+  private readonly pattern = new ItemPattern();
   private groupStart = -1;
   private groupEnd = 0;
   private readonly groups = new RepeatedText();
@@ -260,12 +265,27 @@ export class AckScan {
 
   /** Adds the item at `at`, of whatever type it is. Returns the position behind it. Throws JsonError. */
   item(at: number): number {
-    const { scanner } = this;
-    clearItem(this.inner);
-    const isObject = at < scanner.end && scanner.bytes[at] === ascii.braceOpen;
-    const after = isObject ? this.object(at, this.inner, 3) : scanner.value(at, 2);
-    this.close(this.inner, at);
+    const { scanner, pattern, inner } = this;
+    let after = pattern.match(scanner, at);
+    if (after >= 0) this.fillHoles(inner);
+    else {
+      clearItem(inner);
+      pattern.begin(at);
+      const isObject = at < scanner.end && scanner.bytes[at] === ascii.braceOpen;
+      after = isObject ? this.object(at, inner, 3) : scanner.value(at, 2);
+      if (isObject) pattern.complete(after);
+    }
+    this.close(inner, at);
     return after;
+  }
+
+  /** Turns the last item into the one that has matched its pattern. */
+  private fillHoles(item: OpenItem): void {
+    const { starts, ends } = this.pattern;
+    if (starts[hole.partitionId] >= 0) item.pid = this.partition(starts[hole.partitionId], ends[hole.partitionId]);
+    if (starts[hole.transactionId] < 0) return;
+    item.idStart = starts[hole.transactionId];
+    item.idEnd = ends[hole.transactionId];
   }
 
   /** The items since `begin`, and the notes on them. */
@@ -346,6 +366,7 @@ export class AckScan {
         p = field.read(scanner, valueAt, depth);
         if (name === property.status) this.takeStatus(item, valueAt, p);
         else this.assign(name, item);
+        if (depth > 1 && name <= hole.partitionId) this.pattern.addString(scanner, name, valueAt, p);
       } else if (name === property.consumerGroup) {
         p = field.read(scanner, valueAt, depth);
         this.takeGroup(depth, valueAt);
@@ -577,6 +598,7 @@ export class AckScan {
 
   private clearItems(): void {
     this.count = 0;
+    this.pattern.begin(0);
     this.ids.reset();
     // The caller owns the errors of its answer.
     this.errors = [];

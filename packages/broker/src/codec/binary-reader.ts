@@ -9,7 +9,7 @@ import { JsonChecker, verdict } from './kernel.ts';
 /** Functions of the host that binary bodies need. */
 export interface BinaryTools {
   isUtf8(bytes: Uint8Array): boolean;
-  /** Unpacks zstd data of `bytes` bytes; undefined when it is damaged, or has another size. */
+  /** Unpacks zstd data of `bytes` bytes into memory of its own; undefined when it is damaged, or has another size. */
   unpack(packed: Uint8Array, bytes: number): Uint8Array | undefined;
 }
 

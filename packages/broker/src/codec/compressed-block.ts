@@ -17,7 +17,7 @@ import { framedItem, isUuid7, itemFlag, readHeaders } from './framed-items.ts';
 import { ByteWriter } from './json-writer.ts';
 import { fingerprintMessageId } from './message-fingerprint.ts';
 import { type RecordOutput, recordVersion, writeHeader } from './record-layout.ts';
-import { packZstd, unpackWholeZstd } from './zstd.ts';
+import { discard, packZstd, unpackWholeZstd } from './zstd.ts';
 
 export const compressedBlockVersion = 2;
 
@@ -215,6 +215,7 @@ export function expand(bytes: Uint8Array, view: DataView, at: number): Uint8Arra
     plain.copy(content, reader.skip(end - reader.at), end);
     ends[index] = plain.length - dataAt;
   }
+  discard(content);
   const expanded = plain.take();
   const expandedView = new DataView(expanded.buffer, expanded.byteOffset, expanded.length);
   expandedView.setUint32(0, expanded.length, true);

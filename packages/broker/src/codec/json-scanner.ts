@@ -178,6 +178,17 @@ export class JsonScanner {
     return p;
   }
 
+  /** True if the text at `at` is the same as the earlier one in [start, end). */
+  repeats(at: number, start: number, end: number): boolean {
+    const { bytes, view } = this;
+    const distance = at - start;
+    if (end + distance > this.end) return false;
+    let p = start;
+    for (; p <= end - 4; p += 4) if (view.getInt32(p, true) !== view.getInt32(p + distance, true)) return false;
+    for (; p < end; p++) if (bytes[p] !== bytes[p + distance]) return false;
+    return true;
+  }
+
   /** `at` is inside a string, but not inside an escape. Returns the position behind the closing quote. */
   string(at: number): number {
     const p = this.plain(at);

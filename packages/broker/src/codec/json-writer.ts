@@ -46,6 +46,19 @@ export function asciiBytes(text: string): Uint8Array {
   });
 }
 
+/** A short ASCII text that is written for every message. */
+export interface Literal {
+  /** Its bytes, four in each number, and zeros after them. */
+  readonly words: Int32Array;
+  readonly length: number;
+}
+
+export function literal(text: string): Literal {
+  const view = new DataView(asciiBytes(`${text}\0\0\0`).buffer);
+  const words = Int32Array.from({ length: Math.ceil(text.length / 4) }, (_, word) => view.getInt32(4 * word, true));
+  return { words, length: text.length };
+}
+
 const epochText = asciiBytes('1970-01-01T00:00:00.000000Z');
 
 /** A growing array of bytes. */
@@ -115,6 +128,14 @@ export class ByteWriter {
       bytes.set(source, this.length);
     }
     this.length += count;
+  }
+
+  /** Like `raw`, without the fixed cost of a call that copies memory. */
+  literal({ words, length }: Literal): void {
+    this.ensure(length + 3);
+    const { view, length: at } = this;
+    for (let word = 0; word < words.length; word++) view.setInt32(at + 4 * word, words[word], true);
+    this.length = at + length;
   }
 
   /** Writes a text in UTF-8, unescaped. */

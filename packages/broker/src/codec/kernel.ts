@@ -9,6 +9,7 @@ declare const WebAssembly: {
 interface Kernel {
   readonly memory: { readonly buffer: ArrayBuffer };
   checkJson(start: number, end: number): number;
+  skipJson(start: number, end: number): number;
   xxh64(length: number, seedHigh: number, seedLow: number): void;
 }
 
@@ -16,6 +17,7 @@ interface Kernel {
 export const verdict = { undecided: 0, json: 1, jsonIfUtf8: 2 } as const;
 
 let checkJson: Kernel['checkJson'] | undefined;
+let skipJson: Kernel['skipJson'] | undefined;
 let xxh64: Kernel['xxh64'] | undefined;
 /** The input of a hash, then a copy of a part of a body, then 16 bytes that `checkJson` may read. */
 let memory = new Uint8Array(0);
@@ -30,7 +32,7 @@ export function startKernel(): void {
   if (checkJson !== undefined) return;
   try {
     const kernel = new WebAssembly.Instance(new WebAssembly.Module(kernelCode)).exports;
-    ({ checkJson, xxh64 } = kernel);
+    ({ checkJson, skipJson, xxh64 } = kernel);
     memory = new Uint8Array(kernel.memory.buffer);
     view = new DataView(memory.buffer);
     copyBytesMax = memory.length - copyAt - 16;
@@ -73,12 +75,24 @@ export class JsonChecker {
   /** Returns a `verdict`. */
   check(start: number, end: number): number {
     if (checkJson === undefined || end - start > copyBytesMax) return verdict.undecided;
-    if (this.#copy !== copies || start < this.#from || end > this.#to) {
-      this.#copy = ++copies;
-      this.#from = start;
-      this.#to = Math.min(this.#end, start + copyBytesMax);
-      memory.set(this.#bytes.subarray(start, this.#to), copyAt);
-    }
+    if (this.#copy !== copies || start < this.#from || end > this.#to) this.#copyFrom(start);
     return checkJson(copyAt + start - this.#from, copyAt + end - this.#from);
+  }
+
+  /** The position behind the value at `start`, in bytes that are UTF-8; −1 = undecided. */
+  skip(start: number): number {
+    if (skipJson === undefined) return -1;
+    // A value that is cut off by the end of the copy is left to the scanner. So near that end, a new copy begins.
+    const isNearEnd = this.#to < this.#end && start > this.#to - (copyBytesMax >>> 2);
+    if (this.#copy !== copies || start < this.#from || isNearEnd) this.#copyFrom(start);
+    const after = skipJson(copyAt + start - this.#from, copyAt + this.#to - this.#from);
+    return after === 0 ? -1 : after - copyAt + this.#from;
+  }
+
+  #copyFrom(start: number): void {
+    this.#copy = ++copies;
+    this.#from = start;
+    this.#to = Math.min(this.#end, start + copyBytesMax);
+    memory.set(this.#bytes.subarray(start, this.#to), copyAt);
   }
 }

@@ -26,7 +26,7 @@ export { createHasher, type Hasher } from './hasher.ts';
 export { fieldAt, findField, type PathStep, pathStep } from './json-field.ts';
 export { ascii, checkJson, JsonError, JsonScanner } from './json-scanner.ts';
 export { findDoubledKey, sameBytes } from './json-text.ts';
-export { asciiBytes, ByteWriter, keptBytesMax } from './json-writer.ts';
+export { asciiBytes, ByteWriter, keptBytesMax, literal } from './json-writer.ts';
 export { startKernel } from './kernel.ts';
 export {
   type ScannedKv,

@@ -16,6 +16,7 @@ import { BadBinary, BinaryReader, type BinaryTools, noTools } from './binary-rea
 import { isUuid7, itemFlag, readHeaders } from './framed-items.ts';
 import { asciiBytes, ByteWriter } from './json-writer.ts';
 import type { ScannedPush } from './push-items.ts';
+import { discard } from './zstd.ts';
 import { isPortableFrame, statedZstdSize } from './zstd-size.ts';
 
 const magic = asciiBytes('QPB1');
@@ -123,15 +124,15 @@ export function readFramedGroups(body: Uint8Array, at: number, tools: BinaryTool
     const packed = bytes.subarray(frame, reader.at);
     const size = statedZstdSize(packed);
     const unpacked = size === undefined ? undefined : tools.unpack(packed, size);
-    if (unpacked === undefined)
+    if (size === undefined || unpacked === undefined)
       throw new BadBinary(`the items of group ${i} are not one zstd frame that states its size`);
     bytes.set(unpacked, end);
-    const framed = new BinaryReader(bytes, tools, end, end + unpacked.length);
+    discard(unpacked);
+    const framed = new BinaryReader(bytes, tools, end, end + size);
     const tracesBefore = items.traces;
     for (let j = 0; j < count; j++) readFramedItem(framed, items);
-    if (items.traces === tracesBefore && isWorthKeeping(packed, unpacked.length))
-      frames.push(end, count, frame, reader.at);
-    end += unpacked.length;
+    if (items.traces === tracesBefore && isWorthKeeping(packed, size)) frames.push(end, count, frame, reader.at);
+    end += size;
     if (!framed.isAtEnd) throw new BadBinary(`group ${i} has bytes after its last item`);
   }
   if (!reader.isAtEnd) throw new BadBinary('there are bytes after the last group');

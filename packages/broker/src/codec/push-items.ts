@@ -9,9 +9,11 @@ import { type AppendBody, type ConditionalMessage, limits, type PushBody } from 
 import { type PushItems, pushHash, pushSlice } from '../core/mod.ts';
 import { DeclaredFields } from './declared-fields.ts';
 import type { Hasher } from './hasher.ts';
+import { ItemPattern } from './item-pattern.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { findDoubledKey, noText, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes } from './json-writer.ts';
+import { JsonChecker } from './kernel.ts';
 import { textOf } from './utf8.ts';
 import { isUuid, uuidBytes } from './uuid.ts';
 
@@ -65,6 +67,9 @@ const property = {
   expectedOffset: 7,
 } as const;
 
+/** The values in which the items of a batch usually differ. */
+const hole = { partition: 0, transactionId: 1, payload: 2 } as const;
+
 const traceIdName = asciiBytes('traceId');
 /** A quoted UUID with every character escaped. */
 const traceIdBytesMax = 2 + 36 * 6;
@@ -81,6 +86,9 @@ export class PushScan {
   /** Items read since the body began. */
   count = 0;
   private readonly field = new TextField();
+  /** Of the last item, if it had nothing but a queue and the fields in `hole`. */
+  private readonly pattern = new ItemPattern(hole.payload, (at) => this.payload(at));
+  private checker: JsonChecker | null = null;
   /** Position of the appended name `Default`; −1 when it was not appended. */
   private defaultAt = -1;
   /** The first error in the structure of `items`. */
@@ -127,6 +135,7 @@ export class PushScan {
 
   private clear(readTime: TimeReader): void {
     this.readTime = readTime;
+    this.checker = null;
     this.due = null;
     this.expectedOffsets = null;
     this.keepsTraceIds = false;
@@ -134,6 +143,7 @@ export class PushScan {
     this.ignoresMaxSize = false;
     this.isRequired = false;
     this.count = 0;
+    this.pattern.begin(0);
     this.field.appended.reset();
     this.defaultAt = -1;
     this.refusal = null;
@@ -148,6 +158,7 @@ export class PushScan {
         ? { ok: true, items: this.items(body) }
         : { ok: false, message: `bad ${this.bodyName}: ${this.refusal}` };
     scanner.close();
+    this.checker = null;
     if (this.rows.length > keptItemsMax * stride) this.rows = new Int32Array(64 * stride);
     return result;
   }
@@ -234,11 +245,51 @@ export class PushScan {
     }
   }
 
+  /** Returns the position behind the payload at `at`. Throws JsonError. */
+  private payload(at: number): number {
+    const { scanner } = this;
+    this.checker ??= new JsonChecker(scanner.bytes, scanner.end);
+    const after = scanner.bytes[at] === ascii.braceOpen ? this.checker.skip(at) : -1;
+    return after < 0 ? scanner.value(at, itemDepth) : after;
+  }
+
+  /** Adds the item that has matched the pattern of the last one. False: a name is empty or too long, so it has to be read in full. */
+  private addMatched(): boolean {
+    const { starts, ends } = this.pattern;
+    const [partitionStart, partitionEnd] = [starts[hole.partition], ends[hole.partition]];
+    const [idStart, idEnd] = [starts[hole.transactionId], ends[hole.transactionId]];
+    if (partitionStart === partitionEnd || idStart === idEnd || starts[hole.payload] < 0) return false;
+    if (idStart >= 0 && idEnd - idStart > limits.transactionIdBytesMax) return false;
+    const row = this.count++ * stride;
+    if (row + stride > this.rows.length) this.growRows();
+    const { rows } = this;
+    for (let at = row; at < row + stride; at++) rows[at] = rows[at - stride];
+    const lastStart = rows[row + pushSlice.partitionStart];
+    const lastEnd = rows[row + pushSlice.partitionEnd];
+    // Later steps tell by the position that two names are the same.
+    const isLast = lastEnd - lastStart === partitionEnd - partitionStart && lastEnd < partitionStart;
+    if (partitionStart >= 0 && !(isLast && this.scanner.repeats(partitionStart, lastStart, lastEnd))) {
+      rows[row + pushSlice.partitionStart] = partitionStart;
+      rows[row + pushSlice.partitionEnd] = partitionEnd;
+    }
+    if (idStart >= 0) {
+      rows[row + pushSlice.idStart] = idStart;
+      rows[row + pushSlice.idEnd] = idEnd;
+    }
+    rows[row + pushSlice.payloadStart] = starts[hole.payload];
+    rows[row + pushSlice.payloadEnd] = ends[hole.payload];
+    return true;
+  }
+
   /** Adds the item at `at`. Returns the position behind it. Throws JsonError. */
   item(at: number, names = itemNames): number {
     const scanner = this.scanner;
     const { bytes, end } = scanner;
-    const field = this.field;
+    const { field, pattern } = this;
+    const after = names === itemNames ? pattern.match(scanner, at) : -1;
+    if (after >= 0 && this.addMatched()) return after;
+    pattern.begin(at);
+    let isUsual = names === itemNames;
     if (at >= end || bytes[at] !== ascii.braceOpen) {
       this.refuse(at, 'is not an object');
       this.count++;
@@ -265,6 +316,8 @@ export class PushScan {
       const name = names.find(scanner, nameAt);
       seen = names.note(seen, name, p);
       p = scanner.colon(names.after);
+      const valueAt = p;
+      isUsual &&= name >= 0 && name <= property.payload;
       switch (name) {
         case property.queue:
           p = field.read(scanner, p, itemDepth);
@@ -275,16 +328,19 @@ export class PushScan {
           p = field.read(scanner, p, itemDepth);
           partitionStart = field.exactStart;
           partitionEnd = field.end;
+          pattern.addString(scanner, hole.partition, valueAt, p);
           break;
         case property.transactionId:
           p = field.read(scanner, p, itemDepth);
           idStart = field.exactStart;
           idEnd = field.end;
+          pattern.addString(scanner, hole.transactionId, valueAt, p);
           break;
         case property.payload:
           payloadStart = p;
-          p = scanner.value(p, itemDepth);
+          p = this.payload(p);
           payloadEnd = p;
+          pattern.add(hole.payload, valueAt, p);
           break;
         case property.delayMs:
           delayAt = p;
@@ -311,6 +367,7 @@ export class PushScan {
       p = scanner.nextProperty(p);
     }
     p = -1 - p;
+    if (isUsual) pattern.complete(p);
     if (queueStart < 0) this.refuseText(at, 'queue', queueStart);
     else if (queueStart === queueEnd) this.refuse(at, 'has an empty "queue"');
     if (payloadStart < 0) this.refuse(at, 'has no "payload"');

@@ -40,3 +40,8 @@ export function unpackWholeZstd(packed: Uint8Array, bytes: number): Uint8Array |
   const unpacked = unpackZstd(packed, bytes);
   return unpacked?.length === bytes ? unpacked : undefined;
 }
+
+/** Frees a result at once, so that the next call gets the same memory, and no collection is needed. */
+export function discard({ buffer }: Uint8Array): void {
+  if (buffer instanceof ArrayBuffer) buffer.transfer(0);
+}

@@ -92,7 +92,7 @@ export function writeId(
 ): number {
   if (isLegacy(identity, stampUs)) {
     writeIdBytes(bytesOf, 0, identity, stampUs, number, index);
-    return writeUuid(t, at, bytesOf);
+    return writeUuidText(t, at, bytesOf, 0);
   }
   const ms = Math.floor(stampUs / 1000);
   const us = stampUs - ms * 1000;
@@ -157,12 +157,13 @@ export function writeId(
   return at + idTextLength;
 }
 
-function writeUuid(t: Uint8Array, at: number, id: Uint8Array): number {
+/** Writes the text of the 16 bytes at `from` in `ids`, and returns the index behind it. */
+export function writeUuidText(t: Uint8Array, at: number, ids: Uint8Array, from: number): number {
   let p = at;
   for (let i = 0; i < 16; i++) {
     if (i === 4 || i === 6 || i === 8 || i === 10) t[p++] = dash;
-    t[p++] = firstDigit[id[i]];
-    t[p++] = secondDigit[id[i]];
+    t[p++] = firstDigit[ids[from + i]];
+    t[p++] = secondDigit[ids[from + i]];
   }
   return p;
 }

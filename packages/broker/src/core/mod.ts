@@ -378,6 +378,7 @@ export {
   transactionIdIndex,
   writeId,
   writeIdBytes,
+  writeUuidText,
 } from './ids.ts';
 export { headersOfCopy, parseOptions, uniqueKeyHash } from './job-options/option-headers.ts';
 export { uniqueKeyRefusal } from './job-options/push-options.ts';

@@ -15,7 +15,7 @@ const text = 'lane '.repeat(200);
 describe('the size of zstd data', () => {
   it('is known from the headers when the frame states it', () => {
     assert.equal(statedZstdSize(packed.whole), text.length);
-    assert.deepEqual(zstdSize(packed.whole), { least: text.length, most: text.length });
+    assert.deepEqual(zstdSize(packed.whole), { least: text.length, most: text.length, frames: 1 });
     assert.equal(Buffer.from(unpackZstd(packed.whole, text.length) ?? []).toString(), text);
   });
 
@@ -30,7 +30,7 @@ describe('the size of zstd data', () => {
   it('counts all frames, and repeated bytes', () => {
     const skippable = Buffer.from('502a4d18030000000102030a', 'hex').subarray(0, 11);
     const frames = Buffer.concat([zstdFrame(Buffer.alloc(300_000)), skippable, zstdBomb(1_000_000), packed.whole]);
-    assert.deepEqual(zstdSize(frames), { least: 1_301_000, most: 1_301_000 });
+    assert.deepEqual(zstdSize(frames), { least: 1_301_000, most: 1_301_000, frames: 4 });
     assert.equal(unpackZstd(frames, 1_301_000)?.length, 1_301_000);
   });
 
