@@ -82,7 +82,7 @@ export class RunningBroker {
     failure.signal.addEventListener('abort', () => this.#shard.halt());
     const tokens = authentication.connect(this.#shard, cluster);
     cluster?.connect(this.#shard, tokens);
-    this.#http = buildHttpServer(this.#shard, serverOptions(config, storage, tls));
+    this.#http = buildHttpServer(this.#shard, { ...serverOptions(config, storage, tls), loop: parts.scheduler });
     if (this.#http.siblings !== undefined) threads?.route(this.#http.siblings);
     this.#forThreads = threadsListen(config) ? this.#http.serveThreads(threads?.mainPorts ?? []) : null;
   }

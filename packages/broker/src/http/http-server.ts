@@ -192,6 +192,7 @@ function createNodeServer(services: Services, connections: WeakMap<Socket, Conne
   };
   server.on('drop', tellFull);
   server.on('connection', (socket) => {
+    options.loop?.yieldToConnections();
     services.sockets.add(socket);
     const before = Atomics.add(openConnections, 0, 1);
     socket.once('close', () => {

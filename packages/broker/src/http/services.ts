@@ -16,11 +16,12 @@ import { Admission } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
 import { RefusalNotes } from './access/refusal-notes.ts';
 import { TenantTurns } from './access/tenant-turns.ts';
-import { AnswerPieces, pieceCapacity } from './exchange/answer-pieces.ts';
+import { AnswerPieces, pieceCapacity, pooledBytesMin } from './exchange/answer-pieces.ts';
 import { BodyBudget } from './exchange/body-budget.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
 import type { ClientResponse } from './exchange/client-response.ts';
 import type { Connection } from './exchange/connection.ts';
+import { Intake } from './exchange/intake.ts';
 import { LargeBodies } from './exchange/large-bodies.ts';
 import { LargeReads } from './exchange/large-reads.ts';
 import { Slices } from './exchange/slices.ts';
@@ -72,6 +73,7 @@ export class Services {
   readonly pieces = new AnswerPieces();
   readonly largeBodies: LargeBodies;
   readonly slices = new Slices();
+  readonly intake = new Intake((task) => (this.options.loop ? this.options.loop.soon(task) : setImmediate(task)));
   readonly tenantTurns = new TenantTurns();
   #popAnswers: PopAnswers | null = null;
   #anyIdentity: BrokerIdentity | null = null;
@@ -259,9 +261,8 @@ export class Services {
     const { length } = writer;
     // A large answer takes the writer's memory along, which saves a copy.
     if (length > keptBytesMax) return writer.take();
-    // An answer of more than half a piece uses the memory of an earlier one. `allocUnsafe` does not zero the memory of smaller ones.
-    const isPiece = length <= pieceCapacity && length > pieceCapacity / 2;
-    const answer = isPiece ? this.pieces.take().subarray(0, length) : Buffer.allocUnsafe(length);
+    const isPooled = length > pooledBytesMin && length <= pieceCapacity;
+    const answer = isPooled ? this.pieces.take(length).subarray(0, length) : Buffer.allocUnsafe(length);
     answer.set(new Uint8Array(writer.bytes.buffer, writer.bytes.byteOffset, length));
     writer.reset();
     return answer;

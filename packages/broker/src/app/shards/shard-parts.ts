@@ -38,6 +38,7 @@ export interface ShardSetup {
 export class ShardParts {
   readonly disk: NodeDisk;
   readonly folder: KeptFolder;
+  readonly scheduler: SystemScheduler;
   readonly cipher: ReturnType<typeof cipherOf>;
   readonly #setup: ShardSetup;
   readonly #clock: SystemClock;
@@ -49,6 +50,7 @@ export class ShardParts {
   constructor(setup: ShardSetup) {
     const { config, location, identity, timesUs, tier, scheduler, say } = setup;
     this.#setup = setup;
+    this.scheduler = scheduler;
     this.disk = new NodeDisk(location);
     this.cipher = cipherOf(config);
     this.#clock = new SystemClock(hostSources, timesUs && { timesUs, shard: identity?.shard ?? 0 });

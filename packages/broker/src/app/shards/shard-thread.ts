@@ -127,7 +127,7 @@ async function serve(): Promise<void> {
     shardPorts: askingPorts,
     sharesPort: true,
   };
-  const http = openConnections === null ? null : buildHttpServer(shard, options);
+  const http = openConnections === null ? null : buildHttpServer(shard, { ...options, loop: parts.scheduler });
   if (http !== null && config.dashboard === 'on') http.servePages(await readDashboard());
   const serving =
     http?.serveThreads(askedPorts) ?? serveShard(askedPorts, shard, { ...options, shardView: member?.side }, null);

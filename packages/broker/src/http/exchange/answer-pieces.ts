@@ -1,4 +1,4 @@
-/** Buffers of equal size for the pieces of large answers, and for whole answers of about this size. Some are kept, because allocating costs more. */
+/** Buffers for whole answers, and for the pieces of large ones. Some are kept, because allocating costs more, and causes full collections. */
 
 import { freeMemory } from './free-memory.ts';
 
@@ -6,29 +6,46 @@ import { freeMemory } from './free-memory.ts';
 export const pieceBytes = 256 * 1024;
 /** Additional room for the row that fills the piece; a larger row makes the writer grow. */
 const rowBytesUsual = 8 * 1024;
-/** Size of a buffer. */
+/** Size of the largest buffer. Each smaller size is half of the next. */
 export const pieceCapacity = pieceBytes + rowBytesUsual;
-/** Buffers kept: 16 MiB, enough for two large answers. */
-const keptMax = 64;
+const sizes = 5;
+/** A smaller answer would use less than half of any buffer. */
+export const pooledBytesMin = pieceCapacity >>> sizes;
+/** Enough for two large answers. */
+const keptBytesMax = 16 * 1024 * 1024;
+
+/** The number of the smallest size that holds so many bytes; 0 = the largest. */
+function sizeFor(bytes: number): number {
+  return Math.min(sizes - 1, 31 - Math.clz32(pieceCapacity / bytes));
+}
 
 export class AnswerPieces {
-  readonly #kept: Uint8Array[] = [];
+  readonly #kept: Uint8Array[][] = Array.from({ length: sizes }, () => []);
+  /** The buffers that are in use. An answer may also lie in memory that others share. */
+  readonly #lent = new WeakSet<ArrayBufferLike>();
+  #keptBytes = 0;
 
-  take(): Uint8Array {
-    return this.#kept.pop() ?? new Uint8Array(pieceCapacity);
+  /** A buffer of at least `bytes`, which must not exceed `pieceCapacity`. */
+  take(bytes = pieceCapacity): Uint8Array {
+    const size = sizeFor(bytes);
+    const kept = this.#kept[size].pop();
+    this.#keptBytes -= kept?.length ?? 0;
+    const piece = kept ?? new Uint8Array(pieceCapacity >>> size);
+    this.#lent.add(piece.buffer);
+    return piece;
   }
 
-  /**
-   * Takes back the memory of an answer that is not used any more: keeps pieces, up to `keptMax`, and frees other large
-   * buffers.
-   */
+  /** Takes back the memory of an answer that is not used any more: keeps buffers from `take`, and frees other large ones. */
   keep(pieces: readonly Uint8Array[]): void {
-    if (pieces.every(({ buffer }) => buffer.byteLength < pieceCapacity)) return;
-    const surplus = pieces.filter(({ buffer }) => {
-      const isKept = buffer.byteLength === pieceCapacity && this.#kept.length < keptMax;
-      if (isKept) this.#kept.push(new Uint8Array(buffer));
-      return !isKept;
-    });
-    freeMemory(...surplus);
+    for (const piece of pieces) {
+      if (piece.length === 0) continue;
+      const { buffer } = piece;
+      const bytes = buffer.byteLength;
+      const isOurs = bytes > pooledBytesMin && this.#lent.delete(buffer);
+      if (isOurs && this.#keptBytes < keptBytesMax) {
+        this.#kept[sizeFor(bytes)].push(new Uint8Array(buffer));
+        this.#keptBytes += bytes;
+      } else if (isOurs || bytes > pieceCapacity) freeMemory(piece);
+    }
   }
 }

@@ -202,11 +202,7 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     const next = this.#whenAdmitted;
     if (next !== null) {
       this.#whenAdmitted = null;
-      try {
-        next();
-      } catch (error) {
-        this.#failHandler(error);
-      }
+      this.guarded(next);
       return;
     }
     const piece = this.#waiting;
@@ -218,6 +214,15 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     this.#add(piece);
     if (this.#hasEnded) this.ended();
     else (this.#decoder ?? this.request.incoming)?.resume();
+  }
+
+  /** Runs a step that nothing above would catch the errors of. */
+  protected guarded(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.#failHandler(error);
+    }
   }
 
   refused(): void {

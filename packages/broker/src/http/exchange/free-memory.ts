@@ -1,27 +1,15 @@
 /**
- * Returns the memory of large buffers to the system at once. The garbage collector would take seconds, or never run in
- * a broker that is idle afterwards: V8 collects when its heap has grown by half, and buffers outside the heap hardly
- * count. A few large bodies and answers would then occupy gigabytes.
- *
- * A buffer that is sent through a port is detached from the sender. When the other end of the port is closed, the
- * buffer is freed.
+ * Returns the memory of buffers to the allocator at once. The garbage collector would take seconds, or never run in a broker that is
+ * idle afterwards, so a few large bodies and answers would occupy gigabytes. In a busy broker, the dead buffers of a second are
+ * enough to cause a full collection.
  */
-import { MessageChannel } from 'node:worker_threads';
 
 /** Smaller buffers are left to the garbage collector. */
-const largeBytes = 256 * 1024;
+const freedBytesMin = 16 * 1024;
 
-const { port1: sender, port2: receiver } = new MessageChannel();
-receiver.close();
-
-/**
- * Frees the buffers of the arrays, which are empty afterwards. No code may use the buffers any more, nor may the
- * kernel.
- */
+/** Frees the buffers of the arrays, which are empty afterwards. No other array may share them, and the kernel must be done with them. */
 export function freeMemory(...arrays: readonly ArrayBufferView[]): void {
-  const buffers = new Set<ArrayBuffer>();
   for (const { buffer } of arrays) {
-    if (buffer.byteLength >= largeBytes && buffer instanceof ArrayBuffer) buffers.add(buffer);
+    if (buffer.byteLength >= freedBytesMin && buffer instanceof ArrayBuffer) buffer.transfer(0);
   }
-  if (buffers.size > 0) sender.postMessage(null, [...buffers]);
 }

@@ -70,7 +70,8 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
   #scan(body: Uint8Array, isBinary: boolean): void {
     if (body.length + this.partsBytes < largeBodyBytes) {
       const isPassed = isBinary && this.services.placement?.passesBinaryPush(this.#read(body));
-      if (!isPassed) this.#push(scanPush(body), body);
+      const parse = (): void => this.guarded(() => this.#scanHere(body));
+      if (!isPassed) this.services.intake.take(this.caller.tenant, body.length + this.partsBytes, parse);
       return;
     }
     const { engine, largeBodies } = this.services;
@@ -78,6 +79,12 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
       if (scanned.ok) this.keepMemory(scanned.items.bytes, scanned.items.slices, scanned.items.hashes);
       this.#push(scanned);
     });
+  }
+
+  #scanHere(body: Uint8Array): void {
+    const scanned = scanPush(body);
+    if (scanned.ok && scanned.items.frames !== undefined) this.keepMemory(scanned.items.bytes);
+    this.#push(scanned, body);
   }
 
   #read(body: Uint8Array): ReadRequest {
