@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
+import net, { type AddressInfo, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
@@ -165,4 +165,42 @@ test('instrumentation, mocks and agents with options see every request', async (
   setGlobalDispatcher(new Agent().compose(watch));
   await push(server.url);
   assert.equal(intercepted.mock.callCount(), 1);
+});
+
+test('a request that waits for a new connection takes one that becomes free, and the new one serves a later request', async (t) => {
+  const held = [];
+  await using server = await ScriptedServer.start((seen, response, number) =>
+    number === 1 || number === 3 ? held.push(() => stored(seen, response, number)) : stored(seen, response, number),
+  );
+  const lookups = [];
+  const { connect } = net;
+  t.mock.method(net, 'connect', (options) =>
+    connect({
+      ...options,
+      autoSelectFamily: false,
+      lookup: (_, __, found) => lookups.push(() => found(null, '127.0.0.1', 4)),
+    }),
+  );
+  const url = server.url.replace('127.0.0.1', 'localhost');
+  const until = async (condition) => {
+    while (!condition()) await turn();
+  };
+  const first = push(url);
+  await until(() => lookups.length === 1);
+  lookups[0]();
+  await until(() => held.length === 1);
+  const second = push(url);
+  await until(() => lookups.length === 2);
+  held[0]();
+  assert.deepEqual(await Promise.all([first, second]), [7, 7]);
+
+  const third = push(url);
+  await until(() => held.length === 2);
+  const fourth = push(url);
+  await until(() => lookups.length === 3);
+  lookups[1]();
+  assert.equal(await fourth, 7);
+  held[1]();
+  assert.equal(await third, 7);
+  assert.equal(server.seen.length, 4);
 });

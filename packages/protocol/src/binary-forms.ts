@@ -29,6 +29,17 @@ export const binaryForms = {
    */
   popped: 'application/x-lanemq-popped',
   /**
+   * Parameter of `popped` in `Accept`, with which a block may be a zstd frame, as its producer sent it. The highest bit of its
+   * number of records is then set:
+   *
+   *   block:  u64 first offset | u64 creation time, µs | first id | u32 records | producerSub, or empty | u32 size | u32 n, frame
+   *   record: u32 bytes that follow | u8 flags | 16 bytes id | transactionId, or empty | [headers, 8] | payload
+   *   headers: u16 bytes that follow | u16 count | per header: u8 n, name | value
+   *
+   * `size` is that of the records. An id that is no UUID of version 7 stands for the one that counts up from the first.
+   */
+  poppedFrames: ';frames=zstd',
+  /**
    * Body of an ack with which messages of one lease are completed. An item acks its message and those before it in the partition:
    *
    *   "LAB1" | consumerGroup, empty for the default group | leaseId | per item: u64 partitionId | u64 offset

@@ -9,6 +9,8 @@ import socket
 import threading
 import zlib
 from concurrent.futures import ThreadPoolExecutor
+from socket import getaddrinfo
+from unittest import mock
 
 import pytest
 from servers import until
@@ -224,3 +226,24 @@ def test_a_coding_that_the_client_has_not_asked_for_is_named(own, status, code):
         Client(server.url, retry_for=0).request("GET", "/x")
     assert failure.value.code == code
     assert "Accept-Encoding: identity" in server.heads[0]
+
+
+def test_a_call_that_waits_for_a_new_connection_takes_one_that_becomes_free():
+    with contextlib.ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
+        client = Client(f"http://127.0.0.1:{listener.getsockname()[1]}")
+        pool = stack.enter_context(ThreadPoolExecutor())
+        first = pool.submit(client.request, "GET", "/api/v1/first")
+        served = stack.enter_context(listener.accept()[0])
+        served.settimeout(8)
+        assert b"/first" in served.recv(4096)
+        # With a full backlog, the kernel ignores further attempts.
+        stack.enter_context(socket.create_connection(listener.getsockname()))
+        opened = threading.Event()
+        stack.enter_context(mock.patch("socket.getaddrinfo", lambda *a, **k: opened.set() or getaddrinfo(*a, **k)))
+        second = pool.submit(client.request, "GET", "/api/v1/second")
+        assert opened.wait(8)
+        served.sendall(WHOLE)
+        assert b"/second" in served.recv(4096)
+        served.sendall(WHOLE)
+        assert [first.result(), second.result()] == [{"a": 1}, {"a": 1}]

@@ -2,22 +2,27 @@
  * The binary answer of a pop (`binaryForms.popped`). Records are copied as they are stored, all of a block at once, so that a message costs
  * little more than its bytes.
  */
-import { asciiBytes, block, hasLinks, originBytes, recordFlag } from '../codec/mod.ts';
+import { asciiBytes, block, hasLinks, originBytes, recordBytes, recordFlag } from '../codec/mod.ts';
 import { type DeliveredPiece, type DeliveredRun, type PopOutcome, writeIdBytes } from '../core/mod.ts';
 import { BinaryPopWriter, idBytes } from './binary-pop-writer.ts';
 
 const magic = asciiBytes('LPB1');
+const frameBit = 2 ** 31;
 /** Parts of records that are not sent as they are stored. */
 const unsent = recordFlag.encrypted | recordFlag.messageId;
 
 export class BlockPopWriter extends BinaryPopWriter {
+  #takesFrames = false;
+
   /**
    * Writes the whole answer. False: a message needs an answer that only JSON has; part of the answer may be written by
    * then.
    *
    * @param takesJobFacts the client reads `deadlines` and `logs`
+   * @param takesFrames it reads compressed blocks
    */
-  write(outcome: PopOutcome, tellsLease: boolean, takesJobFacts = false): boolean {
+  write(outcome: PopOutcome, tellsLease: boolean, takesJobFacts = false, takesFrames = false): boolean {
+    this.#takesFrames = takesFrames;
     const { queue, group, runs, leaseUs, autopilot } = outcome;
     const writer = this.writer;
     const hasDeadlines = runs.some((run) => run.deadlinesUs !== undefined);
@@ -99,6 +104,16 @@ export class BlockPopWriter extends BinaryPopWriter {
     writer.ensure(idBytes);
     writeIdBytes(writer.bytes, writer.length, this.identity, stampUs, pid, fromIndex);
     writer.length += idBytes;
+    const frame = this.#takesFrames ? this.wholeFrameOf(piece) : null;
+    if (frame !== null) {
+      writer.number(count + frameBit, 4);
+      writer.number(frame.frameAt - frame.subjectAt, 2);
+      writer.copy(piece.bytes, frame.subjectAt, frame.frameAt);
+      writer.number(recordBytes(piece), 4);
+      writer.number(frame.frameEnd - frame.frameAt, 4);
+      writer.copy(piece.bytes, frame.frameAt, frame.frameEnd);
+      return true;
+    }
     writer.number(toIndex - fromIndex, 4);
     const { bytes, view, at } = this.reader;
     const table = at + block.tableAt;

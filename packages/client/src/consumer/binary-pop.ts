@@ -1,10 +1,13 @@
 /** Reads the binary answer of a pop: see `binaryForms` in the protocol. */
 import type { Delivery, MessageHeaders, WireMessage } from '@lanemq/protocol';
 import { idsFrom, uuidText } from '../producer/id-series.ts';
+import { zstd } from '../transport/zstd.ts';
 
 const magic = 0x3142504c;
 const idBytes = 16;
 const flag = { transactionId: 1, traceId: 2, producerSub: 4, dueAt: 32, headers: 64 } as const;
+const frameBit = 2 ** 31;
+const framedHeadersFlag = 8;
 const ascii = { space: 0x20, quote: 0x22, comma: 0x2c, open: 0x5b, backslash: 0x5c, close: 0x5d } as const;
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -66,13 +69,11 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
   const { queues, deadlines, logs, ...others } = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Head;
   const { leaseId, consumerGroup } = others;
   const messages: OpenMessage[] = [];
-  const values = new ValueList(bytes, parse);
-  const text = (from: number): string =>
-    decoder.decode(bytes.subarray(from + 2, from + 2 + view.getUint16(from, true)));
+  const values = new ValueList(parse);
   let claims = view.getUint32(at, true);
   for (at += 4; claims > 0; claims--) {
     const partitionId = String(view.getBigUint64(at, true));
-    const partition = text(at + 8);
+    const partition = textAt(bytes, view, at + 8);
     const queue = queues?.[queues.length - claims];
     const deadlinesUs = deadlines && new Map(deadlines[deadlines.length - claims]);
     const withLogs = logs?.[logs.length - claims];
@@ -86,41 +87,16 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
       const block = { createdAt, partitionId, partition, leaseId, consumerGroup, deliveryAttempt };
       const idOf = idsFrom(bytes, at + 16);
       const count = view.getUint32(at + 16 + idBytes, true);
-      const ends = at + 20 + idBytes;
-      const data = ends + count * 4;
-      at = data;
-      for (let i = 0; i < count; i++) {
-        const flags = view.getUint8(at++);
-        const message: OpenMessage = new PoppedMessage(block, idOf(i), firstOffset + i);
-        if ((flags & flag.transactionId) !== 0) {
-          const end = at + 2 + view.getUint16(at, true);
-          message.transactionId = '';
-          values.addText(at + 2, end);
-          at = end;
-        }
-        if ((flags & flag.traceId) !== 0) {
-          message.traceId = uuidText(bytes, at);
-          at += idBytes;
-        }
-        if ((flags & flag.producerSub) !== 0) {
-          message.producerSub = text(at);
-          at += 2 + view.getUint16(at, true);
-        }
-        if ((flags & flag.dueAt) !== 0) at += 8;
-        if ((flags & flag.headers) !== 0) {
-          message.headers = JSON.parse(text(at)) as MessageHeaders;
-          at += 2 + view.getUint16(at, true);
-        }
+      const first = messages.length;
+      const records = { block, firstOffset, idOf, count: count % frameBit, values, messages, keepsTexts };
+      at = (count < frameBit ? readRecords : readFrame)(bytes, view, at + 20 + idBytes, records);
+      for (let i = first; i < messages.length; i++) {
+        const message = messages[i];
         if (queue !== undefined) message.queue = queue;
         if (isRedriven) message.redriven = true;
         if (withLogs?.includes(message.offset)) message.hasLog = true;
         const deadlineUs = deadlinesUs?.get(message.offset);
         if (deadlineUs !== undefined) message.expiresAt = deadlineText(deadlineUs);
-        const end = data + view.getUint32(ends + i * 4, true);
-        values.add(at, end);
-        if (keepsTexts) message.payloadText = decoder.decode(bytes.subarray(at, end));
-        at = end;
-        messages.push(message);
       }
     }
   }
@@ -133,23 +109,126 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, 
   return { ...others, messages };
 }
 
+function textAt(bytes: Uint8Array, view: DataView, at: number): string {
+  return decoder.decode(bytes.subarray(at + 2, at + 2 + view.getUint16(at, true)));
+}
+
+/** The records of one block, and where they go. A message whose `transactionId` is among the values has an empty one until then. */
+interface Records {
+  readonly block: BlockFields;
+  readonly firstOffset: number;
+  readonly idOf: (index: number) => string;
+  readonly count: number;
+  readonly values: ValueList;
+  readonly messages: OpenMessage[];
+  readonly keepsTexts: boolean;
+}
+
+/** Returns the position behind the block. */
+function readRecords(bytes: Uint8Array, view: DataView, ends: number, records: Records): number {
+  const { block, firstOffset, idOf, count, values, messages, keepsTexts } = records;
+  const data = ends + count * 4;
+  let at = data;
+  values.use(bytes, view);
+  for (let i = 0; i < count; i++) {
+    const flags = view.getUint8(at++);
+    const message: OpenMessage = new PoppedMessage(block, idOf(i), firstOffset + i);
+    if ((flags & flag.transactionId) !== 0) {
+      const end = at + 2 + view.getUint16(at, true);
+      message.transactionId = '';
+      values.addText(at + 2, end);
+      at = end;
+    }
+    if ((flags & flag.traceId) !== 0) {
+      message.traceId = uuidText(bytes, at);
+      at += idBytes;
+    }
+    if ((flags & flag.producerSub) !== 0) {
+      message.producerSub = textAt(bytes, view, at);
+      at += 2 + view.getUint16(at, true);
+    }
+    if ((flags & flag.dueAt) !== 0) at += 8;
+    if ((flags & flag.headers) !== 0) {
+      message.headers = JSON.parse(textAt(bytes, view, at)) as MessageHeaders;
+      at += 2 + view.getUint16(at, true);
+    }
+    const end = data + view.getUint32(ends + i * 4, true);
+    values.add(at, end);
+    if (keepsTexts) message.payloadText = decoder.decode(bytes.subarray(at, end));
+    at = end;
+    messages.push(message);
+  }
+  return at;
+}
+
+/** Like `readRecords`, for a block that is a zstd frame. */
+function readFrame(body: Uint8Array, bodyView: DataView, subjectAt: number, records: Records): number {
+  const { block, firstOffset, idOf, count, values, messages, keepsTexts } = records;
+  const producerSub = textAt(body, bodyView, subjectAt) || null;
+  const sizeAt = subjectAt + 2 + bodyView.getUint16(subjectAt, true);
+  const size = bodyView.getUint32(sizeAt, true);
+  const frameEnd = sizeAt + 8 + bodyView.getUint32(sizeAt + 4, true);
+  // With a spare byte, zlib needs no second buffer.
+  const bytes = zstd()?.zstdDecompressSync(body.subarray(sizeAt + 8, frameEnd), { chunkSize: size + 1 });
+  if (bytes?.length !== size) throw new RangeError('invalid frame in a pop response');
+  const view = new DataView(bytes.buffer, bytes.byteOffset, size);
+  values.use(bytes, view);
+  for (let i = 0, start = 0; i < count; i++) {
+    const end = start + 4 + view.getUint32(start, true);
+    const idAt = start + 5;
+    const hasId = bytes[idAt + 6] >>> 4 === 7 && bytes[idAt + 8] >>> 6 === 2;
+    const message: OpenMessage = new PoppedMessage(block, hasId ? uuidText(bytes, idAt) : idOf(i), firstOffset + i);
+    const textStart = idAt + idBytes + 2;
+    let at = textStart + view.getUint16(textStart - 2, true);
+    if (at > textStart) {
+      message.transactionId = '';
+      values.addText(textStart, at);
+    }
+    message.producerSub = producerSub;
+    if ((bytes[start + 4] & framedHeadersFlag) !== 0) {
+      if (view.getUint16(at + 2, true) > 0) message.headers = framedHeaders(bytes, view, at + 2);
+      at += 2 + view.getUint16(at, true);
+    }
+    values.add(at, end);
+    if (keepsTexts) message.payloadText = decoder.decode(bytes.subarray(at, end));
+    start = end;
+    messages.push(message);
+  }
+  return frameEnd;
+}
+
+function framedHeaders(bytes: Uint8Array, view: DataView, countAt: number): MessageHeaders {
+  const headers: [string, string][] = [];
+  for (let left = view.getUint16(countAt, true), at = countAt + 2; left > 0; left--) {
+    const valueAt = at + 1 + bytes[at];
+    headers.push([decoder.decode(bytes.subarray(at + 1, valueAt)), textAt(bytes, view, valueAt)]);
+    at = valueAt + 2 + view.getUint16(valueAt, true);
+  }
+  return Object.fromEntries(headers);
+}
+
 /** V8 maps new memory for every string of more than 128 KiB, so lists are kept shorter. Responses are read one at a time. */
 const listBytes = new Uint8Array(60_000);
+const listView = new DataView(listBytes.buffer);
 
 /** Parses the values of an answer as JSON lists: to read them one by one takes several times as long. */
 class ValueList {
-  readonly #source: Uint8Array;
+  #source: Uint8Array = listBytes;
   readonly #parse: (json: string) => unknown;
   readonly #lists: unknown[][] = [];
-  readonly #sourceView: DataView;
+  #sourceView: DataView = listView;
   #bytes = listBytes;
-  #view = new DataView(listBytes.buffer);
+  #view = listView;
   #length = 0;
 
-  constructor(source: Uint8Array, parse: (json: string) => unknown) {
-    this.#source = source;
-    this.#sourceView = new DataView(source.buffer, source.byteOffset, source.length);
+  constructor(parse: (json: string) => unknown) {
     this.#parse = parse;
+  }
+
+  /** Sets the source of the next values. */
+  use(source: Uint8Array, view: DataView): void {
+    this.#source = source;
+    this.#sourceView = view;
   }
 
   /** Adds the JSON text source[start, end). */

@@ -12,6 +12,7 @@ import { textsIn } from '../transport/json-text.ts';
 import { hasNoMessages, waitInQuery } from '../transport/long-poll.ts';
 import { strictHeaders } from '../transport/strict.ts';
 import type { Answer, BinaryForm, Call } from '../transport/transport.ts';
+import { zstd } from '../transport/zstd.ts';
 import { sendAcks } from './ack.ts';
 import { readPopped } from './binary-pop.ts';
 import { consumerName } from './consumer-name.ts';
@@ -104,8 +105,12 @@ export interface PopAnswer {
 }
 
 const popGraceMillis = 5000;
-const popped: BinaryForm = { type: binaryForms.popped, read: readPopped };
-const poppedWithTexts: BinaryForm = { ...popped, read: (bytes, parse) => readPopped(bytes, parse, true) };
+const readPoppedWithTexts: BinaryForm['read'] = (bytes, parse) => readPopped(bytes, parse, true);
+
+function poppedForm(keepsTexts = false): BinaryForm {
+  const parameters = zstd() === null ? '' : binaryForms.poppedFrames;
+  return { type: binaryForms.popped, parameters, read: keepsTexts ? readPoppedWithTexts : readPopped };
+}
 
 export function affinityKeyOf(target: PopTarget): string {
   const group = target.group ?? '__QUEUE_MODE__';
@@ -155,7 +160,7 @@ export async function popMessages(
     shard,
     headers,
     ...(anyOf && { handlesError: () => true }),
-    ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
+    ...(context.conventions.usesBinaryForms ? { accepts: poppedForm(settings.keepsPayloadText) } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   };
   let answer: Answer;

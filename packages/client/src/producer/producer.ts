@@ -7,6 +7,7 @@ import { sendInBestForm } from '../transport/binary-fallback.ts';
 import { type BatchFacts, type MergedCall, Merger, type RequestOptions } from '../transport/merger.ts';
 import type { Answer, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
+import { compressedPush } from './compressed-push.ts';
 import { fullAccountOf } from './full-accounts.ts';
 import { isConditional, itemText, type OutgoingItem } from './push.ts';
 import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pushes.ts';
@@ -234,7 +235,8 @@ export class Producer {
     // Calls share the request, and the conflict of one must not stop the others.
     const list = items.some(isConditional) ? '"required":false,"appends"' : '"items"';
     const json = () => `{${list}:[${items.map((item) => itemText(item, null)).join(',')}]${more}}`;
-    const bodyBytes = this.#usesBinary && more === '' && items.length >= binaryItemsMin ? binaryPush(items) : null;
+    const plain = this.#usesBinary && more === '' && items.length >= binaryItemsMin ? binaryPush(items) : null;
+    const bodyBytes = (plain && this.#transport.shards.areHinted && compressedPush(plain, items.length)) || plain;
     const call = {
       method: 'POST',
       path,

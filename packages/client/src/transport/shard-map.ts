@@ -21,6 +21,7 @@ interface Turns {
 }
 
 const shardsName = shardHints.shards.toLowerCase();
+const leadsName = shardHints.leads.toLowerCase();
 const placementPattern = /^(\d{1,3})(?:-(\d{1,3}))?(?:; separator=(\S+))?$/;
 /** Of queues, of leases, and of groups per queue. */
 const entriesMax = 4096;
@@ -36,11 +37,14 @@ export function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Valu
 
 /** What it does not know is in shard 0. */
 export class ShardMap {
+  /** True if the broker is a member of a cluster, or has several shards. It then copies each push further. */
+  areHinted = false;
   readonly #queues = new Map<string, Placement>();
   readonly #leases = new Map<string, number>();
 
   /** Takes the response to a push to the queue, or to a pop of it. */
   learn(queue: string, { headers }: Answer): void {
+    this.areHinted ||= headers.get(leadsName) !== null;
     const text = headers.get(shardsName);
     if (text === (this.#queues.get(queue)?.text ?? null)) return;
     const [, first, last = first, separator = ''] = placementPattern.exec(text ?? '') ?? [];

@@ -1,6 +1,7 @@
 /**
  * Sends requests over kept-alive sockets of `node:net` and `node:tls`, one request at a time on each. All clients of a process
- * share the connections, and idle ones do not keep it running.
+ * share the connections, and idle ones do not keep it running. A request that waits for a new connection takes any other one that
+ * becomes free first.
  */
 import { afterTurn, buffers, builtinModule, type NodeBuffer } from '../host.ts';
 import { ConnectionPool, type Pooled } from './connection-pool.ts';
@@ -25,6 +26,8 @@ interface Socket {
 interface Origin {
   readonly url: URL;
   readonly pool: ConnectionPool<Connection>;
+  /** Connections that are not open yet and have a request, the oldest first. */
+  readonly awaited: Set<Connection>;
   /** The latest TLS session, which the next connection resumes. */
   session?: unknown;
 }
@@ -32,8 +35,18 @@ interface Origin {
 /** A request, or its head and a body that is too long to copy. */
 type Encoded = readonly [bytes: Uint8Array, body?: Uint8Array];
 
+/** A request that is under way. */
+interface Exchange {
+  readonly handler: ResponseHandler;
+  /** Null once it is written. */
+  unsent: Encoded | null;
+  connection: Connection;
+}
+
 const copiedBytesMax = 4096;
 const connectMillisMax = 10_000;
+/** For a connection that opens after its request has taken another one. No response has said how long the server keeps it. */
+const spareIdleMillis = 2000;
 const probeDelayMillis = 60_000;
 const origins = new Map<string, Origin>();
 /** Shared by all sockets: each read is consumed at once. */
@@ -54,8 +67,10 @@ class Connection implements Pooled {
   readonly #pool: Origin['pool'];
   readonly #socket: Socket;
   readonly #reader = new ResponseReader();
+  readonly #awaited: Origin['awaited'];
+  #isOpen = false;
   /** Null while idle or closed. */
-  #handler: ResponseHandler | null = null;
+  #exchange: Exchange | null = null;
 
   constructor(origin: Origin) {
     const { hostname, port, host, protocol } = origin.url;
@@ -65,6 +80,7 @@ class Connection implements Pooled {
     const servername = /^(\[|[\d.]+$)/.test(hostname) ? '' : hostname;
     readBuffer ??= buffers.allocUnsafe(64 * 1024);
     this.#pool = origin.pool;
+    this.#awaited = origin.awaited;
     this.#socket = net.connect({
       host: hostname.replace(/^\[|\]$/g, ''),
       port: Number(port || (isSecure ? 443 : 80)),
@@ -75,14 +91,14 @@ class Connection implements Pooled {
     });
     this.#socket.setNoDelay(true);
     this.#socket.setKeepAlive(true, probeDelayMillis);
-    // A write during the TLS handshake would restart the timeout.
-    this.#socket.cork();
     const ended = (): void => this.#close(this.#reader.endsWithConnection ? null : new Error('other side closed'));
-    let isConnected = false;
     this.#socket.on(isSecure ? 'secureConnect' : 'connect', () => {
-      isConnected = true;
+      this.#isOpen = true;
+      this.#awaited.delete(this);
       // Node reports an earlier end as an error that names the handshake.
-      this.#socket.on('end', ended).uncork();
+      this.#socket.on('end', ended);
+      if (this.#exchange !== null) this.#take(this.#exchange);
+      else if (!this.#release(spareIdleMillis, [])) this.#close(null);
     });
     this.#socket.on('session', (session) => {
       origin.session = session;
@@ -90,15 +106,36 @@ class Connection implements Pooled {
     this.#socket.on('close', ended);
     this.#socket.on('error', (error) => this.#close(error));
     this.#socket.on('timeout', () => {
-      if (this.#handler !== null && this.#handler !== ignoring && isConnected) return;
+      if (this.#handler !== null && this.#handler !== ignoring && this.#isOpen) return;
       const error = new Error(`no connection to ${host} within ${connectMillisMax} ms`);
       this.#close(Object.assign(error, { code: 'UND_ERR_CONNECT_TIMEOUT' }));
     });
   }
 
-  send([bytes, body]: Encoded, handler: ResponseHandler): void {
-    this.#handler = handler;
+  get #handler(): ResponseHandler | null {
+    return this.#exchange?.handler ?? null;
+  }
+
+  send(unsent: Encoded, handler: ResponseHandler): void {
+    const exchange: Exchange = { handler, unsent, connection: this };
+    this.#take(exchange);
+    handler.onConnect((reason) => exchange.connection.#exchange === exchange && exchange.connection.#close(reason));
+  }
+
+  /** Writes the request, or waits until the connection is open. */
+  #take(exchange: Exchange): void {
+    const isAwaited = exchange.handler !== ignoring;
+    this.#exchange = exchange;
+    exchange.connection = this;
     this.#reader.begin();
+    if (isAwaited) this.#socket.ref();
+    else this.#socket.unref();
+    if (!this.#isOpen) {
+      if (isAwaited) this.#awaited.add(this);
+      return;
+    }
+    const [bytes, body] = exchange.unsent as Encoded;
+    exchange.unsent = null;
     if (body === undefined) this.#socket.write(bytes);
     else {
       this.#socket.cork();
@@ -106,9 +143,6 @@ class Connection implements Pooled {
       this.#socket.write(body);
       this.#socket.uncork();
     }
-    if (handler === ignoring) this.#socket.unref();
-    else this.#socket.ref();
-    handler.onConnect((reason) => this.#handler === handler && this.#close(reason));
   }
 
   #read(bytes: NodeBuffer, length: number): void {
@@ -125,23 +159,36 @@ class Connection implements Pooled {
   }
 
   #complete(idleMillis: number): void {
-    // A server may respond before it has read the whole request.
-    if (idleMillis <= 0 || this.#socket.writableLength > 0 || !this.#pool.put(this, this.#reader.fields)) {
-      this.#close(null);
-      return;
-    }
     const handler = this.#handler;
+    // A server may respond before it has read the whole request.
+    if (idleMillis > 0 && this.#socket.writableLength === 0 && this.#release(idleMillis, this.#reader.fields))
+      handler?.onComplete();
+    else this.#close(null);
+  }
+
+  /** Takes over the request that has waited longest, or becomes idle. False: the pool does not want this connection. */
+  #release(idleMillis: number, fields: readonly string[]): boolean {
+    if (!this.#pool.put(this, fields)) return false;
     if (this.#socket.timeout !== idleMillis) this.#socket.setTimeout(idleMillis);
-    this.#handler = null;
+    this.#exchange = null;
     this.#socket.unref();
-    handler?.onComplete();
+    if (this.#awaited.size === 0) return true;
+    const [opening] = this.#awaited;
+    const exchange = opening.#exchange as Exchange;
+    this.#awaited.delete(opening);
+    opening.#exchange = null;
+    opening.#socket.unref();
+    this.#pool.remove(this);
+    this.#take(exchange);
+    return true;
   }
 
   /** Ends the request under way, if any: as complete if its response is, or if `error` is null. */
   #close(error: unknown): void {
     const handler = this.#handler;
     this.#pool.remove(this);
-    this.#handler = null;
+    this.#awaited.delete(this);
+    this.#exchange = null;
     this.#socket.destroy();
     if (error === null || this.#reader.isComplete) handler?.onComplete();
     else handler?.onError(error);
@@ -171,7 +218,11 @@ function livenessCheck({ origin, path, headers }: DispatchedRequest): Dispatched
 }
 
 function addOrigin(name: string): Origin {
-  const origin: Origin = { url: new URL(name), pool: new ConnectionPool(() => new Connection(origin)) };
+  const origin: Origin = {
+    url: new URL(name),
+    pool: new ConnectionPool(() => new Connection(origin)),
+    awaited: new Set(),
+  };
   origins.set(name, origin);
   return origin;
 }

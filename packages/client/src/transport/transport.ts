@@ -49,6 +49,8 @@ import { alwaysStrictPath, strictHeaders } from './strict.ts';
 /** A binary form of an answer. */
 export interface BinaryForm {
   readonly type: string;
+  /** Follows the type in `Accept`. */
+  readonly parameters?: string;
   /** Gives what the JSON form holds. Errors make the answer a bad one. */
   readonly read: (bytes: Uint8Array, parse: (json: string) => unknown) => unknown;
 }
@@ -655,7 +657,8 @@ export class Transport {
     if (alwaysStrictPath.test(call.path)) Object.assign(headers, strictHeaders(this.log));
     if (call.headers !== undefined) Object.assign(headers, call.headers);
     if (key !== null) headers[idempotencyKeyHeader] = key.text;
-    if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
+    if (call.accepts !== undefined)
+      headers['accept'] = `${call.accepts.type}${call.accepts.parameters ?? ''}, application/json`;
     const { method, shard } = call;
     if (body === undefined) return { method, headers, stop, shard };
     if (typeof body === 'string') headers['content-type'] = 'application/json';

@@ -31,6 +31,8 @@ import { type PopParameters, readPopRequest } from './pop-parameters.ts';
 /** Type of the answer in answers/framed-pop-answer.ts. */
 const framedType = 'application/x-queen-pop';
 
+const poppedWithFrames = binaryForms.popped + binaryForms.poppedFrames;
+
 /** Refusals of a pop have their own shape, which is older than the common error body. */
 function refusalBody(message: string, more?: object): Uint8Array {
   return Buffer.from(JSON.stringify({ success: false, error: message, ...more, messages: [] }));
@@ -181,7 +183,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     };
     begin();
     if (prefers(this.call.request, binaryForms.popped)) {
-      if (popAnswers.blocks.write(outcome, this.#tellsLease, this.#arrivedUs !== null)) {
+      const takesFrames = prefers(this.call.request, poppedWithFrames);
+      if (popAnswers.blocks.write(outcome, this.#tellsLease, this.#arrivedUs !== null, takesFrames)) {
         this.#answerType = binaryForms.popped;
         return;
       }

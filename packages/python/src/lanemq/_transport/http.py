@@ -412,13 +412,24 @@ def _current_pool() -> _Pool:
 
 
 async def connect(origin: Origin, deadline: Deadline) -> Connection:
-    """Returns an idle connection, or a new one."""
-    connection = _current_pool().take(origin)
-    if connection is None:
-        connection = Connection(origin)
-        try:
-            await connection.open(deadline.within(_CONNECT_SECONDS))
-        except BaseException:
-            connection.close()
+    """Returns an idle connection. Without one, it returns a new one, or any that becomes idle while that is opened."""
+    idle = _current_pool().take(origin)
+    if idle is not None:
+        return idle
+
+    async def should_abandon() -> bool:
+        nonlocal idle
+        idle = idle or _current_pool().take(origin)
+        return idle is not None or (deadline.should_abandon is not None and await deadline.should_abandon())
+
+    connection = Connection(origin)
+    try:
+        await connection.open(Deadline(deadline.at, should_abandon).within(_CONNECT_SECONDS))
+    except BaseException as error:
+        connection.close()
+        if idle is None or not isinstance(error, OSError) or is_from_signal_handler(error):
             raise
+        return idle
+    if idle is not None:
+        _current_pool().put(idle)
     return connection
