@@ -153,8 +153,8 @@ function sortSegment(columns: SegmentColumns): SortedSegment {
   const idPidNumbers = new Uint32Array(idCount);
   for (let i = 0; i < idCount; i++) idPidNumbers[i] = pidNumbers[columns.idBlocks[i]];
   const idOrder = new RowOrder(idCount);
-  idOrder.sortBy(columns.hashLows);
   idOrder.sortBy(columns.hashHighs);
+  idOrder.breakTies(columns.hashLows);
   idOrder.sortBy(idPidNumbers);
   const ids = newestOfEqual(columns, idPidNumbers, idOrder.rows);
 

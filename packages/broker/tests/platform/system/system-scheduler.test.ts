@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import { SystemRandom } from '../../../src/platform/system/system-random.ts';
 import { SystemScheduler } from '../../../src/platform/system/system-scheduler.ts';
@@ -42,4 +44,45 @@ test('chance fills arrays and stays below its bound', () => {
   assert.ok(bytes.some((byte) => byte !== 0));
   for (let i = 0; i < 200; i++) assert.ok(random.integer(3) < 3);
   assert.equal(random.integer(1), 0);
+});
+
+test('a busy loop accepts waiting connections in a row, and runs its tasks in order afterwards', async () => {
+  const scheduler = new SystemScheduler();
+  const turnsAtAccept = [];
+  let turns = 0;
+  const server = createServer((socket) => {
+    scheduler.yieldToConnections();
+    turnsAtAccept.push(turns);
+    socket.destroy();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  for (let i = 0; i < 100; i++) connect(server.address().port, '127.0.0.1').on('error', () => undefined);
+  const order = [];
+  await new Promise((done) => {
+    const turn = () => {
+      turns++;
+      for (const endMs = performance.now() + 100; performance.now() < endMs;);
+      scheduler.soon(() => order.push('first'));
+      scheduler.soon(() => order.push('second'));
+      scheduler.soon(turnsAtAccept.length < 100 ? turn : done);
+    };
+    turn();
+  });
+  server.close();
+  assert.ok(new Set(turnsAtAccept).size < 50, `${new Set(turnsAtAccept).size} turns`);
+  assert.deepEqual(order, Array.from({ length: turns }, () => ['first', 'second']).flat());
+});
+
+test('connections that never stop coming do not stop the tasks', async () => {
+  const scheduler = new SystemScheduler();
+  let hasRun = false;
+  scheduler.soon(() => {
+    hasRun = true;
+  });
+  let accepted = 0;
+  for (; !hasRun; accepted++) {
+    scheduler.yieldToConnections();
+    await new Promise(setImmediate);
+  }
+  assert.ok(accepted <= 130);
 });
