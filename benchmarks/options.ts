@@ -53,7 +53,7 @@ options
   --messages N       instead of the case's own number of messages
   --rate N           cases fleet, isolation, outbox, soak, queen and headline: messages per second
   --minutes N        length of the cases soak and sustained, and of outbox's steady load (30)
-  --scale N          cases fairness and fleet: factor on all sizes and durations (1)
+  --scale N          cases fairness and fleet: factor on all sizes and durations; queen: on the rates (1)
   --chart FILE       case fairness: also write the flood's chart there, as SVG
   --payload N        bytes of each payload (256); the case application always has 200
   --only WORD        cases application, cluster, fleet, idle, replication, sdk, tasks, python, steps, backlog, fairness, filters, outbox, queen, scaling, throughput, tier, job-logs, job-records, job-options: only the systems or workloads with this in their name; repeatable

@@ -133,7 +133,7 @@ export const queen: BenchCase = {
       for (const size of chosen(['R1', 'R3'], only)) {
         const { flags, rates } = workloads[workload];
         const replicas = Number(size.slice(1));
-        const offered = options.rate ?? rates[replicas === 1 ? 0 : 1];
+        const offered = options.rate ?? rates[replicas === 1 ? 0 : 1] * options.scale;
         let first: Result | undefined;
         for (const [system, start] of Object.entries(starters)) {
           const folder = mkdtempSync(join(options.folder, 'queen-'));
