@@ -40,6 +40,9 @@ export interface QueueOptions {
   /**
    * How long finished jobs, their results and their keys are kept; 0 is forever. Default: an hour.
    *
+   * If the queue has `retentionSeconds` or `completedRetentionSeconds`, the default is 0. With 0, a result can have only
+   * 64 KiB, and is deleted after an hour.
+   *
    * With 0, once the broker holds a million finished jobs, their status can lack the start and end times.
    *
    * Until a worker has applied it to a queue, the queue's expired jobs are deleted after an hour.

@@ -62,6 +62,9 @@ class App:
         finished jobs, their results and their keys are kept: an hour by default. `options` has further queue options
         under their names in the HTTP API.
 
+        If the queue has `retentionSeconds` or `completedRetentionSeconds`, `forget_after` defaults to 0, which is
+        forever. A result can then have only 64 KiB, and is deleted after an hour.
+
         The option `encryptionEnabled` is set before jobs are stored, which costs each call one more request. The token
         needs `read` for that check, and `manage` unless the queue is encrypted already. Only a process's first job
         through the outbox is checked, so stop the producers and the relay before you delete such a queue.

@@ -105,6 +105,13 @@ class Queue:
         If an annotation uses a name that is imported under `if TYPE_CHECKING`, the SDK runs that import when the task
         is first used. If it fails, the annotation counts as `Any`.
 
+        If an argument is a dataclass, its `__post_init__` runs again at `enqueue` and before each run. So it must not
+        depend on something that a run destroys, such as a temporary file.
+
+        If a job catches the error of an `asyncio.gather` and succeeds, its other coroutines go on; a `TaskGroup` avoids
+        that. If several jobs await one asyncio task, such as one that fills a cache, wrap that task in
+        `asyncio.shield`, so that one job's failure does not cancel it for all.
+
         If TypeScript enqueues to the same lanes, build their names from strings and integers. Python writes a float as
         `1.0` where JavaScript writes `1`, which would be two lanes.
 
