@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { resolve } from 'node:path';
 import { expectStatus, RawConnection, requestHead } from '../support/raw-connection.ts';
-import { bullApplication, graphileApplication, laneApplication } from './ten-queues.ts';
+import { bullApplication, graphileApplication, laneApplication, unloggedApplication } from './ten-queues.ts';
 
 export interface Payload {
   readonly sentAtMs: number;
@@ -86,6 +86,7 @@ export const systems = {
   },
 
   laneApplication,
+  unloggedApplication,
   bullApplication,
   graphileApplication,
   baselineApplication: (port: number, name: string): Promise<BenchQueue> =>

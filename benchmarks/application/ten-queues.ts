@@ -33,11 +33,20 @@ export function specifier(subpath: string, checkout: string | undefined): string
   return resolve(checkout, entry.default ?? entry);
 }
 
+/** Shows what the log line of each job costs. */
+export const unloggedApplication = (port: number, prefix: string): Promise<BenchQueue> =>
+  laneApplication(port, prefix, undefined, { logger: null });
+
 /** @param checkout another built checkout, whose SDK is used */
-export async function laneApplication(port: number, prefix: string, checkout?: string): Promise<BenchQueue> {
+export async function laneApplication(
+  port: number,
+  prefix: string,
+  checkout?: string,
+  options: { readonly logger?: null } = {},
+): Promise<BenchQueue> {
   const { App, typed }: typeof import('lanemq/tasks') = await import(specifier('tasks', checkout));
   const { Worker }: typeof import('lanemq/tasks/worker') = await import(specifier('tasks/worker', checkout));
-  const app = new App({ url: `http://${host}:${port}`, logger: { ...console, info: () => {} } });
+  const app = new App({ url: `http://${host}:${port}`, ...options });
   let handle: (payload: Payload) => unknown = () => {};
   const tasks = queueNames(prefix).map((name) =>
     app.queue(name, { perAccount: {} }).task({ name: 'work', input: typed<Payload>() }, async (payload) => {

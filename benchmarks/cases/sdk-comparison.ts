@@ -1,7 +1,7 @@
 /** The README's calls beside other clients and servers, in alternating rounds. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Round } from '../application/app.ts';
 import {
@@ -49,7 +49,13 @@ const laneMq: Pairing = { client: 'LaneMQ', server: broker };
 async function start(system: string, pairing: Pairing, options: BenchOptions): Promise<Contender> {
   const folder = mkdtempSync(join(options.folder, 'sdk-'));
   const server = await pairing.server({ ...options, folder });
-  const app = fork(new URL('../application/app.js', import.meta.url), [options.baseline ?? '']);
+  // A worker logs each job, and a terminal would be the bottleneck.
+  const log = openSync(`${folder}.log`, 'w');
+  rmSync(`${folder}.log`);
+  const app = fork(new URL('../application/app.js', import.meta.url), [options.baseline ?? ''], {
+    stdio: ['inherit', log, 'inherit', 'ipc'],
+  });
+  closeSync(log);
   app.once('exit', (code) => {
     if (code !== 0) throw new Error(`the ${system} application exited with code ${code}`);
   });
@@ -118,6 +124,7 @@ export const application: BenchCase = {
   async run(options) {
     const pairings: Record<string, Pairing> = {
       LaneMQ: { client: 'laneApplication', server: broker },
+      unlogged: { client: 'unloggedApplication', server: broker },
       ...(options.baseline !== null && { baseline: { client: 'baselineApplication', server: baselineBroker } }),
       BullMQ: { client: 'bullApplication', server: redis },
       everysec: { client: 'bullApplication', server: redisEverySecond },

@@ -15,6 +15,7 @@ export {
   type JobSelection,
   jobActions,
   mapInTurns,
+  mayBeForgotten,
   type PausedCustomer,
   type ShownJob,
   taskQueuesOf,

@@ -19,7 +19,13 @@ export function shownOutputs(root: string): Record<string, string> {
 }
 
 export function assertPrints(name: string, printed: string, shown: string): void {
-  const [actual, expected] = [printed, shown].map((text) => text.trim().split('\n'));
+  // The log line of a job differs in each run.
+  const [actual, expected] = [printed, shown].map((text) =>
+    text
+      .replace(/^lanemq: job finished: .*\n/gm, '')
+      .trim()
+      .split('\n'),
+  );
   if (unordered.includes(name)) assert.deepEqual(actual.sort(), expected.sort());
   else assert.deepEqual(actual, expected);
 }

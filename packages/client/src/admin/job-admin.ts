@@ -2,6 +2,7 @@
 import {
   type Account,
   type AccountList,
+  counted,
   type DeadLetter,
   type DeliveryStatus,
   decodeJobId,
@@ -19,6 +20,7 @@ import {
   type MessageHeaders,
   messageNameOf,
   type PushResult,
+  type QueueConfiguration,
   type QueueRow,
   type Redrive,
   type Statuses,
@@ -74,6 +76,10 @@ export const jobActions = {
   cancel: ['queued', 'delayed', 'running', 'retrying', 'waiting'],
 } as const satisfies Record<string, readonly JobPhase[]>;
 
+/** Unfinished and failed jobs stay. */
+export const mayBeForgotten = ({ phase }: JobSelection): boolean =>
+  ![...jobActions.cancel, 'failed'].some((each) => each === phase);
+
 export type JobAction = keyof typeof jobActions;
 
 /** A tenant may run only a few lists at once. */
@@ -120,6 +126,20 @@ export async function mapInTurns<Item, Result>(
   while (results.length < items.length)
     results.push(...(await Promise.all(items.slice(results.length, results.length + requestsAtOnce).map(call))));
   return results;
+}
+
+/** 0 if finished jobs stay. */
+function keptSeconds({ options }: Pick<QueueConfiguration, 'options'>): number {
+  const { forgetAfterSeconds = 0, retentionEnabled, completedRetentionSeconds, retentionSeconds } = options;
+  const periods = [forgetAfterSeconds, ...(retentionEnabled ? [completedRetentionSeconds, retentionSeconds] : [])];
+  return periods.filter((seconds) => seconds > 0).sort((a, b) => a - b)[0] ?? 0;
+}
+
+/** In the largest unit that is exact. */
+function periodText(seconds: number): string {
+  const units = Object.entries({ day: 86_400, hour: 3600, minute: 60 });
+  const [unit, length] = units.find(([, each]) => seconds % each === 0) ?? ['second', 1];
+  return counted(seconds / length, unit);
 }
 
 /** The jobs of several queues, newest first. */
@@ -193,6 +213,18 @@ export class JobAdmin extends Diagnosis {
     return queues;
   }
 
+  /** How long these queues keep finished jobs, to explain a search that has found none. Empty if the token may not tell. */
+  async retentionText(queues: readonly string[]): Promise<string> {
+    const periods = await mapInTurns(queues, (queue) =>
+      this.#admin.getQueue(queue, { partitionsLimit: 1 }).then(keptSeconds, () => 0),
+    );
+    const parts = [...new Set(periods)]
+      .filter((seconds) => seconds > 0)
+      .map((seconds) => `${periodText(seconds)} in ${queues.filter((_, at) => periods[at] === seconds).join(', ')}`);
+    if (parts.length === 0) return '';
+    return `Finished jobs are kept for ${parts.join('; ')} (forgetAfter). Older ones are only in the workers' logs.`;
+  }
+
   /** A customer has one entry for all queues in which its pause has the same terms. */
   async pausedCustomers(queues: readonly string[]): Promise<PausedCustomer[]> {
     const pauses = new Map<string, PausedCustomer>();
@@ -261,8 +293,9 @@ export class JobAdmin extends Diagnosis {
     const status = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
     const { queue, partition, offset } = status;
     if (offset === null && status.state === 'unknown') {
-      const message = `queue ${queue} has no such job: it was forgotten after its end, or is still in the outbox`;
-      throw new LaneError({ code: 'not_found', status: 404, message });
+      const missing = `queue ${queue} has no such job: it was forgotten after its end, or is still in the outbox`;
+      const retention = await this.retentionText([queue]);
+      throw new LaneError({ code: 'not_found', status: 404, message: missing + (retention && `. ${retention}`) });
     }
     const isIt = (message: { readonly offset?: number }): boolean => message.offset === offset;
     const records = offset === null ? [] : (await this.peekTexts(queue, partition, { offset, limit: 1 })).records;

@@ -7,6 +7,7 @@ import {
   isPaused,
   type JobPages,
   type JobSelection,
+  mayBeForgotten,
   type ShownJob,
 } from '@lanemq/client/operator';
 import { stringifyJson } from '@lanemq/protocol';
@@ -64,14 +65,21 @@ export function JobTable({ application, selection, filter, title = 'Newest first
   /** The jobs on the screen. One that has left the first page still needs its status, or it would seem to run for ever. */
   const shown = useRef<ShownJob[]>([]);
   shown.current = [];
-  const live = useLive(JSON.stringify(['jobs', selection]), async () => {
+  const key = JSON.stringify(['jobs', selection]);
+  /** It takes a request per queue, so it is read once for a search. */
+  const retention = useRef({ selection: '', text: '' });
+  const live = useLive(key, async () => {
     const first = await readPage(jobAdmin.value.list(withTimes(selection)));
+    const isMissing = first.isLast && first.jobs.length === 0 && mayBeForgotten(selection);
+    if (isMissing && retention.current.selection !== key)
+      retention.current = { selection: key, text: await jobAdmin.value.retentionText(selection.queues) };
     return {
       first,
+      keptText: isMissing ? retention.current.text : '',
       others: await jobAdmin.value.refresh(shown.current.filter(({ id }) => !first.jobs.some((job) => job.id === id))),
     };
   });
-  const { first, others = [] } = live.value.value ?? {};
+  const { first, others = [], keptText = '' } = live.value.value ?? {};
   const update = (row: ShownJob): ShownJob => {
     const job = [...(first?.jobs ?? []), ...others].find(({ id }) => id === row.id) ?? row;
     shown.current.push(job);
@@ -135,7 +143,7 @@ export function JobTable({ application, selection, filter, title = 'Newest first
         ]}
         empty={
           page?.isLast
-            ? 'No jobs match.'
+            ? `No jobs match. ${keptText}`.trim()
             : 'No match among the jobs searched so far. Older searches further, and a phase or customer narrows the search.'
         }
       />

@@ -16,6 +16,7 @@ import { throughOutage } from '../tasks/outage.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
+import type { JobLines } from './job-lines.ts';
 import { LateJobs } from './late-jobs.ts';
 import type { LeaseThread } from './lease-thread.ts';
 import { type RunResult, TaskMetrics } from './metrics.ts';
@@ -45,6 +46,8 @@ export interface RunnerContext {
   /** Null except in tests. */
   readonly waitingJobs: WaitingJobs | null;
   readonly log: Log;
+  /** Null in tests. */
+  readonly jobLines: JobLines | null;
   readonly onOutage: (error: unknown) => void;
   readonly onFatal: (error: unknown) => void;
   readonly onRun: (runner: QueueRunner, result: RunResult, error: string | null) => void;
@@ -69,6 +72,8 @@ const shortErrorLength = 100;
 
 /** Thrown for a failed run that needs no ack from the client's consumer, so that the job's span is marked as failed. */
 class Settled extends Error {}
+
+const isCancelled = ({ interruption }: RunningJob): boolean => Object(interruption?.reason).code === 'cancelled';
 
 const subjectOf = (task: unknown, message: RunningJob['message']): string =>
   `task ${task} (job ${encodeId(addressOf(message))} in partition ${message.partition} of queue ${message.queue})`;
@@ -148,7 +153,7 @@ export class QueueRunner {
     } catch (error) {
       return await this.#deadLetter(name, message, lease, `invalid headers: ${(error as Error).message}`);
     }
-    const { app, processes, leaseThread, waitingJobs, onRun, log } = this.#context;
+    const { app, processes, leaseThread, waitingJobs, onRun, log, jobLines } = this.#context;
     const isChild = message.headers?.[parentHeader] !== undefined;
     if (isChild && !(await this.#isAwaited(message, lease))) return undefined;
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
@@ -184,7 +189,8 @@ export class QueueRunner {
     this.running.delete(job);
     leaseThread?.free(row);
     if (timer !== undefined) clearTimeout(timer);
-    metrics.observe((performance.now() - job.startedAtMs) / 1000);
+    const elapsedMs = performance.now() - job.startedAtMs;
+    metrics.observe(elapsedMs / 1000);
     if (outcome.type === 'completed') {
       const { result, resultError } = outcome;
       if (resultError) log('error', `the result of ${subjectOf(name, message)} was not stored: ${resultError}`);
@@ -193,12 +199,13 @@ export class QueueRunner {
       if (isChild) await this.#parents.notify(message, 'succeeded', result);
       this.settling -= 1;
       metrics.runs.succeeded += 1;
+      jobLines?.add(task.name, message, job.interruption && isCancelled(job) ? 'cancelled' : 'succeeded', elapsedMs);
       onRun(this, 'succeeded', null);
       return result;
     }
     if (outcome.type === 'suspended') return await this.#suspend(message, outcome, lease, metrics);
     this.settling += 1;
-    return await this.#settleFailure(task, job, outcome, lease, metrics).finally(() => {
+    return await this.#settleFailure(task, job, outcome, lease, metrics, elapsedMs).finally(() => {
       this.settling -= 1;
     });
   }
@@ -223,8 +230,8 @@ export class QueueRunner {
     try {
       const fate = await this.#parents.fateOf(message);
       if (fate === 'wanted') return true;
-      const isCancelled = fate === 'abandoned' && (await this.#cancel(message));
-      await this.#nack(message, { status: isCancelled ? 'retry' : 'dlq', error: orphanErrors[fate] }, lease);
+      const isWithdrawn = fate === 'abandoned' && (await this.#cancel(message));
+      await this.#nack(message, { status: isWithdrawn ? 'retry' : 'dlq', error: orphanErrors[fate] }, lease);
     } catch (error) {
       this.#context.onOutage(error);
       await this.#nack(message, { ...notStarted, delayMs: 1000 }, lease);
@@ -253,8 +260,9 @@ export class QueueRunner {
     outcome: Failed,
     lease: HandlerContext,
     metrics: TaskMetrics,
+    elapsedMs: number,
   ): Promise<undefined> {
-    const { onRun, log } = this.#context;
+    const { onRun, log, jobLines } = this.#context;
     const { task: name, message } = job;
     const [intended, nack] = await this.#nackOf(task, job, outcome, lease);
     const isDead = nack !== null && (await this.#nack(message, nack, lease));
@@ -268,6 +276,8 @@ export class QueueRunner {
     if (result === 'failed') log('warn', `${subject} failed and will be retried: ${outcome.error}`);
     if (result === 'interrupted')
       log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message ?? outcome.error}`);
+    if (result === 'dead' || isCancelled(job))
+      jobLines?.add(name, message, result === 'dead' ? 'failed' : 'cancelled', elapsedMs);
     onRun(this, result, outcome.error);
     if (result === 'retry_later' && nack?.status === 'retry') return undefined;
     throw standingFor(outcome, new Settled(outcome.error.split('\n')[0], { cause: outcome.cause }));
@@ -368,12 +378,13 @@ export class QueueRunner {
   }
 
   async #deadLetter(name: unknown, message: Message, lease: HandlerContext, error: string): Promise<undefined> {
-    const { log, onRun } = this.#context;
+    const { log, onRun, jobLines } = this.#context;
     this.settling += 1;
     await this.#nack(message, { status: 'dlq', error }, lease);
     await this.#parents.notify(message, 'failed');
     this.settling -= 1;
     log('error', `${subjectOf(name, message)} was dead-lettered: ${error}`);
+    jobLines?.add(typeof name === 'string' ? name : '', message, 'failed', 0);
     onRun(this, 'dead', error);
     return undefined;
   }

@@ -17,6 +17,7 @@ import { Crons } from './crons.ts';
 import { Declarations } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { Heartbeat } from './heartbeat.ts';
+import { JobLines } from './job-lines.ts';
 import { LeaseThread } from './lease-thread.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
@@ -101,6 +102,7 @@ export class Worker {
   readonly #unknownTasks: UnknownTasks;
   readonly #childLimits: { readonly maxTasks: number; readonly maxMemoryBytes: number };
   readonly #control: LaneClient;
+  readonly #jobLines: JobLines;
   readonly #stopping = new AbortController();
   readonly #exits = { max_tasks: 0, max_memory: 0, crashed: 0, killed: 0 };
   #heartbeat: Heartbeat | null = null;
@@ -134,6 +136,7 @@ export class Worker {
       maxTasks: maxTasks === undefined ? Number.POSITIVE_INFINITY : wholeNumber('maxTasksPerChild', maxTasks, 1),
       maxMemoryBytes: memoryBytes(options.maxMemoryPerChild),
     };
+    this.#jobLines = new JobLines(app.options);
     // Its writes are made again by the next worker, so they must not delay a stop.
     this.#control = app.createClient({ closeTimeoutMillis: 0 });
     // Each queue has a listener.
@@ -320,6 +323,7 @@ export class Worker {
       skipsDelays: this.observer !== null,
       waitingJobs: this.waitingJobs,
       log: this.#log,
+      jobLines: this.observer === null ? this.#jobLines : null,
       onOutage: (error) => void this.#watchOutage(error),
       parents,
       onFatal: this.#fail,
@@ -485,6 +489,7 @@ export class Worker {
     }
     for (const { task } of this.#running()) this.#log('error', `a job of task ${task} ignores its signal, and goes on`);
     this.#state = 'stopped';
+    this.#jobLines.flush();
     clearTimeout(this.#timer);
     this.#reaper?.close(this.#running().length > 0);
     await within(tickMs, Promise.resolve(this.#leaseThread?.stop()));

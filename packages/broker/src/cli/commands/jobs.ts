@@ -11,6 +11,7 @@ import {
   type JobSelection,
   jobActions,
   type LaneError,
+  mayBeForgotten,
   pauseText,
   type ShownJob,
   waitsOf,
@@ -152,8 +153,11 @@ async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSel
     ID: ({ id }: ShownJob) => id,
   };
   printer.rows(rows, columns, Number.POSITIVE_INFINITY);
-  if (rows.length === 0) printer.say('no job matches');
-  else if (!pages.isDone) printer.say('these are the newest: raise --limit for more');
+  if (rows.length === 0 && printer.isForPeople) {
+    printer.say('no job matches');
+    const retention = mayBeForgotten(selection) ? await admin.retentionText(selection.queues) : '';
+    if (retention !== '') printer.say(retention);
+  } else if (!pages.isDone) printer.say('these are the newest: raise --limit for more');
 }
 
 async function show({ printer }: Call, admin: JobAdmin, job: ShownJob): Promise<undefined> {

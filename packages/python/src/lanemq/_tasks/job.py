@@ -18,6 +18,10 @@ current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 class Job(StepCalls):
     """The job that is running. A task receives it if its first parameter has this type."""
 
+    _run_seconds = 0.0
+    _is_logged = False
+    """Its line as a finished job is written."""
+
     @property
     def _address(self) -> JobAddress:
         return address_of(self.queue, self.partition, self.key, self.headers, self._id)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import logging
 import math
 import re
 from collections import Counter
@@ -35,6 +36,7 @@ from .declarations import check_kind, declare_crons, declare_options
 from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .heartbeat import Heartbeat
+from .job_lines import JobOutcome, job_log, log_finished
 from .late_jobs import LateJobs
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
 from .orphans import killing_orphans
@@ -101,7 +103,7 @@ class Worker(Consumer):
         wanted = None if queues is None else [queues] if isinstance(queues, str) else list(dict.fromkeys(queues))
         app._before_worker(wanted or ())
         # By default, `logging.config` disables every logger that exists, and the worker would fail without a word.
-        log.disabled = False
+        log.disabled = job_log.disabled = False
         served = [name for name, queue in app.queues.items() if _handled_tasks(queue)]
         names = served if wanted is None else wanted
         if not names:
@@ -268,8 +270,22 @@ class Worker(Consumer):
             outcome = "suspended"
         has_timed_out = message._stop_reason == "timeout" and outcome != "succeeded"
         self._metrics.observe((message.queue, handler.name), outcome, seconds, has_timed_out=has_timed_out)
+        message._run_seconds = seconds
+        if message._stop_reason == "cancelled":
+            self._log_finished(message, "cancelled")
+        elif outcome in ("succeeded", "dead"):
+            self._log_finished(message, "failed" if outcome == "dead" else "succeeded")
+
+    def _log_finished(self, job: Job, outcome: JobOutcome) -> None:
+        if job_log.isEnabledFor(logging.INFO) and not job._is_logged:
+            job._is_logged = True
+            task = self._queues[job.queue].tasks.get(job.task or "")
+            log_finished(job, task._id_of(job) if task else job.id, outcome, job._run_seconds)
 
     def _dead_lettered(self, message: Message) -> None:
+        assert isinstance(message, Job)
+        # The job may have had no run, or `maxDeliveries` may have ended its retries.
+        self._log_finished(message, "failed")
         self._parents.dead_lettered(message)
         if message.queue in self._sweepers:
             self._sweepers[message.queue].wake()

@@ -1,0 +1,47 @@
+"""What an operator relies on after a week in production. tests/tasks/safety-nets.test.ts has TypeScript's cases."""
+
+import logging
+import time
+
+from servers import beside, until
+
+from lanemq import DeadLetter, Job, Worker
+
+
+def test_a_worker_logs_one_line_for_each_finished_job_without_its_arguments(app, caplog):
+    caplog.set_level(logging.INFO, "lanemq.jobs")
+    queue, account = app.queue("jobs"), 'a "b"\noutcome=x\u2028'
+
+    @queue.task(backoff=0.001)
+    def work(job: Job, does: str, pin: str) -> None:
+        if does == "retry" and job.attempt == 1:
+            raise ValueError("once")
+        if does == "fail":
+            raise DeadLetter("no")
+        while does == "wait" and not job.cancelled:
+            job.progress(1)
+            time.sleep(0.01)
+
+    @queue.declare
+    def gone() -> None: ...
+
+    refs = [work.using(account=account).enqueue(does, "hush") for does in ("retry", "fail", "wait")]
+    refs.append(gone.enqueue())
+
+    def records():
+        return [each for each in caplog.records if each.name == "lanemq.jobs"]
+
+    def check():
+        until(lambda: refs[2].status().progress == 1)
+        refs[2].cancel()
+        until(lambda: len(records()) >= 4)
+
+    beside([Worker(app, unknown_task_wait=0)], check)
+    first, *others = (record for ref in refs for record in records() if record.job["id"] == ref.id)
+    took, job_id = first.job.pop("duration_ms"), first.job.pop("id")
+    assert first.job == {"queue": "jobs", "task": "work", "account": account, "outcome": "succeeded", "attempt": 2}
+    names = r'queue=jobs task=work account="a \"b\"\noutcome=x\u2028"'
+    assert first.getMessage() == f"job finished: outcome=succeeded {names} attempt=2 duration_ms={took} id={job_id}"
+    outcomes = [(each.job["task"], each.job["outcome"]) for each in others]
+    assert outcomes == [("work", "failed"), ("work", "cancelled"), ("gone", "failed")]
+    assert "hush" not in caplog.text

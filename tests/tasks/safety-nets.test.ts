@@ -1,0 +1,82 @@
+/** What an operator relies on after a week in production. packages/python/tests/test_safety_nets.py has Python's cases. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { after, type TestContext, test } from 'node:test';
+import { App, DeadLetter } from 'lanemq/tasks';
+import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
+import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
+import { until } from '../support/clock.ts';
+
+const broker = await BrokerProcess.start();
+after(() => broker.dispose());
+
+function open(t: TestContext, options: object = {}) {
+  const app = new App({ url: broker.url, logger: null, ...options });
+  const workers: Worker[] = [];
+  t.after(() => Promise.all(workers.map((each) => each.stop())).then(() => app.close()));
+  const start = async (options?: WorkerOptions): Promise<Worker> => {
+    const worker = new Worker(app, options);
+    workers.push(worker);
+    await worker.start();
+    return worker;
+  };
+  return { app, start, name: `q${randomUUID().slice(0, 8)}` };
+}
+
+function lanemq(url: string, ...args: string[]): Promise<{ code: unknown; text: string }> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [brokerMain, ...args, '--url', url, '--output', 'table'], (error, out, err) =>
+      resolve({ code: error?.code ?? 0, text: out + err }),
+    );
+  });
+}
+
+test('a worker logs one line for each finished job, without its arguments', async (t) => {
+  const entries = [];
+  const logger = { info: (entry) => entry.event === 'job' && entries.push(entry), warn() {}, error() {} };
+  const { app, start, name } = open(t, { logger, structuredLogs: true });
+  const task = app.queue(name).task({ name: 'work', backoff: 1 }, async ({ does }, job) => {
+    if (does === 'retry' && job.attempt === 1) throw new Error('once');
+    if (does === 'fail') throw new DeadLetter('no');
+    if (does === 'wait') await until(() => job.progress(1) ?? job.signal.aborted, 'the job is cancelled');
+  });
+  const account = 'a "b"\noutcome=x\u2028';
+  const refs = [];
+  for (const does of ['retry', 'fail', 'wait']) refs.push(await task.enqueue({ does, pin: 'hush' }, { account }));
+  refs.push(await app.queue(name).declare({ name: 'gone' }).enqueue());
+  await start({ unknownTaskWait: 0 });
+  await until(async () => (await refs[2].status()).progress === 1, 'the job runs');
+  await refs[2].cancel();
+  await until(() => entries.length === 4, 'all jobs are logged');
+  const [first, ...others] = refs.map(({ id }) => entries.find((entry) => entry.id === id));
+  const { message, durationMs, ...fields } = first;
+  const { id } = refs[0];
+  assert.deepEqual(fields, { event: 'job', id, queue: name, task: 'work', account, outcome: 'succeeded', attempt: 2 });
+  const names = String.raw`queue=${name} task=work account="a \"b\"\noutcome=x\u2028"`;
+  assert.equal(
+    message,
+    `lanemq: job finished: outcome=succeeded ${names} attempt=2 duration_ms=${durationMs} id=${id}`,
+  );
+  assert.deepEqual(
+    others.map(({ task, outcome }) => `${task} ${outcome}`),
+    ['work failed', 'work cancelled', 'gone failed'],
+  );
+  assert.doesNotMatch(JSON.stringify(entries), /hush/);
+});
+
+test('a search that finds nothing says how long the queue keeps jobs', async (t) => {
+  const { app, start, name } = open(t);
+  const task = app.queue(name, { forgetAfter: '30d' }).task({ name: 'work' }, () => {});
+  await start();
+  const { ref } = await task.prepare();
+  const [list, one, failed] = await Promise.all(
+    [
+      ['--queue', name],
+      ['show', ref.id],
+      ['--queue', name, '--phase', 'failed'],
+    ].map((args) => lanemq(broker.url, 'jobs', ...args)),
+  );
+  for (const { text } of [list, one]) assert.match(text, new RegExp(`Finished jobs are kept for 30 days in ${name} `));
+  assert.equal(failed.text, 'no job matches\n');
+});
