@@ -10,7 +10,7 @@ import { taskWorkloads } from './tasks.ts';
 /** Methods by reason and class. */
 const reasons: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'it sends no request': {
-    App: 'queue hook onEnqueue job close',
+    App: 'queue hook onEnqueue onFailure job close',
     Task: 'handler job',
     Queue: 'task declare job',
     Job: 'stepKey',

@@ -80,3 +80,55 @@ test('a search that finds nothing says how long the queue keeps jobs', async (t)
   for (const { text } of [list, one]) assert.match(text, new RegExp(`Finished jobs are kept for 30 days in ${name} `));
   assert.equal(failed.text, 'no job matches\n');
 });
+
+test("the app's failure handler hears of a failed, an unknown and an expired job, and of a message that is none", async (t) => {
+  const { app, start, name } = open(t);
+  const [heard, own] = [[], []];
+  app.onFailure((failure) => heard.push(failure));
+  assert.throws(() => app.onFailure(() => {}), /already has a failure handler/);
+  const queue = app.queue(name);
+  const task = queue.task({ name: 'work' }, () => Promise.reject(new DeadLetter('no')));
+  task.onFailure(({ id }) => own.push(id));
+  const refs = [
+    await task.enqueue({ n: 1 }, { account: 'acme' }),
+    await queue.declare({ name: 'gone' }).enqueue({ n: 2 }),
+    await task.enqueue({ n: 3 }, { key: 'late', expires: new Date(1000) }),
+  ];
+  await app.client.queue(name).partition('_:plain').push('text');
+  await start({ unknownTaskWait: 0 });
+  await until(() => heard.length >= 4 && own.length > 0, 'the handlers have run');
+  const summary = ({ task, account, args, error }) => [task, account, args, error.split('\n')[0]];
+  assert.deepEqual(
+    refs.map((ref) => summary(heard.find(({ id }) => id === ref.id))),
+    [
+      ['work', 'acme', { n: 1 }, 'DeadLetter: no'],
+      ['gone', null, { n: 2 }, "no worker knows the task 'gone'"],
+      ['work', null, { n: 3 }, 'the job has expired'],
+    ],
+  );
+  assert.match(heard.find(({ task }) => task === '').error, /^not a job/);
+  assert.deepEqual(own, [refs[0].id]);
+});
+
+test('a heartbeat tells when a job has expired, and status --check when there is an alert', async (t) => {
+  const own = await BrokerProcess.pooled();
+  const { app, name } = open(t, { url: own.url });
+  t.after(() => own.dispose());
+  assert.equal((await lanemq(own.url, 'status', '--check')).code, 0);
+  const task = app.queue(name).declare({ name: 'work' });
+  const body = { id: 'w', name: 'w', slots: 1, queues: [{ queue: name, tasks: [], running: 0 }] };
+  const markOf = async () =>
+    (await app.client.jobs.request({ method: 'POST', path: '/api/v1/workers/heartbeat', body })).sweeps[0].expiryMark;
+  await task.enqueue();
+  assert.equal(await markOf(), undefined);
+  await task.enqueue({}, { expires: '1h' });
+  const mark = await markOf();
+  assert.equal(await markOf(), mark);
+  await task.enqueue({}, { expires: new Date(1000) });
+  await until(async () => (await markOf()) !== mark, 'the mark has changed');
+  await task.queue.pause();
+  const codes = await Promise.all(
+    [[], ['--check']].map(async (args) => (await lanemq(own.url, 'status', ...args)).code),
+  );
+  assert.deepEqual(codes, [0, 1]);
+});

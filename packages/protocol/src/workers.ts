@@ -94,6 +94,8 @@ export interface HeartbeatResult {
     readonly hasChildren: boolean;
     /** Changes with its newest dead letter. */
     readonly deadLetterMark: string;
+    /** Changes when a job expires. Missing if no job has a deadline. */
+    readonly expiryMark?: string;
   }[];
   /** With `knownLeases`: the IDs of the worker's other leases, which it has to renew from now on. */
   readonly unreadLeases?: readonly string[];

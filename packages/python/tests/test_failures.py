@@ -136,7 +136,7 @@ def test_the_handler_runs_for_jobs_that_the_broker_ended_while_no_worker_ran(lan
 
 
 def test_each_task_has_a_cursor_that_outlasts_the_keys_of_its_handlers_jobs(lanemq, monkeypatch):
-    for name in ("_SWEEP_SECONDS_MIN", "_CURSOR_LAG_SECONDS"):
+    for name in ("_SWEEP_SECONDS_MIN", "CURSOR_LAG_SECONDS"):
         monkeypatch.setattr(f"lanemq._worker.failures.{name}", 0.02)
     monkeypatch.setattr("lanemq._worker.failures._SWEEP_SECONDS", 0.05)
     failures, apps = [], {"a": App(), "b": App()}

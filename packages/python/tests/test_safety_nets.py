@@ -2,7 +2,9 @@
 
 import logging
 import time
+from datetime import UTC, datetime
 
+import pytest
 from servers import beside, until
 
 from lanemq import DeadLetter, Job, Worker
@@ -45,3 +47,32 @@ def test_a_worker_logs_one_line_for_each_finished_job_without_its_arguments(app,
     outcomes = [(each.job["task"], each.job["outcome"]) for each in others]
     assert outcomes == [("work", "failed"), ("work", "cancelled"), ("gone", "failed")]
     assert "hush" not in caplog.text
+
+
+def test_the_failure_handler_of_the_app_hears_of_every_failed_job(app, lanemq):
+    queue, heard, own = app.queue("jobs"), [], []
+    app.on_failure(lambda failure: heard.append(failure))
+    with pytest.raises(ValueError, match="already has"):
+        app.on_failure(lambda failure: None)
+
+    @queue.task
+    def work(n: int) -> None:
+        raise DeadLetter("no")
+
+    @queue.declare
+    def gone(n: int) -> None: ...
+
+    work.on_failure(lambda failure: own.append(failure.id))
+    late = work.using(key="late", expires=datetime.fromtimestamp(1, UTC))
+    refs = [work.using(account="acme").enqueue(1), gone.enqueue(2), late.enqueue(3)]
+    app.client.push("jobs", "text", partition="_:plain")
+    lanemq.drain(app)
+    lanemq.drain(app)
+    failures = {each.id: (each.task, each.account, each.args, each.error.partition("\n")[0]) for each in heard}
+    assert [failures.pop(ref.id) for ref in refs] == [
+        ("work", "acme", {"n": 1}, "lanemq.DeadLetter: no"),
+        ("gone", None, {"n": 2}, "no worker knows the task 'gone'"),
+        ("work", None, {"n": 3}, "the job has expired"),
+    ]
+    assert [(task, error[:9]) for task, _, _, error in failures.values()] == [("", "not a job")]
+    assert (len(heard), own) == (4, [refs[0].id])

@@ -11,9 +11,10 @@ import { tracingOfJobs } from './job-spans.ts';
 import { MissingWorkers } from './missing-workers.ts';
 import { OpenCalls } from './open-calls.ts';
 import { Queue, type QueueOptions } from './queue.ts';
+import { Registrations } from './registrations.ts';
 import { ResultWaits } from './result-waits.ts';
 import type { Child } from './steps.ts';
-import type { Job, PreparedJob } from './task.ts';
+import type { Failure, Job, PreparedJob } from './task.ts';
 
 /** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
@@ -72,6 +73,8 @@ export class App {
   /** @internal */
   readonly enqueueHooks = new Set<EnqueueHook>();
   /** @internal */
+  failureHandler: ((failure: Failure) => unknown) | null = null;
+  /** @internal */
   readonly options: LaneClientOptions;
   /** @internal Overrides the options during a test. */
   testConnection: Connection | null = null;
@@ -79,6 +82,7 @@ export class App {
   readonly missingWorkers = new MissingWorkers(this);
   /** @internal */
   resultWaits: ResultWaits = new ResultWaits();
+  readonly #registrations = new Registrations();
   readonly #warnings = new Set<string>();
   #client: LaneClient | null = null;
 
@@ -117,6 +121,19 @@ export class App {
     if (typeof hook !== 'function') throw new TypeError('onEnqueue needs a function that returns headers');
     this.enqueueHooks.add(hook);
     return () => void this.enqueueHooks.delete(hook);
+  }
+
+  /**
+   * Runs at least once for each job in the app's queues that is dead-lettered or misses its `expires`, whatever its task.
+   * It runs beside the task's own `onFailure`, as a job of its own.
+   */
+  onFailure(handler: (failure: Failure) => unknown): this {
+    if (typeof handler !== 'function') throw new TypeError('onFailure needs a function');
+    for (const queue of this.queues.values()) queue.refuseWhileServed('the failure handler of the app', false);
+    if (!this.#registrations.add('failure', handler, this.onFailure))
+      throw new TypeError('the app already has a failure handler');
+    this.failureHandler = handler;
+    return this;
   }
 
   /** The job with this ID; its result is plain JSON. Throws a TypeError unless the ID names a declared queue. */

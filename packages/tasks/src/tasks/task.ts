@@ -87,14 +87,15 @@ export interface Job extends Steps {
 
 export type Handler<Args, Returned> = (args: Args, job: Job) => Returned | PromiseLike<Returned>;
 
-/** A job that was dead-lettered. */
+/** A job that was dead-lettered, or for `app.onFailure` one that has expired. */
 export interface Failure<Args = unknown> {
   readonly id: string;
+  /** Empty if the message names no task. */
   readonly task: string;
   readonly account: string | null;
-  /** The job's JSON as it is, if the schema refuses it. */
+  /** The job's JSON as it is, if the schema refuses it or the task is unknown. */
   readonly args: Args;
-  /** The text of the dead letter. */
+  /** The text of the dead letter, or `the job has expired`. */
   readonly error: string;
   readonly failedAt: Date;
 }

@@ -2,21 +2,22 @@
  * Runs the handlers for final failures. A sweep reads the dead-letter queue, so it does not matter who ended a job, and
  * pushes a reference to each new dead letter to `QUEUE.on-failure`. The Python worker shares that queue and the cursors.
  */
-import type { DeadLetter, KvEntry, LaneClient } from '@lanemq/client';
+import type { DeadLetter, LaneClient } from '@lanemq/client';
+import { taskOf } from '@lanemq/protocol';
 import { accountOf, addressOf, defaultGroup, encodeId } from '../tasks/job-format.ts';
 import { pushInBatches } from '../tasks/push-in-batches.ts';
 import type { Queue } from '../tasks/queue.ts';
-import { type Runnable, runnableOf, type Task } from '../tasks/task.ts';
+import { type Failure, type Runnable, runnableOf } from '../tasks/task.ts';
 import { read } from '../values/json.ts';
+import { type ExpiredJob, ExpirySweep, expiryTask } from './expired-jobs.ts';
+import { cursorLagMs, FailureCursors } from './failure-cursors.ts';
 
-const namespace = 'lanemq-on-failure';
-const clockKey = 'lanemq:clock';
 const pageRows = 200;
-/** A new handler does not run for months of old dead letters. */
-const firstLookBackMs = 86_400_000;
-/** Cursors lag by this time, because the shards of a spread queue can commit out of order. */
-const cursorLagMs = 5000;
+/** Stands for the app among the tasks that have a handler. Its handler hears of every dead letter. */
+const wholeApp = 'lanemq:app';
 
+type FailureHandler = (failure: Failure) => unknown;
+type StoredJob = Parameters<typeof addressOf>[0] & { readonly data: unknown };
 type Reference = { readonly id: string; readonly partition: string; readonly failed_at: string };
 
 export class FailureSweep {
@@ -26,6 +27,8 @@ export class FailureSweep {
   readonly tasks: Runnable[];
   readonly #client: LaneClient;
   readonly #source: Queue;
+  readonly #stored: FailureCursors;
+  readonly #expiries: ExpirySweep | null;
   /** By task: every dead letter up to this `failedAt` has its job. Empty until it is read. */
   readonly #cursors = new Map<string, string>();
   /** The newest `failedAt` that a sweep has handled, waiting to become the cursor. */
@@ -38,14 +41,27 @@ export class FailureSweep {
     this.sourceName = source.name;
     this.#client = client;
     this.#source = source;
-    const tasks = [...source.tasks.values()].filter(({ failureHandler }) => failureHandler !== null);
-    for (const { name } of tasks) this.#cursors.set(name, '');
-    this.tasks = tasks.map((task) =>
-      runnableOf({ name: `${task.name}.on_failure` }, (args) => this.#handle(task, args as Reference)),
+    this.#stored = new FailureCursors(client, this.queueName);
+    const handlers = new Map<string, FailureHandler>();
+    for (const [name, { failureHandler }] of source.tasks) if (failureHandler) handlers.set(name, failureHandler);
+    const { failureHandler: ofApp } = source.app;
+    if (ofApp) handlers.set(wholeApp, ofApp);
+    for (const name of handlers.keys()) this.#cursors.set(name, '');
+    this.tasks = Array.from(handlers, ([name, handler]) =>
+      runnableOf({ name: `${name}.on_failure` }, (args) => this.#handle(handler, args as Reference)),
     );
+    this.#expiries = ofApp && new ExpirySweep(client, source.name, this.queueName);
+    if (ofApp)
+      this.tasks.push(runnableOf({ name: expiryTask }, (args) => this.#handleExpiry(ofApp, args as ExpiredJob)));
   }
 
-  async sweep(mark?: string): Promise<void> {
+  /** The hint of a heartbeat saves requests while nothing fails. */
+  async sweep(hint?: { readonly deadLetterMark: string; readonly expiryMark?: string }): Promise<void> {
+    await this.#sweepDeadLetters(hint?.deadLetterMark);
+    await this.#expiries?.sweep(hint);
+  }
+
+  async #sweepDeadLetters(mark: string | undefined): Promise<void> {
     if (mark !== undefined && mark === this.idleMark) return;
     this.idleMark = undefined;
     const startedAtMs = performance.now();
@@ -54,18 +70,7 @@ export class FailureSweep {
       this.idleMark = mark;
       return;
     }
-    const keys = this.#client.kv.of({ queue: this.queueName, partition: '_:cursors' });
-    for (const task of this.#cursors.keys()) {
-      let { value } = await keys.get<string>(namespace, task);
-      if (value === undefined) {
-        // This machine's clock may be wrong, or faked by a test, so the broker's is read from a key.
-        await keys.put(namespace, clockKey, 0, { ttl: '1h' });
-        const { updatedAt } = (await keys.get(namespace, clockKey)) as KvEntry;
-        value = new Date(Date.parse(updatedAt) - firstLookBackMs).toISOString().replace('Z', '000Z');
-        await keys.putIfAbsent(namespace, task, value, { forever: true });
-      }
-      this.#cursors.set(task, value);
-    }
+    for (const task of this.#cursors.keys()) this.#cursors.set(task, await this.#stored.read(task));
     if (newest === undefined) {
       this.idleMark = mark;
       return;
@@ -77,7 +82,7 @@ export class FailureSweep {
     if (swept !== null && startedAtMs - swept.atMs < cursorLagMs) return;
     for (const [task, cursor] of this.#cursors) {
       if (swept === null || cursor >= swept.failedAt) continue;
-      await keys.put(namespace, task, swept.failedAt, { forever: true });
+      await this.#stored.write(task, swept.failedAt);
       this.#cursors.set(task, swept.failedAt);
     }
     this.#swept = { failedAt: newest.failedAt, atMs: performance.now() };
@@ -105,10 +110,12 @@ export class FailureSweep {
   /** Only references are pushed, so that encryption and erasure of the source still cover the arguments. */
   async #push(rows: readonly DeadLetter[]): Promise<void> {
     const entries = rows.flatMap(({ id, partition, failedAt, data }) => {
-      const { task } = Object(data);
-      if (failedAt <= (this.#cursors.get(task) ?? failedAt)) return [];
       const args: Reference = { id, partition, failed_at: failedAt };
-      return { partition: `_:${id}`, transactionId: id, value: { task: `${task}.on_failure`, args } };
+      return [Object(data).task, wholeApp].flatMap((task) => {
+        if (failedAt <= (this.#cursors.get(task) ?? failedAt)) return [];
+        const key = task === wholeApp ? `${id}:app` : id;
+        return { partition: `_:${key}`, transactionId: key, value: { task: `${task}.on_failure`, args } };
+      });
     });
     await pushInBatches(entries, (batch) => this.#client.queue(this.queueName).pushMany(batch));
   }
@@ -125,17 +132,31 @@ export class FailureSweep {
     return undefined;
   }
 
-  async #handle({ name, declaration: { input }, failureHandler }: Task, reference: Reference): Promise<void> {
+  async #handle(handler: FailureHandler, reference: Reference): Promise<void> {
     const row = await this.#find(reference);
-    if (row === undefined) return;
-    const { args = {}, js } = Object(row.data);
-    await failureHandler?.({
-      id: encodeId(addressOf(row)),
-      task: name,
-      account: accountOf(row.partition),
-      args: await read({ value: args, js }, input, name).catch(() => args),
-      error: row.errorMessage,
-      failedAt: new Date(row.failedAt),
-    });
+    if (row !== undefined) await handler(await this.#failureOf(row, row.errorMessage, row.failedAt));
+  }
+
+  /** Does nothing if the job was forgotten or erased. */
+  async #handleExpiry(handler: FailureHandler, { id, partition, offset, failed_at }: ExpiredJob): Promise<void> {
+    const queue = this.sourceName;
+    const page = await this.#client.admin
+      .peek(queue, partition, { offset, limit: 1 })
+      .catch((error: unknown) => (Object(error).code === 'not_found' ? null : Promise.reject(error)));
+    const record = page?.records.find((each) => each.offset === offset && each.id === id);
+    if (record) await handler(await this.#failureOf({ ...record, queue, partition }, 'the job has expired', failed_at));
+  }
+
+  async #failureOf(job: StoredJob, error: string, failedAt: string): Promise<Failure> {
+    const task = taskOf(job.data) ?? '';
+    const { args = {}, js } = Object(job.data);
+    return {
+      id: encodeId(addressOf(job)),
+      task,
+      account: accountOf(job.partition),
+      args: await read({ value: args, js }, this.#source.tasks.get(task)?.declaration.input, task).catch(() => args),
+      error,
+      failedAt: new Date(failedAt),
+    };
   }
 }

@@ -27,7 +27,7 @@ export const runnablesOf = ({ tasks }: Queue): Runnable[] =>
   [...tasks.values()].flatMap(({ runnable }) => runnable ?? []);
 
 /** @internal */
-export const hasFailureQueue = ({ tasks }: Queue): boolean =>
+export const hasFailureHandlers = ({ tasks }: Queue): boolean =>
   [...tasks.values()].some(({ failureHandler }) => failureHandler);
 
 /** @internal */
@@ -61,7 +61,7 @@ export class Scheduler {
     const served = this.#served(app);
     const slotsFor = (queues: readonly Queue[], count: number, strictOrder: boolean): Slots => ({
       count,
-      pool: queues.length > 1 || queues.some(hasFailureQueue) ? { strictOrder } : undefined,
+      pool: queues.length > 1 || app.failureHandler || queues.some(hasFailureHandlers) ? { strictOrder } : undefined,
     });
     const shared = slotsFor(
       served.filter(({ name }) => !this.#own.has(name)),

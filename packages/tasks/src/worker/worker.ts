@@ -25,7 +25,7 @@ import { ProcessPool } from './processes.ts';
 import { type Log, QueueRunner, type RunnerContext } from './queue-runner.ts';
 import { Reaper } from './reaper.ts';
 import type { RunningJob } from './running-job.ts';
-import { hasFailureQueue, runnablesOf, Scheduler, type SchedulerOptions, type Slots } from './scheduler.ts';
+import { hasFailureHandlers, runnablesOf, Scheduler, type SchedulerOptions, type Slots } from './scheduler.ts';
 import { UnknownTasks } from './unknown-tasks.ts';
 
 export { loadApp } from './load-app.ts';
@@ -283,7 +283,7 @@ export class Worker {
         throw new TypeError(
           `a worker ignores the priority of queue ${queue.name}: rank queues with strictOrder instead`,
         );
-      if (served.has(queue) || queues !== undefined || this.observer !== null || !hasFailureQueue(queue)) continue;
+      if (served.has(queue) || queues !== undefined || this.observer !== null || !hasFailureHandlers(queue)) continue;
       const remedy = 'import one, or if other workers serve that queue, give this one its `queues`';
       throw new TypeError(`onFailure in queue ${queue.name} runs only beside a handler of a task there: ${remedy}`);
     }
@@ -452,7 +452,7 @@ export class Worker {
     this.#isSweeping = true;
     this.#sweepAtMs = performance.now() + sweepMs;
     for (const sweep of this.sweeps) {
-      await sweep.sweep(this.#heartbeat?.hints.get(sweep.sourceName)?.deadLetterMark).catch(({ message }: Error) => {
+      await sweep.sweep(this.#heartbeat?.hints.get(sweep.sourceName)).catch(({ message }: Error) => {
         if (this.#state !== 'stopped') this.#log('warn', `the jobs of ${sweep.queueName} are delayed: ${message}`);
       });
     }

@@ -207,7 +207,8 @@ export const status = callCommand({
   details:
     'Checks limits, cluster members, the lag of queue/v1, the newest 1,000 queues with their jobs and paused customers and, for an admin of the default tenant, the dead letters and quotas of all ' +
     'tenants. Exits with 1 if the broker rejects writes, or 3 if it is unreachable.',
-  run: async ({ client: { admin }, target, printer }) => {
+  flags: [{ flag: '--check', meaning: 'For a monitor: also exit with 1 if there is an alert.' }],
+  run: async ({ client: { admin }, given, target, printer }) => {
     // A scoped token sees its queues, and nothing of the cluster.
     const isScoped = (await admin.whoAmI().catch(() => null))?.grants !== undefined;
     const [health, overview, { queues }, groups, tenantConcerns, sortedConcerns, cluster] = await Promise.all([
@@ -262,7 +263,8 @@ export const status = callCommand({
         Number.POSITIVE_INFINITY,
       );
     }
-    return health.status === 'healthy' ? exitCode.done : exitCode.failed;
+    const hasFailedCheck = given.has('--check') && concerns.length > 0;
+    return health.status === 'healthy' && !hasFailedCheck ? exitCode.done : exitCode.failed;
   },
 });
 

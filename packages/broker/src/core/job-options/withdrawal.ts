@@ -52,6 +52,7 @@ export function expireWithin(context: DecisionContext, pid: number, from: number
 function expire(context: DecisionContext, row: number): void {
   const { state } = context;
   const { pid, offset } = state.jobs.options.messageOf(row);
+  state.queueOfSlot(state.slotOf(pid)).lastExpiryUs = context.nowUs;
   recordCancellation(context, state.slotOf(pid), offset);
   withdraw(context, { pid, offset }, 'expired');
 }

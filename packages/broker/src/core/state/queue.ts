@@ -58,6 +58,8 @@ export class Queue {
   /** A job has had a priority, or a deadline, since the state was loaded. Other queues skip the lookups. */
   hasPriorities = false;
   hasExpiringJobs = false;
+  /** In memory only: no job has expired after this stamp. 0 = not known yet. */
+  lastExpiryUs = 0;
   /** See `QueueRecord.isAnnounced`. */
   #isAnnounced: boolean | undefined;
   /** See `QueueRecord.deletedFilters`. */

@@ -39,13 +39,25 @@ function deadLetterMark({ state }: DecisionContext, queue: Queue): string {
   return String(step.value.rows[0]?.stampUs ?? '');
 }
 
+/** A restart changes it too, because a job may have expired just before. */
+function expiryMark({ nowUs }: DecisionContext, queue: Queue): Pick<Hints[number], 'expiryMark'> {
+  if (!queue.hasExpiringJobs) return {};
+  queue.lastExpiryUs ||= nowUs;
+  return { expiryMark: String(queue.lastExpiryUs) };
+}
+
 export function hintsOf(context: DecisionContext, names: readonly string[]): Hints {
   return names
     .filter((name) => context.scope?.grants.allows('read', name) ?? true)
     .map((name) => {
       const queue = findQueue(context, name);
       if (queue === undefined) return { queue: name, hasChildren: false, deadLetterMark: '' };
-      return { queue: name, hasChildren: hasWatches(context, queue), deadLetterMark: deadLetterMark(context, queue) };
+      return {
+        queue: name,
+        hasChildren: hasWatches(context, queue),
+        deadLetterMark: deadLetterMark(context, queue),
+        ...expiryMark(context, queue),
+      };
     });
 }
 
@@ -65,6 +77,7 @@ export async function hintsOfShards(shards: AskedShards, names: readonly string[
       queue,
       hasChildren: parts.some((part) => part.hasChildren),
       deadLetterMark: parts.map((part) => part.deadLetterMark).join(''),
+      ...(parts.some((part) => part.expiryMark) && { expiryMark: parts.map((part) => part.expiryMark).join('') }),
     }),
   );
 }

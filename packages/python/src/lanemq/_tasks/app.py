@@ -16,10 +16,11 @@ from .._client.message import Hook
 from .._client.queue_options import QUEUE_OPTIONS
 from .._values.encoding import check_options
 from .._values.job_format import SEPARATOR, JobAddress
+from .errors import Failure
 from .job import Job
 from .job_ref import JobRef
 from .queue import Limits, Queue
-from .task import EnqueueHook, PreparedJob, push_jobs
+from .task import EnqueueHook, PreparedJob, check_failure_handler, is_redefinition, push_jobs
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +43,7 @@ class App:
         self.queues: dict[str, Queue] = {}
         self._hooks: list[Hook] = list(self.client._hooks)
         self._enqueue_hooks: list[EnqueueHook] = []
+        self._on_failure: Callable[[Failure], object] | None = None
         self._discovers_tasks = False
         self._serving: dict[object, tuple[Collection[str], bool]] = {}
         """For each running worker: its queues, and whether it was meant to serve all."""
@@ -119,6 +121,19 @@ class App:
         if not callable(function) or inspect.iscoroutinefunction(function):
             raise TypeError("on_enqueue needs a plain def that returns headers")
         self._enqueue_hooks.append(function)
+        return function
+
+    def on_failure[F: Callable[[Failure], object]](self, function: F, /) -> F:
+        """Decorates a function that runs at least once for each job that is dead-lettered or misses its `expires`.
+
+        It covers every job in the app's queues, and runs beside the task's own `on_failure`, as a job of its own.
+        """
+        if self._on_failure is not None and not is_redefinition(function, self._on_failure):
+            raise ValueError("the app already has an on_failure handler")
+        check_failure_handler(function)
+        for queue in self.queues.values():
+            queue._refuse_if_overlooked("the failure handler of the app")
+        self._on_failure = function
         return function
 
     def autodiscover_tasks(self) -> None:

@@ -20,13 +20,14 @@ class JobFailed(PicklableError):
 
 @dataclass(frozen=True, kw_only=True)
 class Failure:
-    """A job that was dead-lettered, as the task's `on_failure` handler receives it."""
+    """A job that was dead-lettered, or for `app.on_failure` one that has expired."""
 
     id: str
     task: str
+    """Empty if the message names no task."""
     account: str | None
     args: dict[str, Any]
-    """By name, with their declared types. If they are invalid, they are plain JSON."""
+    """By name, with their declared types. If they are invalid or the task is unknown, they are plain JSON."""
     error: str
-    """The text of the dead letter: the exception and its traceback, or the broker's reason."""
+    """The exception and its traceback, the broker's reason for a dead letter, or `the job has expired`."""
     failed_at: datetime

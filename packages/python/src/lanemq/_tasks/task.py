@@ -161,7 +161,7 @@ class Task[**P, R]:
         check_options(options, RunOptions.__annotations__)
         if function is None:
             return lambda function: self.handler(function, **options)  # type: ignore[call-overload]
-        if self._has_handler and not _is_redefinition(function, self._handler.function):
+        if self._has_handler and not is_redefinition(function, self._handler.function):
             raise ValueError(f"task {self.name!r} already has a handler")
         self.queue._refuse_if_overlooked(f"the handler of task {self.name!r}", is_task=True)
         self._handler = TaskHandler(self, function, {**self._options, **options})
@@ -170,7 +170,7 @@ class Task[**P, R]:
 
     def on_failure[F: Callable[[Failure], object]](self, function: F, /) -> F:
         """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
-        if self._on_failure is not None and not _is_redefinition(function, self._on_failure):
+        if self._on_failure is not None and not is_redefinition(function, self._on_failure):
             raise ValueError(f"task {self.name!r} already has an on_failure handler")
         check_failure_handler(function)
         self.queue._refuse_if_overlooked(f"the failure handler of task {self.name!r}")
@@ -530,7 +530,7 @@ class Enqueuer[**P, R]:
         return job
 
 
-def _is_redefinition(new: Callable[..., Any], old: Callable[..., Any]) -> bool:
+def is_redefinition(new: Callable[..., Any], old: Callable[..., Any]) -> bool:
     """An application factory that runs again, as in tests, supplies the same code with new dependencies."""
     new_code, old_code = (getattr(inspect.unwrap(getattr(each, "func", each)), "__code__", None) for each in (new, old))
     return new_code is not None and new_code is old_code

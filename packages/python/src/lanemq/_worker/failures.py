@@ -11,7 +11,7 @@ import contextlib
 import inspect
 from collections import deque
 from collections.abc import AsyncIterator, Callable
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 from urllib.parse import urlencode
 
@@ -24,17 +24,16 @@ from .._client.push import Push
 from .._tasks.errors import Failure
 from .._tasks.job import Job
 from .._tasks.queue import Queue
-from .._tasks.task import Task
 from .._values.job_format import SEPARATOR, escape_account
+from .expired_jobs import ExpirySweeper, find_expired
+from .failure_cursors import CURSOR_LAG_SECONDS, FailureCursors
 
 QUEUE_SUFFIX = ".on-failure"
 TASK_SUFFIX = ".on_failure"
 _SWEEP_SECONDS = 5.0
 _SWEEP_SECONDS_MIN = 1.0
-# The shards of a spread queue can commit out of order, so a cursor stays behind for this long.
-_CURSOR_LAG_SECONDS = 5.0
-_FIRST_LOOK_BACK = timedelta(hours=24)
-_CLOCK_KEY = "lanemq:clock"
+WHOLE_APP = "lanemq:app"
+"""Stands for the app among the tasks that have a handler. Its handler hears of every dead letter."""
 _PAGE_ROWS = 200
 
 
@@ -56,25 +55,27 @@ async def _pages(client: Client, queue: str, filters: dict[str, str]) -> AsyncIt
         filters = filters | {"to": oldest}
 
 
-async def _find(task: Task[..., Any], letter_id: str, partition: str, failed_at: str) -> dict[str, Any] | None:
+async def _find(queue: Queue, letter_id: str, partition: str, failed_at: str) -> dict[str, Any] | None:
     # The time of a dead letter changes if the broker's clock is corrected.
     for times in ({"from": failed_at, "to": failed_at}, {}):
-        async for rows in _pages(task.queue.app.client, task.queue.name, {"partition": partition, **times}):
+        async for rows in _pages(queue.app.client, queue.name, {"partition": partition, **times}):
             if found := next((row for row in rows if row["id"] == letter_id), None):
                 return found
-    log.info("the dead letter %s of task %r is gone, so its on_failure handler does not run", letter_id, task.name)
+    log.info("the dead letter %s of queue %r is gone, so its on_failure handler does not run", letter_id, queue.name)
     return None
 
 
-def _failure_of(task: Task[..., Any], row: dict[str, Any]) -> Failure:
-    job = Job(task.queue.name, row, lambda *_: None)
-    args = job.data.get("args", {})
-    # A validator can raise anything.
-    with contextlib.suppress(Exception):
-        args = task._arguments_by_name(task._signature.decode_arguments(job.data))
+def _failure_of(queue: Queue, row: dict[str, Any]) -> Failure:
+    job = Job(queue.name, row, lambda *_: None)
+    task = queue.tasks.get(job.task or "")
+    args = job.data.get("args", {}) if isinstance(job.data, dict) else {}
+    if task is not None:
+        # A validator can raise anything.
+        with contextlib.suppress(Exception):
+            args = task._arguments_by_name(task._signature.decode_arguments(job.data))
     return Failure(
-        id=task._id_of(job),
-        task=task.name,
+        id=task._id_of(job) if task else job.id,
+        task=job.task or "",
         account=job.account,
         args=args if isinstance(args, dict) else {},
         error=row["errorMessage"] or "",
@@ -82,16 +83,25 @@ def _failure_of(task: Task[..., Any], row: dict[str, Any]) -> Failure:
     )
 
 
-def failure_task(task: Task[..., Any], handler: Callable[[Failure], object]) -> Callable[..., Any]:
-    """The function of the task that calls a handler. Its job has only a reference, so erasure need not find it."""
+def failure_task(queue: Queue, handler: Callable[[Failure], object]) -> Callable[..., Any]:
+    """The function of the task that calls a handler. Its job has only a reference, so erasure need not find it.
 
-    async def in_loop(id: str, partition: str, failed_at: str) -> None:
-        if row := await _find(task, id, partition, failed_at):
-            await finish(handler(_failure_of(task, row)))
+    The reference has an `offset` if the job has expired, and otherwise names a dead letter.
+    """
 
-    def in_thread(id: str, partition: str, failed_at: str) -> Any:
-        row = run_blocking(_find(task, id, partition, failed_at))
-        value = row and handler(_failure_of(task, row))
+    async def find(id: str, partition: str, failed_at: str, offset: int | None) -> dict[str, Any] | None:
+        if offset is None:
+            return await _find(queue, id, partition, failed_at)
+        row = await find_expired(queue, id, partition, offset)
+        return row and row | {"errorMessage": "the job has expired", "failedAt": failed_at}
+
+    async def in_loop(id: str, partition: str, failed_at: str, offset: int | None = None) -> None:
+        if row := await find(id, partition, failed_at, offset):
+            await finish(handler(_failure_of(queue, row)))
+
+    def in_thread(id: str, partition: str, failed_at: str, offset: int | None = None) -> Any:
+        row = run_blocking(find(id, partition, failed_at, offset))
+        value = row and handler(_failure_of(queue, row))
         return finish(value) if inspect.isawaitable(value) else None
 
     async def finish(work: Any) -> None:
@@ -111,7 +121,9 @@ class Sweeper:
         self._client = queue.app.client
         self._queue = queue.name
         self._tasks = tasks
-        self._namespace = {"name": "lanemq-on-failure", "queue": queue.name + QUEUE_SUFFIX, "partition": "_:cursors"}
+        target = queue.name + QUEUE_SUFFIX
+        self._stored = FailureCursors(self._client, target)
+        self._expiries = ExpirySweeper(self._client, queue.name, target) if WHOLE_APP in tasks else None
         self._cursors: dict[str, str] = {}
         self._newest: deque[tuple[float, str]] = deque()
         """When each recent sweep had seen its newest dead letter, and that one's time."""
@@ -129,7 +141,9 @@ class Sweeper:
             self._wanted.clear()
             try:
                 if is_due:
-                    idle_mark = None if await self.sweep() else mark
+                    idle_mark = None if await self._sweep_dead_letters() else mark
+                if self._expiries is not None:
+                    await self._expiries.sweep(hints().get(self._queue))
                 has_failed = False
             except Exception as error:
                 if not has_failed:
@@ -139,7 +153,12 @@ class Sweeper:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._wanted.wait(), _SWEEP_SECONDS - _SWEEP_SECONDS_MIN)
 
-    async def sweep(self) -> bool:
+    async def sweep(self) -> None:
+        await self._sweep_dead_letters()
+        if self._expiries is not None:
+            await self._expiries.sweep()
+
+    async def _sweep_dead_letters(self) -> bool:
         """False if there was nothing to do."""
         if not self._cursors:
             await self._read_cursors()
@@ -148,14 +167,14 @@ class Sweeper:
         if not rows or rows[0]["failedAt"] <= min(self._cursors.values()):
             return False
         now, done = monotonic(), ""
-        while self._newest and self._newest[0][0] <= now - _CURSOR_LAG_SECONDS:
+        while self._newest and self._newest[0][0] <= now - CURSOR_LAG_SECONDS:
             done = self._newest.popleft()[1]
         await self._read_cursors()
         await self._push_jobs()
         self._newest.append((now, rows[0]["failedAt"]))
         for task, cursor in self._cursors.items():
             if cursor < done:
-                await self._call_keys("put", task, value=done, forever=True)
+                await self._stored.write(task, done)
                 self._cursors[task] = done
         return True
 
@@ -164,36 +183,18 @@ class Sweeper:
         async for rows in _pages(self._client, self._queue, {"from": min(self._cursors.values())}):
             pushes = []
             for row in rows:
-                task = Job(self._queue, row, lambda *_: None).task
-                if task in self._cursors and row["failedAt"] > self._cursors[task]:
-                    pushed.add(row["id"])
-                    if row["id"] not in self._pushed:
-                        pushes.append(self._push_of(task, row))
+                for task in (Job(self._queue, row, lambda *_: None).task, WHOLE_APP):
+                    if task in self._cursors and row["failedAt"] > self._cursors[task]:
+                        pushed.add(key := f"{row['id']}:app" if task == WHOLE_APP else row["id"])
+                        if key not in self._pushed:
+                            pushes.append(self._push_of(task, key, row))
             await self._client.apush_many(pushes)
         self._pushed = pushed
 
-    def _push_of(self, task: str, row: dict[str, Any]) -> Push:
+    def _push_of(self, task: str, key: str, row: dict[str, Any]) -> Push:
         args = {"id": row["id"], "partition": row["partition"], "failed_at": row["failedAt"]}
-        partition = f"{escape_account(None)}{SEPARATOR}{row['id']}"
         payload = {"task": task + TASK_SUFFIX, "args": args}
-        return Push(self._queue + QUEUE_SUFFIX, payload, partition=partition, key=row["id"])
+        return Push(self._queue + QUEUE_SUFFIX, payload, partition=f"{escape_account(None)}{SEPARATOR}{key}", key=key)
 
     async def _read_cursors(self) -> None:
-        cursors = {}
-        for task in self._tasks:
-            row = await self._call_keys("get", task)
-            if not row["found"]:
-                start = (await self._broker_time() - _FIRST_LOOK_BACK).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-                await self._call_keys("putIfAbsent", task, value=start, forever=True)
-                row = await self._call_keys("get", task)
-            cursors[task] = row["value"]
-        self._cursors = cursors
-
-    async def _broker_time(self) -> datetime:
-        """This machine's clock may be wrong, or frozen by a test."""
-        await self._call_keys("put", _CLOCK_KEY, value=0, ttlSeconds=3600)
-        return datetime.fromisoformat((await self._call_keys("get", _CLOCK_KEY))["updatedAt"])
-
-    async def _call_keys(self, op: str, key: str, **fields: object) -> Any:
-        operation = {"op": op, "ns": self._namespace, "key": key, **fields}
-        return (await self._client.arequest("POST", "/api/v1/kv", {"operations": [operation]}))["results"][0]
+        self._cursors = {task: await self._stored.read(task) for task in self._tasks}

@@ -33,7 +33,8 @@ from .._values.job_options import run_options_fault
 from .child_sweep import ChildSweep
 from .crons import Crons
 from .declarations import check_kind, declare_crons, declare_options
-from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
+from .expired_jobs import EXPIRY_TASK
+from .failures import QUEUE_SUFFIX, TASK_SUFFIX, WHOLE_APP, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .heartbeat import Heartbeat
 from .job_lines import JobOutcome, job_log, log_finished
@@ -175,9 +176,10 @@ class Worker(Consumer):
         """What the worker reads only when it is created."""
         queues = [each for name, each in self._app.queues.items() if self._serves_all or name in self._queues]
         tasks = [task for queue in queues for task in queue.tasks.values()]
-        return {f"queue {task.queue.name!r}" for task in tasks if task._has_handler} | {
-            f"the failure handler of task {task.name!r}" for task in tasks if task._on_failure
-        }
+        handlers = {f"the failure handler of task {task.name!r}" for task in tasks if task._on_failure}
+        if self._app._on_failure:
+            handlers.add("the failure handler of the app")
+        return {f"queue {task.queue.name!r}" for task in tasks if task._has_handler} | handlers
 
     def _start(self) -> Future[None]:
         if late := self._declarations() - self._declared:
@@ -188,17 +190,21 @@ class Worker(Consumer):
         return ended
 
     def _add_failure_queue(self, queue: Queue) -> None:
-        handlers = {task: task._on_failure for task in queue.tasks.values() if task._on_failure is not None}
+        handlers = {name: task._on_failure for name, task in queue.tasks.items() if task._on_failure is not None}
+        if queue.app._on_failure is not None:
+            handlers[WHOLE_APP] = queue.app._on_failure
         if not handlers:
             return
         failures = Queue(queue.app, queue.name + QUEUE_SUFFIX)
         if failures.name in queue.app.queues:
             failures._options = queue.app.queues[failures.name]._options
-        for task, handler in handlers.items():
-            failures.task(name=task.name + TASK_SUFFIX)(failure_task(task, handler))
+        for name, handler in handlers.items():
+            failures.task(name=name + TASK_SUFFIX)(failure_task(queue, handler))
+        if WHOLE_APP in handlers:
+            failures.task(name=EXPIRY_TASK)(failure_task(queue, handlers[WHOLE_APP]))
         self._queues[failures.name] = failures
         self._failure_queues.add(failures.name)
-        self._sweepers[queue.name] = Sweeper(queue, [task.name for task in handlers])
+        self._sweepers[queue.name] = Sweeper(queue, list(handlers))
 
     def _run(self, exit_process: Callable[[int], object]) -> None:
         with killing_orphans():
