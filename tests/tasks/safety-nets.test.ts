@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { after, type TestContext, test } from 'node:test';
-import { App, DeadLetter } from 'lanemq/tasks';
+import { App, DeadLetter, RetryLater } from 'lanemq/tasks';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
@@ -131,4 +131,22 @@ test('a heartbeat tells when a job has expired, and status --check when there is
     [[], ['--check']].map(async (args) => (await lanemq(own.url, 'status', ...args)).code),
   );
   assert.deepEqual(codes, [0, 1]);
+});
+
+test('maxCrashes counts lost leases, and not the runs that ended in RetryLater', async (t) => {
+  const { app, start, name } = open(t);
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  assert.throws(() => queue.task({ name: 'bad', maxCrashes: 0 }, () => {}), /maxCrashes/);
+  const [once, twice] = [1, 2].map((maxCrashes) =>
+    queue.task({ name: `limit-${maxCrashes}`, maxCrashes, retries: 0 }, (_, job) =>
+      job.attempt < 4 ? Promise.reject(new RetryLater(100)) : 'done',
+    ),
+  );
+  await (await start()).stop();
+  const refs = [await once.enqueue(), await twice.enqueue()];
+  // A worker takes both jobs, and dies.
+  assert.equal((await app.client.queue(name).batch(2).partitions(2).pop()).length, 2);
+  await start();
+  await assert.rejects(refs[0].result(), /its worker crashed or froze in 1 run, the limit of the task's maxCrashes/);
+  assert.equal(await refs[1].result(), 'done');
 });

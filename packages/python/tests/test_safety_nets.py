@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 from servers import beside, until
 
-from lanemq import DeadLetter, Job, Worker
+from lanemq import DeadLetter, Job, JobFailed, RetryLater, Worker
 
 
 def test_a_worker_logs_one_line_for_each_finished_job_without_its_arguments(app, caplog):
@@ -76,3 +76,27 @@ def test_the_failure_handler_of_the_app_hears_of_every_failed_job(app, lanemq):
     ]
     assert [(task, error[:9]) for task, _, _, error in failures.values()] == [("", "not a job")]
     assert (len(heard), own) == (4, [refs[0].id])
+
+
+def test_max_crashes_counts_lost_leases_and_not_the_runs_that_ended_in_retry_later(app, lanemq):
+    queue = app.queue("jobs", lease=1, options={"retryDelay": 1, "retryPolicy": "backoff"})
+
+    def work(job: Job) -> str:
+        if job.attempt < 4:
+            raise RetryLater(0.1)
+        return "done"
+
+    with pytest.raises(ValueError, match="max_crashes"):
+        queue.task(max_crashes=0)(work)
+    tasks = [queue.task(name=f"limit-{limit}", max_crashes=limit, retries=0)(work) for limit in (1, 2)]
+    lanemq.drain(app)
+    once, twice = (task.enqueue() for task in tasks)
+    # A worker takes both jobs, and dies.
+    assert len(app.client.request("GET", "/api/v1/pop/queue/jobs?batch=2&partitions=2")["messages"]) == 2
+
+    def check():
+        with pytest.raises(JobFailed, match="its worker crashed or froze in 1 run, the limit of the task's max_cr"):
+            once.result(60)
+        assert twice.result(60) == "done"
+
+    beside([Worker(app)], check)

@@ -69,4 +69,4 @@ tasks = {}
 for language in ("ts", "py"):
     for kind in ("kept", "brief", "expiring"):
         queue = app.queue(f"{language}-{kind}", lease="2s", forget_after="2s" if kind == "brief" else "1h")
-        tasks[f"{language}-{kind}"] = queue.task(backoff=0.05, max_backoff=0.5)(run)
+        tasks[f"{language}-{kind}"] = queue.task(max_crashes=10, backoff=0.05, max_backoff=0.5)(run)

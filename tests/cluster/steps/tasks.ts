@@ -13,7 +13,7 @@ export const app = new App();
 const tasks = new Map();
 for (const name of ['ts', 'py'].flatMap((language) => queueKinds.map((kind) => `${language}-${kind}`))) {
   const queue = app.queue(name, { lease: '2s', forgetAfter: name.endsWith('-brief') ? '2s' : '1h' });
-  tasks.set(name, queue.task({ name: 'run', backoff: 50, maxBackoff: 500 }, run));
+  tasks.set(name, queue.task({ name: 'run', maxCrashes: 10, backoff: 50, maxBackoff: 500 }, run));
 }
 
 async function run({ path, plan }: { path: string; plan: Plan }, job: Job) {

@@ -147,7 +147,7 @@ async def run_cron(job: Job) -> str:
     return await run(job, job.task, "return")
 
 
-tasks = {name: jobs.task(name=name, retries=1)(run) for name in "ab"}
+tasks = {name: jobs.task(name=name, retries=1, max_crashes=10)(run) for name in "ab"}
 tasks["unserved"] = app.queue("unserved").declare(name="unserved")(run)
 for cron in settings["crons"]:
     jobs.cron("0 * * * *", name=cron)(run_cron)

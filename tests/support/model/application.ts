@@ -99,8 +99,8 @@ async function run({ label, does }: Args, job: Job): Promise<string> {
 // A handler that is suspended never returns, so a hook notes the end.
 app.hook((job, next) => next().finally(() => note({ kind: 'end', id: job.id })));
 const tasks = {
-  a: jobs.task({ name: 'a', retries: 1 }, run),
-  b: jobs.task({ name: 'b', retries: 1 }, run),
+  a: jobs.task({ name: 'a', retries: 1, maxCrashes: 10 }, run),
+  b: jobs.task({ name: 'b', retries: 1, maxCrashes: 10 }, run),
   unserved: app.queue('unserved').declare<Args>({ name: 'unserved' }),
 };
 for (const name of crons) jobs.cron('0 * * * *', { name }, (_, job) => run({ label: name, does: 'return' }, job));

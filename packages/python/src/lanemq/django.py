@@ -138,6 +138,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     account: str | None = None
     lane: str | None = None
     retries: int | None = None
+    max_crashes: int | None = None
     backoff: Duration | None = None
     max_backoff: Duration | None = None
     timeout: Duration | None = None

@@ -12,7 +12,7 @@ import { shareClass } from '../values/classes.ts';
 import { encode } from '../values/encoder.ts';
 import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
-import { checkOptions } from '../values/options.ts';
+import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
 import { andThen, type CallOrder } from './call-order.ts';
 import { successorHeaders } from './current-job.ts';
@@ -105,6 +105,14 @@ type ErrorClass = abstract new (...args: never[]) => Error;
 export interface RunOptions {
   /** Default: as set on the queue, or else 20, which takes about a quarter of an hour. */
   readonly retries?: number;
+  /**
+   * A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
+   *
+   * Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds, and
+   * the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs. The broker itself stops
+   * at 10, unless the queue has `maxDeliveries`.
+   */
+  readonly maxCrashes?: number;
   /** The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s. */
   readonly backoff?: Duration;
   /** The longest delay, also among the queue's. Without it, doubling ends at a minute. */
@@ -222,6 +230,7 @@ export interface Runnable {
   readonly declaration: Declaration;
   readonly handler: Handler<unknown, unknown>;
   readonly retries: number | undefined;
+  readonly maxCrashes: number;
   readonly backoffMs: number | undefined;
   readonly maxBackoffMs: number | undefined;
   readonly retryOn: RunOptions['retryOn'];
@@ -241,7 +250,16 @@ const jobOptionNames = ['key', 'delay', 'account', 'lane', 'retries', 'backoff',
 /** The transactionId of a call that joins a unique job then names that job. */
 const aliasHeaders = { [jobHeaders.uniqueAlias]: '1' };
 
-export const runOptionNames = ['retries', 'backoff', 'maxBackoff', 'retryOn', 'caughtErrors', 'timeout', 'runIn'];
+export const runOptionNames = [
+  'retries',
+  'maxCrashes',
+  'backoff',
+  'maxBackoff',
+  'retryOn',
+  'caughtErrors',
+  'timeout',
+  'runIn',
+];
 export const taskOptionNames = ['name', 'input', 'output', 'account', 'lane', ...defaultNames, ...runOptionNames];
 
 /** @internal */
@@ -269,6 +287,7 @@ export function runnableOf(options: Declaration, handler: Runnable['handler']): 
     declaration: options,
     handler,
     retries,
+    maxCrashes: wholeNumber('maxCrashes', options.maxCrashes ?? 3, 1),
     backoffMs,
     maxBackoffMs,
     retryOn,

@@ -1,7 +1,7 @@
 /** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
 import type { AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
 import { LaneError } from '@lanemq/client';
-import { limits, parentHeader } from '@lanemq/protocol';
+import { counted, limits, parentHeader } from '@lanemq/protocol';
 import { setImmediate } from '../steps/endings.ts';
 import { orphanErrors, type Parents } from '../steps/parents.ts';
 import type { Suspension } from '../steps/step-runner.ts';
@@ -159,8 +159,13 @@ export class QueueRunner {
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
     const isRedelivery = message.deliveryAttempt > 1;
     const failures = isRedelivery ? await this.retryPolicy.failuresOf(task, message) : 0;
+    const crashes = message.deliveryAttempt > task.maxCrashes ? await this.retryPolicy.crashesOf(message) : 0;
     // The client's consumer handles a cancellation or a lost lease.
     if (isRedelivery && lease.signal.aborted) throw new Settled(notStarted.error);
+    if (crashes >= task.maxCrashes) {
+      const error = `its worker crashed or froze in ${counted(crashes, 'run')}, the limit of the task's maxCrashes`;
+      return await this.#deadLetter(name, message, lease, error);
+    }
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
     let mayStart: ReturnType<Lease['mayStart']>;
     do {

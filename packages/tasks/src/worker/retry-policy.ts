@@ -26,6 +26,7 @@ async function inTurn<T>(read: () => Promise<T>): Promise<T> {
 /** A job's earlier failures, and what its queue would do after the next. What could not be read is undefined. */
 interface RetryState {
   readonly retryCount: number;
+  readonly lostLeases?: number;
   readonly retryLimit?: number | null;
   readonly nextRetryDelayMs?: number | null;
 }
@@ -74,6 +75,11 @@ export class RetryPolicy {
   /** For a message that has been delivered before. */
   async failuresOf(task: Runnable, message: Job['message']): Promise<number> {
     return (await this.#stateOrGuess(task, message)).retryCount;
+  }
+
+  /** The earlier runs whose lease has expired. In doubt 0, since the broker has a limit of its own. */
+  async crashesOf(message: Job['message']): Promise<number> {
+    return (await this.#stateOf(message).catch(() => null))?.lostLeases ?? 0;
   }
 
   limitOf(task: Runnable, queueLimit = this.queueLimit): number {

@@ -70,6 +70,10 @@ class RetryPolicy:
         """For a message that has been delivered before."""
         return 0 if self._own_retries(message) == 0 else self._failures(message, await self._state(transport, message))
 
+    async def crashes_of(self, transport: Transport, message: Message) -> int:
+        """The earlier runs whose lease has expired. In doubt 0, since the broker has a limit of its own."""
+        return int((await self._state(transport, message)).get("lostLeases", 0))
+
     async def decide(self, transport: Transport, message: Message, ack: Ack) -> Ack:
         retries = self._own_retries(message)
         # A delay would hold the lane even after the job's last failure.

@@ -96,6 +96,13 @@ class RunOptions(TypedDict, total=False):
 
     retries: int
     """Default: as set on the queue, or else 20, which takes about a quarter of an hour."""
+    max_crashes: int
+    """A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
+
+    Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds,
+    and the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs. The broker itself
+    stops at 10, unless the queue has `maxDeliveries`.
+    """
     backoff: Duration
     """The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s."""
     max_backoff: Duration
@@ -572,6 +579,9 @@ class TaskHandler(Handler):
         if not isinstance(retries, int) or retries < 0 or self.timeout == 0:
             raise ValueError(f"task {task.name!r}: retries must be a whole number from 0, and a timeout above 0")
         self.retry_policy = RetryPolicy(options.get("retries"), options.get("backoff"), options.get("max_backoff"))
+        self.max_crashes = options.get("max_crashes", 3)
+        if type(self.max_crashes) is not int or self.max_crashes < 1:
+            raise ValueError(f"task {task.name!r}: max_crashes must be a whole number from 1")
 
     @functools.cached_property
     def _argument_names(self) -> list[str]:
@@ -588,6 +598,16 @@ class TaskHandler(Handler):
         """Raises TypeError if the function does not take the arguments that the task declares."""
         signature = inspect.Signature(list(parameters_of(self.function).values()))
         signature.bind(*[None] * self._takes_job, **dict.fromkeys(self._argument_names))
+
+    async def check_crashes(self, message: Message) -> Ack | None:
+        """The ack of a job that must not run again."""
+        if message.attempt <= self.max_crashes:
+            return None
+        crashes = await self.retry_policy.crashes_of(self.task.queue.app.client._transport, message)
+        if crashes < self.max_crashes:
+            return None
+        runs = "1 run" if crashes == 1 else f"{crashes} runs"
+        return Ack("dlq", f"its worker crashed or froze in {runs}, the limit of the task's max_crashes")
 
     def timeout_of(self, message: Message) -> float | None:
         given = message.headers.get(TIMEOUT_HEADER)

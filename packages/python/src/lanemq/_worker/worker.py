@@ -259,6 +259,7 @@ class Worker(Consumer):
         if ack is None and message.attempt > 1:
             assert isinstance(lane.handler, TaskHandler)
             message._wire["failures"] = await lane.handler.retry_policy.failures_of(self._transport, message)
+            ack = await lane.handler.check_crashes(message)
         if ack is None and message._stop_reason is None:
             super()._start_handler(lane, message)
         else:
