@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { after, type TestContext, test } from 'node:test';
 import { App, DeadLetter, RetryLater } from 'lanemq/tasks';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
+import { VirtualTime } from '../client/virtual-time.ts';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 
@@ -149,4 +152,22 @@ test('maxCrashes counts lost leases, and not the runs that ended in RetryLater',
   await start();
   await assert.rejects(refs[0].result(), /its worker crashed or froze in 1 run, the limit of the task's maxCrashes/);
   assert.equal(await refs[1].result(), 'done');
+});
+
+test('refused connections end a call early, unless the app has retryAttempts', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${server.address().port}`;
+  await once(server.close(), 'close');
+  const waitedMs = async (options, call): Promise<number> => {
+    using time = new VirtualTime();
+    const task = open(t, { url, ...options })
+      .app.queue('jobs')
+      .declare({ name: 'work' });
+    await time.during(assert.rejects(call(task), { code: 'network', outcomeUnknown: false }));
+    return time.elapsedMs;
+  };
+  assert.equal(await waitedMs({}, (task) => task.enqueue()), 4500);
+  assert.equal(await waitedMs({}, (task) => task.queue.counts()), 4500);
+  assert.ok((await waitedMs({ retryAttempts: 5 }, (task) => task.enqueue())) >= 15_000);
 });

@@ -93,6 +93,11 @@ export class JobCalls {
     this.#largePushes = new LargePushes(context);
   }
 
+  /** @internal While `applies` returns true, calls give up within five seconds of refused connections. */
+  failFastWhile(applies: () => boolean): void {
+    this.#context.transport.failsFast = applies;
+  }
+
   /**
    * Appends one entry to the log of a leased message. Concurrent calls share requests.
    *

@@ -19,7 +19,8 @@ def backoff(row):
 @pytest.mark.parametrize("name", CASES["calls"])
 def test_rules(name):
     given, step = CASES["policy"], Step()
-    policy = Policy(backoff(given["outage"]), backoff(given["throttle"]), given["leaderlessCapMs"] / 1000)
+    limits = given["leaderlessCapMs"] / 1000, given["refusedForMs"] / 1000
+    policy = Policy(backoff(given["outage"]), backoff(given["throttle"]), *limits)
     for attempt in CASES["calls"][name]:
         row = CASES["defaults"] | attempt
         error = LaneError("", row["code"], row["status"])

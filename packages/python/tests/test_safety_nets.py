@@ -1,13 +1,16 @@
 """What an operator relies on after a week in production. tests/tasks/safety-nets.test.ts has TypeScript's cases."""
 
+import contextvars
 import logging
+import pickle
 import time
 from datetime import UTC, datetime
 
 import pytest
-from servers import beside, until
+from servers import beside, free_port, until
 
-from lanemq import DeadLetter, Job, JobFailed, RetryLater, Worker
+from lanemq import App, DeadLetter, Job, JobFailed, LaneError, RetryLater, Worker
+from lanemq._tasks.job import running_job
 
 
 def test_a_worker_logs_one_line_for_each_finished_job_without_its_arguments(app, caplog):
@@ -100,3 +103,32 @@ def test_max_crashes_counts_lost_leases_and_not_the_runs_that_ended_in_retry_lat
         assert twice.result(60) == "done"
 
     beside([Worker(app)], check)
+
+
+def test_refused_connections_end_a_call_early_but_not_that_of_a_job(monkeypatch):
+    clock = [0.0]
+
+    async def sleep(_driver, seconds):
+        clock[0] += seconds
+
+    def waited(call) -> float:
+        clock[0] = 0
+        with pytest.raises(ConnectionError) as caught:
+            call()
+        error = pickle.loads(pickle.dumps(caught.value))
+        assert isinstance(error, LaneError) and (error.code, error.outcome_unknown) == ("network", False)
+        return clock[0]
+
+    def declare(**options):
+        return App(f"http://127.0.0.1:{free_port()}", **options).queue("jobs").declare(name="work")(lambda: None)
+
+    def in_job():
+        running_job.set(Job("jobs", {"partition": "_:a", "transactionId": "a"}, print))
+        work.enqueue()
+
+    monkeypatch.setattr("lanemq._transport.transport.monotonic", lambda: clock[0])
+    monkeypatch.setattr("lanemq._base.drivers.BlockingDriver.sleep", sleep)
+    work = declare()
+    assert waited(work.enqueue) == waited(work.queue.counts) == pytest.approx(4.5)
+    assert waited(declare(retry_for=30).enqueue) > 20
+    assert waited(lambda: contextvars.Context().run(in_job)) > 20

@@ -21,7 +21,8 @@ export class Workload {
   #lines = 0;
 
   constructor(urls: string[], queues: readonly string[], journal: string) {
-    this.app = new App({ urls, logger: null });
+    // Its calls must outlast the restart of all brokers.
+    this.app = new App({ urls, logger: null, retryAttempts: 9, retryDelayMillis: 250 });
     for (const name of queues) this.#tasks.set(name, this.app.queue(name).declare({ name: 'run' }));
     this.#journal = journal;
     setMaxListeners(0, this.#closing.signal);

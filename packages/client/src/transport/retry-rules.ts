@@ -4,14 +4,23 @@ import type { LaneError } from '../errors.ts';
 /** Pauses double from `firstMs` to `capMs`. It ends after `triesMax`, or after `triesMin` once `forMs` have passed. */
 export type Backoff = Readonly<Record<'firstMs' | 'capMs' | 'triesMin' | 'triesMax' | 'forMs', number>>;
 
-/** `outage` counts rounds over all addresses, and `throttle` counts 429 responses. */
-export type RetryPolicy = Readonly<{ outage: Backoff; throttle: Backoff; leaderlessCapMs: number }>;
+export interface RetryPolicy {
+  /** Counts rounds over all addresses. */
+  readonly outage: Backoff;
+  /** Counts 429 responses. */
+  readonly throttle: Backoff;
+  readonly leaderlessCapMs: number;
+  /** Ends the retries once every connection has been refused for this long. In a failover, some member accepts them. */
+  readonly refusedForMs?: number;
+}
 
 export interface Failure {
   readonly error: Pick<LaneError, 'code' | 'status' | 'retriable' | 'retryAfterSeconds'>;
   readonly atMs: number;
   /** The request may have taken effect, and a retry could apply it twice. */
   readonly isUnsafe: boolean;
+  /** No connection was made. */
+  readonly isRefused: boolean;
   /** A long poll had been waiting at the broker. */
   readonly wasParked: boolean;
   /** The token that got a 401, if its source can give another. */
@@ -38,6 +47,7 @@ export const firstStep = {
   isLeaderless: false,
   refusedToken: null as string | null,
   firstPauseAtMs: null as number | null,
+  refusedSinceMs: null as number | null,
 };
 export type Step = Readonly<typeof firstStep>;
 
@@ -46,7 +56,16 @@ export function nextStep(policy: RetryPolicy, last: Step, failure: Failure, jitt
   const { refusedToken, wasParked, atMs } = failure;
   const { code, status, retriable, retryAfterSeconds } = failure.error;
   const isLeaderless = last.isLeaderless || code === 'no_leader';
-  const step: Step = { ...last, action: 'fail', pauseMs: 0, isAddressDown: false, refusedToken, isLeaderless };
+  const refusedSinceMs = failure.isRefused ? (last.refusedSinceMs ?? atMs) : null;
+  const step: Step = {
+    ...last,
+    action: 'fail',
+    pauseMs: 0,
+    isAddressDown: false,
+    refusedToken,
+    isLeaderless,
+    refusedSinceMs,
+  };
   const pause = (next: Step, tries: number, { firstMs, capMs, triesMin, triesMax, forMs }: Backoff): Step => {
     const isToldWhen = status === 429 && retryAfterSeconds !== null;
     const ownMs = isToldWhen ? 0 : Math.min(capMs, firstMs * 2 ** Math.min(tries - 1, 30) * jitter);
@@ -76,5 +95,8 @@ export function nextStep(policy: RetryPolicy, last: Step, failure: Failure, jitt
   if (isAddressDown && failure.hasNextAddress) return { ...step, action: 'next_address', isAddressDown };
   const rounds = last.rounds + 1;
   const capMs = isLeaderless ? policy.leaderlessCapMs : policy.outage.capMs;
-  return pause({ ...step, action: 'back_off', isAddressDown, rounds }, rounds, { ...policy.outage, capMs });
+  const leftMs = refusedSinceMs === null ? Infinity : refusedSinceMs + (policy.refusedForMs ?? Infinity) - atMs;
+  if (leftMs <= 0) return { ...step, isAddressDown };
+  const backoff = { ...policy.outage, capMs: Math.min(capMs, leftMs) };
+  return pause({ ...step, action: 'back_off', isAddressDown, rounds }, rounds, backoff);
 }

@@ -172,6 +172,8 @@ export class Transport {
   /** Has every write that is being sent. A caller adds those that wait for their turn. */
   readonly calls = new OpenCalls();
   readonly revocations = new Revocations();
+  /** While it returns true, someone is waiting for the calls, so they end soon if no broker accepts connections. */
+  failsFast = (): boolean => false;
   readonly #settings: ClientSettings;
   readonly #isPatient: boolean;
   readonly #endpoints: Endpoints;
@@ -361,6 +363,7 @@ export class Transport {
           error,
           atMs: performance.now(),
           isUnsafe: call.repeatable === false && error.outcomeUnknown && !key?.isStrict,
+          isRefused: error.code === 'network' && !error.outcomeUnknown,
           wasParked,
           refusedToken: caught.status === 401 && this.#token.isRenewable ? (token ?? '') : null,
           canRedate: isExpired && key?.redate(keyFacts.get(error) ?? {}, tries.hasLostAnswer) === true,
@@ -411,7 +414,8 @@ export class Transport {
     const outage = { firstMs, capMs: 30_000, triesMin: attempts ?? fewAttempts, triesMax: Infinity, forMs: 0 };
     if (attempts !== null || !this.#isPatient || call.callerRepeats)
       return { outage, throttle, leaderlessCapMs: 30_000 };
-    return { outage: { ...outage, capMs: 5000, forMs: 30_000 }, throttle, leaderlessCapMs: 2000 };
+    const refusedForMs = this.failsFast() ? 4500 : Infinity;
+    return { outage: { ...outage, capMs: 5000, forMs: 30_000 }, throttle, leaderlessCapMs: 2000, refusedForMs };
   }
 
   #attempt(
@@ -451,11 +455,12 @@ export class Transport {
     this.log.warn('address.down', text, { url: endpoint.url, error: error.message });
   }
 
-  #warnOfRetry(call: Call, { action, throttles: refusals, rounds }: Step, error: LaneError): void {
+  #warnOfRetry(call: Call, { action, throttles: refusals, rounds, refusedSinceMs }: Step, error: LaneError): void {
     if (action === 'throttle' && refusals % refusalsPerWord === 0) {
       const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
       this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
     } else if (action === 'back_off' && rounds === fewAttempts && this.#policyOf(call).outage.forMs > 0) {
+      if (refusedSinceMs !== null && this.failsFast()) return;
       const text = `${nameOf(call)} is retried for half a minute before it fails: ${reasonText(error)}`;
       this.log.warn('call.repeated', text, { path: call.path, error: error.message });
     }

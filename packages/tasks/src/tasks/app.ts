@@ -64,6 +64,11 @@ export class App {
   readonly calls = new OpenCalls();
   /** @internal One for each running worker: true if the worker would overlook a new handler or option of this queue. */
   readonly serving = new Set<(queue: string, isHandler: boolean) => boolean>();
+  /**
+   * @internal One for each worker or child process: true while it runs a job. A job should outlast an outage, and a web
+   * request should not wait for its end. Their calls share requests, so the client is patient with all while any job runs.
+   */
+  readonly runsJobs = new Set<() => boolean>();
   /** @internal */
   readonly batchOrder = new BatchOrder();
   /** @internal */
@@ -86,14 +91,22 @@ export class App {
   readonly #warnings = new Set<string>();
   #client: LaneClient | null = null;
 
-  /** Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`. */
+  /**
+   * Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`.
+   *
+   * A call gives up within five seconds if no broker accepts its connections. With `retryAttempts`, or while this process
+   * runs a job, it is retried as by a `LaneClient`.
+   */
   constructor(options: string | LaneClientOptions = {}) {
     this.options = typeof options === 'string' ? { url: options } : { ...options };
     if (this.options.handleSignals) throw new TypeError('an App cannot handle signals: call worker.run() instead');
   }
 
   get client(): LaneClient {
-    this.#client ??= this.createClient();
+    if (this.#client === null) {
+      this.#client = this.createClient();
+      this.#client.jobs.failFastWhile(() => ![...this.runsJobs].some((isRunning) => isRunning()));
+    }
     return this.#client;
   }
 

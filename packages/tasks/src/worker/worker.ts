@@ -224,6 +224,7 @@ export class Worker {
     this.#stopping.signal.throwIfAborted();
     this.#processes = this.#createPool([...queues.keys()]);
     this.#holdDeclarations([...queues.keys()]);
+    this.#app.runsJobs.add(this.#runsJobs);
     await this.#serveHealth();
     this.#stopping.signal.throwIfAborted();
     if (this.observer === null) this.#leaseThread = new LeaseThread(this.#log);
@@ -473,6 +474,8 @@ export class Worker {
     return this.runners.flatMap(({ running }) => [...running]);
   }
 
+  readonly #runsJobs = (): boolean => this.runners.some(({ running, settling }) => running.size + settling > 0);
+
   readonly #fail = (error: unknown): void => {
     if (this.#error === null) this.#log('error', `the worker stops: ${(error as Error).message}`);
     this.#error ??= error as Error;
@@ -490,6 +493,7 @@ export class Worker {
     for (const { task } of this.#running()) this.#log('error', `a job of task ${task} ignores its signal, and goes on`);
     this.#state = 'stopped';
     this.#jobLines.flush();
+    this.#app.runsJobs.delete(this.#runsJobs);
     clearTimeout(this.#timer);
     this.#reaper?.close(this.#running().length > 0);
     await within(tickMs, Promise.resolve(this.#leaseThread?.stop()));

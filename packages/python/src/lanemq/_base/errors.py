@@ -23,7 +23,10 @@ class Pushed:
 
 
 class LaneError(Exception):
-    """A request failed. `code` is one of the broker's error codes, or `network` if no response arrived."""
+    """A request failed. `code` is one of the broker's error codes, or `network` if no response arrived.
+
+    With the code `network`, it is also a `ConnectionError`.
+    """
 
     def __init__(self, message: str, code: str = "", status: int = 0, body: dict[str, Any] | None = None) -> None:
         super().__init__(message)
@@ -39,6 +42,10 @@ class LaneError(Exception):
         """After a push: for each message, its receipt, or None if it is not known to be stored."""
         self.next_offset: int | None = self.body.get("nextOffset")
         """With the code `offset_conflict`: the partition's real next offset."""
+
+
+class LaneConnectionError(LaneError, ConnectionError):
+    """No response arrived from a broker. Callers catch it by either of its bases."""
 
 
 class PicklableError(Exception):

@@ -139,8 +139,12 @@ async def on_io_thread[T](work: Coroutine[Any, Any, T]) -> T:
     return await (work if io.is_current else asyncio.wrap_future(io.submit(work)))
 
 
+def is_on_io_thread() -> bool:
+    return _runtime is not None and _runtime.is_current and _runtime.pid == os.getpid()
+
+
 def refuse_on_io_thread() -> None:
-    if _runtime is not None and _runtime.is_current and _runtime.pid == os.getpid():
+    if is_on_io_thread():
         raise RuntimeError("a blocking LaneMQ call cannot run on LaneMQ's I/O thread")
 
 

@@ -10,6 +10,7 @@ from typing import Any, Unpack
 
 from .._base.drivers import blocking, run_blocking
 from .._base.durations import Duration, whole_seconds
+from .._base.runtime import is_on_io_thread
 from .._base.warn import warn_once
 from .._client.client import Client, ClientOptions
 from .._client.message import Hook
@@ -17,7 +18,7 @@ from .._client.queue_options import QUEUE_OPTIONS
 from .._values.encoding import check_options
 from .._values.job_format import SEPARATOR, JobAddress
 from .errors import Failure
-from .job import Job
+from .job import Job, running_job
 from .job_ref import JobRef
 from .queue import Limits, Queue
 from .task import EnqueueHook, PreparedJob, check_failure_handler, is_redefinition, push_jobs
@@ -35,11 +36,21 @@ class WorkerInfo:
     running: int
 
 
+def _is_outside_worker() -> bool:
+    return running_job.get() is None and not is_on_io_thread()
+
+
 class App:
-    """Holds queues and their tasks. It takes the options of `Client`, and opens no connection until it is used."""
+    """Holds queues and their tasks. It takes the options of `Client`, and opens no connection until it is used.
+
+    A call gives up within five seconds if no broker accepts its connections, except in a job or with `retry_for`.
+    """
 
     def __init__(self, url: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         self.client = Client(url, **options)
+        if "retry_for" not in options:
+            # A job or its worker should outlast an outage, and a web request should not wait for its end.
+            self.client._transport.fails_fast = _is_outside_worker
         self.queues: dict[str, Queue] = {}
         self._hooks: list[Hook] = list(self.client._hooks)
         self._enqueue_hooks: list[EnqueueHook] = []

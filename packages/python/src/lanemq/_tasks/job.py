@@ -12,7 +12,7 @@ from .._values.job_format import JobAddress, account_of, address_of
 from .._values.job_options import Headers
 from .._values.logged_hint import WithHint
 
-current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
+running_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 
 
 class Job(StepCalls):
@@ -69,7 +69,7 @@ def without_own_options(headers: Headers | None) -> Headers | None:
     """A call may pass on `job.headers`, whose reserved ones describe only that job."""
     if not isinstance(headers, Mapping):
         return headers
-    own = job.headers if (job := current_job.get()) else {}
+    own = job.headers if (job := running_job.get()) else {}
     return {
         name: value for name, value in headers.items() if not str(name).startswith("lanemq-") or own.get(name) != value
     }

@@ -27,7 +27,7 @@ from .._values.conversion import encode_event
 from .._values.encoding import path
 from .._values.job_format import JobAddress, account_of
 from .errors import JobFailed
-from .job import current_job
+from .job import running_job
 from .missing_workers import report_missing_worker
 from .outbox import dropped_keys
 from .output import Output
@@ -153,7 +153,7 @@ class JobRef[R]:
             raise self._failure(f"the job did not succeed: its outcome is {status.outcome}", status)
 
     async def _refuse_deadlock(self) -> None:
-        job, (queue, partition, _, _) = current_job.get(), self._address
+        job, (queue, partition, _, _) = running_job.get(), self._address
         if job is None or job._has_ended or lane_digest(queue, partition) not in blocked_lanes(job):
             return
         if not (await self._poll_through_outage(0)).final:

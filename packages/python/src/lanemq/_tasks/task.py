@@ -65,7 +65,7 @@ from .._values.job_options import (
 from . import outbox
 from .errors import Failure
 from .find_job import find_job, lane_of_unique, stored_task
-from .job import Job, current_job, without_own_options
+from .job import Job, running_job, without_own_options
 from .job_ref import JobRef
 from .retry_policy import RetryPolicy
 from .schedules import Cron, Every, headers_of_runs, put_timer, remove_timer, schedule_key
@@ -360,7 +360,7 @@ async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
 
 async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
     """If its key is escaped, release 0.7 or an app with fewer tasks may have enqueued it with the plain one."""
-    running = current_job.get()
+    running = running_job.get()
     is_running = running and (running.queue, (running.partition, running.key)) == (job.queue, job._plain_place)
     if (
         job._plain_place
@@ -519,7 +519,7 @@ class Enqueuer[**P, R]:
         job.headers.update(self._headers)
         if timer_key is None:
             job.headers[TASK_QUEUE_HEADER] = "1"
-        running = current_job.get()
+        running = running_job.get()
         if running and running._id and (running.queue, running.partition, running.key) == address[:3]:
             job.headers[FOLLOWS_HEADER] = running._id
         if self._key is not None and UNIQUE_HEADER not in headers:
@@ -637,7 +637,7 @@ class TaskHandler(Handler):
         if self.function is not self.task.function:
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named
-        current_job.set(message)
+        running_job.set(message)
         message._encode_own_result = signature.encode_own_result
         return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))
 

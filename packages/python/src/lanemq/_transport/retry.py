@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Literal, NamedTuple
 
 from .._base.errors import LaneError
@@ -21,12 +22,15 @@ class Policy(NamedTuple):
     outage: Backoff  # Counts rounds over all addresses.
     throttle: Backoff  # Counts 429 responses.
     leaderless_cap: float
+    # Ends the retries once every connection has been refused for this long. In a failover, some member accepts them.
+    refused_for: float = math.inf
 
 
 class Failure(NamedTuple):
     error: LaneError
     at: float
     is_unsafe: bool  # The request may have taken effect, and a retry could apply it twice.
+    is_refused: bool  # No connection was made.
     was_parked: bool  # A long poll had been waiting at the broker.
     refused_token: str | None  # The token that got a 401, if its source can give another.
     can_redate: bool  # After `request_expired`: the request can safely get a new timestamp.
@@ -50,6 +54,7 @@ class Step(NamedTuple):
     is_leaderless: bool = False
     refused_token: str | None = None
     first_pause_at: float | None = None
+    refused_since: float | None = None
 
 
 def next_step(policy: Policy, last: Step, failure: Failure, jitter: float) -> Step:
@@ -57,6 +62,8 @@ def next_step(policy: Policy, last: Step, failure: Failure, jitter: float) -> St
     error, token = failure.error, failure.refused_token
     step = last._replace(action="fail", pause=0, is_address_down=False, refused_token=token)
     step = step._replace(is_leaderless=last.is_leaderless or error.code == "no_leader")
+    refused_since = failure.at if last.refused_since is None else last.refused_since
+    step = step._replace(refused_since=refused_since if failure.is_refused else None)
 
     def pause(step: Step, tries: int, backoff: Backoff) -> Step:
         is_told_when = error.status == 429 and error.retry_after is not None
@@ -91,5 +98,8 @@ def next_step(policy: Policy, last: Step, failure: Failure, jitter: float) -> St
         return step
     if step.is_address_down and failure.has_next_address:
         return step._replace(action="next_address")
-    backoff = policy.outage._replace(cap=policy.leaderless_cap) if step.is_leaderless else policy.outage
+    left = refused_since + policy.refused_for - failure.at if failure.is_refused else math.inf
+    if left <= 0:
+        return step
+    backoff = policy.outage._replace(cap=min(left, policy.leaderless_cap if step.is_leaderless else policy.outage.cap))
     return pause(step._replace(action="back_off", rounds=last.rounds + 1), last.rounds + 1, backoff)

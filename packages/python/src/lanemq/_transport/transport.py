@@ -19,7 +19,7 @@ from typing import Any, Literal
 
 from .._base.clock import monotonic
 from .._base.drivers import Limit, driver
-from .._base.errors import LaneError
+from .._base.errors import LaneConnectionError, LaneError
 from .._base.runtime import log
 from .addresses import Address, Addresses
 from .credentials import TLS, TLSContext, Token, TokenSource, certificate_advice
@@ -36,6 +36,7 @@ _CONCURRENT_CALLS_MAX = 64
 _WARNINGS_MAX = 100
 # A long poll that fails after this time had been accepted, so its token was valid.
 _PARKED_SECONDS = 0.5
+_REFUSED_SECONDS = 4.5
 _FIRST_STEP = Step()
 # Without Accept-Encoding, a proxy may choose any coding.
 _DEFAULT_HEADERS = {"Content-Type": "application/json", "Accept-Encoding": "identity", "User-Agent": "lanemq-python"}
@@ -77,10 +78,11 @@ class Request:
     def __str__(self) -> str:
         return f"{self.method} {self.path.partition('?')[0]}"
 
-    def policy(self, retry_for: float) -> Policy:
+    def policy(self, retry_for: float, *, fails_fast: bool = False) -> Policy:
         limit = 0 if self.is_background else retry_for
         throttle = Backoff(first=0.5, cap=30, tries_min=0, tries_max=math.inf if self.wait else 10, limit=limit)
-        return Policy(Backoff(first=0.1, cap=5, tries_min=0, tries_max=math.inf, limit=limit), throttle, 2)
+        outage = Backoff(first=0.1, cap=5, tries_min=0, tries_max=math.inf, limit=limit)
+        return Policy(outage, throttle, 2, _REFUSED_SECONDS if fails_fast else math.inf)
 
 
 def _urls_of(settings: Settings, test_broker: str | None) -> Sequence[str]:
@@ -103,6 +105,8 @@ class Transport:
         self.revocations = Revocations()
         self.has_consumer = False
         """If so, a proxy's page counts as an outage, not as a wrong URL, even before a broker has responded."""
+        self.fails_fast: Callable[[], bool] = lambda: False
+        """True if someone is waiting for the call, which then ends soon if no broker accepts connections."""
 
     async def send(self, request: Request) -> Any:
         """Returns the parsed body of a 2xx response."""
@@ -110,7 +114,7 @@ class Transport:
         scope, current = (os.getpid(), test_broker), self._current
         if current is None or current[0] != scope:
             current = self._current = (scope, _Sender(self._settings, test_broker))
-        current[1].has_consumer = self.has_consumer
+        current[1].has_consumer, current[1].fails_fast = self.has_consumer, self.fails_fast
         try:
             return await current[1].send(request)
         finally:
@@ -157,6 +161,7 @@ class _Sender:
     """Threads and event loops share it. What it remembers about the broker is a hint, and needs no lock."""
 
     has_consumer = False
+    fails_fast: Callable[[], bool]
 
     def __init__(self, settings: Settings, test_broker: str | None) -> None:
         urls = _urls_of(settings, test_broker)
@@ -247,6 +252,7 @@ class _Sender:
                     error,
                     at=monotonic(),
                     is_unsafe=error.outcome_unknown and not request.is_repeatable and not tries.is_strict,
+                    is_refused=error.code == "network" and not error.outcome_unknown,
                     was_parked=was_parked,
                     refused_token=token if caught.status == 401 and self._token.is_renewable else None,
                     can_redate=is_expired and self._redate(tries, error.body),
@@ -255,7 +261,8 @@ class _Sender:
                     suspect=suspect,
                     is_for_caller=is_stored_in_part(error),
                 )
-                step = next_step(request.policy(self._settings.retry_for), step, failure, random.uniform(1, 1.2))
+                policy = request.policy(self._settings.retry_for, fails_fast=self.fails_fast())
+                step = next_step(policy, step, failure, random.uniform(1, 1.2))
                 if step.is_address_down:
                     self._addresses.failed(address, error)
                 if step.action == "fail" and is_expired:
@@ -289,7 +296,7 @@ class _Sender:
             return error, "request"
         if self._foreign_probe_status is not None:
             self._probe_keys_at = 0
-        lost = LaneError(f"a proxy at {address.url} responded in place of the broker: {error}", "network")
+        lost = LaneConnectionError(f"a proxy at {address.url} responded in place of the broker: {error}", "network")
         lost.outcome_unknown, lost.__cause__ = error.outcome_unknown, error
         return lost, None
 
@@ -404,7 +411,7 @@ class _Sender:
                 reason += f". {certificate_advice(context)}"
             if isinstance(cause, ConnectionRefusedError) and not self._has_reached_broker:
                 reason += ". Start a broker with `lanemq serve`, or correct the URL"
-            error = LaneError(f"no response to {request} from {address.url}: {reason}", "network")
+            error = LaneConnectionError(f"no response to {request} from {address.url}: {reason}", "network")
             error.outcome_unknown = connection is not None
             raise error from cause
         address.heard_at, address.is_frozen = monotonic(), False
