@@ -1,11 +1,13 @@
 /** What an operator relies on after a week in production. packages/python/tests/test_safety_nets.py has Python's cases. */
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { after, type TestContext, test } from 'node:test';
-import { App, DeadLetter, RetryLater } from 'lanemq/tasks';
+import { setImmediate } from 'node:timers/promises';
+import { App, currentJob, DeadLetter, RetryLater } from 'lanemq/tasks';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import { VirtualTime } from '../client/virtual-time.ts';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
@@ -170,4 +172,32 @@ test('refused connections end a call early, unless the app has retryAttempts', a
   assert.equal(await waitedMs({}, (task) => task.enqueue()), 4500);
   assert.equal(await waitedMs({}, (task) => task.queue.counts()), 4500);
   assert.ok((await waitedMs({ retryAttempts: 5 }, (task) => task.enqueue())) >= 15_000);
+});
+
+test('the app gives the account of each job that names none, and currentJob the running job', async (t) => {
+  const customer = new AsyncLocalStorage();
+  const { app, start, name } = open(t, { account: () => customer.getStore() ?? currentJob()?.account });
+  const queue = app.queue(name);
+  const inner = queue.task({ name: 'inner' }, () => setImmediate().then(() => currentJob().id));
+  const outer = queue.task({ name: 'outer' }, async () => (await inner.enqueue()).id);
+  const declared = queue.declare({ name: 'declared', account: () => 'own' });
+  const cron = queue.cron('0 0 1 1 *', { name: 'cron' }, () => {});
+  const refs = await customer.run('acme', async () => {
+    await inner.schedule('daily', undefined, { every: '1d' });
+    const found = [await outer.enqueue(undefined, { key: 'k' }), await outer.find('k'), (await inner.prepare()).ref];
+    return [...found, await inner.enqueue(undefined, { account: 7 }), await declared.enqueue(), await cron.enqueue()];
+  });
+  refs.push(await inner.enqueue());
+  assert.deepEqual(
+    refs.map(({ account }) => account),
+    ['acme', 'acme', 'acme', '7', 'own', null, null],
+  );
+  assert.equal((await Array.fromAsync(queue.schedules({ account: 'acme' }))).length, 1);
+  await assert.rejects(
+    customer.run(Promise.resolve('acme'), () => inner.enqueue()),
+    /the account must be a string/,
+  );
+  await start();
+  const child = inner.job(await refs[0].result());
+  assert.deepEqual([child.account, await child.result(), currentJob()], ['acme', child.id, null]);
 });

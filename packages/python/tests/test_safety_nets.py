@@ -1,5 +1,6 @@
 """What an operator relies on after a week in production. tests/tasks/safety-nets.test.ts has TypeScript's cases."""
 
+import asyncio
 import contextvars
 import logging
 import pickle
@@ -9,7 +10,7 @@ from datetime import UTC, datetime
 import pytest
 from servers import beside, free_port, until
 
-from lanemq import App, DeadLetter, Job, JobFailed, LaneError, RetryLater, Worker
+from lanemq import App, DeadLetter, Every, Job, JobFailed, LaneError, RetryLater, Worker, current_job
 from lanemq._tasks.job import running_job
 
 
@@ -132,3 +133,32 @@ def test_refused_connections_end_a_call_early_but_not_that_of_a_job(monkeypatch)
     assert waited(work.enqueue) == waited(work.queue.counts) == pytest.approx(4.5)
     assert waited(declare(retry_for=30).enqueue) > 20
     assert waited(lambda: contextvars.Context().run(in_job)) > 20
+
+
+def test_the_app_gives_the_account_of_each_job_that_names_none_and_current_job_the_running_job(lanemq):
+    customer = contextvars.ContextVar("customer", default=None)
+    app = App(account=lambda: job.account if (job := current_job()) else customer.get())
+    queue = app.queue("jobs")
+
+    @queue.task
+    async def inner() -> str:
+        return (await asyncio.to_thread(current_job)).id
+
+    @queue.task
+    def outer() -> str:
+        return inner.enqueue().id
+
+    declared = queue.task(name="declared", account="own")(lambda: None)
+    cron = queue.cron("0 0 1 1 *", name="cron")(lambda: None)
+    with customer.set("acme"):
+        inner.schedule("daily", Every("1d"))
+        refs = [outer.using(key="k").enqueue(), outer.find("k"), inner.prepare().ref]
+        refs += [inner.using(account=7).enqueue(), declared.enqueue(), cron.enqueue()]
+    refs.append(inner.enqueue())
+    assert [ref.account for ref in refs] == ["acme", "acme", "acme", "7", "own", None, None]
+    assert len(list(queue.schedules(account="acme"))) == 1
+    with customer.set(object()), pytest.raises(ValueError, match="the account must be"):
+        inner.enqueue()
+    lanemq.drain(app)
+    child = inner.job(refs[0].result())
+    assert (child.account, child.result(), current_job()) == ("acme", child.id, None)

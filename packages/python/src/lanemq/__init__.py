@@ -13,7 +13,7 @@ from ._steps.gather import ChildOutcome, ChildrenFailed
 from ._steps.step_calls import SyncSteps
 from ._tasks.app import App, WorkerInfo
 from ._tasks.errors import Failure, JobFailed
-from ._tasks.job import Job
+from ._tasks.job import Job, current_job
 from ._tasks.job_lists import JobFilter, JobList, JobPage, ListedJob
 from ._tasks.job_ref import JobRef, Updates
 from ._tasks.output import Output, OutputUpdate
@@ -81,6 +81,7 @@ __all__ = [
     "Updates",
     "Worker",
     "WorkerInfo",
+    "current_job",
 ]
 
 # Dead letters and tracebacks name an exception by its module.

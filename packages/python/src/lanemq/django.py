@@ -34,7 +34,7 @@ from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued, task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
-from django.utils.module_loading import autodiscover_modules
+from django.utils.module_loading import autodiscover_modules, import_string
 from pydantic import AfterValidator, ValidationError
 
 from ._base.decorators import supplied_positions
@@ -85,6 +85,7 @@ from ._values.parts import parts
 __all__ = ["Backend", "Context", "DjangoTask", "Result", "worker_app"]
 
 _OPTIONS = [
+    "account",
     "database",
     "enqueue_on_commit",
     "imports",
@@ -301,6 +302,9 @@ class Backend(BaseTaskBackend):
         if on_commit and self.options.get("database") is not None:
             raise ImproperlyConfigured(f"TASKS[{alias!r}]: set either database, for the outbox, or enqueue_on_commit")
         client: Any = {name: value for name, value in self.options.items() if name in ClientOptions.__annotations__}
+        # Settings cannot import a module that needs models.
+        account = self.options.get("account")
+        client["account"] = (lambda: import_string(account)()) if isinstance(account, str) else account
         self.app = _apps.setdefault((alias, repr(params)), _DjangoApp(self.options.get("url"), **client))
         self.app.backend = self
         for name in self.options.get("queue_options", {}):

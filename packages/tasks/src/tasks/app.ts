@@ -6,6 +6,7 @@ import { BatchOrder } from './batch-order.ts';
 import { isPending } from './call-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
+import type { JobKey } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { tracingOfJobs } from './job-spans.ts';
 import { MissingWorkers } from './missing-workers.ts';
@@ -29,6 +30,14 @@ export type EnqueueHook = (job: {
   readonly account: string | null;
   readonly args: unknown;
 }) => Readonly<Record<string, string | undefined>> | undefined;
+
+export interface AppOptions extends LaneClientOptions {
+  /**
+   * Gives the account of each job or schedule whose call and task name none, or null for no account. It runs synchronously
+   * in the caller's context, also for `find`, but not for cron jobs.
+   */
+  readonly account?: () => JobKey | null | undefined;
+}
 
 const concurrentLookups = 8;
 const warningsMax = 1000;
@@ -80,6 +89,8 @@ export class App {
   /** @internal */
   failureHandler: ((failure: Failure) => unknown) | null = null;
   /** @internal */
+  readonly defaultAccount: AppOptions['account'];
+  /** @internal */
   readonly options: LaneClientOptions;
   /** @internal Overrides the options during a test. */
   testConnection: Connection | null = null;
@@ -97,8 +108,12 @@ export class App {
    * A call gives up within five seconds if no broker accepts its connections. With `retryAttempts`, or while this process
    * runs a job, it is retried as by a `LaneClient`.
    */
-  constructor(options: string | LaneClientOptions = {}) {
-    this.options = typeof options === 'string' ? { url: options } : { ...options };
+  constructor(options: string | AppOptions = {}) {
+    const { account, ...ofClient }: AppOptions = typeof options === 'string' ? { url: options } : { ...options };
+    if (account !== undefined && typeof account !== 'function')
+      throw new TypeError('the account of an App must be a function');
+    this.defaultAccount = account;
+    this.options = ofClient;
     if (this.options.handleSignals) throw new TypeError('an App cannot handle signals: call worker.run() instead');
   }
 

@@ -3,6 +3,7 @@ import type { Message, MessageHeaders } from '@lanemq/client';
 import { followsHeader } from '@lanemq/protocol';
 import { DeadLetter } from './errors.ts';
 import type { JobAddress } from './job-format.ts';
+import type { Job } from './task.ts';
 
 export interface RunningIn {
   readonly message: Pick<Message, 'id' | 'queue' | 'partition' | 'transactionId' | 'headers'>;
@@ -13,7 +14,7 @@ export interface RunningIn {
 /** Shared by all copies of the package. */
 export const storageKey = Symbol.for('lanemq.currentJob.1');
 
-function currentJob(): RunningIn | undefined {
+function runningIn(): RunningIn | undefined {
   const storage: { getStore(): { readonly job: RunningIn } | undefined } | undefined = Reflect.get(
     globalThis,
     storageKey,
@@ -21,19 +22,22 @@ function currentJob(): RunningIn | undefined {
   return storage?.getStore()?.job;
 }
 
+/** The job whose handler has called this code, however indirectly. Null outside a job. */
+export const currentJob = (): Job | null => (runningIn() as Job | undefined) ?? null;
+
 /** True if waiting for an unfinished job of this lane would never end. */
 export function holdsLane(address: JobAddress): boolean {
-  return currentJob()?.holdsLane(address) === true;
+  return runningIn()?.holdsLane(address) === true;
 }
 
 /** The headers with which the running job passes its own key on to a new one. Undefined for any other address. */
 export function successorHeaders({ queue, partition, key }: JobAddress): MessageHeaders | undefined {
-  const message = currentJob()?.message;
+  const message = runningIn()?.message;
   const isOwn = message?.transactionId === key && message.partition === partition && message.queue === queue;
   return isOwn ? { [followsHeader]: message.id } : undefined;
 }
 
-export const currentHeader = (name: string): string | undefined => currentJob()?.message.headers?.[name];
+export const currentHeader = (name: string): string | undefined => runningIn()?.message.headers?.[name];
 
 export const ownLaneError = ({ queue, partition }: JobAddress): DeadLetter =>
   new DeadLetter(

@@ -2,7 +2,8 @@
 export { RetryLater, type StandardSchema } from '@lanemq/client';
 export { type Json, type JsonValue, typed } from '../values/json.ts';
 export type { Duration, When } from '../values/time.ts';
-export { App, type EnqueueHook, type Hook, type WorkerInfo } from './app.ts';
+export { App, type AppOptions, type EnqueueHook, type Hook, type WorkerInfo } from './app.ts';
+export { currentJob } from './current-job.ts';
 export {
   ChildProcessError,
   ChildrenFailed,

@@ -270,7 +270,8 @@ export class Queue {
     }
     const task = this.tasks.get(declared.name) ?? declared;
     task.declaration = declared.declaration;
-    if (task.declaration.account !== undefined) Object.assign(this.options, { accountSeparator: separator });
+    if (task.declaration.account ?? this.app.defaultAccount)
+      Object.assign(this.options, { accountSeparator: separator });
     this.tasks.set(task.name, task);
     return task;
   }

@@ -412,10 +412,11 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
    */
   async find(key: JobKey, options: Pick<EnqueueOptions, 'account' | 'lane'> = {}): Promise<JobRef<Result> | null> {
     checkOptions('find()', options, ['account', 'lane']);
+    const given = this.#withDefaultAccount(options);
     const [account, lane] = (['account', 'lane'] as const).map((option) => {
-      if (options[option] == null && this.declaration[option] !== undefined)
+      if (given[option] == null && this.declaration[option] !== undefined)
         throw new TypeError(`find() needs the ${option}, since task ${this.name} declares one`);
-      return this.#nameOf(option, options[option], undefined);
+      return this.#nameOf(option, given[option], undefined);
     });
     const { app, name } = this.queue;
     const prefix = escapeAccount(account) + separator;
@@ -448,6 +449,15 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return timerJobOf(await this.#check(input, options, { timerKey }), timerKey, coalesce);
   }
 
+  /** The runs of a cron job keep one account, or they would have several lanes, and could overlap. */
+  #withDefaultAccount(options: EnqueueOptions): EnqueueOptions {
+    const { app, crons } = this.queue;
+    if (!app.defaultAccount || options.account !== undefined || this.declaration.account || crons.has(this.name))
+      return options;
+    const account = app.defaultAccount();
+    return account == null ? options : { ...options, account };
+  }
+
   #hasLane(options: EnqueueOptions): boolean {
     const { unique, debounce } = keyOptions(this.declaration, options);
     return Boolean(unique || debounce) || (options.lane ?? this.declaration.lane) !== undefined;
@@ -460,8 +470,10 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const hasLane = this.#hasLane(options);
     const key = options.key === undefined ? undefined : keyText('a deduplication key', options.key);
     const [json, checking] = this.#encode(input);
-    const placed = andThen(this.#build(json, checking, options, route, encoded, hasLane), (built) =>
-      key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
+    const placed = andThen(
+      this.#build(json, checking, this.#withDefaultAccount(options), route, encoded, hasLane),
+      (built) =>
+        key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
     );
     const job = andThen(placed, (each) =>
       andThen(this.queue.requireEncryption(Boolean(route.outboxUntil)), () => each),

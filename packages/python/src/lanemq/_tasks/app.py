@@ -17,6 +17,7 @@ from .._client.message import Hook
 from .._client.queue_options import QUEUE_OPTIONS
 from .._values.encoding import check_options
 from .._values.job_format import SEPARATOR, JobAddress
+from .._values.job_options import Key
 from .errors import Failure
 from .job import Job, running_job
 from .job_ref import JobRef
@@ -43,10 +44,22 @@ def _is_outside_worker() -> bool:
 class App:
     """Holds queues and their tasks. It takes the options of `Client`, and opens no connection until it is used.
 
+    `account` gives the account of each job or schedule whose call and task name none, or None for no account. It runs
+    in the caller's context, also for `find`, but not for cron jobs.
+
     A call gives up within five seconds if no broker accepts its connections, except in a job or with `retry_for`.
     """
 
-    def __init__(self, url: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        account: Callable[[], Key | None] | None = None,
+        **options: Unpack[ClientOptions],
+    ) -> None:
+        if account is not None and (not callable(account) or inspect.iscoroutinefunction(account)):
+            raise TypeError("the account of an App must be a plain function")
+        self._default_account = account
         self.client = Client(url, **options)
         if "retry_for" not in options:
             # A job or its worker should outlast an outage, and a web request should not wait for its end.

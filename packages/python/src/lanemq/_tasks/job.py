@@ -65,6 +65,14 @@ class Job(StepCalls):
         return f"task {self.task!r} (job {self.id} in partition {self.partition!r} of queue {self.queue!r})"
 
 
+def current_job() -> Job | None:
+    """The job whose task has called this code, however indirectly. None outside a job.
+
+    Like any context variable, it reaches asyncio tasks and `asyncio.to_thread`, but no thread that you start yourself.
+    """
+    return running_job.get()
+
+
 def without_own_options(headers: Headers | None) -> Headers | None:
     """A call may pass on `job.headers`, whose reserved ones describe only that job."""
     if not isinstance(headers, Mapping):

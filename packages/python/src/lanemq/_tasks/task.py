@@ -269,6 +269,7 @@ class Task[**P, R]:
     async def afind(self, key: Key, *, account: Key | None = None, lane: Key | None = None) -> JobRef[R] | None:
         """The job of a `unique`, `debounce` or idempotency key: the unfinished one, or else the newest that is kept."""
         names: dict[str, str | None] = {}
+        account = self._default_account() if account is None else account
         for option, given in (("account", account), ("lane", lane)):
             if given is None and template_fields(self._templates[option]):
                 raise TypeError(f"find() needs the {option}, since task {self.name!r} declares one")
@@ -290,6 +291,13 @@ class Task[**P, R]:
     def _arguments_by_name(self, named: dict[str, Any]) -> dict[str, Any]:
         """The arguments as the application's function receives them."""
         return self._signature.defaults | named
+
+    def _default_account(self) -> str | None:
+        """The runs of a cron job keep one account, or they would have several lanes, and could overlap."""
+        choose = self.queue.app._default_account
+        if choose is None or self._templates["account"] is not None or self.name in self.queue._crons:
+            return None
+        return None if (account := choose()) is None else key_text("the account", account)
 
     def _id_of(self, job: Job) -> str:
         """The ID that the application got from `enqueue`."""
@@ -495,6 +503,8 @@ class Enqueuer[**P, R]:
 
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:
         task = self._task
+        if self._account is None and (account := task._default_account()) is not None:
+            return replace(self, _account=account)._build(args, kwargs, timer_key)
         named = task._signature.bind(args, kwargs)
         payload = task._signature.encode_job(named)
         if self._key is not None and not name_text(self._key):

@@ -42,7 +42,8 @@ async def declare_options(queue: Queue) -> dict[str, Any]:
     """Applies the declared options, and defaults where the broker has none. Returns the options that are set."""
     declared = dict(queue._options)
     # These options need the separator in the same request.
-    if queue._has_account_tasks and any(name == "spread" or name.endswith("PerAccount") for name in declared):
+    has_accounts = queue._has_account_tasks or queue.app._default_account is not None
+    if has_accounts and any(name == "spread" or name.endswith("PerAccount") for name in declared):
         declared["accountSeparator"] = SEPARATOR
     limits, before = [name for name in declared if name.startswith("max")], None
     with _unless_refused():
