@@ -201,3 +201,55 @@ test('the app gives the account of each job that names none, and currentJob the 
   const child = inner.job(await refs[0].result());
   assert.deepEqual([child.account, await child.result(), currentJob()], ['acme', child.id, null]);
 });
+
+test('a task takes over the jobs, failures, schedules and cron job of its former names', async (t) => {
+  const [old, { app, start, name }] = [open(t), open(t)];
+  const before = old.app.queue(name).declare({ name: 'old' });
+  old.app.queue(name).cron('0 0 1 1 *', { name: 'old-cron' }, () => {});
+  await (await old.start()).stop();
+  const refs = [await before.enqueue({ fails: false }), await before.enqueue({ fails: true })];
+  for (const id of ['moved', 'removed']) await before.schedule(id, {}, { every: '1d' });
+  const [queue, failures] = [app.queue(name), []];
+  const task = queue
+    .task({ name: 'new', formerNames: ['old'] }, ({ fails }, job) =>
+      fails ? Promise.reject(new DeadLetter('no')) : job.task,
+    )
+    .onFailure(({ id }) => failures.push(id));
+  queue.cron('0 0 1 1 *', { name: 'new-cron', formerNames: ['old-cron'] }, () => {});
+  assert.throws(() => queue.declare({ name: 'old' }), /already has a task old/);
+  assert.throws(() => queue.declare({ name: 'other', formerNames: 'older' }), /must be a list/);
+  await task.schedule('moved', {}, { every: '1d' });
+  assert.equal(await task.unschedule('removed'), true);
+  await start();
+  assert.equal(await refs[0].result(), 'old');
+  await until(() => failures.includes(refs[1].id), 'the failure handler has run');
+  const { rows } = await app.client.jobs.request({ method: 'GET', path: `/api/v1/timers/${name}` });
+  assert.deepEqual(rows.map(({ timerKey }) => timerKey).sort(), ['new-cron', 'schedule:new:moved']);
+});
+
+test('a SuppressedError shows the error of the body, and that of the cleanup', async (t) => {
+  const { app, start, name } = open(t);
+  const work = (): never => {
+    using _file = {
+      [Symbol.dispose]() {
+        throw new RangeError('cannot close');
+      },
+    };
+    throw new Error('cannot write', { cause: new Error('disk full') });
+  };
+  const ref = await app.queue(name).task({ name: 'work', retries: 0 }, work).enqueue();
+  await start();
+  await assert.rejects(ref.result());
+  const lines = (await ref.status()).error.split('\n').filter((line) => !/^\s+at /.test(line));
+  assert.deepEqual(lines, [
+    'Error: cannot write',
+    'Caused by: Error: disk full',
+    'Then, during cleanup: RangeError: cannot close',
+  ]);
+  const plain = app.client.queue(`${name}-plain`);
+  await plain.configure({ retryLimit: 0 });
+  await plain.push(1);
+  await plain.each().limit(1).consume(work);
+  const [{ errorMessage }] = (await plain.dlq().get()).messages;
+  assert.equal(errorMessage, 'cannot write: disk full; then, during cleanup: cannot close');
+});

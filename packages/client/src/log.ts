@@ -164,6 +164,9 @@ interface ErrorFacts {
 export function errorText(error: unknown, depth = causeDepthMax): string {
   if (typeof error !== 'object' || error === null) return String(error).trim() || 'an empty string was thrown';
   const { message, name, code, errors, cause } = error as ErrorFacts;
+  // `using` throws this if a cleanup fails after the body has. Its own message says nothing.
+  if (name === 'SuppressedError' && 'suppressed' in error && 'error' in error && depth > 0)
+    return `${errorText(error.suppressed, depth - 1)}; then, during cleanup: ${errorText(error.error, depth - 1)}`;
   const said = typeof message === 'string' ? message.trim() : '';
   const label = (): string => (name === undefined ? fieldsText(error) : [name, code].filter(Boolean).join(' '));
   let text = said || label() || String(code ?? 'an object without a message was thrown');

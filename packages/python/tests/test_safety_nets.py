@@ -4,7 +4,10 @@ import asyncio
 import contextvars
 import logging
 import pickle
+import subprocess
+import sys
 import time
+import uuid
 from datetime import UTC, datetime
 
 import pytest
@@ -162,3 +165,121 @@ def test_the_app_gives_the_account_of_each_job_that_names_none_and_current_job_t
     lanemq.drain(app)
     child = inner.job(refs[0].result())
     assert (child.account, child.result(), current_job()) == ("acme", child.id, None)
+
+
+def test_a_task_takes_over_the_jobs_failures_schedules_and_cron_job_of_its_former_names(app, lanemq):
+    old, failures = App(), []
+
+    @old.queue("jobs").declare(name="old")
+    def before(fails: bool) -> str: ...
+
+    old.queue("jobs").cron("0 0 1 1 *", name="old-cron")(lambda: None)
+    beside([Worker(old)], lambda: None)
+    passing, failing = before.enqueue(False), before.enqueue(True)
+    for schedule in ("moved", "removed"):
+        before.schedule(schedule, Every("1d"), False)
+    queue = app.queue("jobs")
+
+    @queue.task(former_names=["old"])
+    def new(job: Job, fails: bool) -> str:
+        if fails:
+            raise DeadLetter("no")
+        return job.task
+
+    new.on_failure(lambda failure: failures.append(failure.id))
+    queue.cron("0 0 1 1 *", name="new-cron", former_names=["old-cron"])(lambda: None)
+    with pytest.raises(ValueError, match="already has a task 'old'"):
+        queue.declare(name="old")(lambda: None)
+    with pytest.raises(TypeError, match="must be a list"):
+        queue.declare(name="other", former_names="older")(lambda: None)
+    new.schedule("moved", Every("1d"), False)
+    assert new.unschedule("removed")
+    beside([Worker(app)], lambda: passing.result(60) and until(lambda: failures))
+    assert (passing.result(), failures) == ("old", [failing.id])
+    rows = app.client.request("GET", "/api/v1/timers/jobs")["rows"]
+    assert sorted(row["timerKey"] for row in rows) == ["new-cron", "schedule:new:moved"]
+
+
+def test_a_task_takes_kwargs_and_a_uuid_needs_no_annotation(app, lanemq):
+    queue, seen, row = app.queue("jobs"), [], uuid.uuid4()
+
+    @queue.task(account="{customer}")
+    def loose(job: Job, first, second: int = 2, **kwargs):
+        seen.append((job.account, first, second, kwargs))
+
+    @queue.task
+    def typed(**counts: int):
+        seen.append(counts)
+
+    @queue.declare
+    def split(n: int, **options): ...
+
+    split.handler(lambda n, **options: seen.append((n, options)))
+    extra = {"customer": "acme", "kwargs": (1, 2), "row": row, "at": datetime(2030, 1, 1, tzinfo=UTC)}
+    loose.enqueue(row, **extra)
+    typed.enqueue(a="1")
+    split.enqueue(1, b=None)
+    with pytest.raises(ValueError, match="valid integer"):
+        typed.enqueue(a="one")
+    with pytest.raises(TypeError, match="name of the Job parameter"):
+        loose.enqueue(1, job=2, customer="acme")
+    with pytest.raises(TypeError, match="missing a required argument"):
+        loose.enqueue(customer="acme")
+    assert lanemq.drain(app).completed == 3
+    assert sorted(seen, key=str) == [("acme", row, 2, extra), (1, {"b": None}), {"a": 1}]
+
+
+def test_django_tasks_take_a_name_and_an_account_under_every_backend(lanemq, tmp_path):
+    (tmp_path / "customers.py").write_text("def current(): return 'from-settings'")
+    program = """if True:
+        import asyncio, django.conf, django.tasks, lanemq, pytest
+        from lanemq.django import task, worker_app
+        django.conf.settings.configure(TASKS={
+            "default": {"BACKEND": "lanemq.django.Backend", "OPTIONS": {"account": "customers.current"}},
+            "old": {"BACKEND": "lanemq.django.Backend"},
+            "immediate": {"BACKEND": "django.tasks.backends.immediate.ImmediateBackend"},
+            "dummy": {"BACKEND": "django.tasks.backends.dummy.DummyBackend"},
+        })
+        django.setup()
+
+        @django.tasks.task(name="ship", backend="old")
+        def before(order): ...
+
+        stored = before.enqueue(1).id
+        del lanemq.django._declared["ship"]  # As after a deploy.
+
+        @django.tasks.task(name="shop.ship", former_names=["ship"], takes_context=True)
+        def ship(context, order):
+            return [context.job.task, context.job.account, context.task_result.id]
+
+        @task(account="{customer}")
+        def bill(customer):
+            return lanemq.current_job().account
+
+        with pytest.raises(django.tasks.exceptions.InvalidTask, match="same name"):
+            task(name="shop.ship")(bill.func)
+        assert (ship.name, ship.using(priority=1).name, bill.name) == ("shop.ship", "shop.ship", "bill")
+        ids = [stored, ship.enqueue(2).id, ship.using(account="{acme}").using(priority=1).enqueue(3).id]
+        bills = [bill.enqueue("own").id, bill.using(account=7).enqueue("own").id]
+
+        @task(name="double", retries=3, backend="immediate")
+        def double(n):
+            return 2 * n
+
+        assert double.using(account="acme").enqueue(2).return_value == 4
+        assert double.using(account="acme", backend="dummy").enqueue(2).args == [2]
+
+        async def work():
+            async with lanemq.Worker(worker_app()):
+                for each in ids + bills:
+                    await ship.job(each).aresult(60)
+
+        asyncio.run(work())
+        expected = [["ship", None], ["shop.ship", "from-settings"], ["shop.ship", "{acme}"]]
+        for each, names in zip(ids, expected):
+            result = ship.get_result(each)
+            assert (result.id, result.return_value) == (each, [*names, each])
+        assert [bill.get_result(each).return_value for each in bills] == ["own", "7"]
+    """
+    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, cwd=tmp_path, check=False)
+    assert ended.returncode == 0, ended.stderr

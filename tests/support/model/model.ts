@@ -466,7 +466,11 @@ export class Model {
         job.does === 'fail' || hasLostDetail || (job.does === 'gather' && /cancelled|full|unknown/.test(`${error}`)),
       cancelled: job.mayBeCancelled,
       // In a lane, a job can run before the end of its predecessor is stored. After a crash, nothing tells of that run.
-      expired: this.#mayExpire(job) && (job.runs === 0 || (job.lane !== job.id && (this.#hasFault || job.mayBeLost))),
+      expired:
+        this.#mayExpire(job) &&
+        (job.runs === 0 ||
+          ['retryLater', 'pauseAccount'].includes(job.does) ||
+          (job.lane !== job.id && (this.#hasFault || job.mayBeLost))),
     };
     return !isPossible[phase] && `a job is wrongly ${phase}`;
   }

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Annotated, Any, Literal, Self, Unpack
+from typing import Annotated, Any, Literal, Self, Unpack, overload
 
 import django
 
@@ -51,7 +51,7 @@ from ._tasks.job import Job, without_own_options
 from ._tasks.job_ref import JobRef
 from ._tasks.outbox import OnCommit, lacks_job
 from ._tasks.queue import CronJob, Queue
-from ._tasks.schedules import Cron, Every, schedule_key
+from ._tasks.schedules import Cron, Every
 from ._tasks.signature import parameters_of
 from ._tasks.task import (
     Enqueuer,
@@ -76,13 +76,14 @@ from ._values.job_options import (
     JobOptions,
     Key,
     Unique,
+    account_text,
     check_defaults,
     key_text,
     with_defaults,
 )
 from ._values.parts import parts
 
-__all__ = ["Backend", "Context", "DjangoTask", "Result", "worker_app"]
+__all__ = ["Backend", "Context", "DjangoTask", "Result", "task", "worker_app"]
 
 _OPTIONS = [
     "account",
@@ -127,7 +128,7 @@ _ReturnValue = Annotated[Any, AfterValidator(_return_value)]
 
 # Django creates a backend for each thread, and again when a test overrides the settings.
 _apps: dict[tuple[str, str], _DjangoApp] = {}
-# By module path. A worker runs only these, and never imports what a message names.
+# By the name of their jobs. A worker runs only these, and never imports what a message names.
 _declared: dict[str, tasks.Task[Any, Any]] = {}
 _failure_handlers: dict[str, Callable[[Failure], object]] = {}
 
@@ -136,6 +137,9 @@ _failure_handlers: dict[str, Callable[[Failure], object]] = {}
 class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     """Adds options of `lanemq.TaskOptions` to `@task(...)`, which passes them on from Django 6.1."""
 
+    name: str = ""
+    """The name of its jobs, by default its module path. If it is not given, it reads as the function's name."""
+    former_names: Sequence[str] = field(default=(), hash=False)
     account: str | None = None
     lane: str | None = None
     retries: int | None = None
@@ -154,6 +158,13 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     expires: Duration | None = None
     headers: Headers | None = field(default=None, hash=False)
     _job_options: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
+    _account: Key | None = field(default=None, compare=False, repr=False)
+    _job_name: str = field(default="", compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "_job_name", self._job_name or self.name or self.module_path)
+        object.__setattr__(self, "name", self.name or getattr(self.func, "__name__", ""))
+        tasks.Task.__post_init__(self)
 
     def using(
         self,
@@ -161,16 +172,18 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
         queue_name: str | None = None,
         run_after: datetime | None = None,
         backend: str | None = None,
+        account: Key | None = None,
         **options: Unpack[JobOptions],
     ) -> Self:
-        """Also takes the options of a job. `priority` is Django's, from -100 to 100."""
-        check_options(options, ["queue_name", "run_after", "backend", *JobOptions.__annotations__])
+        """Also takes the `account` and options of a job. `priority` is Django's, from -100 to 100."""
+        check_options(options, ["queue_name", "run_after", "backend", "account", *JobOptions.__annotations__])
         options["headers"] = without_own_options(options.get("headers"))
         own = {
             "priority": options.pop("priority", None),
             "queue_name": queue_name,
             "run_after": run_after,
             "backend": backend,
+            "_account": None if account is None else account_text(account),
         }
         return replace(self, **_without_none(own), _job_options={**self._job_options, **_without_none(options)})
 
@@ -180,7 +193,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
             raise TypeError("a schedule takes no run_after, unique or debounce, which are for a single job")
         given = _json_arguments(self, args, kwargs)
         enqueuer = self._backend()._enqueuer(self, None, *given)
-        return await enqueuer._schedule(schedule_key(self.module_path, schedule_id), when, given, {})
+        return await enqueuer._schedule(schedule_id, when, given, {})
 
     def schedule(self, schedule_id: Key, when: Cron | Every, /, *args: Any, **kwargs: Any) -> datetime:
         return run_blocking(self.aschedule(schedule_id, when, *args, **kwargs))
@@ -193,6 +206,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
 
     async def afind(self, key: Key, *, account: Key | None = None, lane: Key | None = None) -> JobRef[Any] | None:
         """The job of a `unique` or `debounce` key: the unfinished one, or else the newest that is kept."""
+        account = self._account if account is None else account
         for option, given in (("account", account), ("lane", lane)):
             if given is None and getattr(self, option) is not None:
                 raise TypeError(f"find() needs the {option}, since {self.module_path} declares one")
@@ -205,7 +219,7 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     def on_failure[F: Callable[[Failure], object]](self, function: F, /) -> F:
         """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
         check_failure_handler(function)
-        _failure_handlers[self.module_path] = function
+        _failure_handlers[self._job_name] = function
         return function
 
     def prepare(self, /, *args: Any, **kwargs: Any) -> PreparedJob[Any]:
@@ -226,6 +240,32 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
         if not isinstance(backend, Backend):
             raise InvalidTask(f"The backend of {self.module_path} is not lanemq.django.Backend.")
         return backend
+
+
+@overload
+def task(function: Callable[..., Any], /, **options: Any) -> DjangoTask: ...
+@overload
+def task(**options: Any) -> Callable[[Callable[..., Any]], DjangoTask]: ...
+
+
+def task(function: Callable[..., Any] | None = None, /, **options: Any) -> Any:
+    """Django's `@task`, with LaneMQ's options under every backend, such as the immediate one of tests.
+
+    Other backends ignore those options, also in `using`.
+    """
+    if "run_after" in options:
+        raise TypeError("run_after is for one job: pass it to using()")
+    defaults: dict[str, Any] = {
+        "priority": tasks.DEFAULT_TASK_PRIORITY,
+        "queue_name": tasks.DEFAULT_TASK_QUEUE_NAME,
+        "backend": DEFAULT_TASK_BACKEND_ALIAS,
+        "run_after": None,
+    }
+
+    def decorate(function: Callable[..., Any]) -> DjangoTask:
+        return DjangoTask(func=function, **defaults | options)
+
+    return decorate if function is None else decorate(function)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -255,7 +295,7 @@ class _WrappedTask(Task[..., Any]):
         return [*_account_and_lane(*call), headers.get(UNIQUE_HEADER)]
 
     def _id_of(self, job: Job) -> str:
-        return _result_id(self.declared, _result_address(job))
+        return _result_id(job.task or self.name, _result_address(job))
 
 
 class _DjangoApp(App):
@@ -339,7 +379,9 @@ class Backend(BaseTaskBackend):
             raise InvalidTask(f"{task.module_path} has no cron schedule, so it cannot coalesce: use unique.")
         if getattr(task, "tz", "UTC") != "UTC" and getattr(task, "cron", None) is None:
             raise InvalidTask(f"{task.module_path} has no cron schedule, so it takes no tz.")
-        declared = _declared.get(task.module_path, task)
+        declared = _declared.get(_name_of(task), task)
+        if declared.module_path != task.module_path:
+            raise InvalidTask(f"{task.module_path} has the same name as {declared.module_path}.")
         limits = self.options.get("queue_options", {}).get(declared.queue_name, {}).get("options") or {}
         has_limit = "retries" in self.options or "retryLimit" in limits or "retrySchedule" in limits
         for name in (
@@ -347,7 +389,7 @@ class Backend(BaseTaskBackend):
         ):
             if getattr(task, name, None) is not None:
                 raise InvalidTask(f"{task.module_path} has {name}, but would not be retried: give it `retries` too.")
-        _declared.setdefault(task.module_path, task)
+        _declared.setdefault(_name_of(task), task)
         self._register(task)
 
     def _queue(self, name: str) -> Queue:
@@ -357,23 +399,23 @@ class Backend(BaseTaskBackend):
         """In every queue, because `using(queue_name=...)` can move a task to another."""
         for name in self.queues or {task.queue_name, *queues}:
             queue = self._queue(name)
-            if task.module_path not in queue.tasks:
-                queue.tasks[task.module_path] = self._wrap(queue, task)
+            if _name_of(task) not in queue.tasks:
+                queue._register(self._wrap(queue, task))
             if getattr(task, "account", None) is not None:
                 queue._has_account_tasks = True
-        declared = _declared[task.module_path]
+        declared = _declared[_name_of(task)]
         if (cron := getattr(declared, "cron", None)) is not None and declared.backend == self.alias:
             args: dict[str, Any] = {"args": [], "kwargs": {}}
             when = Cron(cron, tz=getattr(declared, "tz", "UTC"), coalesce=getattr(declared, "coalesce", False))
             schedule = CronJob(when, lambda: self._enqueuer(declared, None, [], {}, is_cron=True), args)
-            self._queue(declared.queue_name)._crons[task.module_path] = schedule
+            self._queue(declared.queue_name)._crons[_name_of(task)] = schedule
 
     def _wrap(self, queue: Queue, task: tasks.Task[Any, Any]) -> Task[..., Any]:
         given: Any = {name: self.options[name] for name in RunOptions.__annotations__ if name in self.options}
         given |= {
             name: value for name in RunOptions.__annotations__ if (value := getattr(task, name, None)) is not None
         }
-        options: TaskOptions = {"name": task.module_path}
+        options: TaskOptions = {"name": _name_of(task), "former_names": getattr(task, "former_names", ())}
         options.update(given)
         if getattr(task, "cron", None) is not None:
             # These apply to scheduled runs, whose arguments are the defaults.
@@ -382,7 +424,7 @@ class Backend(BaseTaskBackend):
                 account, lane = (
                     each and re.sub("[{}]", r"\g<0>\g<0>", each) for each in _account_and_lane(task, [], {})
                 )
-            options["lane"] = lane or f"cron{SEPARATOR}{task.module_path}"
+            options["lane"] = lane or f"cron{SEPARATOR}{_name_of(task)}"
             if account:
                 options["account"] = account
 
@@ -410,7 +452,7 @@ class Backend(BaseTaskBackend):
 
         ours = _WrappedTask(queue, arun if inspect.iscoroutinefunction(task.func) else run, **options)
         ours.declared = task
-        ours._handler.django_task = (self.alias, queue.name, task.func.__module__, task.module_path)
+        ours._handler.django_task = (self.alias, queue.name, task.func.__module__, _name_of(task))
         ours._handler.retry_policy.retries_by_default = False
         return ours
 
@@ -419,7 +461,7 @@ class Backend(BaseTaskBackend):
         self._import_tasks()
         names = [*queues, *self.options.get("queue_options", {}), *self.app.queues]
         for task in list(_declared.values()):
-            if task.backend == self.alias or any(task.module_path in each.tasks for each in self.app.queues.values()):
+            if task.backend == self.alias or any(_name_of(task) in each.tasks for each in self.app.queues.values()):
                 self._register(task, names)
         for task in self._other_tasks:
             self._register(task, names)
@@ -456,7 +498,7 @@ class Backend(BaseTaskBackend):
 
     def _ours(self, task: tasks.Task[Any, Any]) -> Task[..., Any]:
         self.validate_task(task)
-        return self.app.queues[task.queue_name].tasks[task.module_path]
+        return self.app.queues[task.queue_name].tasks[_name_of(task)]
 
     def _enqueuer(
         self, task: tasks.Task[Any, Any], database: object, args: Any, kwargs: Any, *, is_cron: bool = False
@@ -469,7 +511,7 @@ class Backend(BaseTaskBackend):
         # Without USE_TZ it is in local time.
         run_after = task.run_after and task.run_after.astimezone()
         headers = {_RUN_AFTER_HEADER: run_after.isoformat()} if run_after else {}
-        if task.priority or _declared[task.module_path].priority:
+        if task.priority or _declared[_name_of(task)].priority:
             headers[_PRIORITY_HEADER] = str(int(task.priority))
             options["priority"] = _priority_level(task)
         enqueuer = ours.using(database, delay=run_after, account=account, lane=lane, **options)
@@ -477,7 +519,7 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> TaskResult[Any, Any]:
         self._import_tasks()
-        task, address = self._parse_id(result_id)
+        task, address, name = self._parse_id(result_id)
         client = self.app.client
         status = self.app.job(address.encode()).status()
         is_final = status.final
@@ -498,7 +540,7 @@ class Backend(BaseTaskBackend):
         is_lost = status.state == "completed" and not status.succeeded
         state = _STATUSES.get("dead" if is_lost or status.result_error else status.state, TaskResultStatus.READY)
         enqueued_at = _time(record["createdAt"]) if record else self._outbox_time(address)
-        result = self._result(task, address, state, given["args"], given["kwargs"], enqueued_at)
+        result = self._result(task, address, state, given["args"], given["kwargs"], enqueued_at, name)
         result.worker_ids.extend(["unknown"] * max(status.attempts, status.succeeded))
         result = replace(result, finished_at=status.finished_at and _local(status.finished_at))
         if status.started_at:
@@ -554,10 +596,12 @@ class Backend(BaseTaskBackend):
         args: list[Any],
         kwargs: dict[str, Any],
         enqueued_at: datetime | None,
+        name: str | None = None,
     ) -> TaskResult[Any, Any]:
+        """`name` is that of a stored job, which may be a former one."""
         return Result(
             task=task,
-            id=_result_id(task, address),
+            id=_result_id(name or _name_of(task), address),
             status=status,
             enqueued_at=enqueued_at,
             started_at=None,
@@ -582,15 +626,16 @@ class Backend(BaseTaskBackend):
             each for each in values if issubclass(type(each), tasks.Task) and each.backend != self.alias
         ]
         for task in self._other_tasks:
-            _declared.setdefault(task.module_path, task)
+            _declared.setdefault(_name_of(task), task)
         self._has_imported_tasks = True
 
-    def _parse_id(self, result_id: str) -> tuple[tasks.Task[Any, Any], JobAddress]:
+    def _parse_id(self, result_id: str) -> tuple[tasks.Task[Any, Any], JobAddress, str]:
         digest, rest = str(result_id)[:8], str(result_id)[8:]
         for queue in self.queues or {*self.app.queues, *self.options.get("queue_options", {})}:
-            for name, task in list(_declared.items()):
-                if _digest(queue, name) == digest and (address := _address_in(queue, rest)):
-                    return task.using(queue_name=queue, backend=self.alias), address
+            for task in list(_declared.values()):
+                for name in (_name_of(task), *getattr(task, "former_names", ())):
+                    if _digest(queue, name) == digest and (address := _address_in(queue, rest)):
+                        return task.using(queue_name=queue, backend=self.alias), address, name
         raise TaskResultDoesNotExist(result_id)
 
 
@@ -604,7 +649,9 @@ class _Run:
         self._job = job
         task = _as_stored(task.using(queue_name=job.queue, backend=backend.alias), job._wire)
         enqueued_at, now = _time(job._wire["createdAt"]), timezone.now()
-        result = backend._result(task, _result_address(job), TaskResultStatus.RUNNING, args, kwargs, enqueued_at)
+        result = backend._result(
+            task, _result_address(job), TaskResultStatus.RUNNING, args, kwargs, enqueued_at, job.task
+        )
         self._result = replace(result, started_at=now, last_attempted_at=now)
         self._started_at = now
         result.worker_ids.extend(["unknown"] * (job.attempt - 1) + [process_name()])
@@ -669,7 +716,7 @@ def _run_operation(op: str, address: JobAddress, **fields: object) -> dict[str, 
 
 def _as_stored(task: tasks.Task[Any, Any], message: Mapping[str, Any]) -> tasks.Task[Any, Any]:
     """Restores what `using(...)` had set, and the time that the job was rescheduled to."""
-    declared = _declared[task.module_path]
+    declared = _declared[_name_of(task)]
     headers = message.get("headers") or {}
     with contextlib.suppress(ValueError, InvalidTask):
         time = message.get("movedTo") or headers.get(_RUN_AFTER_HEADER)
@@ -743,7 +790,15 @@ def _bind(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any
 
 
 def _account_and_lane(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> list[str | None]:
-    return _format(task, [getattr(task, name, None) for name in ("account", "lane")], args, kwargs)
+    given = getattr(task, "_account", None)
+    templates = [getattr(task, "account", None) if given is None else None, getattr(task, "lane", None)]
+    account, lane = _format(task, templates, args, kwargs)
+    return [account if given is None else given, lane]
+
+
+def _name_of(task: tasks.Task[Any, Any]) -> str:
+    """The name of its jobs."""
+    return str(getattr(task, "_job_name", task.module_path))
 
 
 def _options_of(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:
@@ -765,7 +820,7 @@ def _lane_of_unique(task: tasks.Task[Any, Any], key: Key) -> str | None:
     """It is short, since a result's ID contains it. A cron job keeps the lane of its runs."""
     if getattr(task, "cron", None) is not None:
         return None
-    return hashlib.sha256(f"{task.module_path}{SEPARATOR}{key_text('a key', key)}".encode()).hexdigest()[:16]
+    return hashlib.sha256(f"{_name_of(task)}{SEPARATOR}{key_text('a key', key)}".encode()).hexdigest()[:16]
 
 
 def _format(
@@ -797,9 +852,9 @@ def _priority_account(level: int) -> str:
     return f"{_PRIORITY_ACCOUNT}{level:+}"
 
 
-def _result_id(task: tasks.Task[Any, Any], address: JobAddress) -> str:
+def _result_id(name: str, address: JobAddress) -> str:
     """Django promises IDs of under 64 characters, so the ID omits what can be derived."""
-    digest = _digest(address.queue, task.module_path)
+    digest = _digest(address.queue, name)
     if not re.fullmatch("[0-9a-f]{24}", address.key):
         # The key of a cron job, or of one from SQL.
         return f"{digest}.{address.encode()}"

@@ -36,14 +36,14 @@ export interface JobDefaults<Key> {
    * 0 in a queue, it prefetches only as many jobs as it can run in about 5 ms.
    */
   readonly priority?: number;
-  /** A job that has not started by then ends as `expired`. */
+  /** A job that has not started by then, or has only thrown `RetryLater`, ends as `expired`. */
   readonly expires?: Duration;
   /** For `job.headers`. Undefined values are left out. */
   readonly headers?: Readonly<Record<string, string | undefined>>;
 }
 
 export interface JobOptions<Key = JobKey> extends Omit<JobDefaults<Key>, 'expires'> {
-  /** A job that has not started by then ends as `expired`. */
+  /** A job that has not started by then, or has only thrown `RetryLater`, ends as `expired`. */
   readonly expires?: When;
   /** Also holds back the later jobs of the lane. */
   readonly delay?: When;

@@ -59,7 +59,9 @@ export interface QueueOptions {
   readonly options?: QueueOptionChanges;
 }
 
-export interface CronOptions extends RunOptions, Pick<TaskOptions<void>, 'priority' | 'expires' | 'headers'> {
+export interface CronOptions
+  extends RunOptions,
+    Pick<TaskOptions<void>, 'formerNames' | 'priority' | 'expires' | 'headers'> {
   readonly name: string;
   /** Default: UTC. */
   readonly timeZone?: string;
@@ -82,7 +84,7 @@ const seconds = (name: string, duration: Duration | undefined): number | undefin
 export class Queue {
   readonly app: App;
   readonly name: string;
-  /** @internal */
+  /** @internal By their names and former names. */
   readonly tasks = new Map<string, Task>();
   /** @internal By task. */
   readonly crons = new Map<string, { readonly cron: string; readonly timeZone: string; readonly coalesce: boolean }>();
@@ -265,14 +267,16 @@ export class Queue {
       runnableOf(options, handler);
       this.refuseWhileServed(`the task ${declared.name}`, true);
     }
-    if (!this.registrations.add(`task ${declared.name}`, handler ?? Object.keys(options), method)) {
-      throw new TypeError(`queue ${this.name} already has a task ${declared.name}`);
+    const names = [declared.name, ...(options.formerNames ?? [])];
+    for (const name of names) {
+      if (!this.registrations.add(`task ${name}`, handler ?? Object.keys(options), method))
+        throw new TypeError(`queue ${this.name} already has a task ${name}`);
     }
     const task = this.tasks.get(declared.name) ?? declared;
     task.declaration = declared.declaration;
     if (task.declaration.account ?? this.app.defaultAccount)
       Object.assign(this.options, { accountSeparator: separator });
-    this.tasks.set(task.name, task);
+    for (const name of names) this.tasks.set(name, task);
     return task;
   }
 }

@@ -145,6 +145,12 @@ export interface TaskOptions<Args, Input = Args> extends RunOptions, JobDefaults
   /** Identifies the task in its queue. */
   readonly name: string;
   /**
+   * Jobs that were enqueued under these names run this task too. Its schedules and cron job replace those of these names.
+   *
+   * Keys include the name, so a new job is no duplicate of one with a former name, and `find` does not see those.
+   */
+  readonly formerNames?: readonly string[];
+  /**
    * A Standard Schema, such as one of Zod or Valibot, or `typed<T>()`. It checks the JSON of the arguments.
    *
    * An integer beyond `Number.MAX_SAFE_INTEGER` from another language or from release 0.9 arrives as a `bigint`. If the
@@ -260,7 +266,16 @@ export const runOptionNames = [
   'timeout',
   'runIn',
 ];
-export const taskOptionNames = ['name', 'input', 'output', 'account', 'lane', ...defaultNames, ...runOptionNames];
+export const taskOptionNames = [
+  'name',
+  'formerNames',
+  'input',
+  'output',
+  'account',
+  'lane',
+  ...defaultNames,
+  ...runOptionNames,
+];
 
 /** @internal */
 export function runnableOf(options: Declaration, handler: Runnable['handler']): Runnable {
@@ -313,6 +328,9 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     if (typeof options?.name !== 'string' || options.name === '') throw new TypeError('a task needs a name');
     const { name, input, output, account, lane } = options;
     checkOptions(`task ${name}`, options, taskOptionNames);
+    const { formerNames = [] } = options;
+    if (!Array.isArray(formerNames) || formerNames.some((each) => typeof each !== 'string' || each === ''))
+      throw new TypeError(`task ${name}: formerNames must be a list of names`);
     if (typeof options.expires === 'object') throw new TypeError(`task ${name}: expires must be a duration`);
     // Refuses a bad default now, not at the first job.
     new EncodedOptions(options, {});
@@ -434,14 +452,21 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const [key, time] = [scheduleKey(this.name, id), timeOf(options)];
       const { cron: _cron, timeZone: _timeZone, every: _every, coalesce = true, ...own } = options;
       const job = await this.#check(input, own, { timerKey: key });
-      return await putTimer(this.queue.app.client, this.queue, key, timerJobOf(job, key, coalesce), time);
+      const next = await putTimer(this.queue.app.client, this.queue, key, timerJobOf(job, key, coalesce), time);
+      await this.#removeSchedules(this.declaration.formerNames ?? [], id);
+      return next;
     });
   }
 
   /** False if there was no such schedule. A run that is enqueued already stays. */
   async unschedule(id: JobKey, ...none: []): Promise<boolean> {
     if (none.length > 0) throw new TypeError('unschedule() takes only an ID, which names one schedule in all accounts');
-    return await this.queue.app.calls.track(() => removeTimer(this.queue, scheduleKey(this.name, id)));
+    const names = [this.name, ...(this.declaration.formerNames ?? [])];
+    return await this.queue.app.calls.track(() => this.#removeSchedules(names, id));
+  }
+
+  async #removeSchedules(names: readonly string[], id: JobKey): Promise<boolean> {
+    return (await Promise.all(names.map((name) => removeTimer(this.queue, scheduleKey(name, id))))).includes(true);
   }
 
   /** @internal */

@@ -44,7 +44,7 @@ async function serve(request: ChildRequest): Promise<void> {
   const throttle = new ProgressThrottle(progress);
   // The worker takes each event for one of the running job, but an earlier job may have left a step behind.
   let hasEnded = false;
-  const job = new RunningJob(app, task.name, message, {
+  const job = new RunningJob(app, request.task, message, {
     // An interruption kills the process, so the signal never aborts.
     signal: new AbortController().signal,
     progress: (value) => throttle.report(value),

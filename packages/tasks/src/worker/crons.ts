@@ -10,7 +10,7 @@ import { createHash } from 'node:crypto';
 import type { TimerRow } from '@lanemq/client';
 import type { WorkerList } from '@lanemq/protocol';
 import type { Queue } from '../tasks/queue.ts';
-import { cancelTimer, laneOfTimer, putTimer, schedulePrefix, timersOf } from '../tasks/schedules.ts';
+import { cancelTimer, laneOfTimer, putTimer, removeTimer, schedulePrefix, timersOf } from '../tasks/schedules.ts';
 import type { Task } from '../tasks/task.ts';
 import type { RunnerContext } from './queue-runner.ts';
 import { runnablesOf } from './scheduler.ts';
@@ -52,7 +52,8 @@ export class Crons {
   async schedule(queue: Queue, onlyMissing = false): Promise<void> {
     const { control } = this.#context;
     for (const [name, { coalesce, ...time }] of queue.crons) {
-      const job = await (queue.tasks.get(name) as Task).timerJob(name, undefined, {}, coalesce);
+      const task = queue.tasks.get(name) as Task;
+      const job = await task.timerJob(name, undefined, {}, coalesce);
       if (onlyMissing && (await control.timers.get(control.queue(queue.name).partition(job.partition), name))) continue;
       const others = this.#tasks.filter((hash) => hash !== hashOf(queue.name, name)).slice(0, namedTasksMax);
       await putTimer(
@@ -62,6 +63,9 @@ export class Crons {
         { ...job, headers: { ...job.headers, [tasksHeader]: others.join(' ') } },
         time,
       );
+      // Its jobs would run this task a second time.
+      for (const former of task.declaration.formerNames ?? [])
+        await removeTimer({ name: queue.name, options: queue.options, app: { client: control } }, former);
     }
     if (queue.crons.size === 0 || this.#scheduled.has(queue)) return;
     this.#scheduled.add(queue);

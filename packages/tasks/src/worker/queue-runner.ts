@@ -354,7 +354,8 @@ export class QueueRunner {
     }
     if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
     // The stop may be the cause, as when it has closed a connection pool.
-    if (this.#context.stopping.aborted) return ['interrupted', { status: 'retry', error, delayMs: 1000, unhandled }];
+    if (this.#context.stopping.aborted)
+      return ['interrupted', { status: 'retry', error: `interrupted: ${error}`, delayMs: 1000, unhandled }];
     if (!outcome.isRetried) return ['dead', { status: 'dlq', error }];
     const { isExhausted, ...retry } = await this.retryPolicy.retryOf(task, job.message);
     // The end of a task's own retries leaves a dead letter, even in a queue that would drop the job.

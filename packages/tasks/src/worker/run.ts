@@ -62,6 +62,19 @@ const resultDepthMax = limits.jsonDepthMax / 2;
 const causeOf = (error: unknown): unknown =>
   Object(error).name === 'AggregateError' ? (Object(error).cause ?? Object(error).errors?.[0]) : Object(error).cause;
 
+/** An error and its causes, each with the words that introduce it. */
+function* chainOf(error: unknown, label = '', depth = 0): Generator<[label: string, error: unknown]> {
+  if (error === undefined) return;
+  // `using` throws this if a cleanup fails after the body has. It says nothing itself, and the body's error comes first.
+  if (Object(error).name === 'SuppressedError' && 'suppressed' in Object(error) && depth < causesMax) {
+    yield* chainOf(Object(error).suppressed, label, depth + 1);
+    yield* chainOf(Object(error).error, '\nThen, during cleanup: ', depth + 1);
+    return;
+  }
+  yield [label, error];
+  if (depth + 1 < causesMax) yield* chainOf(causeOf(error), '\nCaused by: ', depth + 1);
+}
+
 function textOf(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
   const own = typeof value.toString === 'function' ? String(value) : '';
@@ -73,13 +86,13 @@ function textOf(value: unknown): string {
 export function describe(error: unknown): string {
   try {
     const parts: string[] = [];
-    for (let each = error; each !== undefined && parts.length < causesMax; each = causeOf(each)) {
+    for (const [label, each] of chainOf(error)) {
       const { stack, name, message } = Object(each);
       const head = message == null ? textOf(each) : `${name ?? 'Error'}: ${textOf(message)}`;
       const frames = String(stack).match(/^\s+at .*/gm) ?? [];
-      parts.push([head.slice(0, 1000), ...frames].join('\n'));
+      parts.push([label + head.slice(0, 1000), ...frames].join('\n'));
     }
-    return (parts.join('\nCaused by: ') || 'undefined was thrown').slice(0, limits.errorTextBytesMax);
+    return (parts.join('') || 'undefined was thrown').slice(0, limits.errorTextBytesMax);
   } catch {
     return 'the task threw a value that cannot be described';
   }

@@ -22,9 +22,9 @@ export interface Slots {
   readonly pool: ConsumeOptions['pool'];
 }
 
-/** @internal */
+/** @internal A task has one for each of its names. */
 export const runnablesOf = ({ tasks }: Queue): Runnable[] =>
-  [...tasks.values()].flatMap(({ runnable }) => runnable ?? []);
+  [...tasks].flatMap(([name, { runnable }]) => (runnable ? { ...runnable, name } : []));
 
 /** @internal */
 export const hasFailureHandlers = ({ tasks }: Queue): boolean =>

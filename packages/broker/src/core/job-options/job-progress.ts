@@ -3,6 +3,10 @@ import type { DecisionContext } from '../decisions/decision.ts';
 import { unconfirmedLease } from '../decisions/write-cursor.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { defaultGroup, type Queue, type Subscription } from '../state/queue.ts';
+import { openError } from '../state/sealing.ts';
+
+/** Starts the error with which a worker of tasks returns a job that it has not let finish. */
+const interruptedPrefix = 'interrupted: ';
 
 /** `leased`: a worker has it for the first time, and may still return it without having begun. */
 const stages = ['unstarted', 'leased', 'started', 'ended'] as const;
@@ -62,10 +66,38 @@ export function progressIn(
   return cursors.attemptOffset[claim] === offset ? 'started' : 'unstarted';
 }
 
+/**
+ * As `progressOf`, for expiry. A job whose runs have only asked for a delay, as with `RetryLater`, has put off its work, so
+ * it counts as unstarted between them. A failure, a lost lease, an interruption or a stored step may have left work half
+ * done, and that job has to go on.
+ */
+export function progressForExpiry(context: Pick<DecisionContext, 'state' | 'nowUs'>, row: number): Progress {
+  const progress = progressOf(context, row);
+  if (progress !== 'started') return progress;
+  const { state, nowUs } = context;
+  const { cursors, partitions, jobs } = state;
+  const [pid, offset] = [jobs.options.pid[row], jobs.options.offset[row]];
+  const slot = state.slotOf(pid);
+  const group = state.queueOfSlot(slot).subscription(defaultGroup);
+  const cursor = group === undefined ? -1 : cursors.find(partitions.firstCursor[slot], group.number);
+  const claim = cursor < 0 ? -1 : cursors.claim[cursor];
+  if (group === undefined || claim < 0 || offset <= cursors.committed[cursor]) return progress;
+  const log = jobs.logs.find({ pid, subscription: group.number, offset });
+  const hasWorked =
+    cursors.retryCount[claim] + cursors.lostCount[claim] > 0 ||
+    (log >= 0 && jobs.logs.length[log] > jobs.logs.events[log]);
+  if (hasWorked || cursors.attemptOffset[claim] !== offset || cursors.attemptCount[claim] === 0) return progress;
+  if (cursors.leaseStamp[claim] !== 0) return cursors.hasLiveLease(cursor, nowUs) ? 'leased' : progress;
+  // A worker that stops may return a job with a delay too, which only its error tells from `RetryLater`.
+  const error = cursors.lastErrors.get(claim)?.error;
+  const isInterrupted = error !== undefined && openError(state, error).startsWith(interruptedPrefix);
+  return cursors.heldUntilUs[claim] > 0 && !isInterrupted ? 'unstarted' : progress;
+}
+
 /** True for a job that has not started by its deadline, but is not withdrawn yet. */
 export function isOverdue(context: Pick<DecisionContext, 'state' | 'nowUs'>, row: number): boolean {
   const expiresUs = context.state.jobs.options.expiresUs[row];
-  return expiresUs > 0 && expiresUs <= context.nowUs && progressOf(context, row) === 'unstarted';
+  return expiresUs > 0 && expiresUs <= context.nowUs && progressForExpiry(context, row) === 'unstarted';
 }
 
 /** By offset, the deadlines of the unstarted jobs at [from, to); undefined if there are none. */

@@ -7,7 +7,7 @@ import { endRetryDelays, type Place } from '../links/link-release.ts';
 import { readiness } from '../readiness/conditions.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import { usPerSecond } from '../state/queue.ts';
-import { isOverdue, progressOf, workingGroups } from './job-progress.ts';
+import { isOverdue, progressForExpiry, workingGroups } from './job-progress.ts';
 import type { WithdrawalReason } from './option-records.ts';
 
 const expiredPerTurnMax = 500;
@@ -21,7 +21,7 @@ export function decideExpiredJobs(context: DecisionContext): void {
   const { options } = state.jobs;
   for (let count = 0; count < expiredPerTurnMax && options.deadlines.minKey <= nowUs; count++) {
     const row = options.deadlines.take(nowUs);
-    const progress = progressOf(context, row);
+    const progress = progressForExpiry(context, row);
     if (progress === 'leased') options.deadlines.set(row, nowUs + recheckUs);
     if (progress === 'started' || progress === 'ended') clearDeadline(context, row);
     if (progress !== 'unstarted') continue;

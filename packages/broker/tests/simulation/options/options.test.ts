@@ -67,6 +67,46 @@ it('a job that a worker returns without starting it still expires', async (t) =>
   assert.equal((await machine.record('a')).phase, 'expired');
 });
 
+const expiring = { transactionId: 'a', headers: { [jobHeaders.expiresIn]: '2000' } };
+const later = { status: 'retry', delayMs: 60_000 };
+
+it('a job expires while it waits after RetryLater, which frees its lane', async (t) => {
+  const machine = await RecordsMachine.with(t, 1);
+  await machine.enqueue(expiring, { transactionId: 'b' });
+  await machine.run(later);
+  await machine.pass(3);
+  assert.equal((await machine.record('a')).phase, 'expired');
+  assert.equal((await machine.take()).transactionId, 'b');
+});
+
+it('a job whose deadline passes in a later run expires when that run asks for a delay', async (t) => {
+  const machine = await RecordsMachine.with(t, 1);
+  await machine.enqueue(expiring, { transactionId: 'b' });
+  await machine.run({ ...later, delayMs: 100 });
+  await machine.pass(1);
+  const job = await machine.take();
+  await machine.pass(2);
+  assert.equal((await machine.record('a')).phase, 'running');
+  await machine.settle(job, { ...later, delayMs: 100 });
+  await machine.pass(1);
+  assert.equal((await machine.take()).transactionId, 'b');
+  assert.equal((await machine.record('a')).phase, 'expired');
+});
+
+for (const [what, ack] of Object.entries({
+  'has failed': { ...later, status: 'failed' },
+  'was returned at once': { status: 'retry' },
+  'was interrupted': { ...later, error: 'interrupted: the worker exited' },
+})) {
+  it(`a job that ${what} does not expire`, async (t) => {
+    const machine = await RecordsMachine.with(t, 1);
+    await machine.enqueue(expiring);
+    await machine.run(ack);
+    await machine.pass(61);
+    assert.equal((await machine.take()).transactionId, 'a');
+  });
+}
+
 it('a debounced job keeps its ID, events and waiting readers for longer than jobs are kept', async (t) => {
   const machine = await RecordsMachine.with(t, 1, { forgetAfterSeconds: 3 });
   await machine.pop('q');

@@ -327,6 +327,7 @@ class Scheduler:
         """The stop may be the cause: a service manager also signals a job's programs, and applications close pools."""
         log.warning("%s failed while the worker was stopping, which uses no retry: %s", message, ack.error)
         is_unhandled = self._is_uncounted(message)
+        ack = replace(ack, error=f"interrupted: {ack.error}")
         return replace(ack, status="retry", delay=_FAILED_IN_STOP_DELAY, is_unhandled=is_unhandled, is_interrupted=True)
 
     def _is_uncounted(self, message: Message) -> bool:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections import ChainMap
+from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, Concatenate, Protocol, Unpack, overload
@@ -71,6 +72,7 @@ class Queue:
         self.app = app
         self.name = name
         self.tasks: dict[str, Task[..., Any]] = {}
+        self._by_former_name: dict[str, Task[..., Any]] = {}
         self._options: dict[str, Any] = {}
         self._crons: dict[str, CronJob] = {}
         """By task."""
@@ -167,11 +169,21 @@ class Queue:
         task._has_handler = has_handler
         if has_handler:
             self._refuse_if_overlooked(f"the task {task.name!r}", is_task=True)
-        if task.name in self.tasks:
-            raise ValueError(f"queue {self.name!r} already has a task {task.name!r}: give one of them another name")
-        self.tasks[task.name] = task
+        self._register(task)
         self._has_account_tasks |= "account" in options
         return task
+
+    def _register(self, task: Task[..., Any]) -> None:
+        names = [task.name, *task._former_names]
+        if taken := [name for name in names if name in self._by_name or names.count(name) > 1]:
+            raise ValueError(f"queue {self.name!r} already has a task {taken[0]!r}: give one of them another name")
+        self.tasks[task.name] = task
+        self._by_former_name |= dict.fromkeys(task._former_names, task)
+
+    @property
+    def _by_name(self) -> Mapping[str, Task[..., Any]]:
+        """The tasks by their names and former names."""
+        return ChainMap(self.tasks, self._by_former_name) if self._by_former_name else self.tasks
 
     def _refuse_if_overlooked(self, what: str, *, is_task: bool = False) -> None:
         """A running worker finds a new task in one of its queues, but no new queue, option or other declaration."""

@@ -6,7 +6,7 @@ import inspect
 import json
 from collections.abc import Callable, Generator
 from functools import cached_property
-from typing import Annotated, Any, NotRequired, TypedDict, get_origin
+from typing import Annotated, Any, NotRequired, TypedDict, Unpack, get_origin
 
 from pydantic import PydanticSchemaGenerationError, ValidationError, with_config
 from pydantic.fields import FieldInfo
@@ -45,28 +45,40 @@ class Signature:
             self._hints = type_hints(function)
         parameters = list(parameters_of(function).values())
         self.takes_job = bool(parameters) and self._hints.get(parameters[0].name) in _JOB_TYPES
+        self._job_name = parameters[0].name if self.takes_job else None
         parameters = parameters[self.takes_job :]
         self._signature = inspect.Signature(parameters)
+        self._rest = (
+            parameters.pop().name if parameters and parameters[-1].kind is inspect.Parameter.VAR_KEYWORD else None
+        )
+        """The name of `**kwargs`, whose items travel beside the other arguments."""
         self.defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
         fields = {each.name: self._hints.get(each.name, Any) for each in parameters}
         self._names = frozenset(fields)
         self._generators = {name for name, kind in fields.items() if (get_origin(kind) or kind) is Generator}
         self._required = self._names - self.defaults.keys()
         self._positional = [each.name for each in parameters if each.kind is each.POSITIONAL_OR_KEYWORD]
-        self._is_plain = all(kind in (str, int, float, bool) for kind in fields.values()) and not any(
-            isinstance(default, FieldInfo) for default in self.defaults.values()
+        self._is_plain = (
+            not self._rest
+            and all(kind in (str, int, float, bool) for kind in fields.values())
+            and not any(isinstance(default, FieldInfo) for default in self.defaults.values())
         )
         for optional, default in list(self.defaults.items()):
             if isinstance(default, FieldInfo):
                 fields[optional] = Annotated[fields[optional], self.defaults.pop(optional)]
             else:
                 fields[optional] = NotRequired[fields[optional]]
-        arguments = TypedDict(name, fields)  # type: ignore[misc]
+        if self._rest is None:
+            arguments: Any = with_config({**JSON_CONFIG, "extra": "forbid"})(TypedDict(name, fields))  # type: ignore[operator]
+        else:
+            kind = self._hints.get(self._rest, Any)
+            extra = Any if get_origin(kind) is Unpack else kind
+            arguments = with_config(JSON_CONFIG)(TypedDict(name, fields, extra_items=extra))  # type: ignore[operator]
         try:
-            self._arguments = Converter(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments), function)
+            self._arguments = Converter(arguments, function)
         except PydanticSchemaGenerationError:
             # Builds a converter for each argument, to raise an error that names the one at fault.
-            for argument in fields:
+            for argument in self._signature.parameters:
                 _converter(self._hints.get(argument, Any), function, f"the argument {argument!r}")
             raise
 
@@ -80,6 +92,10 @@ class Signature:
         if len(given) != len(args) + len(kwargs) or not self._required <= given.keys() <= self._names:
             # It is slow, but raises the same errors as a call.
             given = self._signature.bind(*args, **kwargs).arguments
+            if self._rest:
+                given |= given.pop(self._rest, {})
+            if self._job_name in given:
+                raise TypeError(f"got an argument {self._job_name!r}, which is the name of the Job parameter")
         if self._is_plain:
             try:
                 named: dict[str, Any] = self._arguments.adapter.validate_python(given)

@@ -123,6 +123,11 @@ class RunOptions(TypedDict, total=False):
 class TaskOptions(RunOptions, JobDefaults, total=False):
     name: str
     """Identifies the task in its queue. Default: the function's name."""
+    former_names: Sequence[str]
+    """Jobs that were enqueued under these names run this task too. Its schedules and cron job replace those.
+
+    Keys include the name, so a new job is no duplicate of one with a former name, and `find` does not see those.
+    """
     account: str
     """A format string over the arguments, such as `{customer}`. Accounts share the workers fairly."""
     lane: str
@@ -138,6 +143,9 @@ class Task[**P, R]:
         self.queue = queue
         self.function = function
         self.name = options.get("name") or function.__name__
+        self._former_names = former = options.get("former_names", ())
+        if not isinstance(former, list | tuple) or not all(each and isinstance(each, str) for each in former):
+            raise TypeError(f"task {self.name!r}: former_names must be a list of names")
         self._options = options
         self._handler = TaskHandler(self, function, options)
         self._has_handler = True
@@ -145,13 +153,15 @@ class Task[**P, R]:
         self._templates = {"account": options.get("account"), "lane": options.get("lane")}
         parameters = parameters_of(function)
         for each in parameters.values():
-            if each.kind not in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY):
+            if each.kind not in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY, each.VAR_KEYWORD):
                 raise TypeError(f"task {self.name!r}: arguments are sent by name, so it cannot have {each}")
         self._defaults = {
             name: value for name in JobDefaults.__annotations__ if (value := options.get(name)) is not None
         }
         keys = check_defaults(self._defaults)
         refuse_constants(self.name, [*keys, *self._templates.values()], parameters)
+        if any(each.kind is each.VAR_KEYWORD for each in parameters.values()):
+            return  # A format string may then name any argument.
         for key in keys:
             if unknown := template_fields(key) - set(parameters):
                 raise ValueError(f"task {self.name!r} has no argument {min(unknown)!r} for its key")
@@ -261,7 +271,12 @@ class Task[**P, R]:
 
     async def aunschedule(self, schedule_id: Key) -> bool:
         """False if there was no such schedule. A run that is enqueued already stays."""
-        return await remove_timer(self.queue.app.client, self.queue.name, schedule_key(self.name, schedule_id))
+        return await self._remove_schedules([self.name, *self._former_names], schedule_id)
+
+    async def _remove_schedules(self, names: Sequence[str], schedule_id: Key) -> bool:
+        client, keys = self.queue.app.client, [schedule_key(name, schedule_id) for name in names]
+        removed = [await remove_timer(client, self.queue.name, key) for key in keys]
+        return any(removed)
 
     def unschedule(self, schedule_id: Key) -> bool:
         return run_blocking(self.aunschedule(schedule_id))
@@ -441,19 +456,23 @@ class Enqueuer[**P, R]:
         return job
 
     async def aschedule(self, schedule_id: Key, when: Cron | Every, /, *args: P.args, **kwargs: P.kwargs) -> datetime:
-        key = schedule_key(self._task.name, schedule_id)
         given = {"database": self._database, "key": self._key, "delay": self._delay}
         given |= {name: self._options.get(name) for name in ("unique", "debounce")}
         if unfit := [name for name, value in given.items() if value is not None]:
             raise TypeError(f"a schedule takes no {unfit[0]}, which is for a single job")
-        return await self._schedule(key, when, args, kwargs)
+        return await self._schedule(schedule_id, when, args, kwargs)
 
     def schedule(self, schedule_id: Key, when: Cron | Every, /, *args: P.args, **kwargs: P.kwargs) -> datetime:
         return run_blocking(self.aschedule(schedule_id, when, *args, **kwargs))
 
-    async def _schedule(self, key: str, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]) -> datetime:
+    async def _schedule(
+        self, schedule_id: Key, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> datetime:
+        key = schedule_key(self._task.name, schedule_id)
         queue, job = self._task.queue, self._timer_job(key, when, args, kwargs)
-        return await put_timer(queue.app.client, key, job, when, is_spread=bool(queue._options.get("spread")))
+        next_run = await put_timer(queue.app.client, key, job, when, is_spread=bool(queue._options.get("spread")))
+        await self._task._remove_schedules(self._task._former_names, schedule_id)
+        return next_run
 
     def _timer_job(self, key: str, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Push:
         if isinstance(self._options.get("expires"), datetime):
@@ -511,7 +530,7 @@ class Enqueuer[**P, R]:
             raise ValueError("a deduplication key cannot be empty")
         headers, delay = self._encode_options(named)
         self._refuse_placeholders(named, timer_key)
-        partition, key = self._place(named, headers, None, timer_key, task.queue.tasks)
+        partition, key = self._place(named, headers, None, timer_key, task.queue._by_name)
         until = 0 if self._database is None else int(time.time()) + task.queue._forget_seconds
         address = JobAddress(task.queue.name, partition, key, until)
         job: PreparedJob[R] = PreparedJob(

@@ -19,7 +19,7 @@ from .._base.errors import LaneError
 from .._base.runtime import log
 from .._tasks.app import App
 from .._tasks.queue import Queue
-from .._tasks.schedules import SCHEDULE_PREFIX, TimerRow, put_timer, read_timer, timer_page
+from .._tasks.schedules import SCHEDULE_PREFIX, TimerRow, put_timer, read_timer, remove_timer, timer_page
 
 _TASKS_HEADER = "lanemq-cron-tasks"
 # Its keys are the queues with cron jobs, since the code may lose a whole queue.
@@ -60,7 +60,9 @@ class Crons:
         self._app = app
         self._wait = max(wait, _WAIT_SECONDS_MIN)
         tasks = [task for queue in app.queues.values() for task in queue.tasks.values() if task._has_handler]
-        self._tasks = sorted(_hash_of(task.queue.name, task.name) for task in tasks)
+        self._tasks = sorted(
+            _hash_of(task.queue.name, name) for task in tasks for name in (task.name, *task._former_names)
+        )
         self._scheduled: dict[str, Queue] = {}
         self._others: list[_Other] | None = None
         self._contact_at = monotonic()
@@ -76,6 +78,9 @@ class Crons:
             others = [each for each in self._tasks if each != _hash_of(queue.name, name)]
             job.headers[_TASKS_HEADER] = " ".join(others[:_NAMED_TASKS_MAX])
             await put_timer(client, name, job, cron.when, is_spread=bool(queue._options.get("spread")))
+            # Its jobs would run this task a second time.
+            for former in queue.tasks[name]._former_names:
+                await remove_timer(client, queue.name, former)
         if queue._crons and queue.name not in self._scheduled:
             self._scheduled[queue.name] = queue
             # Without the key, the cron jobs still stop as long as the code declares their queue.

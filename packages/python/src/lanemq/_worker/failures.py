@@ -67,7 +67,7 @@ async def _find(queue: Queue, letter_id: str, partition: str, failed_at: str) ->
 
 def _failure_of(queue: Queue, row: dict[str, Any]) -> Failure:
     job = Job(queue.name, row, lambda *_: None)
-    task = queue.tasks.get(job.task or "")
+    task = queue._by_name.get(job.task or "")
     args = job.data.get("args", {}) if isinstance(job.data, dict) else {}
     if task is not None:
         # A validator can raise anything.

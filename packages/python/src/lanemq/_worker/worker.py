@@ -136,7 +136,7 @@ class Worker(Consumer):
         self._crons = Crons(app, seconds(unknown_task_wait))
         self._sweeps: list[asyncio.Task[None]] = []
         tasks = [task for queue in self._queues.values() for task in _handled_tasks(queue)]
-        self._metrics = Metrics((task.queue.name, task.name) for task in tasks)
+        self._metrics = Metrics((queue.name, name) for queue in self._queues.values() for name in _handled_names(queue))
         self._heartbeat = Heartbeat(
             transport,
             self._slots,
@@ -190,7 +190,7 @@ class Worker(Consumer):
         return ended
 
     def _add_failure_queue(self, queue: Queue) -> None:
-        handlers = {name: task._on_failure for name, task in queue.tasks.items() if task._on_failure is not None}
+        handlers = {name: task._on_failure for name, task in queue._by_name.items() if task._on_failure is not None}
         if queue.app._on_failure is not None:
             handlers[WHOLE_APP] = queue.app._on_failure
         if not handlers:
@@ -233,7 +233,7 @@ class Worker(Consumer):
         name = message.task
         if name is None:
             return Ack("dlq", 'not a job: the payload must be {"task": NAME, "args": {...}}')
-        task = self._queues[message.queue].tasks.get(name)
+        task = self._queues[message.queue]._by_name.get(name)
         if task is not None and task._has_handler:
             if fault := run_options_fault(message.headers):
                 return Ack("dlq", fault)
@@ -276,7 +276,7 @@ class Worker(Consumer):
         if ack.waits:
             outcome = "suspended"
         has_timed_out = message._stop_reason == "timeout" and outcome != "succeeded"
-        self._metrics.observe((message.queue, handler.name), outcome, seconds, has_timed_out=has_timed_out)
+        self._metrics.observe((message.queue, str(message.task)), outcome, seconds, has_timed_out=has_timed_out)
         message._run_seconds = seconds
         if message._stop_reason == "cancelled":
             self._log_finished(message, "cancelled")
@@ -286,7 +286,7 @@ class Worker(Consumer):
     def _log_finished(self, job: Job, outcome: JobOutcome) -> None:
         if job_log.isEnabledFor(logging.INFO) and not job._is_logged:
             job._is_logged = True
-            task = self._queues[job.queue].tasks.get(job.task or "")
+            task = self._queues[job.queue]._by_name.get(job.task or "")
             log_finished(job, task._id_of(job) if task else job.id, outcome, job._run_seconds)
 
     def _dead_lettered(self, message: Message) -> None:
@@ -336,7 +336,7 @@ class Worker(Consumer):
         return [
             {
                 "queue": name,
-                "tasks": [task.name for task in _handled_tasks(queue)],
+                "tasks": _handled_names(queue),
                 "crons": list(queue._crons),
                 "unknownTasks": self._unknown_jobs.sample(name),
                 "running": running[name],
@@ -383,8 +383,8 @@ class Worker(Consumer):
         stopped_before = monotonic() - _HUNG_SECONDS
         for lane in list(self._running.values()):
             message = lane.message
-            if message is not None and (not only_hung or (message._stopped_at or math.inf) < stopped_before):
-                counts[message.queue, lane.handler.name] += 1
+            if isinstance(message, Job) and (not only_hung or (message._stopped_at or math.inf) < stopped_before):
+                counts[message.queue, str(message.task)] += 1
         return counts
 
     def metrics(self) -> str:
@@ -422,6 +422,11 @@ class Worker(Consumer):
 
 def _handled_tasks(queue: Queue) -> list[Task[..., Any]]:
     return [task for task in queue.tasks.values() if task._has_handler]
+
+
+def _handled_names(queue: Queue) -> list[str]:
+    """Former names too."""
+    return [name for name, task in queue._by_name.items() if task._has_handler]
 
 
 def _memory_bytes(size: int | str) -> float:
