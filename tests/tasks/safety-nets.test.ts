@@ -253,3 +253,33 @@ test('a SuppressedError shows the error of the body, and that of the cleanup', a
   const [{ errorMessage }] = (await plain.dlq().get()).messages;
   assert.equal(errorMessage, 'cannot write: disk full; then, during cleanup: cannot close');
 });
+
+test('the logs, errors and commands of tasks use the words of tasks', async (t) => {
+  const lines: string[] = [];
+  const note = (line: string): number => lines.push(line);
+  const { app, start, name } = open(t, { logger: { info: note, warn: note, error: note } });
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  const task = queue.task({ name: 'work' }, () => Promise.reject(new DeadLetter('no')));
+  await (await start()).stop();
+  const ref = await task.enqueue();
+  // A worker takes the job, and dies.
+  await app.client.queue(name).pop();
+  const worker = await start();
+  await assert.rejects(ref.result());
+  await worker.stop();
+  await task.enqueue();
+  const commands = [
+    ['jobs', 'show', ref.id],
+    ['delete', name, '--dry-run'],
+    ['pause', '--help'],
+    ['configure', name],
+  ];
+  const [show, deletion, help, options] = await Promise.all(commands.map((args) => lanemq(broker.url, ...args)));
+  assert.match(show.text, /attempt 1 failed: its worker crashed or froze/);
+  assert.match(lines.join('\n'), / in lane _:\S+ of queue /);
+  assert.match(deletion.text, /default group has not read 1/);
+  assert.doesNotMatch([...lines, show.text, deletion.text].join('\n'), /__QUEUE_MODE__|partition|\back\b/);
+  assert.doesNotMatch(help.text, /__QUEUE_MODE__/);
+  assert.match(options.text, /^retryLimit +20$/m);
+  assert.doesNotMatch(options.text, /immediate/);
+});

@@ -1,5 +1,6 @@
 /** The routes that jobs with steps are built on: message logs, many statuses, and pushes beyond `maxSize`. */
 import {
+  type AckStatus,
   type Appended,
   type AppendRefused,
   type DeliveryStatus,
@@ -14,6 +15,7 @@ import {
 } from '@lanemq/protocol';
 import { checkMethods } from './arguments/check-methods.ts';
 import * as signatures from './arguments/signatures.ts';
+import { type Ackable, type AckContext, ackMessages } from './consumer/ack.ts';
 import { consumerName } from './consumer/consumer-name.ts';
 import { beginDelay, type Delay, type Delayed, type DelayNack } from './consumer/retry-later.ts';
 import type { ClientContext } from './context.ts';
@@ -91,6 +93,11 @@ export class JobCalls {
   constructor(context: ClientContext) {
     this.#context = context;
     this.#largePushes = new LargePushes(context);
+  }
+
+  /** @internal As `client.ack`, but it logs nothing, because a worker reports the result in the words of tasks. */
+  async nack(message: Ackable, status: AckStatus, context: AckContext): Promise<{ success: boolean; dlq?: boolean }> {
+    return (await ackMessages(this.#context, [message], status, context, false)).results[0];
   }
 
   /** @internal While `applies` returns true, calls give up within five seconds of refused connections. */

@@ -19,9 +19,13 @@ export interface EffectiveOption {
 
 type Effects = Partial<Record<QueueOptionName, readonly [value: unknown, note: string]>>;
 
-export function effectiveOptions(options: QueueOptions, setOptions: readonly string[]): EffectiveOption[] {
+export function effectiveOptions(
+  options: QueueOptions,
+  setOptions: readonly string[],
+  isTaskQueue = false,
+): EffectiveOption[] {
   const { retrySchedule = [], retryPolicy, forgetAfterSeconds = 0 } = options;
-  const isAlwaysBackoff = retryPolicy === 'backoff' || retrySchedule.length > 0;
+  const isAlwaysBackoff = isTaskQueue || retryPolicy === 'backoff' || retrySchedule.length > 0;
   const byPolicy = (backoff: number, immediate: number) =>
     [
       backoff,
@@ -35,8 +39,9 @@ export function effectiveOptions(options: QueueOptions, setOptions: readonly str
         ? [retrySchedule.length, 'the length of retrySchedule']
         : byPolicy(limits.backoffRetriesMax, options.retryLimit),
     retryDelay: byPolicy(options.retryDelay, 0),
-    maxDeliveries: [0, `at most ${limits.lostLeasesMax} expired leases with retry policy backoff`],
+    maxDeliveries: [0, isTaskQueue ? '' : `at most ${limits.lostLeasesMax} expired leases with retry policy backoff`],
   };
+  if (isTaskQueue) unlessSet.retryPolicy = ['backoff', 'as always for tasks'];
   for (const name of optInOptions)
     if (options[name]) unlessSet[name] ??= [0, `${options[name]} is stored without effect`];
   const overridden: Effects = {};

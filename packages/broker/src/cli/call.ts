@@ -59,6 +59,11 @@ export const groupFlag: FlagFacts = {
   flag: '--group',
   value: 'name',
   completes: 'group',
+  meaning: 'Consumer group.',
+};
+export const requiredGroupFlag: FlagFacts = {
+  ...groupFlag,
+  required: true,
   meaning: 'Consumer group. The name of the default group is __QUEUE_MODE__.',
 };
 export const limitFlag: FlagFacts = { flag: '--limit', value: 'count', meaning: 'Maximum number of rows.' };

@@ -105,6 +105,7 @@ export async function ackMessages(
   messages: readonly Ackable[],
   status: AckStatus | boolean,
   context: AckContext,
+  isLogged = true,
 ): Promise<AckOutcome> {
   if (messages.length === 0) return { success: true, processed: 0, results: [] };
   const items = ackItems(client.log, messages, status, context);
@@ -118,12 +119,12 @@ export async function ackMessages(
   for (const item of items) client.leases.find(item.leaseId)?.ackedByProgram(item, answered);
   const outcome = await answered;
   if (client.conventions.isOutspoken) refuseLateNack(items, outcome.results);
-  warnOfRefused(client, group, items, outcome.results);
+  if (isLogged) warnOfRefused(client, group, items, outcome.results);
   // A caller that sets the limit expects the dead letter.
   const dead = items.filter(
     (item, index) => item.status === 'failed' && item.retryLimit === undefined && outcome.results[index].dlq,
   );
-  for (const { transactionId, partitionId, error = 'no reason was given' } of dead) {
+  for (const { transactionId, partitionId, error = 'no reason was given' } of isLogged ? dead : []) {
     const text = `message ${transactionId} of group ${group} has no retries left and is a dead letter now: ${error}`;
     client.log.error('message.dead', text, { group, transactionId, partitionId, error });
   }

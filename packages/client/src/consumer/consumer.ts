@@ -426,7 +426,10 @@ class Consumer<T> implements PoolMember {
   }
 
   #newWatch(): HandlerWatch {
-    const watch = new HandlerWatch((messages, seconds) => this.#voice.runsLong(messages, seconds));
+    const watch = new HandlerWatch((messages, seconds) => {
+      // The jobs of tasks may run for hours, and have a timeout of their own.
+      if (!this.#job.options.confirmsStarts) this.#voice.runsLong(messages, seconds);
+    });
     this.#watches.push(watch);
     return watch;
   }

@@ -76,7 +76,7 @@ class Settled extends Error {}
 const isCancelled = ({ interruption }: RunningJob): boolean => Object(interruption?.reason).code === 'cancelled';
 
 const subjectOf = (task: unknown, message: RunningJob['message']): string =>
-  `task ${task} (job ${encodeId(addressOf(message))} in partition ${message.partition} of queue ${message.queue})`;
+  `task ${task} (job ${encodeId(addressOf(message))} in lane ${message.partition} of queue ${message.queue})`;
 
 export class QueueRunner {
   readonly name: string;
@@ -120,7 +120,7 @@ export class QueueRunner {
     const onTrouble = (error: unknown, messages: readonly unknown[]): void => {
       if (error instanceof Settled || !isLaneError(error)) return;
       if (messages.length === 0 || error.retriable) onOutage(error);
-      else log('warn', `queue ${this.name}: ${error.message}`);
+      else log('warn', `queue ${this.name}: ${error.message.replace('an ack', "a job's outcome")}`);
     };
     await this.#client
       .queue(this.name)
@@ -140,7 +140,7 @@ export class QueueRunner {
   /** Returns the running jobs of a process that is about to exit. The delay keeps their next runs from overlapping. */
   async abandon(): Promise<void> {
     const context = { error: 'interrupted: the worker exited', delayMs: 3000, unhandled: this.hasMaxDeliveries };
-    await Promise.allSettled([...this.running].map(({ message }) => this.#client.ack(message, 'retry', context)));
+    await Promise.allSettled([...this.running].map(({ message }) => this.#client.jobs.nack(message, 'retry', context)));
   }
 
   async #handle(message: Message, lease: HandlerContext): Promise<string | undefined> {
@@ -410,7 +410,12 @@ export class QueueRunner {
       return error.retriable && !stopping.aborted && !lease.signal.aborted;
     };
     try {
-      const ack = await throughOutage(() => this.#client.ack(message, status, context), waits);
+      const ack = await throughOutage(() => this.#client.jobs.nack(message, status, context), waits);
+      if (!ack.success)
+        log(
+          'warn',
+          `the outcome of ${subjectOf(Object(message.data).task, message)} was not stored: it has lost its lease`,
+        );
       return ack.success && (ack.dlq || status === 'dlq');
     } catch (error) {
       if (isLaneError(error) && error.status === 413 && rest.error && rest.error.length > shortErrorLength) {

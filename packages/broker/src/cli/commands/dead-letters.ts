@@ -156,7 +156,7 @@ async function replayLetter(call: Call): Promise<void> {
   if (isFiltered && !(await includes(letters, id)))
     throw new UsageError(`no dead letter ${id} matches the filter: nothing was changed`);
   const replayed = await letters.replay(id);
-  printer.result(replayed, `${replayed.consumerGroup} gets it again in ${replayed.partition}`);
+  printer.result(replayed, `${groupText(replayed.consumerGroup)} gets it again in ${replayed.partition}`);
 }
 
 export const redrive = callCommand({

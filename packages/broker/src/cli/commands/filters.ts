@@ -1,7 +1,7 @@
 /** Filtered groups and links. */
 
 import type { Ackable, LinkSource } from '@lanemq/client';
-import { callCommand, groupFlag, laneOperand, queueOperand } from '../call.ts';
+import { callCommand, laneOperand, queueOperand, requiredGroupFlag } from '../call.ts';
 import { count } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { pipedMessages } from './messages.ts';
@@ -12,7 +12,7 @@ export const filter = callCommand({
   summary: 'Replace the filter of a consumer group, for later pushes.',
   details: '`lanemq pop --where` creates a filtered group. Consumers that still send the old filter are refused.',
   operands: [queueOperand, { name: 'filter', required: true, meaning: 'Conditions, such as "data.total > 100".' }],
-  flags: [{ ...groupFlag, required: true }],
+  flags: [requiredGroupFlag],
   run: async ({ client, given, printer }) => {
     const [queue, group, where] = [given.required('queue'), given.required('--group'), given.required('filter')];
     const result = await client.queue(queue).group(group).where(where).replaceFilter();

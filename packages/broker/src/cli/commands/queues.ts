@@ -169,7 +169,11 @@ export const configure = callCommand({
       : await client
           .queue(queue)
           .configure({ ...(Object.fromEntries(changes) as QueueOptionChanges), ...sourcesIn(changes) });
-    const rows = effectiveOptions(options, setOptions);
+    // A token that may configure a queue need not be allowed to read it.
+    const found = printer.isForPeople
+      ? await client.admin.getQueue(queue, { partitionsLimit: 1 }).catch(() => null)
+      : null;
+    const rows = effectiveOptions(options, setOptions, found?.isTaskQueue);
     const effective = Object.fromEntries(rows.map(({ option, value }) => [option, value]));
     for (const line of route === undefined ? [] : routeLines(route)) printer.say(line);
     if (!printer.isForPeople) printer.result({ queue, options, setOptions, effective, route }, '');
@@ -187,7 +191,9 @@ async function deleteQueue(call: Call, queue: string): Promise<void> {
   const counts = await call.client.admin.countQueueDeletion(queue);
   if (!counts.existed) throw new LaneError({ code: 'not_found', status: 404, message: `there is no queue ${queue}` });
   const unread = counts.groups.filter((row) => row.unread > 0);
-  const readers = unread.map((row) => `${row.group} has not read ${row.unread.toLocaleString('en-US')}`).join(', ');
+  const readers = unread
+    .map((row) => `${groupText(row.group)} has not read ${row.unread.toLocaleString('en-US')}`)
+    .join(', ');
   const size = `${count(counts.messages, 'message')} in ${count(counts.partitions, 'lane')}`;
   const others = new Set(counts.readers?.map((row) => row.queue));
   const linked = others.size === 0 ? '' : `; its messages also disappear from ${[...others].join(', ')}`;

@@ -36,7 +36,7 @@ export function ofGroup({
   paused,
   pausedAt,
 }: GroupRow): Concern[] {
-  const command = `lanemq lanes ${escapeWord(queueName)} --group ${escapeWord(name)}`;
+  const command = `lanemq lanes ${escapeWord(queueName)}${name === defaultGroupName ? '' : ` --group ${escapeWord(name)}`}`;
   const place = `${groupText(name) === name ? 'group' : 'the'} ${groupText(name)} on ${queueName}`;
   if (paused) return [{ concern: `${place} is paused since ${pausedAt}`, command }];
   const failures = failing === null ? [] : [{ concern: failing.text, command }];

@@ -2,13 +2,21 @@
 
 import type { PauseTerms, QueueBuilder, SeekTarget } from '@lanemq/client';
 import type { FlagFacts } from '../arguments.ts';
-import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
+import {
+  type Call,
+  callCommand,
+  destroyFlags,
+  groupFlag,
+  isWanted,
+  laneOperand,
+  queueOperand,
+  requiredGroupFlag,
+} from '../call.ts';
 import { count, groupText } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 import { accountFlag, flaggedAccount } from './accounts.ts';
 
-const requiredGroup = { ...groupFlag, required: true };
 const optionalGroup = { ...groupFlag, meaning: 'Consumer group. Default: the default group.' };
 const groupOf = (given: Call['given']): string => given.text('--group') ?? '__QUEUE_MODE__';
 const requiredLane = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
@@ -95,7 +103,7 @@ export const seek = callCommand({
   details: 'Shows how many messages are replayed and skipped. Skipping unread messages requires confirmation or --yes.',
   operands: [queueOperand, laneOperand],
   flags: [
-    requiredGroup,
+    requiredGroupFlag,
     {
       flag: '--to',
       value: 'place',

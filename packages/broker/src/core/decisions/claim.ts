@@ -312,7 +312,10 @@ export class Claimer {
     if (leaseStamp === 0 || attemptOffset !== offset) return;
     const message = { pid, subscription, offset };
     if (!keepsFailures(this.#context, this.#subscription.queue, message)) return;
-    logFailure(this.#context, message, 0, { attempt, error: 'the lease expired without an ack' });
+    const error = this.#subscription.queue.isTaskQueue
+      ? 'its worker crashed or froze'
+      : 'the lease expired without an ack';
+    logFailure(this.#context, message, 0, { attempt, error });
   }
 
   #write(): void {

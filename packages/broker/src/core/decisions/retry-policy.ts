@@ -9,7 +9,7 @@
  * Nothing is written when a lease ends. The wait of its message then follows from the row: from the lease in it and the
  * time at which that lease ended.
  */
-import { limits } from '@lanemq/protocol';
+import { counted, limits } from '@lanemq/protocol';
 import type { CursorRecord } from '../record-kinds.ts';
 import { type CursorTable, claimBit } from '../state/cursor-table.ts';
 import { type Queue, usPerMs } from '../state/queue.ts';
@@ -138,6 +138,11 @@ export function nextAttempt(record: CursorRecord, offset: number, backoff: boole
 
 /** Why a pop gives up the message that the cursor counts for. */
 export function givenUpText(queue: Queue, record: CursorRecord): string {
+  if (queue.isTaskQueue) {
+    const limit = queue.deliveriesMax > 0 ? ` (maxDeliveries ${queue.deliveriesMax})` : '';
+    const cause = record.leaseStamp !== 0 ? ': its worker crashed or froze' : '';
+    return `the job did not finish in ${counted(record.attemptCount, 'run')}${limit}${cause}`;
+  }
   const delivered = `delivered ${record.attemptCount} times without being settled`;
   if (queue.deliveriesMax === 0) {
     return `${delivered}: ${record.lostCount} leases ended without an ack, perhaps because the message crashes its consumers`;
@@ -148,5 +153,6 @@ export function givenUpText(queue: Queue, record: CursorRecord): string {
 
 /** True for a text of `givenUpText`. A stored dead letter has nothing else that tells it from a worker's failure. */
 export function isGivenUpText(error: string): boolean {
+  if (/^the job did not finish in [\d,]+ runs?\b/.test(error)) return true;
   return /^delivered \d+ times without being settled(: \d+ leases ended| \(maxDeliveries \d+\): )/.test(error);
 }

@@ -90,7 +90,7 @@ class Acks:
 
     def close(self) -> None:
         if self._sender is not None:
-            log.error("%d acks did not reach the broker, so their messages will be delivered again", len(self))
+            log.error("%d outcomes did not reach the broker, so that work will run again", len(self))
             self._sender.cancel()
 
     async def _send_all(self) -> None:
@@ -173,7 +173,7 @@ def _shortened(entry: _Entry) -> _Entry:
 
 def _report(message: Message, ack: Ack, row: dict[str, Any]) -> None:
     if not row["success"] and (ack.status != "retry" or ack.waits):
-        log.warning("the ack of %s failed, so it may run again: %s", message, row["error"])
+        log.warning("the outcome of %s was not stored, so it may run again: %s", message, row["error"])
     if not row.get("cancelled") and row.get("resultError"):
         log.error("the result of %s was not stored: %s", message, row["resultError"])
     if ack.is_continuation:

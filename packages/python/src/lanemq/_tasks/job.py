@@ -62,7 +62,7 @@ class Job(StepCalls):
             await store_result_hint(self, JobLog(self, self._appender), result)
 
     def __repr__(self) -> str:
-        return f"task {self.task!r} (job {self.id} in partition {self.partition!r} of queue {self.queue!r})"
+        return f"task {self.task!r} (job {self.id} in lane {self.partition!r} of queue {self.queue!r})"
 
 
 def current_job() -> Job | None:
