@@ -12,7 +12,7 @@ import { shareClass } from '../values/classes.ts';
 import { encode } from '../values/encoder.ts';
 import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
-import { checkOptions } from '../values/options.ts';
+import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
 import { andThen, type CallOrder } from './call-order.ts';
 import { successorHeaders } from './current-job.ts';
@@ -87,14 +87,15 @@ export interface Job extends Steps {
 
 export type Handler<Args, Returned> = (args: Args, job: Job) => Returned | PromiseLike<Returned>;
 
-/** A job that was dead-lettered. */
+/** A job that was dead-lettered, or for `app.onFailure` one that has expired. */
 export interface Failure<Args = unknown> {
   readonly id: string;
+  /** Empty if the message names no task. */
   readonly task: string;
   readonly account: string | null;
-  /** The job's JSON as it is, if the schema refuses it. */
+  /** The job's JSON as it is, if the schema refuses it or the task is unknown. */
   readonly args: Args;
-  /** The text of the dead letter. */
+  /** The text of the dead letter, or `the job has expired`. */
   readonly error: string;
   readonly failedAt: Date;
 }
@@ -104,6 +105,14 @@ type ErrorClass = abstract new (...args: never[]) => Error;
 export interface RunOptions {
   /** Default: as set on the queue, or else 20, which takes about a quarter of an hour. */
   readonly retries?: number;
+  /**
+   * A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
+   *
+   * Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds, and
+   * the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs. The broker itself stops
+   * at 10, unless the queue has `maxDeliveries`.
+   */
+  readonly maxCrashes?: number;
   /** The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s. */
   readonly backoff?: Duration;
   /** The longest delay, also among the queue's. Without it, doubling ends at a minute. */
@@ -135,6 +144,12 @@ export interface RunOptions {
 export interface TaskOptions<Args, Input = Args> extends RunOptions, JobDefaults<JobKey | ((args: Args) => JobKey)> {
   /** Identifies the task in its queue. */
   readonly name: string;
+  /**
+   * Jobs that were enqueued under these names run this task too. Its schedules and cron job replace those of these names.
+   *
+   * Keys include the name, so a new job is no duplicate of one with a former name, and `find` does not see those.
+   */
+  readonly formerNames?: readonly string[];
   /**
    * A Standard Schema, such as one of Zod or Valibot, or `typed<T>()`. It checks the JSON of the arguments.
    *
@@ -221,6 +236,7 @@ export interface Runnable {
   readonly declaration: Declaration;
   readonly handler: Handler<unknown, unknown>;
   readonly retries: number | undefined;
+  readonly maxCrashes: number;
   readonly backoffMs: number | undefined;
   readonly maxBackoffMs: number | undefined;
   readonly retryOn: RunOptions['retryOn'];
@@ -240,8 +256,26 @@ const jobOptionNames = ['key', 'delay', 'account', 'lane', 'retries', 'backoff',
 /** The transactionId of a call that joins a unique job then names that job. */
 const aliasHeaders = { [jobHeaders.uniqueAlias]: '1' };
 
-export const runOptionNames = ['retries', 'backoff', 'maxBackoff', 'retryOn', 'caughtErrors', 'timeout', 'runIn'];
-export const taskOptionNames = ['name', 'input', 'output', 'account', 'lane', ...defaultNames, ...runOptionNames];
+export const runOptionNames = [
+  'retries',
+  'maxCrashes',
+  'backoff',
+  'maxBackoff',
+  'retryOn',
+  'caughtErrors',
+  'timeout',
+  'runIn',
+];
+export const taskOptionNames = [
+  'name',
+  'formerNames',
+  'input',
+  'output',
+  'account',
+  'lane',
+  ...defaultNames,
+  ...runOptionNames,
+];
 
 /** @internal */
 export function runnableOf(options: Declaration, handler: Runnable['handler']): Runnable {
@@ -268,6 +302,7 @@ export function runnableOf(options: Declaration, handler: Runnable['handler']): 
     declaration: options,
     handler,
     retries,
+    maxCrashes: wholeNumber('maxCrashes', options.maxCrashes ?? 3, 1),
     backoffMs,
     maxBackoffMs,
     retryOn,
@@ -293,6 +328,9 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     if (typeof options?.name !== 'string' || options.name === '') throw new TypeError('a task needs a name');
     const { name, input, output, account, lane } = options;
     checkOptions(`task ${name}`, options, taskOptionNames);
+    const { formerNames = [] } = options;
+    if (!Array.isArray(formerNames) || formerNames.some((each) => typeof each !== 'string' || each === ''))
+      throw new TypeError(`task ${name}: formerNames must be a list of names`);
     if (typeof options.expires === 'object') throw new TypeError(`task ${name}: expires must be a duration`);
     // Refuses a bad default now, not at the first job.
     new EncodedOptions(options, {});
@@ -392,10 +430,11 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
    */
   async find(key: JobKey, options: Pick<EnqueueOptions, 'account' | 'lane'> = {}): Promise<JobRef<Result> | null> {
     checkOptions('find()', options, ['account', 'lane']);
+    const given = this.#withDefaultAccount(options);
     const [account, lane] = (['account', 'lane'] as const).map((option) => {
-      if (options[option] == null && this.declaration[option] !== undefined)
+      if (given[option] == null && this.declaration[option] !== undefined)
         throw new TypeError(`find() needs the ${option}, since task ${this.name} declares one`);
-      return this.#nameOf(option, options[option], undefined);
+      return this.#nameOf(option, given[option], undefined);
     });
     const { app, name } = this.queue;
     const prefix = escapeAccount(account) + separator;
@@ -413,19 +452,35 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       const [key, time] = [scheduleKey(this.name, id), timeOf(options)];
       const { cron: _cron, timeZone: _timeZone, every: _every, coalesce = true, ...own } = options;
       const job = await this.#check(input, own, { timerKey: key });
-      return await putTimer(this.queue.app.client, this.queue, key, timerJobOf(job, key, coalesce), time);
+      const next = await putTimer(this.queue.app.client, this.queue, key, timerJobOf(job, key, coalesce), time);
+      await this.#removeSchedules(this.declaration.formerNames ?? [], id);
+      return next;
     });
   }
 
   /** False if there was no such schedule. A run that is enqueued already stays. */
   async unschedule(id: JobKey, ...none: []): Promise<boolean> {
     if (none.length > 0) throw new TypeError('unschedule() takes only an ID, which names one schedule in all accounts');
-    return await this.queue.app.calls.track(() => removeTimer(this.queue, scheduleKey(this.name, id)));
+    const names = [this.name, ...(this.declaration.formerNames ?? [])];
+    return await this.queue.app.calls.track(() => this.#removeSchedules(names, id));
+  }
+
+  async #removeSchedules(names: readonly string[], id: JobKey): Promise<boolean> {
+    return (await Promise.all(names.map((name) => removeTimer(this.queue, scheduleKey(name, id))))).includes(true);
   }
 
   /** @internal */
   async timerJob(timerKey: string, input: Input, options: EnqueueOptions, coalesce: boolean): Promise<TimerJob> {
     return timerJobOf(await this.#check(input, options, { timerKey }), timerKey, coalesce);
+  }
+
+  /** The runs of a cron job keep one account, or they would have several lanes, and could overlap. */
+  #withDefaultAccount(options: EnqueueOptions): EnqueueOptions {
+    const { app, crons } = this.queue;
+    if (!app.defaultAccount || options.account !== undefined || this.declaration.account || crons.has(this.name))
+      return options;
+    const account = app.defaultAccount();
+    return account == null ? options : { ...options, account };
   }
 
   #hasLane(options: EnqueueOptions): boolean {
@@ -440,8 +495,10 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const hasLane = this.#hasLane(options);
     const key = options.key === undefined ? undefined : keyText('a deduplication key', options.key);
     const [json, checking] = this.#encode(input);
-    const placed = andThen(this.#build(json, checking, options, route, encoded, hasLane), (built) =>
-      key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
+    const placed = andThen(
+      this.#build(json, checking, this.#withDefaultAccount(options), route, encoded, hasLane),
+      (built) =>
+        key === undefined || built.address.key.includes(separator) ? built : this.#withPlainKey(built, key, route),
     );
     const job = andThen(placed, (each) =>
       andThen(this.queue.requireEncryption(Boolean(route.outboxUntil)), () => each),

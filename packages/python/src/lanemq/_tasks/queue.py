@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections import ChainMap
+from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, Concatenate, Protocol, Unpack, overload
@@ -71,6 +72,7 @@ class Queue:
         self.app = app
         self.name = name
         self.tasks: dict[str, Task[..., Any]] = {}
+        self._by_former_name: dict[str, Task[..., Any]] = {}
         self._options: dict[str, Any] = {}
         self._crons: dict[str, CronJob] = {}
         """By task."""
@@ -104,6 +106,13 @@ class Queue:
 
         If an annotation uses a name that is imported under `if TYPE_CHECKING`, the SDK runs that import when the task
         is first used. If it fails, the annotation counts as `Any`.
+
+        If an argument is a dataclass, its `__post_init__` runs again at `enqueue` and before each run. So it must not
+        depend on something that a run destroys, such as a temporary file.
+
+        If a job catches the error of an `asyncio.gather` and succeeds, its other coroutines go on; a `TaskGroup` avoids
+        that. If several jobs await one asyncio task, such as one that fills a cache, wrap that task in
+        `asyncio.shield`, so that one job's failure does not cancel it for all.
 
         If TypeScript enqueues to the same lanes, build their names from strings and integers. Python writes a float as
         `1.0` where JavaScript writes `1`, which would be two lanes.
@@ -160,11 +169,21 @@ class Queue:
         task._has_handler = has_handler
         if has_handler:
             self._refuse_if_overlooked(f"the task {task.name!r}", is_task=True)
-        if task.name in self.tasks:
-            raise ValueError(f"queue {self.name!r} already has a task {task.name!r}: give one of them another name")
-        self.tasks[task.name] = task
+        self._register(task)
         self._has_account_tasks |= "account" in options
         return task
+
+    def _register(self, task: Task[..., Any]) -> None:
+        names = [task.name, *task._former_names]
+        if taken := [name for name in names if name in self._by_name or names.count(name) > 1]:
+            raise ValueError(f"queue {self.name!r} already has a task {taken[0]!r}: give one of them another name")
+        self.tasks[task.name] = task
+        self._by_former_name |= dict.fromkeys(task._former_names, task)
+
+    @property
+    def _by_name(self) -> Mapping[str, Task[..., Any]]:
+        """The tasks by their names and former names."""
+        return ChainMap(self.tasks, self._by_former_name) if self._by_former_name else self.tasks
 
     def _refuse_if_overlooked(self, what: str, *, is_task: bool = False) -> None:
         """A running worker finds a new task in one of its queues, but no new queue, option or other declaration."""

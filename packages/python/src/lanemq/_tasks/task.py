@@ -65,7 +65,7 @@ from .._values.job_options import (
 from . import outbox
 from .errors import Failure
 from .find_job import find_job, lane_of_unique, stored_task
-from .job import Job, current_job, without_own_options
+from .job import Job, running_job, without_own_options
 from .job_ref import JobRef
 from .retry_policy import RetryPolicy
 from .schedules import Cron, Every, headers_of_runs, put_timer, remove_timer, schedule_key
@@ -96,6 +96,13 @@ class RunOptions(TypedDict, total=False):
 
     retries: int
     """Default: as set on the queue, or else 20, which takes about a quarter of an hour."""
+    max_crashes: int
+    """A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
+
+    Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds,
+    and the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs. The broker itself
+    stops at 10, unless the queue has `maxDeliveries`.
+    """
     backoff: Duration
     """The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s."""
     max_backoff: Duration
@@ -116,6 +123,11 @@ class RunOptions(TypedDict, total=False):
 class TaskOptions(RunOptions, JobDefaults, total=False):
     name: str
     """Identifies the task in its queue. Default: the function's name."""
+    former_names: Sequence[str]
+    """Jobs that were enqueued under these names run this task too. Its schedules and cron job replace those.
+
+    Keys include the name, so a new job is no duplicate of one with a former name, and `find` does not see those.
+    """
     account: str
     """A format string over the arguments, such as `{customer}`. Accounts share the workers fairly."""
     lane: str
@@ -131,6 +143,9 @@ class Task[**P, R]:
         self.queue = queue
         self.function = function
         self.name = options.get("name") or function.__name__
+        self._former_names = former = options.get("former_names", ())
+        if not isinstance(former, list | tuple) or not all(each and isinstance(each, str) for each in former):
+            raise TypeError(f"task {self.name!r}: former_names must be a list of names")
         self._options = options
         self._handler = TaskHandler(self, function, options)
         self._has_handler = True
@@ -138,13 +153,15 @@ class Task[**P, R]:
         self._templates = {"account": options.get("account"), "lane": options.get("lane")}
         parameters = parameters_of(function)
         for each in parameters.values():
-            if each.kind not in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY):
+            if each.kind not in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY, each.VAR_KEYWORD):
                 raise TypeError(f"task {self.name!r}: arguments are sent by name, so it cannot have {each}")
         self._defaults = {
             name: value for name in JobDefaults.__annotations__ if (value := options.get(name)) is not None
         }
         keys = check_defaults(self._defaults)
         refuse_constants(self.name, [*keys, *self._templates.values()], parameters)
+        if any(each.kind is each.VAR_KEYWORD for each in parameters.values()):
+            return  # A format string may then name any argument.
         for key in keys:
             if unknown := template_fields(key) - set(parameters):
                 raise ValueError(f"task {self.name!r} has no argument {min(unknown)!r} for its key")
@@ -161,7 +178,7 @@ class Task[**P, R]:
         check_options(options, RunOptions.__annotations__)
         if function is None:
             return lambda function: self.handler(function, **options)  # type: ignore[call-overload]
-        if self._has_handler and not _is_redefinition(function, self._handler.function):
+        if self._has_handler and not is_redefinition(function, self._handler.function):
             raise ValueError(f"task {self.name!r} already has a handler")
         self.queue._refuse_if_overlooked(f"the handler of task {self.name!r}", is_task=True)
         self._handler = TaskHandler(self, function, {**self._options, **options})
@@ -170,7 +187,7 @@ class Task[**P, R]:
 
     def on_failure[F: Callable[[Failure], object]](self, function: F, /) -> F:
         """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
-        if self._on_failure is not None and not _is_redefinition(function, self._on_failure):
+        if self._on_failure is not None and not is_redefinition(function, self._on_failure):
             raise ValueError(f"task {self.name!r} already has an on_failure handler")
         check_failure_handler(function)
         self.queue._refuse_if_overlooked(f"the failure handler of task {self.name!r}")
@@ -254,7 +271,12 @@ class Task[**P, R]:
 
     async def aunschedule(self, schedule_id: Key) -> bool:
         """False if there was no such schedule. A run that is enqueued already stays."""
-        return await remove_timer(self.queue.app.client, self.queue.name, schedule_key(self.name, schedule_id))
+        return await self._remove_schedules([self.name, *self._former_names], schedule_id)
+
+    async def _remove_schedules(self, names: Sequence[str], schedule_id: Key) -> bool:
+        client, keys = self.queue.app.client, [schedule_key(name, schedule_id) for name in names]
+        removed = [await remove_timer(client, self.queue.name, key) for key in keys]
+        return any(removed)
 
     def unschedule(self, schedule_id: Key) -> bool:
         return run_blocking(self.aunschedule(schedule_id))
@@ -262,6 +284,7 @@ class Task[**P, R]:
     async def afind(self, key: Key, *, account: Key | None = None, lane: Key | None = None) -> JobRef[R] | None:
         """The job of a `unique`, `debounce` or idempotency key: the unfinished one, or else the newest that is kept."""
         names: dict[str, str | None] = {}
+        account = self._default_account() if account is None else account
         for option, given in (("account", account), ("lane", lane)):
             if given is None and template_fields(self._templates[option]):
                 raise TypeError(f"find() needs the {option}, since task {self.name!r} declares one")
@@ -283,6 +306,13 @@ class Task[**P, R]:
     def _arguments_by_name(self, named: dict[str, Any]) -> dict[str, Any]:
         """The arguments as the application's function receives them."""
         return self._signature.defaults | named
+
+    def _default_account(self) -> str | None:
+        """The runs of a cron job keep one account, or they would have several lanes, and could overlap."""
+        choose = self.queue.app._default_account
+        if choose is None or self._templates["account"] is not None or self.name in self.queue._crons:
+            return None
+        return None if (account := choose()) is None else key_text("the account", account)
 
     def _id_of(self, job: Job) -> str:
         """The ID that the application got from `enqueue`."""
@@ -353,7 +383,7 @@ async def push_jobs(client: Client, jobs: Sequence[PreparedJob[Any]]) -> None:
 
 async def _push_job(client: Client, job: PreparedJob[Any]) -> None:
     """If its key is escaped, release 0.7 or an app with fewer tasks may have enqueued it with the plain one."""
-    running = current_job.get()
+    running = running_job.get()
     is_running = running and (running.queue, (running.partition, running.key)) == (job.queue, job._plain_place)
     if (
         job._plain_place
@@ -426,19 +456,23 @@ class Enqueuer[**P, R]:
         return job
 
     async def aschedule(self, schedule_id: Key, when: Cron | Every, /, *args: P.args, **kwargs: P.kwargs) -> datetime:
-        key = schedule_key(self._task.name, schedule_id)
         given = {"database": self._database, "key": self._key, "delay": self._delay}
         given |= {name: self._options.get(name) for name in ("unique", "debounce")}
         if unfit := [name for name, value in given.items() if value is not None]:
             raise TypeError(f"a schedule takes no {unfit[0]}, which is for a single job")
-        return await self._schedule(key, when, args, kwargs)
+        return await self._schedule(schedule_id, when, args, kwargs)
 
     def schedule(self, schedule_id: Key, when: Cron | Every, /, *args: P.args, **kwargs: P.kwargs) -> datetime:
         return run_blocking(self.aschedule(schedule_id, when, *args, **kwargs))
 
-    async def _schedule(self, key: str, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]) -> datetime:
+    async def _schedule(
+        self, schedule_id: Key, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> datetime:
+        key = schedule_key(self._task.name, schedule_id)
         queue, job = self._task.queue, self._timer_job(key, when, args, kwargs)
-        return await put_timer(queue.app.client, key, job, when, is_spread=bool(queue._options.get("spread")))
+        next_run = await put_timer(queue.app.client, key, job, when, is_spread=bool(queue._options.get("spread")))
+        await self._task._remove_schedules(self._task._former_names, schedule_id)
+        return next_run
 
     def _timer_job(self, key: str, when: Cron | Every, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Push:
         if isinstance(self._options.get("expires"), datetime):
@@ -488,13 +522,15 @@ class Enqueuer[**P, R]:
 
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any], timer_key: str | None = None) -> PreparedJob[R]:
         task = self._task
+        if self._account is None and (account := task._default_account()) is not None:
+            return replace(self, _account=account)._build(args, kwargs, timer_key)
         named = task._signature.bind(args, kwargs)
         payload = task._signature.encode_job(named)
         if self._key is not None and not name_text(self._key):
             raise ValueError("a deduplication key cannot be empty")
         headers, delay = self._encode_options(named)
         self._refuse_placeholders(named, timer_key)
-        partition, key = self._place(named, headers, None, timer_key, task.queue.tasks)
+        partition, key = self._place(named, headers, None, timer_key, task.queue._by_name)
         until = 0 if self._database is None else int(time.time()) + task.queue._forget_seconds
         address = JobAddress(task.queue.name, partition, key, until)
         job: PreparedJob[R] = PreparedJob(
@@ -512,7 +548,7 @@ class Enqueuer[**P, R]:
         job.headers.update(self._headers)
         if timer_key is None:
             job.headers[TASK_QUEUE_HEADER] = "1"
-        running = current_job.get()
+        running = running_job.get()
         if running and running._id and (running.queue, running.partition, running.key) == address[:3]:
             job.headers[FOLLOWS_HEADER] = running._id
         if self._key is not None and UNIQUE_HEADER not in headers:
@@ -530,7 +566,7 @@ class Enqueuer[**P, R]:
         return job
 
 
-def _is_redefinition(new: Callable[..., Any], old: Callable[..., Any]) -> bool:
+def is_redefinition(new: Callable[..., Any], old: Callable[..., Any]) -> bool:
     """An application factory that runs again, as in tests, supplies the same code with new dependencies."""
     new_code, old_code = (getattr(inspect.unwrap(getattr(each, "func", each)), "__code__", None) for each in (new, old))
     return new_code is not None and new_code is old_code
@@ -572,6 +608,9 @@ class TaskHandler(Handler):
         if not isinstance(retries, int) or retries < 0 or self.timeout == 0:
             raise ValueError(f"task {task.name!r}: retries must be a whole number from 0, and a timeout above 0")
         self.retry_policy = RetryPolicy(options.get("retries"), options.get("backoff"), options.get("max_backoff"))
+        self.max_crashes = options.get("max_crashes", 3)
+        if type(self.max_crashes) is not int or self.max_crashes < 1:
+            raise ValueError(f"task {task.name!r}: max_crashes must be a whole number from 1")
 
     @functools.cached_property
     def _argument_names(self) -> list[str]:
@@ -588,6 +627,16 @@ class TaskHandler(Handler):
         """Raises TypeError if the function does not take the arguments that the task declares."""
         signature = inspect.Signature(list(parameters_of(self.function).values()))
         signature.bind(*[None] * self._takes_job, **dict.fromkeys(self._argument_names))
+
+    async def check_crashes(self, message: Message) -> Ack | None:
+        """The ack of a job that must not run again."""
+        if message.attempt <= self.max_crashes:
+            return None
+        crashes = await self.retry_policy.crashes_of(self.task.queue.app.client._transport, message)
+        if crashes < self.max_crashes:
+            return None
+        runs = "1 run" if crashes == 1 else f"{crashes} runs"
+        return Ack("dlq", f"its worker crashed or froze in {runs}, the limit of the task's max_crashes")
 
     def timeout_of(self, message: Message) -> float | None:
         given = message.headers.get(TIMEOUT_HEADER)
@@ -617,7 +666,7 @@ class TaskHandler(Handler):
         if self.function is not self.task.function:
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named
-        current_job.set(message)
+        running_job.set(message)
         message._encode_own_result = signature.encode_own_result
         return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import logging
 import math
 import re
 from collections import Counter
@@ -32,9 +33,11 @@ from .._values.job_options import run_options_fault
 from .child_sweep import ChildSweep
 from .crons import Crons
 from .declarations import check_kind, declare_crons, declare_options
-from .failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
+from .expired_jobs import EXPIRY_TASK
+from .failures import QUEUE_SUFFIX, TASK_SUFFIX, WHOLE_APP, Sweeper, failure_task
 from .health_server import Page, serve_pages
 from .heartbeat import Heartbeat
+from .job_lines import JobOutcome, job_log, log_finished
 from .late_jobs import LateJobs
 from .metrics import CONTENT_TYPE, Metrics, TaskKey
 from .orphans import killing_orphans
@@ -101,7 +104,7 @@ class Worker(Consumer):
         wanted = None if queues is None else [queues] if isinstance(queues, str) else list(dict.fromkeys(queues))
         app._before_worker(wanted or ())
         # By default, `logging.config` disables every logger that exists, and the worker would fail without a word.
-        log.disabled = False
+        log.disabled = job_log.disabled = False
         served = [name for name, queue in app.queues.items() if _handled_tasks(queue)]
         names = served if wanted is None else wanted
         if not names:
@@ -133,7 +136,7 @@ class Worker(Consumer):
         self._crons = Crons(app, seconds(unknown_task_wait))
         self._sweeps: list[asyncio.Task[None]] = []
         tasks = [task for queue in self._queues.values() for task in _handled_tasks(queue)]
-        self._metrics = Metrics((task.queue.name, task.name) for task in tasks)
+        self._metrics = Metrics((queue.name, name) for queue in self._queues.values() for name in _handled_names(queue))
         self._heartbeat = Heartbeat(
             transport,
             self._slots,
@@ -173,9 +176,10 @@ class Worker(Consumer):
         """What the worker reads only when it is created."""
         queues = [each for name, each in self._app.queues.items() if self._serves_all or name in self._queues]
         tasks = [task for queue in queues for task in queue.tasks.values()]
-        return {f"queue {task.queue.name!r}" for task in tasks if task._has_handler} | {
-            f"the failure handler of task {task.name!r}" for task in tasks if task._on_failure
-        }
+        handlers = {f"the failure handler of task {task.name!r}" for task in tasks if task._on_failure}
+        if self._app._on_failure:
+            handlers.add("the failure handler of the app")
+        return {f"queue {task.queue.name!r}" for task in tasks if task._has_handler} | handlers
 
     def _start(self) -> Future[None]:
         if late := self._declarations() - self._declared:
@@ -186,17 +190,21 @@ class Worker(Consumer):
         return ended
 
     def _add_failure_queue(self, queue: Queue) -> None:
-        handlers = {task: task._on_failure for task in queue.tasks.values() if task._on_failure is not None}
+        handlers = {name: task._on_failure for name, task in queue._by_name.items() if task._on_failure is not None}
+        if queue.app._on_failure is not None:
+            handlers[WHOLE_APP] = queue.app._on_failure
         if not handlers:
             return
         failures = Queue(queue.app, queue.name + QUEUE_SUFFIX)
         if failures.name in queue.app.queues:
             failures._options = queue.app.queues[failures.name]._options
-        for task, handler in handlers.items():
-            failures.task(name=task.name + TASK_SUFFIX)(failure_task(task, handler))
+        for name, handler in handlers.items():
+            failures.task(name=name + TASK_SUFFIX)(failure_task(queue, handler))
+        if WHOLE_APP in handlers:
+            failures.task(name=EXPIRY_TASK)(failure_task(queue, handlers[WHOLE_APP]))
         self._queues[failures.name] = failures
         self._failure_queues.add(failures.name)
-        self._sweepers[queue.name] = Sweeper(queue, [task.name for task in handlers])
+        self._sweepers[queue.name] = Sweeper(queue, list(handlers))
 
     def _run(self, exit_process: Callable[[int], object]) -> None:
         with killing_orphans():
@@ -225,7 +233,7 @@ class Worker(Consumer):
         name = message.task
         if name is None:
             return Ack("dlq", 'not a job: the payload must be {"task": NAME, "args": {...}}')
-        task = self._queues[message.queue].tasks.get(name)
+        task = self._queues[message.queue]._by_name.get(name)
         if task is not None and task._has_handler:
             if fault := run_options_fault(message.headers):
                 return Ack("dlq", fault)
@@ -251,6 +259,7 @@ class Worker(Consumer):
         if ack is None and message.attempt > 1:
             assert isinstance(lane.handler, TaskHandler)
             message._wire["failures"] = await lane.handler.retry_policy.failures_of(self._transport, message)
+            ack = await lane.handler.check_crashes(message)
         if ack is None and message._stop_reason is None:
             super()._start_handler(lane, message)
         else:
@@ -267,9 +276,23 @@ class Worker(Consumer):
         if ack.waits:
             outcome = "suspended"
         has_timed_out = message._stop_reason == "timeout" and outcome != "succeeded"
-        self._metrics.observe((message.queue, handler.name), outcome, seconds, has_timed_out=has_timed_out)
+        self._metrics.observe((message.queue, str(message.task)), outcome, seconds, has_timed_out=has_timed_out)
+        message._run_seconds = seconds
+        if message._stop_reason == "cancelled":
+            self._log_finished(message, "cancelled")
+        elif outcome in ("succeeded", "dead"):
+            self._log_finished(message, "failed" if outcome == "dead" else "succeeded")
+
+    def _log_finished(self, job: Job, outcome: JobOutcome) -> None:
+        if job_log.isEnabledFor(logging.INFO) and not job._is_logged:
+            job._is_logged = True
+            task = self._queues[job.queue]._by_name.get(job.task or "")
+            log_finished(job, task._id_of(job) if task else job.id, outcome, job._run_seconds)
 
     def _dead_lettered(self, message: Message) -> None:
+        assert isinstance(message, Job)
+        # The job may have had no run, or `maxDeliveries` may have ended its retries.
+        self._log_finished(message, "failed")
         self._parents.dead_lettered(message)
         if message.queue in self._sweepers:
             self._sweepers[message.queue].wake()
@@ -313,7 +336,7 @@ class Worker(Consumer):
         return [
             {
                 "queue": name,
-                "tasks": [task.name for task in _handled_tasks(queue)],
+                "tasks": _handled_names(queue),
                 "crons": list(queue._crons),
                 "unknownTasks": self._unknown_jobs.sample(name),
                 "running": running[name],
@@ -360,8 +383,8 @@ class Worker(Consumer):
         stopped_before = monotonic() - _HUNG_SECONDS
         for lane in list(self._running.values()):
             message = lane.message
-            if message is not None and (not only_hung or (message._stopped_at or math.inf) < stopped_before):
-                counts[message.queue, lane.handler.name] += 1
+            if isinstance(message, Job) and (not only_hung or (message._stopped_at or math.inf) < stopped_before):
+                counts[message.queue, str(message.task)] += 1
         return counts
 
     def metrics(self) -> str:
@@ -399,6 +422,11 @@ class Worker(Consumer):
 
 def _handled_tasks(queue: Queue) -> list[Task[..., Any]]:
     return [task for task in queue.tasks.values() if task._has_handler]
+
+
+def _handled_names(queue: Queue) -> list[str]:
+    """Former names too."""
+    return [name for name, task in queue._by_name.items() if task._has_handler]
 
 
 def _memory_bytes(size: int | str) -> float:

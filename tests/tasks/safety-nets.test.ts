@@ -1,0 +1,285 @@
+/** What an operator relies on after a week in production. packages/python/tests/test_safety_nets.py has Python's cases. */
+import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { after, type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { App, currentJob, DeadLetter, RetryLater } from 'lanemq/tasks';
+import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
+import { VirtualTime } from '../client/virtual-time.ts';
+import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
+import { until } from '../support/clock.ts';
+
+const broker = await BrokerProcess.start();
+after(() => broker.dispose());
+
+function open(t: TestContext, options: object = {}) {
+  const app = new App({ url: broker.url, logger: null, ...options });
+  const workers: Worker[] = [];
+  t.after(() => Promise.all(workers.map((each) => each.stop())).then(() => app.close()));
+  const start = async (options?: WorkerOptions): Promise<Worker> => {
+    const worker = new Worker(app, options);
+    workers.push(worker);
+    await worker.start();
+    return worker;
+  };
+  return { app, start, name: `q${randomUUID().slice(0, 8)}` };
+}
+
+function lanemq(url: string, ...args: string[]): Promise<{ code: unknown; text: string }> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [brokerMain, ...args, '--url', url, '--output', 'table'], (error, out, err) =>
+      resolve({ code: error?.code ?? 0, text: out + err }),
+    );
+  });
+}
+
+test('a worker logs one line for each finished job, without its arguments', async (t) => {
+  const entries = [];
+  const logger = { info: (entry) => entry.event === 'job' && entries.push(entry), warn() {}, error() {} };
+  const { app, start, name } = open(t, { logger, structuredLogs: true });
+  const task = app.queue(name).task({ name: 'work', backoff: 1 }, async ({ does }, job) => {
+    if (does === 'retry' && job.attempt === 1) throw new Error('once');
+    if (does === 'fail') throw new DeadLetter('no');
+    if (does === 'wait') await until(() => job.progress(1) ?? job.signal.aborted, 'the job is cancelled');
+  });
+  const account = 'a "b"\noutcome=x\u2028';
+  const refs = [];
+  for (const does of ['retry', 'fail', 'wait']) refs.push(await task.enqueue({ does, pin: 'hush' }, { account }));
+  refs.push(await app.queue(name).declare({ name: 'gone' }).enqueue());
+  await start({ unknownTaskWait: 0 });
+  await until(async () => (await refs[2].status()).progress === 1, 'the job runs');
+  await refs[2].cancel();
+  await until(() => entries.length === 4, 'all jobs are logged');
+  const [first, ...others] = refs.map(({ id }) => entries.find((entry) => entry.id === id));
+  const { message, durationMs, ...fields } = first;
+  const { id } = refs[0];
+  assert.deepEqual(fields, { event: 'job', id, queue: name, task: 'work', account, outcome: 'succeeded', attempt: 2 });
+  const names = String.raw`queue=${name} task=work account="a \"b\"\noutcome=x\u2028"`;
+  assert.equal(
+    message,
+    `lanemq: job finished: outcome=succeeded ${names} attempt=2 duration_ms=${durationMs} id=${id}`,
+  );
+  assert.deepEqual(
+    others.map(({ task, outcome }) => `${task} ${outcome}`),
+    ['work failed', 'work cancelled', 'gone failed'],
+  );
+  assert.doesNotMatch(JSON.stringify(entries), /hush/);
+});
+
+test('a search that finds nothing says how long the queue keeps jobs', async (t) => {
+  const { app, start, name } = open(t);
+  const task = app.queue(name, { forgetAfter: '30d' }).task({ name: 'work' }, () => {});
+  await start();
+  const { ref } = await task.prepare();
+  const [list, one, failed] = await Promise.all(
+    [
+      ['--queue', name],
+      ['show', ref.id],
+      ['--queue', name, '--phase', 'failed'],
+    ].map((args) => lanemq(broker.url, 'jobs', ...args)),
+  );
+  for (const { text } of [list, one]) assert.match(text, new RegExp(`Finished jobs are kept for 30 days in ${name} `));
+  assert.equal(failed.text, 'no job matches\n');
+});
+
+test("the app's failure handler hears of a failed, an unknown and an expired job, and of a message that is none", async (t) => {
+  const { app, start, name } = open(t);
+  const [heard, own] = [[], []];
+  app.onFailure((failure) => heard.push(failure));
+  assert.throws(() => app.onFailure(() => {}), /already has a failure handler/);
+  const queue = app.queue(name);
+  const task = queue.task({ name: 'work' }, () => Promise.reject(new DeadLetter('no')));
+  task.onFailure(({ id }) => own.push(id));
+  const refs = [
+    await task.enqueue({ n: 1 }, { account: 'acme' }),
+    await queue.declare({ name: 'gone' }).enqueue({ n: 2 }),
+    await task.enqueue({ n: 3 }, { key: 'late', expires: new Date(1000) }),
+  ];
+  await app.client.queue(name).partition('_:plain').push('text');
+  await start({ unknownTaskWait: 0 });
+  await until(() => heard.length >= 4 && own.length > 0, 'the handlers have run');
+  const summary = ({ task, account, args, error }) => [task, account, args, error.split('\n')[0]];
+  assert.deepEqual(
+    refs.map((ref) => summary(heard.find(({ id }) => id === ref.id))),
+    [
+      ['work', 'acme', { n: 1 }, 'DeadLetter: no'],
+      ['gone', null, { n: 2 }, "no worker knows the task 'gone'"],
+      ['work', null, { n: 3 }, 'the job has expired'],
+    ],
+  );
+  assert.match(heard.find(({ task }) => task === '').error, /^not a job/);
+  assert.deepEqual(own, [refs[0].id]);
+});
+
+test('a heartbeat tells when a job has expired, and status --check when there is an alert', async (t) => {
+  const own = await BrokerProcess.pooled();
+  const { app, name } = open(t, { url: own.url });
+  t.after(() => own.dispose());
+  assert.equal((await lanemq(own.url, 'status', '--check')).code, 0);
+  const task = app.queue(name).declare({ name: 'work' });
+  const body = { id: 'w', name: 'w', slots: 1, queues: [{ queue: name, tasks: [], running: 0 }] };
+  const markOf = async () =>
+    (await app.client.jobs.request({ method: 'POST', path: '/api/v1/workers/heartbeat', body })).sweeps[0].expiryMark;
+  await task.enqueue();
+  assert.equal(await markOf(), undefined);
+  await task.enqueue({}, { expires: '1h' });
+  const mark = await markOf();
+  assert.equal(await markOf(), mark);
+  await task.enqueue({}, { expires: new Date(1000) });
+  await until(async () => (await markOf()) !== mark, 'the mark has changed');
+  await task.queue.pause();
+  const codes = await Promise.all(
+    [[], ['--check']].map(async (args) => (await lanemq(own.url, 'status', ...args)).code),
+  );
+  assert.deepEqual(codes, [0, 1]);
+});
+
+test('maxCrashes counts lost leases, and not the runs that ended in RetryLater', async (t) => {
+  const { app, start, name } = open(t);
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  assert.throws(() => queue.task({ name: 'bad', maxCrashes: 0 }, () => {}), /maxCrashes/);
+  const [once, twice] = [1, 2].map((maxCrashes) =>
+    queue.task({ name: `limit-${maxCrashes}`, maxCrashes, retries: 0 }, (_, job) =>
+      job.attempt < 4 ? Promise.reject(new RetryLater(100)) : 'done',
+    ),
+  );
+  await (await start()).stop();
+  const refs = [await once.enqueue(), await twice.enqueue()];
+  // A worker takes both jobs, and dies.
+  assert.equal((await app.client.queue(name).batch(2).partitions(2).pop()).length, 2);
+  await start();
+  await assert.rejects(refs[0].result(), /its worker crashed or froze in 1 run, the limit of the task's maxCrashes/);
+  assert.equal(await refs[1].result(), 'done');
+});
+
+test('refused connections end a call early, unless the app has retryAttempts', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${server.address().port}`;
+  await once(server.close(), 'close');
+  const waitedMs = async (options, call): Promise<number> => {
+    using time = new VirtualTime();
+    const task = open(t, { url, ...options })
+      .app.queue('jobs')
+      .declare({ name: 'work' });
+    await time.during(assert.rejects(call(task), { code: 'network', outcomeUnknown: false }));
+    return time.elapsedMs;
+  };
+  assert.equal(await waitedMs({}, (task) => task.enqueue()), 4500);
+  assert.equal(await waitedMs({}, (task) => task.queue.counts()), 4500);
+  assert.ok((await waitedMs({ retryAttempts: 5 }, (task) => task.enqueue())) >= 15_000);
+});
+
+test('the app gives the account of each job that names none, and currentJob the running job', async (t) => {
+  const customer = new AsyncLocalStorage();
+  const { app, start, name } = open(t, { account: () => customer.getStore() ?? currentJob()?.account });
+  const queue = app.queue(name);
+  const inner = queue.task({ name: 'inner' }, () => setImmediate().then(() => currentJob().id));
+  const outer = queue.task({ name: 'outer' }, async () => (await inner.enqueue()).id);
+  const declared = queue.declare({ name: 'declared', account: () => 'own' });
+  const cron = queue.cron('0 0 1 1 *', { name: 'cron' }, () => {});
+  const refs = await customer.run('acme', async () => {
+    await inner.schedule('daily', undefined, { every: '1d' });
+    const found = [await outer.enqueue(undefined, { key: 'k' }), await outer.find('k'), (await inner.prepare()).ref];
+    return [...found, await inner.enqueue(undefined, { account: 7 }), await declared.enqueue(), await cron.enqueue()];
+  });
+  refs.push(await inner.enqueue());
+  assert.deepEqual(
+    refs.map(({ account }) => account),
+    ['acme', 'acme', 'acme', '7', 'own', null, null],
+  );
+  assert.equal((await Array.fromAsync(queue.schedules({ account: 'acme' }))).length, 1);
+  await assert.rejects(
+    customer.run(Promise.resolve('acme'), () => inner.enqueue()),
+    /the account must be a string/,
+  );
+  await start();
+  const child = inner.job(await refs[0].result());
+  assert.deepEqual([child.account, await child.result(), currentJob()], ['acme', child.id, null]);
+});
+
+test('a task takes over the jobs, failures, schedules and cron job of its former names', async (t) => {
+  const [old, { app, start, name }] = [open(t), open(t)];
+  const before = old.app.queue(name).declare({ name: 'old' });
+  old.app.queue(name).cron('0 0 1 1 *', { name: 'old-cron' }, () => {});
+  await (await old.start()).stop();
+  const refs = [await before.enqueue({ fails: false }), await before.enqueue({ fails: true })];
+  for (const id of ['moved', 'removed']) await before.schedule(id, {}, { every: '1d' });
+  const [queue, failures] = [app.queue(name), []];
+  const task = queue
+    .task({ name: 'new', formerNames: ['old'] }, ({ fails }, job) =>
+      fails ? Promise.reject(new DeadLetter('no')) : job.task,
+    )
+    .onFailure(({ id }) => failures.push(id));
+  queue.cron('0 0 1 1 *', { name: 'new-cron', formerNames: ['old-cron'] }, () => {});
+  assert.throws(() => queue.declare({ name: 'old' }), /already has a task old/);
+  assert.throws(() => queue.declare({ name: 'other', formerNames: 'older' }), /must be a list/);
+  await task.schedule('moved', {}, { every: '1d' });
+  assert.equal(await task.unschedule('removed'), true);
+  await start();
+  assert.equal(await refs[0].result(), 'old');
+  await until(() => failures.includes(refs[1].id), 'the failure handler has run');
+  const { rows } = await app.client.jobs.request({ method: 'GET', path: `/api/v1/timers/${name}` });
+  assert.deepEqual(rows.map(({ timerKey }) => timerKey).sort(), ['new-cron', 'schedule:new:moved']);
+});
+
+test('a SuppressedError shows the error of the body, and that of the cleanup', async (t) => {
+  const { app, start, name } = open(t);
+  const work = (): never => {
+    using _file = {
+      [Symbol.dispose]() {
+        throw new RangeError('cannot close');
+      },
+    };
+    throw new Error('cannot write', { cause: new Error('disk full') });
+  };
+  const ref = await app.queue(name).task({ name: 'work', retries: 0 }, work).enqueue();
+  await start();
+  await assert.rejects(ref.result());
+  const lines = (await ref.status()).error.split('\n').filter((line) => !/^\s+at /.test(line));
+  assert.deepEqual(lines, [
+    'Error: cannot write',
+    'Caused by: Error: disk full',
+    'Then, during cleanup: RangeError: cannot close',
+  ]);
+  const plain = app.client.queue(`${name}-plain`);
+  await plain.configure({ retryLimit: 0 });
+  await plain.push(1);
+  await plain.each().limit(1).consume(work);
+  const [{ errorMessage }] = (await plain.dlq().get()).messages;
+  assert.equal(errorMessage, 'cannot write: disk full; then, during cleanup: cannot close');
+});
+
+test('the logs, errors and commands of tasks use the words of tasks', async (t) => {
+  const lines: string[] = [];
+  const note = (line: string): number => lines.push(line);
+  const { app, start, name } = open(t, { logger: { info: note, warn: note, error: note } });
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  const task = queue.task({ name: 'work' }, () => Promise.reject(new DeadLetter('no')));
+  await (await start()).stop();
+  const ref = await task.enqueue();
+  // A worker takes the job, and dies.
+  await app.client.queue(name).pop();
+  const worker = await start();
+  await assert.rejects(ref.result());
+  await worker.stop();
+  await task.enqueue();
+  const commands = [
+    ['jobs', 'show', ref.id],
+    ['delete', name, '--dry-run'],
+    ['pause', '--help'],
+    ['configure', name],
+  ];
+  const [show, deletion, help, options] = await Promise.all(commands.map((args) => lanemq(broker.url, ...args)));
+  assert.match(show.text, /attempt 1 failed: its worker crashed or froze/);
+  assert.match(lines.join('\n'), / in lane _:\S+ of queue /);
+  assert.match(deletion.text, /default group has not read 1/);
+  assert.doesNotMatch([...lines, show.text, deletion.text].join('\n'), /__QUEUE_MODE__|partition|\back\b/);
+  assert.doesNotMatch(help.text, /__QUEUE_MODE__/);
+  assert.match(options.text, /^retryLimit +20$/m);
+  assert.doesNotMatch(options.text, /immediate/);
+});
