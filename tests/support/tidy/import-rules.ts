@@ -281,7 +281,7 @@ function relativeFault(tree: Tree, path: string, part: string, allowed: Part, sp
 
 function packageFault(part: string, allowed: Part, specifier: string): string | null {
   if (specifier.startsWith('node:')) {
-    if (allowed.host) return null;
+    if (allowed.host || allowed.packages.includes(specifier)) return null;
     return `${part} has no host: take ${specifier} behind an interface in ports and implement it in system`;
   }
   const own = packageOfPart[specifier];
