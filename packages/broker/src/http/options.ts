@@ -86,7 +86,7 @@ export interface HttpOptions {
   readonly shardTime?: ShardTime;
   /** Runs a task periodically on the thread's shared timer. Returns a function that cancels it. Missing = a timer of its own. */
   readonly onTicks?: (periodMs: number, task: () => void) => () => void;
-  /** The scheduler of the thread's shard: see `SystemScheduler`. Missing = new connections get no precedence. */
+  /** The scheduler of the thread's shard: see `SystemScheduler`. Missing = pushes are parsed as they arrive, and new connections get no precedence. */
   readonly loop?: { soon(task: () => void): void; yieldToConnections(): void };
   /** Shards over which a queue can be spread. */
   readonly shards: number;

@@ -73,7 +73,8 @@ export class Services {
   readonly pieces = new AnswerPieces();
   readonly largeBodies: LargeBodies;
   readonly slices = new Slices();
-  readonly intake = new Intake((task) => (this.options.loop ? this.options.loop.soon(task) : setImmediate(task)));
+  /** Null without `options.loop`. */
+  readonly intake: Intake | null;
   readonly tenantTurns = new TenantTurns();
   #popAnswers: PopAnswers | null = null;
   #anyIdentity: BrokerIdentity | null = null;
@@ -139,6 +140,8 @@ export class Services {
     this.refusalNotes = new RefusalNotes(engine, this);
     const { admissionBytes: bytesMax, admissionWaitMs: waitMs } = options;
     const smallBytesMax = bytesMax * smallPushShare;
+    const { loop } = options;
+    this.intake = loop === undefined ? null : new Intake((task) => loop.soon(task));
     this.pushBudget = new BodyBudget({ bytesMax: bytesMax - smallBytesMax, waitMs });
     this.smallPushBudget = new BodyBudget({ bytesMax: smallBytesMax, waitMs });
     this.bodyBudget = new BodyBudget({ bytesMax, waitMs });

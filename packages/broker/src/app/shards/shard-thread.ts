@@ -126,8 +126,9 @@ async function serve(): Promise<void> {
     ownShard: identity.shard,
     shardPorts: askingPorts,
     sharesPort: true,
+    loop: parts.scheduler,
   };
-  const http = openConnections === null ? null : buildHttpServer(shard, { ...options, loop: parts.scheduler });
+  const http = openConnections === null ? null : buildHttpServer(shard, options);
   if (http !== null && config.dashboard === 'on') http.servePages(await readDashboard());
   const serving =
     http?.serveThreads(askedPorts) ?? serveShard(askedPorts, shard, { ...options, shardView: member?.side }, null);

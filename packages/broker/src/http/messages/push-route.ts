@@ -70,8 +70,11 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
   #scan(body: Uint8Array, isBinary: boolean): void {
     if (body.length + this.partsBytes < largeBodyBytes) {
       const isPassed = isBinary && this.services.placement?.passesBinaryPush(this.#read(body));
-      const parse = (): void => this.guarded(() => this.#scanHere(body));
-      if (!isPassed) this.services.intake.take(this.caller.tenant, body.length + this.partsBytes, parse);
+      if (isPassed) return;
+      const { intake } = this.services;
+      if (intake === null) this.#scanHere(body);
+      else
+        intake.take(this.caller.tenant, body.length + this.partsBytes, () => this.guarded(() => this.#scanHere(body)));
       return;
     }
     const { engine, largeBodies } = this.services;

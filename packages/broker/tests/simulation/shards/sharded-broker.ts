@@ -170,6 +170,7 @@ export class ShardedBroker {
       ownShard: 0,
       shardPorts: ports,
       sharesPort: false,
+      loop: { soon: (task) => scheduler.soon(() => first.run(task)), yieldToConnections() {} },
       shardTime: {
         nowMs: () => scheduler.nowMs,
         after: (ms, task) => scheduler.after(ms, () => first.run(task)),
