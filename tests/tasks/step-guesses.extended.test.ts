@@ -109,112 +109,118 @@ class APIError extends Error {
 }
 const subclass = () =>
   class Busy extends APIError {
+    readonly #reason = 'funds';
     override isRetryable() {
       return true;
     }
     override delay() {
       return 7;
     }
+    reason() {
+      return this.#reason;
+    }
   };
 const [Ours, Theirs] = [subclass(), subclass()];
 const caught = (job: Job) => job.step('call', () => Promise.reject(new Ours())).catch((error) => error);
 
-test('the copy of an error takes the branch of the original, or the job fails', async () => {
-  const faithful = [
-    (e) => e instanceof APIError && e.delay(),
-    (e) => !(e instanceof Theirs) && e instanceof Ours,
-    (e) => e instanceof Ours && !(e instanceof Theirs),
-    (e) => [e.config?.params.since.toISOString()],
-    (e) => e instanceof APIError && e.isRetryable(),
-    (e) => e instanceof APIError && e instanceof Ours && e.delay(),
-    (e) => e.request.id === 4,
-    (e) => e.config.url.includes('a.test/b'),
-    (e) => [
-      e.config?.data.length,
-      JSON.parse(e.config.data).card.pin.length,
-      e.config?.headers.id.split(' ')[1].length,
-      new URL(e.config.url).searchParams.get('key').length,
-      e.config?.agent().length,
-    ],
-    (e) => ['options' in e && e.options.key, JSON.stringify(e)],
+test('a catch reads the same in every run', async () => {
+  const Namesake = class Busy extends Error {};
+  const readings: [read: (error) => unknown, expected: unknown][] = [
+    [(e) => e instanceof Ours && e.delay(), 7],
+    [(e) => e instanceof APIError && e instanceof Ours && e.delay(), 7],
+    [(e) => e instanceof APIError && e.isRetryable(), true],
+    [(e) => [e instanceof Namesake, e instanceof Ours, e instanceof Theirs], [false, true, false]],
+    [(e) => [e.constructor.name, e.constructor === Ours], ['Busy', false]],
+    [(e) => [e.request.id, e.config.url.includes('a.test/b'), e.text.length], [4, true, 16_003]],
+    [(e) => [JSON.parse(e.config.data).card.pin, e.config.agent()], ['[redacted]', '[redacted]']],
+    [(e) => new URL(e.config.url).searchParams.get('key'), '[redacted]'],
+    [(e) => /step-guesses/.test(e.stack.split('\n')[1]), true],
+    [(e) => [inspect(e), JSON.stringify(e, Object.getOwnPropertyNames(e))].join().includes('secret'), false],
+    [(e) => Object.assign(e, { options: 1 }).options, 1],
   ];
-  const unfaithful = [(e) => e.options, (e) => e.text.length === 20_000, (e) => e.constructor === Ours];
-  const handlerOf = (decide) => async (job: Job) => {
-    const error = await caught(job);
-    await job.step('log', () => {});
-    return decide(error) ? job.sleep('nap', '1d').then(() => 'same') : 'other';
-  };
-  const refs = await enqueue([...faithful, ...unfaithful].map(handlerOf));
-  const { retried, errors } = await broker.drain({ skipSleeps: true, concurrency: 30 });
-  assert.deepEqual([retried, errors.length], [0, unfaithful.length]);
-  for (const error of errors) assert.match(error, /called nap after the error of call, but not/);
-  for (const n of faithful.keys()) assert.equal(await refs[n].result({ timeout: 0 }), 'same');
-  const [ref] = refs;
-  const { queue, partition, key: id } = ref.address;
+  const seen = readings.map((): unknown[] => []);
+  const [{ address }] = await enqueue(
+    readings.map(([read], n) => async (job) => {
+      seen[n].push(read(await caught(job)));
+      await job.sleep('nap', '1d');
+    }),
+  );
+  assert.deepEqual((await broker.drain({ skipSleeps: true, concurrency: 30 })).errors, []);
+  assert.deepEqual(
+    seen,
+    readings.map(([, expected]) => [expected, expected]),
+  );
+  const { queue, partition, key: id } = address;
   assert.doesNotMatch(JSON.stringify(await app.client.jobs.readLog({ queue, partition, id })), /secret/);
 });
 
-test('a task fails before it starts the work of another branch', async () => {
-  let hasRun = false;
-  const handlerOf = (field: string, other: Handler) => async (job: Job) => {
-    if (!(await caught(job))[field]) return await other(job);
-    await job.sleep('nap', '1d');
-    await job.step('after', () => {});
+test('a catch that needs what the copy lacks fails in its first run, before it takes a branch', async () => {
+  const thrown = () => Object.assign(new Ours(), { response: new Response('{}'), client: { password: 'p' } });
+  const needs: [need: (error) => unknown, fault: string][] = [
+    [(e) => e.options?.key, 'lacks options'],
+    [(e) => e.client.password, 'lacks password'],
+    [(e) => e.response.json(), 'lacks json'],
+    [(e) => e.delay(), 'has delay() only after instanceof Busy'],
+    [(e) => e instanceof APIError && e.delay(), 'has delay() only after instanceof Busy'],
+    [(e) => e instanceof Ours && e.reason(), 'lacks what reason() needs'],
+    [(e) => e instanceof Theirs, 'cannot tell its class Busy from another of that name'],
+  ];
+  const handlerOf = (need) => async (job: Job) => {
+    await job.step('call', () => Promise.reject(thrown())).catch(need);
+    await job.step('fallback', () => {});
   };
-  const step: Handler = (job) => job.step('other', () => (hasRun = true));
-  const parallel: Handler = (job) => Promise.all([step(job), job.step('more', () => (hasRun = true))]);
-  const child = () => app.queue('children').declare({ name: 'child' }).prepare({});
-  const gather: Handler = (job) => job.gather('other', [child()]);
-  await enqueue([
-    handlerOf('config', step),
-    ...[step, parallel, gather, () => {}].map((each) => handlerOf('options', each)),
-  ]);
-  const { completed, dead, errors } = await broker.drain({ skipSleeps: true, concurrency: 5 });
-  assert.deepEqual([completed, dead, hasRun], [1, 4, false]);
-  for (const error of errors) assert.match(error, /called nap after the error of call, but not/);
+  for (const [need, fault] of needs) {
+    await enqueue([handlerOf(need)], { retries: 0 });
+    const [error] = (await broker.drain()).errors;
+    assert.ok(error?.includes(`which ${fault}. Move the catch inside the step`), `${fault}: ${error}`);
+  }
+  const inside = (job: Job) => job.step('outer', () => caught(job).then((error) => error.reason()));
+  const [ref] = await enqueue([inside]);
+  await broker.drain();
+  assert.equal(await ref.result({ timeout: 0 }), 'funds');
 });
 
-const fallbacks: Record<string, Handler> = {
-  'has succeeded': (job) => job.step('invoice', () => {}),
-  'has thrown': (job) => job.step('invoice', () => assert.fail('timed out')),
-  polls: (job) => job.step('invoice', () => Promise.reject(new RetryLater(1))),
-  'is half done': (job) => job.step('invoice', () => job.step('send', () => {}).then(() => assert.fail('not booked'))),
-  'has the name of the failed step': (job) => job.step('charge', () => {}),
-};
-for (const otherwise of ['throws it', 'starts a step']) {
-  test(`a fallback stays the only branch if the copy of an error misleads a task, which ${otherwise}`, async () => {
-    const ran: string[] = [];
-    const handlerOf = (way: string) => async (job: Job) => {
-      const charge = (): Promise<never> => Promise.reject(ran.push(way) && new Ours());
-      const error = await job.step('charge', charge).catch((error) => error);
-      if (error.options) await fallbacks[way](job);
-      else if (otherwise === 'throws it') throw error;
-      else await job.step('cancel', () => ran.push(`cancel: ${way}`));
-      assert.ok(job.attempt > 1);
-    };
-    await enqueue(Object.keys(fallbacks).map(handlerOf), { retries: 2, caughtErrors: 'strict' });
-    const { errors } = await broker.drain({ concurrency: 5 });
-    assert.deepEqual([ran.sort(), errors.length], [Object.keys(fallbacks).sort(), 5]);
-    for (const error of errors) assert.match(error, /called \w+ after the error of charge, but not/);
-  });
-}
+test('hooks and retryOn get the original of a copy that leaves the task, with what the task has added', async (t) => {
+  const original = new Ours('busy');
+  const ways = [
+    (copy) => Object.assign(copy, { message: `order 7: ${copy.message}` }),
+    (cause) => new Error('not paid', { cause }),
+    (copy) => new AggregateError([new Error('not paid', { cause: copy })]),
+  ];
+  const [hooked, asked]: Error[][] = [[], []];
+  app.hooks.push((_, next) => next().catch((error) => hooked.push(error)));
+  t.after(() => app.hooks.pop());
+  const handlerOf = (way) => (job: Job) =>
+    job.step('call', () => Promise.reject(original)).catch((copy) => Promise.reject(way(copy)));
+  for (const way of ways) {
+    await enqueue([handlerOf(way)], { retryOn: (error) => asked.push(error) < 0 });
+    await broker.drain();
+  }
+  for (const [thrown, wrapper, aggregate] of [hooked, asked])
+    for (const each of [thrown, wrapper.cause, Object(aggregate).errors[0].cause]) assert.equal(each, original);
+  assert.equal(original.message, 'order 7: busy');
+});
 
-test('a step that failed in an earlier attempt cannot start a second branch', async () => {
-  const ran: string[] = [];
-  const handler: Handler = async (job) => {
-    const charge = (): Promise<never> => Promise.reject(ran.push('charge') && new Ours());
-    for (let left = 1; ; left--) {
-      const error = await job.step('charge', charge).catch((error) => error);
-      if (error.options && job.attempt > 1) break;
-      if (left === 0) throw error;
-    }
-    await job.step('invoice', () => ran.push('invoice'));
-    await job.sleep('nap', '1d');
-  };
-  await enqueue([handler]);
-  const { errors } = await broker.drain({ skipSleeps: true });
-  assert.deepEqual(ran, ['charge', 'charge', 'charge', 'invoice']);
-  assert.match(errors[0], /called invoice after the error of charge, but not/);
+test('with frozen intrinsics, instanceof gives one answer in all runs, and the worker warns', async () => {
+  const program = `
+    import { App } from 'lanemq/tasks';
+    import { startTestBroker } from 'lanemq/tasks/testing';
+    const app = new App({ logger: { warn: console.log, error: console.log, info() {} } });
+    const broker = await startTestBroker(app);
+    class Declined extends RangeError {}
+    const task = app.queue('frozen').task({ name: 'job', retries: 1 }, async (_, job) => {
+      const error = await job.step('a', () => Promise.reject(new Declined('no'))).catch((each) => each);
+      console.log(error instanceof Declined, error instanceof RangeError, error.message);
+      await job.step('fallback', () => {});
+      if (job.attempt === 1) throw new Error('again');
+    });
+    await task.enqueue();
+    await broker.drain();
+    await broker.stop();`;
+  const flags = ['--frozen-intrinsics', '--input-type=module', '-e', program];
+  const { stdout } = await promisify(execFile)(process.execPath, flags);
+  assert.deepEqual(stdout.match(/^(true|false).*/gm), ['false true no', 'false true no']);
+  assert.match(stdout, /with frozen intrinsics, instanceof finds only the built-in classes/);
 });
 
 test('a step that polls after a caught error does not fill the log', async () => {
@@ -247,7 +253,7 @@ test('a task that only logs an error makes the same calls in its retry, and runs
   await enqueue([
     async (job) => {
       const error = await caught(job);
-      lines.push(inspect([error, error.options, error.config?.data.length]));
+      lines.push(inspect([error, error.config?.data.length]));
       await job.step('next', () => {});
       assert.ok(job.attempt > 1);
     },
@@ -270,9 +276,9 @@ test('a deploy may give the class of a caught error another base class', async (
   assert.equal(await ref.result({ timeout: 0 }), true);
 });
 
-test('a deploy during a wait may change the calls after an error whose copy is exact', async () => {
+test('a deploy during a wait may change the calls after a caught error', async () => {
   const version = (name: string) => async (job: Job) => {
-    await job.step('call', () => Promise.reject(new Error('503'))).catch(() => {});
+    await caught(job);
     await job.step(name, () => {});
     await job.sleep('nap', '1d');
     return name;
@@ -428,17 +434,3 @@ for (const caughtErrors of ['keep', 'strict']) {
     assert.deepEqual([(await broker.drain({ skipSleeps: true })).completed, shipped], [3, 3]);
   });
 }
-
-test('the failure of a parallel branch does not excuse a second branch after a copy', async () => {
-  const ran: string[] = [];
-  const handler: Handler = async (job) => {
-    const other = job.step('other', () => sleep(20).then(() => assert.ok(job.attempt > 1)));
-    const [error] = await Promise.all([caught(job), other.catch(() => {})]);
-    const name = error.options ? 'invoice' : 'cancel';
-    await job.step(name, () => ran.push(name));
-    await other;
-  };
-  await enqueue([handler]);
-  assert.match((await broker.drain()).errors[0], /called invoice after the error of call, but not/);
-  assert.deepEqual(ran, ['invoice']);
-});

@@ -13,10 +13,8 @@ export type EntryPrefix =
   // Caught errors
   | 'failed'
   | 'acted'
-  | 'began'
   | 'retried'
   | 'polling'
-  | 'observed'
   // Children
   | 'gather'
   | 'enqueued'

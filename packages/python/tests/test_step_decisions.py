@@ -138,7 +138,7 @@ def test_caught_errors_come_back_with_their_classes_and_fields(lanemq, app, enqu
     enqueue(work)
     assert lanemq.drain(app, skip_sleeps=True).completed == 1
     assert seen[: len(cases)] == seen[len(cases) :]
-    assert not hasattr(caught[len(cases)].response, "request")
+    assert repr(caught[len(cases)].response.request) == "<not stored>"
     assert "secret" not in repr(caught[len(cases)].response)
 
 

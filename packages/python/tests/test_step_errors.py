@@ -1,8 +1,11 @@
 """An `except` reads the same from the errors of real clients and from their copies."""
 
 import asyncio
+import math
 import socket
+import traceback
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -19,6 +22,7 @@ import stripe
 from servers import responding
 
 from lanemq import App, Job, RetryLater
+from lanemq._client.message import leaves
 from lanemq._steps.job_log import log_route
 from lanemq.testing import LaneMQ
 
@@ -116,7 +120,7 @@ def test_a_field_that_was_not_stored_may_be_logged(lanemq: LaneMQ, app: App, the
             await job.step("beside", int)
 
         error = await incomplete_error(job)
-        line = [getattr(error, "config", "-"), error.hook, getattr(error.call, "config", "-"), error.call.hook]
+        line = [f"{each}" for each in (error.config, error.hook, error.call.config, error.call.hook)]
         if then == "wait":
             await job.sleep("nap", "1d")
         await asyncio.gather(job.step("outer", outer), *([beside()] if then == "parallel" else []))
@@ -125,30 +129,28 @@ def test_a_field_that_was_not_stored_may_be_logged(lanemq: LaneMQ, app: App, the
     ref = work.enqueue()
     lanemq.drain(app)
     assert lanemq.drain(app, skip_sleeps=True).errors == []
-    assert ref.result(0) == ["-", None, "-", None]
+    assert ref.result(0) == ["<not stored>"] * 4
 
 
-def test_a_task_fails_before_it_starts_the_work_of_another_branch(lanemq: LaneMQ, app: App) -> None:
-    ran = []
+@pytest.mark.parametrize(
+    ("need", "lacked"),
+    [
+        (lambda error: error.config["key"], "config"),
+        (lambda error: bool(getattr(error, "config", None)), "config"),
+        (lambda error: error.hook(), "hook"),
+        (lambda error: error.call.config == {}, "config"),
+        (lambda error: error.call.json(), "json"),
+    ],
+)
+def test_using_what_the_copy_lacks_fails_the_first_run(
+    lanemq: LaneMQ, app: App, need: Callable[[Any], object], lacked: str
+) -> None:
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job) -> None:
+        need(await incomplete_error(job))
 
-    @app.queue("children").declare
-    def child() -> None: ...
-
-    @app.queue("jobs").task
-    async def work(job: Job, field: str, steps: int | None) -> None:
-        if hasattr(await incomplete_error(job), field):
-            await job.sleep("nap", "1d")
-            await job.step("after", int)
-        elif steps is None:
-            await job.gather("other", [child.prepare()])
-        else:
-            await asyncio.gather(*(job.step(f"other-{n}", ran.append, n) for n in range(steps)))
-
-    for arguments in [("args", 1), *(("config", steps) for steps in (None, 0, 1, 2))]:
-        work.enqueue(*arguments)
-    drained = lanemq.drain(app, skip_sleeps=True)
-    assert (drained.completed, drained.dead, ran) == (1, 4, [])
-    assert all("called nap after the error of call, but not" in error for error in drained.errors)
+    work.enqueue()
+    assert f"which lacks {lacked}. Move the except inside the step" in lanemq.drain(app).errors[0]
 
 
 class Declined(Exception):
@@ -156,71 +158,82 @@ class Declined(Exception):
 
     def __init__(self) -> None:
         self.config = {"reason": "funds"}
+        self.limits = (Path("/tmp"), math.inf)
 
 
 def throw(error: Exception) -> None:
-    raise error
+    raise error from KeyError("card")
 
 
-@pytest.mark.parametrize("otherwise", ["raises it", "starts a step"])
-def test_a_fallback_stays_the_only_branch_if_a_copy_misleads_the_task(lanemq: LaneMQ, app: App, otherwise: str) -> None:
-    ran = []
-    fallbacks: dict[str, Callable[[Job], object]] = {
-        "has succeeded": lambda job: job.sync.step("invoice", int),
-        "has raised": lambda job: job.sync.step("invoice", throw, TimeoutError()),
-        "polls": lambda job: job.sync.step("invoice", throw, RetryLater(0.001)),
-        "is half done": lambda job: job.sync.step("invoice", lambda: 1 / job.sync.step("send", int)),
-        "has the name of the failed step": lambda job: job.sync.step("charge", int),
-    }
+def test_an_except_reads_the_same_in_every_run(lanemq: LaneMQ, app: App) -> None:
+    seen = []
 
-    def charge(way: str) -> None:
-        ran.append(way)
-        raise Declined
-
-    @app.queue("jobs").task(retries=2, caught_errors="strict")
-    def work(job: Job, way: str) -> None:
+    def decline() -> None:
         try:
-            job.sync.step("charge", charge, way)
-        except Declined as error:
-            if hasattr(error, "config"):
-                fallbacks[way](job)
-            elif otherwise == "raises it":
-                raise
-            else:
-                job.sync.step("cancel", ran.append, f"cancel: {way}")
-        assert job.attempt > 1
+            raise KeyError("card")
+        except KeyError:
+            raise Declined  # noqa: B904
 
-    for way in fallbacks:
-        work.enqueue(way)
-    errors = lanemq.drain(app).errors
-    assert (sorted(ran), len(errors)) == (sorted(fallbacks), 5)
-    assert all("after the error of charge, but not" in error for error in errors)
-
-
-def test_a_step_that_failed_in_an_earlier_attempt_cannot_start_a_second_branch(lanemq: LaneMQ, app: App) -> None:
-    ran = []
-
-    def charge() -> None:
-        ran.append("charge")
-        raise Declined
-
-    @app.queue("jobs").task(retries=1)
+    @app.queue("jobs").task
     def work(job: Job) -> None:
-        for is_last in (False, True):
-            try:
-                job.sync.step("charge", charge)
-            except Declined as error:
-                if hasattr(error, "config") and job.attempt > 1:
-                    break
-                if is_last:
-                    raise
-        job.sync.step("invoice", ran.append, "invoice")
+        try:
+            job.sync.step("charge", decline)
+        except Declined as error:
+            seen.append((isinstance(error.config, dict), error.limits, repr(error.__context__)))
         job.sync.sleep("nap", "1d")
 
     work.enqueue()
-    errors = lanemq.drain(app, skip_sleeps=True).errors
-    assert ran == ["charge", "charge", "charge", "invoice"]
-    assert "called invoice after the error of charge, but not" in errors[0]
+    assert lanemq.drain(app, skip_sleeps=True).errors == []
+    assert seen == [(False, (Path("/tmp"), math.inf), "KeyError('card')")] * 2
+
+
+def test_each_of_several_runs_catches_the_class_that_it_has_defined(lanemq: LaneMQ, app: App) -> None:
+    both = asyncio.Barrier(2)
+
+    @app.queue("jobs").task(retries=0)
+    async def work(job: Job) -> None:
+        class Local(Exception): ...
+
+        await both.wait()
+        with pytest.raises(Local):
+            await job.step("call", throw, Local())
+
+    work.enqueue()
+    work.enqueue()
+    assert lanemq.drain(app, concurrency=2).completed == 2
+
+
+@pytest.mark.parametrize("way", ["itself", "cause", "group"])
+def test_hooks_and_retry_on_get_the_original(lanemq: LaneMQ, app: App, way: str) -> None:
+    original, seen = Declined(), []
+
+    @app.hook
+    def watch(job: Job) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            seen.append(error)
+            raise
+
+    @app.queue("jobs").task(retries=1, retry_on=lambda error: bool(seen.append(error)))
+    async def work(job: Job) -> None:
+        try:
+            await job.step("charge", throw, original)
+        except Declined as error:
+            error.add_note("order 7")
+            if way == "itself":
+                raise
+            if way == "cause":
+                raise ValueError from error
+            raise ExceptionGroup("not paid", [error]) from None
+
+    work.enqueue()
+    assert lanemq.drain(app).dead == 1
+    part = {"itself": lambda e: e, "cause": lambda e: e.__cause__, "group": lambda e: leaves(e)[0]}[way]
+    assert len(seen) >= 2
+    assert all(part(each) is original for each in seen)
+    assert (original.__notes__, original.__context__) == (["order 7"], None)
+    assert {"work", "throw"} <= {each.name for each in traceback.extract_tb(original.__traceback__)}
 
 
 def test_a_step_that_polls_after_a_caught_error_does_not_fill_the_log(lanemq: LaneMQ, app: App) -> None:
@@ -240,14 +253,14 @@ def test_a_step_that_polls_after_a_caught_error_does_not_fill_the_log(lanemq: La
     assert (lanemq.drain(app).completed, lengths) == (1, lengths[:1] * 4)
 
 
-def test_a_deploy_may_change_the_calls_after_an_error_whose_copy_is_exact(lanemq: LaneMQ, app: App) -> None:
+def test_a_deploy_may_change_the_calls_after_a_caught_error(lanemq: LaneMQ, app: App) -> None:
     version = ["old"]
 
     @app.queue("jobs").task
     def work(job: Job) -> str:
         try:
-            job.sync.step("call", int, "x")
-        except ValueError:
+            job.sync.step("call", throw, Declined())
+        except Declined:
             job.sync.step(version[0], int)
         job.sync.sleep("nap", "1d")
         return version[0]

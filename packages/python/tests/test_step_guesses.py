@@ -182,7 +182,7 @@ def test_a_repeated_step_need_not_be_followed_by_its_cleanup(lanemq: LaneMQ, app
     flaky = Flaky("charge")
 
     def optional() -> None:
-        raise ValueError("its copy is inexact") from OSError()
+        raise ValueError
 
     @app.queue("jobs").task(retries=1, caught_errors=mode)
     async def work(job: Job) -> None:

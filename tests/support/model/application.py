@@ -111,7 +111,7 @@ async def behave(job: Job, label: str, does: str) -> None:
                 await job.step("card", act_unless, True, job, "payment", "card")
             except Declined as error:
                 await job.step("report", after, 0, "reported")
-                option = "invoice" if getattr(error, "config", None) else "none"
+                option = "invoice" if isinstance(error.config, dict) else "none"
                 await act(job, "payment", option, None if does == "detail" else label)
             await job.sleep("nap", "1m")
         case "loop":

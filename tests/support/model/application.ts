@@ -38,7 +38,7 @@ function act(job: Job, choice: string, option: string, rest?: () => Promise<void
 async function branchOnDetail(job: Job, rest?: () => Promise<void>): Promise<void> {
   const error: Declined = await job.step('card', () => Promise.reject(new Declined())).catch((thrown) => thrown);
   await job.step('report', () => {});
-  await act(job, 'payment', error.options?.reason ? 'invoice' : 'none', rest);
+  await act(job, 'payment', Object.keys(error).includes('options') ? 'invoice' : 'none', rest);
   await job.sleep('nap', '1m');
 }
 

@@ -86,11 +86,11 @@ const slackMs = 3000;
 const unfinished = ['queued', 'delayed', 'running', 'retrying', 'waiting'];
 /** Behaviours that need a single run, unless there is a fault. */
 const runsOnce: readonly Behaviour[] = ['return', 'work', 'hold'];
-/** These branch on a detail that the copy of a caught error lacks, so a later run fails rather than take the other branch. */
-const branchesOnDetail: readonly Behaviour[] = ['detail', 'holdAfterDetail'];
 /** The choices that a job has made once it has succeeded. */
 const choices: Partial<Record<Behaviour, readonly string[]>> = {
   fallback: ['payment', 'shipment'],
+  detail: ['payment'],
+  holdAfterDetail: ['payment'],
   loop: ['mail 0', 'mail 1', 'mail 2'],
   raceSteps: ['purchase'],
   raceWaits: ['purchase'],
@@ -98,7 +98,7 @@ const choices: Partial<Record<Behaviour, readonly string[]>> = {
 
 const millis = (duration: string | undefined, absent = 0): number =>
   duration ? Number.parseFloat(duration) * 1000 : absent;
-const mayFail = ({ does }: Job): boolean => does === 'fail' || branchesOnDetail.includes(does);
+const mayFail = ({ does }: Job): boolean => does === 'fail';
 const applyRule = <Name extends keyof Calls>(rules: Rules, name: Name, call: Calls[Name]): unknown =>
   rules[name]?.(call);
 const matches = (job: Job, { account, task }: Filter): boolean =>
@@ -276,11 +276,6 @@ export class Model {
     return this.jobs.get(id) ?? assert.fail(`a job is unknown: ${id}`);
   }
 
-  /** A worker is giving a task some seconds to reach its first branch after all. */
-  get needsRealTime(): boolean {
-    return this.#runs.some(({ id }) => branchesOnDetail.includes(this.jobs.get(id)?.does ?? 'return'));
-  }
-
   get #isSkipping(): boolean {
     return this.latestMs - this.nowMs > slackMs;
   }
@@ -447,7 +442,6 @@ export class Model {
     if (job.isCancelled) return phase !== 'cancelled' && 'a cancelled job has another phase';
     if (job.seen) return phase !== job.seen && 'the outcome of a job has changed';
     if (job.mustNotStart && unfinished.includes(phase)) return 'a cancellation has missed a job';
-    const hasLostDetail = branchesOnDetail.includes(job.does) && /stored copy of that error/.test(`${error}`);
     const isPossible: Record<string, boolean | undefined> = {
       queued: true,
       delayed: job.isDelayed || job.runs > 0,
@@ -459,11 +453,8 @@ export class Model {
         job.runs > 0 &&
         !['fail', 'gatherUnserved'].includes(job.does) &&
         (job.does !== 'wait' || job.hasEvent) &&
-        // After a crash, a run may have got the copy before any branch was taken.
-        (!branchesOnDetail.includes(job.does) || this.#hasDisruption) &&
         (choices[job.does] ?? []).every((choice) => job.effects.has(choice)),
-      failed:
-        job.does === 'fail' || hasLostDetail || (job.does === 'gather' && /cancelled|full|unknown/.test(`${error}`)),
+      failed: job.does === 'fail' || (job.does === 'gather' && /cancelled|full|unknown/.test(`${error}`)),
       cancelled: job.mayBeCancelled,
       // In a lane, a job can run before the end of its predecessor is stored. After a crash, nothing tells of that run.
       expired: this.#mayExpire(job) && (job.runs === 0 || (job.lane !== job.id && (this.#hasFault || job.mayBeLost))),

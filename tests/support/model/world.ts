@@ -239,7 +239,7 @@ class World {
       await steps.audit();
       const outstanding = this.#model.outstanding(sinceMs);
       const toNextHour = (hourMs - (this.#nowMs % hourMs)) / 1000 + 1;
-      if (outstanding && !this.#model.needsRealTime) {
+      if (outstanding) {
         // A jump makes the workers' long polls time out, so they back off. A scheduled run must not expire before they are back.
         const hasJustFired = toNextHour > 3450;
         // Each jump can cost a lease, so slow workers get more and more real time between two.

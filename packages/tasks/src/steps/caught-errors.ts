@@ -3,13 +3,14 @@
 import type { RetryLater } from '@lanemq/client';
 import { entryName, splitEntryName } from '@lanemq/protocol';
 import { DeadLetter } from '../tasks/errors.ts';
+import { withNumbers } from '../values/json.ts';
 import { type Call, type Endings, type Failure, keptFailures } from './endings.ts';
 import type { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
-import { isExact, type Observation, observe, restoredError } from './restored-error.ts';
-import { storedError } from './stored-error.ts';
+import { withCauses } from './original-errors.ts';
+import { restoredError } from './restored-error.ts';
+import { type StoredError, storedError } from './stored-error.ts';
 
-const causesMax = 10;
 const namedMax = 10;
 const dayMs = 86_400_000;
 const optOut = "To repeat every failed step, declare caughtErrors: 'repeat', or set LANEMQ_CAUGHT_ERRORS=repeat.";
@@ -34,12 +35,6 @@ export const isRetryLater = (error: unknown): error is RetryLater => Symbol.for(
 /** A job that polls cannot be told from one that waits in vain for a kept error to pass, so both get about a day. */
 const pollsMax = (delayMs: number): number => Math.min(1000, Math.max(10, dayMs / delayMs));
 
-export function withCauses(error: unknown, depth = causesMax): unknown[] {
-  const { cause, errors } = Object(error);
-  const causes = depth === 0 ? [] : [cause, ...(Array.isArray(errors) ? errors : [])].filter(Boolean);
-  return [error, ...causes.flatMap((each) => withCauses(each, depth - 1))];
-}
-
 export class CaughtErrors {
   readonly #log: JobLog;
   readonly #endings: Endings;
@@ -53,9 +48,6 @@ export class CaughtErrors {
   readonly #finalErrors: unknown[] = [];
   #storing: Promise<unknown> | undefined;
   #actedSeq = 0;
-  #hasInexact = false;
-  /** The run has made every recorded call after its copies so far, so the log need not be searched for each new step. */
-  #hasRetraced = true;
 
   constructor(log: JobLog, endings: Endings, job: JobRun) {
     this.#log = log;
@@ -68,66 +60,9 @@ export class CaughtErrors {
     if (this.#job.caughtErrors === 'repeat') await this.#repeat(keptFailures(this.#log));
   }
 
-  get isEmpty(): boolean {
-    return this.#errors.length === 0;
-  }
-
   /** The copy of an earlier run's error. */
-  restore({ seq, error }: Failure): unknown {
-    const observations: Observation[] = [];
-    for (;;) {
-      const entry = this.#log.get(entryName('observed', seq, observations.length));
-      if (entry === undefined) return restoredError(error, observations);
-      observations.push(entry.value as Observation);
-    }
-  }
-
-  /**
-   * A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query.
-   * @param next a step that is about to run. If it has failed before, the calls between that failure and its retry are
-   * still to come.
-   */
-  otherBranch(next?: string): string | undefined {
-    if (this.#hasRetraced) return undefined;
-    const copies = new Set(this.#errors.flatMap(({ seq, call }) => (call.failure?.inexact ? [seq] : [])));
-    const kept = new Set(keptFailures(this.#log).map(({ seq }) => seq));
-    const timesFailed = new Map<string, number>();
-    const failuresOfNext = new Set<number>();
-    const calledSinceCopy = new Set<string>();
-    let failed: string | undefined;
-    let isExcused = false;
-    for (const [key, entry] of this.#log.checkpoints()) {
-      const [[prefix, name], value] = [splitEntryName(key), Object(entry.value)];
-      if (prefix === 'failed' && value.name === next && !copies.has(value.seq)) failuresOfNext.add(value.seq);
-      if (prefix === 'retried') for (const seq of value) failuresOfNext.delete(seq);
-      if (prefix === 'failed' && copies.has(value.seq)) {
-        failed = value.name;
-        calledSinceCopy.clear();
-      }
-      if (prefix === 'failed' && kept.has(value.seq))
-        timesFailed.set(value.name, (timesFailed.get(value.name) ?? 0) + 1);
-      // What followed an error that a retry has repeated was its handling, unless its call overlapped with the copy's.
-      const isRepeated = prefix === 'failed' && !kept.has(value.seq) && this.#endings.timesCalled(value.name) > 0;
-      if (isRepeated && (!value.raced || calledSinceCopy.has(value.name))) failed = undefined;
-      const isCall =
-        prefix === 'sleep' || prefix === 'wait' || prefix === 'gather' || (prefix === 'step' && value.outer);
-      const called = prefix === 'began' ? String(entry.value) : isCall && name;
-      if (called) calledSinceCopy.add(called);
-      if (!failed || !called || this.#endings.timesCalled(called) > (timesFailed.get(called) ?? 0)) continue;
-      if (failuresOfNext.size === 0)
-        return `the task called ${called} after the error of ${failed}, but not after the stored copy of that error. If a detail of the error decides that, catch it inside the step. If a deploy has removed or moved ${called}, restore it for this job`;
-      isExcused = true;
-    }
-    this.#hasRetraced = !isExcused;
-    return undefined;
-  }
-
-  /**
-   * After an inexact error, records that a step starts. One that throws or is cut short leaves no other trace of its
-   * branch. A step that runs again behind the same errors, as one that polls does, adds no entry.
-   */
-  async recordStart({ name, isInStep }: Call): Promise<void> {
-    if (this.#hasInexact && !isInStep) await this.#log.store(entryName('began', this.#lastSeq, name), name);
+  restore({ error }: Failure): unknown {
+    return restoredError(withNumbers(error) as StoredError);
   }
 
   get #lastSeq(): number {
@@ -139,27 +74,28 @@ export class CaughtErrors {
     if (!call.isInStep) this.#work.set(call, { isStep });
   }
 
-  add(call: Call, error: unknown): void {
-    if (this.#job.caughtErrors === 'repeat') return;
+  /** Returns what the task gets in place of `thrown`, which is what later runs will get. */
+  add(call: Call, thrown: unknown): unknown {
+    if (this.#job.caughtErrors === 'repeat') return thrown;
     const ending = this.#endings.number(call);
     if (call.isStored && call.failure === undefined) {
-      this.#finalErrors.push(error);
-      return;
+      this.#finalErrors.push(thrown);
+      return thrown;
     }
-    this.#errors.push({ seq: ending.seq, call, error });
     const work = this.#work.get(call);
     if (work?.isStep) {
       work.begunAtError = this.#work.size;
-      work.hasFailed = !call.hasReturned && !isRetryLater(error);
+      work.hasFailed = !call.hasReturned && !isRetryLater(thrown);
     }
-    if (call.failure?.inexact) [this.#hasInexact, this.#hasRetraced] = [true, false];
-    if (call.isStored) return;
-    const stored = storedError(error);
-    const inexact = work?.isStep && !isExact(error, stored);
-    if (inexact) this.#hasInexact = true;
-    const failure = { name: call.name, ...ending, error: stored, ...(inexact && { inexact }) };
-    this.#unstored.push([entryName('failed', ending.seq), failure]);
-    if (inexact) observe(error, (each, index) => this.#unstored.push([entryName('observed', ending.seq, index), each]));
+    let error = thrown;
+    if (!call.isStored) {
+      const stored: StoredError = JSON.parse(JSON.stringify(storedError(thrown)));
+      this.#unstored.push([entryName('failed', ending.seq), { name: call.name, ...ending, error: stored }]);
+      // Every run makes the error of a gather anew, and a withdrawn wait throws the reason of the task's own signal.
+      if (!stored.children && !call.signal?.aborted) error = restoredError(stored, thrown);
+    }
+    this.#errors.push({ seq: ending.seq, call, error });
+    return error;
   }
 
   /** To be awaited before a new call or a suspension. A step or gather `acts` on the errors so far. */
@@ -180,26 +116,22 @@ export class CaughtErrors {
    * for `thrown`, or the error that ends a job which has polled for too long.
    */
   async allowRetry(thrown: unknown, place: number, attempt: number): Promise<string | DeadLetter | undefined> {
-    if (this.isEmpty) return;
+    if (this.#errors.length === 0) return;
     const causes = new Set(withCauses(thrown));
-    const fault = this.otherBranch();
-    const repeated = this.#chooseRepeated(causes, fault !== undefined);
+    const repeated = this.#chooseRepeated(causes);
     await this.#repeat(repeated);
     if (this.#finalErrors.some((error) => causes.has(error))) return;
     const isRepeated = new Set(repeated);
     const kept = this.#errors.filter(
       (each) =>
-        !isRepeated.has(each) &&
-        !each.call.signal?.aborted &&
-        (fault || !this.#log.get(entryName('step', each.call.name))),
+        !isRepeated.has(each) && !each.call.signal?.aborted && !this.#log.get(entryName('step', each.call.name)),
     );
     if (kept.length === 0) return;
     const names = [...new Set(kept.map(({ call }) => call.name))];
     const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
     const note = `The job keeps the caught error of ${names.slice(0, namedMax).join(', ')}${more}, because a step or gather has followed it.`;
     if (!isRetryLater(thrown)) {
-      const reason = fault ? `A possible reason: ${fault}. ` : '';
-      return `${reason}${note} To repeat failed calls, throw with { cause: error }, or throw new AggregateError(errors). ${optOut}`;
+      return `${note} To repeat failed calls, throw with { cause: error }, or throw new AggregateError(errors). ${optOut}`;
     }
     if (repeated.some(({ error }) => causes.has(error))) return;
     const advice = `${note} To repeat that call, throw new RetryLater(ms, reason, { cause: error }). To poll without a limit, throw RetryLater inside a step. ${optOut}`;
@@ -207,11 +139,8 @@ export class CaughtErrors {
     return new DeadLetter(`RetryLater has made no progress. ${advice} Then redrive the job.`, { cause: thrown });
   }
 
-  /**
-   * The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors.
-   * @param hasSkippedCall if so, the task may have thrown a copy only because it lacks what led to the fallback.
-   */
-  #chooseRepeated(causes: ReadonlySet<unknown>, hasSkippedCall: boolean): Caught[] {
+  /** The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors. */
+  #chooseRepeated(causes: ReadonlySet<unknown>): Caught[] {
     let [actedSeq, failedSeq, storedSeq] = [0, 0, 0];
     for (const [key, { value }] of this.#log.checkpoints()) {
       const [prefix, name] = splitEntryName(key);
@@ -222,7 +151,6 @@ export class CaughtErrors {
     const all = [...this.#work.values()];
     const lastEffect = all.findLastIndex(({ hasFailed }) => !hasFailed);
     return this.#errors.filter(({ seq, call, error }) => {
-      if (seq <= actedSeq && hasSkippedCall && call.failure?.inexact) return false;
       if (seq > actedSeq || causes.has(error)) return true;
       const work = this.#work.get(call);
       if (work?.begunAtError === undefined) return false;

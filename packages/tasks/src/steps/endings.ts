@@ -20,8 +20,6 @@ export interface Ending {
 export interface Failure extends Ending {
   readonly name: string;
   readonly error: StoredError;
-  /** The copy may act otherwise than the original. */
-  readonly inexact?: true;
 }
 
 export interface Call {
@@ -98,8 +96,7 @@ export class Endings {
   /** Stored endings of races whose calls this run has yet to make, the last first. */
   #expected: { readonly name: string; readonly seq: number }[] = [];
   #expectedUntilMs: number | undefined;
-  /** How often this run has called each name. That of a failed step may be used again. */
-  readonly #called = new Map<string, number>();
+  readonly #called = new Set<string>();
   readonly #pending = new Set<Call>();
   #pendingOutsideSteps = 0;
   /** Waits that are finding out whether they are over. */
@@ -125,7 +122,7 @@ export class Endings {
       this.callsOutsideSteps += 1;
     }
     this.#pending.add(call);
-    this.#called.set(name, this.timesCalled(name) + 1);
+    this.#called.add(name);
     if (this.#isLoaded) this.#restore(call);
     return call;
   }
@@ -207,10 +204,6 @@ export class Endings {
     this.#expectedUntilMs ??= this.#clock.now() + graceMs;
     if (this.#clock.now() >= this.#expectedUntilMs) this.stopExpecting();
     return this.#expected.length > 0;
-  }
-
-  timesCalled(name: string): number {
-    return this.#called.get(name) ?? 0;
   }
 
   stopExpecting(): void {

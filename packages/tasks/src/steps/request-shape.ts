@@ -34,7 +34,7 @@ export const isRequest = (key: string, value: unknown): value is object =>
 export const hide = (owner: object, key: PropertyKey, value: unknown): boolean =>
   Reflect.defineProperty(owner, key, { value, configurable: true, writable: true });
 
-function publicKeys(prototype: object | null): string[] {
+export function publicKeys(prototype: object | null): string[] {
   if (prototype === null || prototype === Object.prototype) return [];
   const keys = Object.getOwnPropertyNames(prototype).filter((key) => !/^(_|constructor$|toString$|valueOf$)/.test(key));
   return [...keys, ...publicKeys(Object.getPrototypeOf(prototype))];

@@ -1,89 +1,69 @@
-/** Rebuilds a stored error. */
-import { createHash } from 'node:crypto';
-import { inspect, isDeepStrictEqual } from 'node:util';
+/**
+ * Rebuilds a stored error. Every run gets this copy, also the one in which the step has failed, so a `catch` takes the
+ * same branch in all of them. Where the copy cannot act as the original would, it throws, so the task fails in that first run.
+ */
+import { noteOriginal } from './original-errors.ts';
 import { hide, restoredRequest } from './request-shape.ts';
-import { type Copied, conversions, type StoredError, typesOf } from './stored-error.ts';
+import { bodyHash, type Copied, conversions, type StoredError, typesOf } from './stored-error.ts';
 
-/** What the task has got from the original, and a copy could not work out. `member` is a method, or `instanceof`. */
-export type Observation = readonly [member: string, input: string, result: unknown];
-
-const observationsMax = 20;
-const digest = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 12);
-const inputOf = (args: unknown[]): string => digest(inspect(args, { customInspect: false }));
-
-/** Sees each `instanceof` of an error, and decides it if the error's prototypes lack the class. */
+/** Decides `instanceof` for a copy whose prototypes lack the class. */
 const classTestKey = Symbol.for('lanemq.errorClassTest');
 
-/**
- * JavaScript cannot find a class by its name, but `instanceof` names it, and every error class inherits this method.
- * It changes the result only for restored errors, which get their class at that moment.
- */
+const lacking = (what: string, options?: ErrorOptions): TypeError =>
+  new TypeError(
+    `a catch gets only a stored copy of a step's error, which ${what}. Move the catch inside the step, and return what you need`,
+    options,
+  );
+
+/** JavaScript cannot find a class by its name, but `instanceof` names it, and every error class inherits this method. */
 function hasInstance(this: ErrorConstructor, value: unknown): boolean {
-  const test = Object.getOwnPropertyDescriptor(Object(value), classTestKey)?.value;
-  return test?.(this.prototype) || Function.prototype[Symbol.hasInstance].call(this, value);
+  if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+  return Object.getOwnPropertyDescriptor(Object(value), classTestKey)?.value(this.prototype) ?? false;
 }
 
-/** `test` gets each class that may be one of `types`, with an ID that tells it from others of its name in every run. */
-function onInstanceOf(error: object, types: readonly string[], test: (prototype: object, id: string) => boolean): void {
-  hide(Error, Symbol.hasInstance, hasInstance);
-  const tested = new Map<string, object[]>();
-  hide(error, classTestKey, (prototype: object): boolean => {
-    const theirs = typesOf(prototype);
-    if (!types.includes(theirs[0])) return false;
-    const ours = types.slice(types.indexOf(theirs[0]));
-    // Two libraries may each have a `RateLimitError`, with other base classes. A deploy may add or remove a base class.
-    if (ours.some((name) => !theirs.includes(name)) && theirs.some((name) => !ours.includes(name))) return false;
-    const text = String(String(ours) === String(theirs) ? prototype.constructor : theirs);
-    const alike = [...new Set(tested.get(text)).add(prototype)];
-    tested.set(text, alike);
-    return test(prototype, digest(text + alike.indexOf(prototype)));
-  });
+/** Two libraries may each have a `DatabaseError`, with other base classes. But a deploy may also change a base class. */
+function isStoredClass(prototype: object, types: readonly string[], bodies: readonly string[] = []): boolean {
+  const theirs = typesOf(prototype);
+  const index = types.indexOf(theirs[0]);
+  if (index < 0) return false;
+  const ours = types.slice(index);
+  if (String(ours) === String(theirs)) return true;
+  const isExtended = ours.every((name) => theirs.includes(name)) || theirs.every((name) => ours.includes(name));
+  return isExtended && bodies[index] === bodyHash(prototype);
 }
 
-/** A copy knows classes only by name. So this notes which namesakes the original is not of, and what its overriding methods return. */
-export function observe(error: unknown, store: (observation: Observation, index: number) => void): void {
-  if (!(error instanceof Error) || builtInPrototype(typesOf(error)) || Object.hasOwn(error, classTestKey)) return;
-  const seen = new Set<string>();
-  const note = (...[member, input, result]: Observation): void => {
-    if (seen.size < observationsMax && !seen.has(member + input))
-      store([member, input, result], seen.add(member + input).size - 1);
-  };
-  onInstanceOf(error, typesOf(error), (prototype, id) => {
-    if (!Object.prototype.isPrototypeOf.call(prototype, error)) note('instanceof', id, false);
-    return false;
-  });
-  for (let each = Object.getPrototypeOf(error); each instanceof Error; each = Object.getPrototypeOf(each)) {
-    for (const [key, { value: method }] of Object.entries(Object.getOwnPropertyDescriptors<object>(each))) {
-      const overrides = key in Object.getPrototypeOf(each) && !(key in Error.prototype);
-      if (typeof method !== 'function' || !overrides || Object.hasOwn(error, key)) continue;
-      hide(error, key, (...args: unknown[]) => {
-        const result = method.apply(error, args);
-        // Any text but a word may hold a credential.
-        const isWord = typeof result === 'string' && /^([a-z_-]{0,30}|[A-Z_]{0,30})$/.test(result);
-        if (isWord || result === null || typeof result === 'boolean' || Number.isFinite(result))
-          note(key, inputOf(args), result);
-        return result;
-      });
-    }
+/** The nearest built-in class, extended by empty classes with the stored names, as for `error.constructor.name`. */
+function standIn(types: readonly string[]): { readonly prototype: object; readonly builtIn: object } {
+  const global = Reflect.get(globalThis, types[0])?.prototype;
+  if (types[0] === 'Error' || String(typesOf(global)) === String(types)) return { prototype: global, builtIn: global };
+  const { prototype, builtIn } = standIn(types.slice(1));
+  const type = Object.defineProperty(class extends Object(prototype).constructor {}, 'name', { value: types[0] });
+  return { prototype: type.prototype, builtIn };
+}
+
+/** The properties are not enumerable, so loggers pass them by. */
+function refuseReads(owner: object, keys: readonly string[] = []): void {
+  for (const key of keys) {
+    Reflect.defineProperty(owner, key, {
+      configurable: true,
+      get(): never {
+        throw lacking(`lacks ${key}`);
+      },
+      set(value: unknown): void {
+        Object.defineProperty(this, key, { value, configurable: true, writable: true, enumerable: true });
+      },
+    });
   }
 }
 
-function builtInPrototype(types: readonly string[]): object | undefined {
-  const prototype = Reflect.get(globalThis, types[0])?.prototype;
-  return String(typesOf(prototype)) === String(types) ? prototype : undefined;
-}
+/** Reads no getter. */
+const partOf = (original: unknown, key: PropertyKey): unknown =>
+  Object.getOwnPropertyDescriptor(Object(original), key)?.value;
 
-/** True for a plain error whose fields are all stored. */
-export function isExact(error: unknown, { types, fields }: StoredError): boolean {
-  if (types === undefined) return isDeepStrictEqual(error, fields);
-  const isStored = (key: PropertyKey): boolean =>
-    key === 'stack' || isDeepStrictEqual(Object.getOwnPropertyDescriptor(error, key)?.value, Object(fields)[key]);
-  return Object.getPrototypeOf(error) === builtInPrototype(types) && Reflect.ownKeys(Object(error)).every(isStored);
-}
-
-function assignFields(copy: object, stored: Copied): object {
-  const { _types, _marks = [], _requests = {}, _predicates = {}, ...fields } = stored;
-  for (const [key, field] of Object.entries(fields)) Reflect.set(copy, key, restoredValue(field));
+function assignFields(copy: object, stored: Copied, original: unknown): object {
+  const { _types, _bodies, _lacks, _methods, _marks = [], _requests = {}, _predicates = {}, ...fields } = stored;
+  for (const [key, field] of Object.entries(fields))
+    Reflect.set(copy, key, restoredValue(field, partOf(original, key)));
   for (const mark of _marks) Reflect.set(copy, Symbol.for(mark), true);
   for (const [key, shape] of Object.entries(_requests)) hide(copy, key, restoredRequest(shape));
   for (const [key, response] of Object.entries(_predicates))
@@ -93,37 +73,60 @@ function assignFields(copy: object, stored: Copied): object {
   return copy;
 }
 
-function restoredValue(value: unknown): unknown {
+function restoredValue(value: unknown, original: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(restoredValue);
-  const { _types: types = [] } = value as Copied;
-  if (types.includes('Error')) return restoredError({ types, fields: value });
-  const fields = assignFields({}, value);
+  if (Array.isArray(value)) return value.map((each, index) => restoredValue(each, partOf(original, index)));
+  const { _types: types = [], _lacks } = value as Copied;
+  if (types.includes('Error')) return restoredError({ types, fields: value }, original);
+  const fields = assignFields({}, value, original);
+  refuseReads(fields, _lacks);
   return conversions.get(types[0])?.[1](Object(fields)) ?? fields;
 }
 
-export function restoredError(
-  { types, marks, fields }: StoredError,
-  observations: readonly Observation[] = [],
-): unknown {
-  if (types === undefined) return restoredValue(fields);
-  const error = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) });
-  const builtIn = builtInPrototype(types);
-  if (builtIn !== undefined) return Object.setPrototypeOf(error, builtIn);
-  const observed = (member: string, input: string): Observation | undefined =>
-    observations.find((each) => each[0] === member && each[1] === input);
-  for (const [key] of observations.filter(([member]) => member !== 'instanceof'))
-    hide(error, key, (...args: unknown[]) => {
-      const observation = observed(key, inputOf(args));
-      return observation ? observation[2] : Object.getPrototypeOf(error)[key].apply(error, args);
-    });
-  let known: object = Error.prototype;
-  onInstanceOf(error, types, (prototype, id) => {
-    const fits = !observed('instanceof', id) && Object.prototype.isPrototypeOf.call(known, prototype);
-    if (fits) known = prototype;
-    return fits && Reflect.setPrototypeOf(error, prototype);
+/**
+ * Gives the copy these prototypes: first one that stands for its missing fields and its methods, and then the most
+ * derived of its classes that an `instanceof` has named so far, or else a stand-in.
+ */
+function assignClass(copy: object, types: readonly string[], stored: Copied, original: unknown): void {
+  const { _lacks = [], _methods = {}, _bodies } = stored;
+  const { prototype, builtIn } = standIn(types);
+  const hasGaps = _lacks.length > 0 || Object.keys(_methods).length > 0;
+  const gaps: object | null = hasGaps ? Object.create(prototype) : null;
+  Object.setPrototypeOf(copy, gaps ?? prototype);
+  let known = builtIn;
+  if (gaps !== null) {
+    refuseReads(gaps, _lacks);
+    for (const [key, owner] of Object.entries(_methods))
+      hide(gaps, key, (...args: unknown[]) => callMethod(copy, known, owner, key, args));
+  }
+  if (prototype === builtIn) return;
+  // Under `--frozen-intrinsics` this has no effect, so the copy is only of its built-in classes, in every run.
+  hide(Error, Symbol.hasInstance, hasInstance);
+  hide(copy, classTestKey, (tested: object): boolean => {
+    if (!Object.prototype.isPrototypeOf.call(known, tested) || !isStoredClass(tested, types, _bodies)) return false;
+    if (original !== undefined && !Object.prototype.isPrototypeOf.call(tested, Object(original)))
+      throw lacking(`cannot tell its class ${typesOf(tested)[0]} from another of that name`);
+    known = tested;
+    return Reflect.setPrototypeOf(gaps ?? copy, tested);
   });
-  // For `error.constructor.name`, until `instanceof` supplies the class.
-  const standIn = Object.defineProperty(class extends Error {}, 'name', { value: types[0] });
-  return Object.setPrototypeOf(error, standIn.prototype);
+}
+
+/** `owner` names the class whose method the original has. That of a base class could give another result. */
+function callMethod(copy: object, known: object, owner: string, key: string, args: unknown[]): unknown {
+  if (!typesOf(known).includes(owner)) throw lacking(`has ${key}() only after instanceof ${owner}`);
+  try {
+    return Reflect.get(known, key).apply(copy, args);
+  } catch (cause) {
+    // As for a private field.
+    throw cause instanceof TypeError ? lacking(`lacks what ${key}() needs`, { cause }) : cause;
+  }
+}
+
+/** @param original known in the run in which the step has failed. It decides no branch. */
+export function restoredError({ types, marks, stack, fields }: StoredError, original?: unknown): unknown {
+  if (types === undefined) return noteOriginal(restoredValue(fields, original), original);
+  const copy = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, original);
+  if (stack !== undefined) hide(copy, 'stack', stack);
+  assignClass(copy, types, Object(fields), original);
+  return noteOriginal(copy, original);
 }

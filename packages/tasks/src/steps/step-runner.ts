@@ -7,6 +7,7 @@
  * - A step whose value is stored, or whose error is kept, does not run again. The task gets a value only after it is
  *   stored, so nothing can depend on a value that a crash would lose.
  * - The task gets the endings of its calls in the same order in every run, because that order decides its races.
+ * - The task gets a step's error as the copy that is stored, also in the first run, so a `catch` always decides alike.
  * - A caught error is stored before any new call acts on it. Otherwise a crash in the fallback would let the next run
  *   take the first branch too.
  * - The job is suspended only when every call in progress is a blocked wait, so that no step is left half done.
@@ -32,15 +33,15 @@ import type { Child, GatherOptions, WaitOptions } from '../tasks/steps.ts';
 import { copyOf, type Stored } from '../values/hints.ts';
 import { isValidator, read, withNumbers } from '../values/json.ts';
 import { checkBooleans, checkOptions } from '../values/options.ts';
-import { type Duration, millisLeft, sleep, timeOf, type When } from '../values/time.ts';
+import { type Duration, millisLeft, timeOf, type When } from '../values/time.ts';
 import { AwaitProbe } from './await-probe.ts';
 import { BlockedWaits, type Suspension } from './blocked-waits.ts';
 import { CaughtErrors, isRetryLater } from './caught-errors.ts';
 import { type Call, Endings, setImmediate } from './endings.ts';
 import { Gather, releaseChildren } from './gather.ts';
-import { GraceClock, graceMs } from './grace-clock.ts';
 import { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
+import { withOriginals } from './original-errors.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
 import { StepOutput } from './step-output.ts';
 import { decoded, storable } from './stored-values.ts';
@@ -66,7 +67,8 @@ interface StepContext {
 export const current: AsyncLocalStorage<StepContext> = Reflect.get(globalThis, storageKey) ?? new AsyncLocalStorage();
 Reflect.set(globalThis, storageKey, current);
 
-const heldPollMs = 50;
+const frozenWarning =
+  "with frozen intrinsics, instanceof finds only the built-in classes of a step's error: test its name, or move the catch inside the step";
 const never = (): Promise<never> => new Promise(() => {});
 
 async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unknown>): Promise<unknown> {
@@ -118,8 +120,6 @@ export class StepRunner {
   #output: OutputSink | null = null;
   /** Those in progress, apart from blocked waits. */
   #calls = 0;
-  /** Those of them that `#confirmBranch` holds back. */
-  #held = 0;
   #onIdle: (() => void) | null = null;
 
   constructor(app: App, job: JobRun, sink?: OutputSink) {
@@ -152,13 +152,11 @@ export class StepRunner {
       const { tracing } = this.#app.options;
       if (this.#log.get(entryName('step', name)) === undefined) {
         this.#endings.reopen(call);
-        if (!call.isInStep && !this.#caught.isEmpty) await this.#confirmBranch(call);
         await this.#caught.store(!call.isInStep);
         if (this.#log.get(entryName('rejected', name)) !== undefined) await this.#recover(call, schema);
       }
       if (this.#log.get(entryName('step', name)) === undefined) {
         const run = (): Promise<void> => this.#runStep(call, steps, work, schema);
-        await this.#caught.recordStart(call);
         await (tracing ? inSpan(tracing, name, run) : run());
       }
       // A step stores a `bigint` as a string, so a large integer here was a number.
@@ -204,11 +202,7 @@ export class StepRunner {
       const jobs = await prepared;
       if (!jobs.every((job) => job?.addressWith)) throw this.#misused(`gather ${name} needs jobs from task.prepare()`);
       return await this.#wait(call, options, async () => {
-        if (this.#log.get(entryName('gather', name)) === undefined) {
-          if (!this.#caught.isEmpty) await this.#confirmBranch(call);
-          this.#endings.setChecking(call, true);
-          await this.#caught.store(true);
-        }
+        if (this.#log.get(entryName('gather', name)) === undefined) await this.#caught.store(true);
         const failed = call.failure?.error.children;
         const gather = await Gather.start(this.#log, this.#job, name, jobs, timeoutMs, failed);
         this.#gathers.set(name, gather);
@@ -249,7 +243,7 @@ export class StepRunner {
     await this.#output?.flush();
     if (stray === undefined) return;
     this.errorNote = `The task did not await ${stray.name}, which threw this error. ${this.errorNote ?? ''}`.trim();
-    throw stray.error;
+    throw withOriginals(stray.error);
   }
 
   async #finishCalls(): Promise<void> {
@@ -263,29 +257,6 @@ export class StepRunner {
     this.#state = 'ended';
   }
 
-  /**
-   * Holds back new work until the run has made the calls that followed a kept error in earlier runs. A parallel branch
-   * may still be on its way to them, so the job fails only once nothing else has been in progress for a while.
-   */
-  async #confirmBranch(call: Call): Promise<void> {
-    let clock = new GraceClock();
-    this.#held += 1;
-    try {
-      for (let fault = this.#caught.otherBranch(call.name); fault; fault = this.#caught.otherBranch(call.name)) {
-        // The missing call may follow a wait, which gets no number while a gather is checking.
-        this.#endings.setChecking(call, false);
-        this.throwIfMisused();
-        this.#job.throwIfInterrupted();
-        if (this.#state !== 'running') throw new DeadLetter(`${call.name} cannot start after the handler has ended`);
-        if (this.#calls > this.#held) clock = new GraceClock();
-        if (clock.now() >= graceMs) throw this.#misused(fault);
-        await sleep(heldPollMs);
-      }
-    } finally {
-      this.#held -= 1;
-    }
-  }
-
   #addStray(name: string, error: unknown): () => void {
     const stray = { name, error };
     this.#strays.add(stray);
@@ -295,8 +266,6 @@ export class StepRunner {
   }
 
   async #storeSuccess(): Promise<void> {
-    const fault = this.#job.interruption === null && this.#caught.otherBranch();
-    if (fault) this.#misused(fault);
     for (const [name, { promise }] of this.#job.mayHaveStopped ? [] : this.#waits.calls)
       if (!promise.isTouched) this.#misused(`${name} was never awaited: add await, or remove the call`);
     if (this.#job.message.hasLog) await this.#writer().finish();
@@ -385,8 +354,7 @@ export class StepRunner {
       const [outcome] = await Promise.allSettled([Promise.resolve(call).then(work)]);
       await this.#endings.turn(call);
       if (outcome.status === 'fulfilled') return outcome.value;
-      this.#noteError(call, isWait, outcome.reason);
-      throw outcome.reason;
+      throw this.#noteError(call, isWait, outcome.reason);
     } catch (error) {
       if (call !== undefined) onStepError?.(error);
       claimRejection(error, (reason) => this.#addStray(name, reason));
@@ -427,12 +395,15 @@ export class StepRunner {
     this.#leave();
   }
 
-  #noteError(call: Call, isWait: boolean, error: unknown): void {
+  /** Returns the error that the task gets. */
+  #noteError(call: Call, isWait: boolean, error: unknown): unknown {
     if (!isWait && call.failure) this.#names.delete(call.name);
     // A step that runs again starts afresh, so it does not get the errors of its inner steps again.
-    if (call.isInStep || this.#job.interruption !== null || this.#misuse !== null) return;
-    this.#caught.add(call, error);
+    if (call.isInStep || this.#job.interruption !== null || this.#misuse !== null) return error;
     if (!isWait && !call.isStored && (this.#calls > 1 || this.#waits.size > 0)) this.#waits.allowCleanup();
+    const copy = this.#caught.add(call, error);
+    if (copy !== error && Object.isFrozen(Error)) this.#app.warnOnce(frozenWarning);
+    return copy;
   }
 
   #leave(): void {
@@ -474,12 +445,7 @@ export class StepRunner {
 
   async #storeEnding(call: Call, kind: 'step' | 'ended', value: object): Promise<void> {
     assert(!call.isStored, 'a call has one ending');
-    const outer = kind === 'step' && !call.isInStep && !this.#caught.isEmpty;
-    await this.#log.store(entryName(kind, call.name), {
-      ...value,
-      ...(outer && { outer }),
-      ...this.#endings.number(call),
-    });
+    await this.#log.store(entryName(kind, call.name), { ...value, ...this.#endings.number(call) });
     call.isStored = true;
   }
 

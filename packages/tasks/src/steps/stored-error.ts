@@ -1,13 +1,15 @@
-/** Stores an error that a task has caught, so that the `catch` of a later run decides as the first did. */
+/** Turns the error of a step into JSON, from which every run builds the copy that the task gets. */
+import { createHash } from 'node:crypto';
 import { isSecretField, isSkippedField } from '@lanemq/protocol';
 import { ChildrenFailed } from '../tasks/errors.ts';
-import { isRequest, requestField, requestShape, withoutCredentials } from './request-shape.ts';
+import { isRequest, publicKeys, requestField, requestShape, withoutCredentials } from './request-shape.ts';
 
 export interface StoredError {
   /** The name of its class, and those of the base classes. Absent if `fields` is the thrown value itself. */
   readonly types?: readonly string[];
   /** The registered symbols by which libraries recognize their errors. */
   readonly marks?: readonly string[];
+  readonly stack?: string;
   readonly fields?: unknown;
   /** Of a gather: the children that did not succeed. */
   readonly children?: readonly (readonly [index: number, outcome: string, error: string])[];
@@ -20,6 +22,10 @@ const keysMax = 1000;
 const textMax = 16_000;
 const fieldsLengthMax = 48_000;
 const requestsMax = 4;
+const stackLengthMax = 4000;
+const gapsLengthMax = 8000;
+/** The runtime, loggers and the SDK read these from any value, so reading them must not throw. */
+const probedKey = /^(name|message|stack|cause|errors|then|toJSON|toString|inspect|constructor)$/;
 const childErrorsLengthMax = 100_000;
 /** Like a getter, such a method without parameters is called once, and its response is stored. */
 const predicate = /^(is|has|can|should)[A-Z]/;
@@ -31,14 +37,30 @@ export interface Copied {
   readonly _marks?: readonly string[];
   _requests?: Record<string, object>;
   _predicates?: Record<string, boolean>;
+  /** The members of the original that were not copied. */
+  _lacks?: string[];
+  /** Of an error: its methods, each with the name of the class that defines it. */
+  _methods?: Record<string, string>;
+  /** Of an error: the `bodyHash` of each of its classes below `Error`. */
+  _bodies?: string[];
 }
 
-export function typesOf(value: unknown): string[] {
-  const types: string[] = [];
+function classPrototypes(value: unknown): object[] {
+  const prototypes: object[] = [];
   for (let each = Object(value); each !== null; each = Object.getPrototypeOf(each))
-    if (Object.hasOwn(each, 'constructor')) types.push(String(each.constructor?.name));
-  return types;
+    if (Object.hasOwn(each, 'constructor')) prototypes.push(each);
+  return prototypes;
 }
+
+export const typesOf = (value: unknown): string[] =>
+  classPrototypes(value).map((each) => String(each.constructor?.name));
+
+/** Identifies the source of a class, apart from its name and base class. */
+export const bodyHash = (prototype: object): string =>
+  createHash('sha256')
+    .update(String(prototype.constructor).replace(/^[^{]*/, ''))
+    .digest('hex')
+    .slice(0, 8);
 
 function marksOf(error: unknown): string[] {
   const marks: string[] = [];
@@ -99,10 +121,42 @@ const isCopied = (value: object, depth: number): boolean =>
   !ArrayBuffer.isView(value) &&
   depth < (Array.isArray(value) || value instanceof Error || typesOf(value).length <= 1 ? depthMax : instanceDepthMax);
 
+/** Names what the copy of an object lacks, so that reading it can throw instead of giving `undefined`. */
+function gapsOf(value: object, copy: Copied): Copied {
+  const types = typesOf(value);
+  const classes = classPrototypes(value).slice(0, Math.max(0, types.indexOf('Error')));
+  const methods = new Map<string, string>();
+  const lacks: string[] = [];
+  for (const key of new Set([...Object.getOwnPropertyNames(value), ...publicKeys(Object.getPrototypeOf(value))])) {
+    if (probedKey.test(key) || Object.hasOwn(copy, key) || copy._requests?.[key]) continue;
+    const owner = [value, ...classPrototypes(value)].find((each) => Object.hasOwn(each, key));
+    const { get, value: member } = Object.getOwnPropertyDescriptor(owner ?? {}, key) ?? {};
+    if (typeof member === 'function' && classes.includes(Object(owner))) methods.set(key, typesOf(owner)[0]);
+    else if ((get || member != null) && copy._predicates?.[key] === undefined) lacks.push(key);
+  }
+  return {
+    ...(lacks.length > 0 && { _lacks: lacks }),
+    ...(methods.size > 0 && { _methods: Object.fromEntries(methods) }),
+    ...(classes.length > 0 && { _bodies: classes.map(bodyHash) }),
+  };
+}
+
+function noteGaps(copies: readonly (readonly [value: object, copy: Copied])[]): void {
+  let length = 0;
+  for (const [value, copy] of copies) {
+    const gaps = gapsOf(value, copy);
+    const added = JSON.stringify(gaps).length - 2;
+    if (length + added > gapsLengthMax) continue;
+    length += added;
+    Object.assign(copy, gaps);
+  }
+}
+
 /** A copy of limited size. The short fields at the top, such as `code`, come first. */
 function fieldsOf(thrown: unknown): unknown {
   const root: { value?: unknown } = {};
   const todo: [target: object, key: string, value: unknown, depth: number][] = [[root, 'value', thrown, 0]];
+  const copies: [value: object, copy: Copied][] = [];
   let requests = 0;
   let length = 0;
   for (const [target, key, original, depth] of todo) {
@@ -120,6 +174,7 @@ function fieldsOf(thrown: unknown): unknown {
     if (length > fieldsLengthMax) break;
     Reflect.set(target, key, copy);
     if (!isObject) continue;
+    if (!type && !Array.isArray(value)) copies.push([value, empty as Copied]);
     // Zod's classes have their own `instanceof`, which reads this.
     if (value instanceof Error && '_zod' in value)
       todo.push([empty, '_zod', { traits: Object(value._zod).traits }, depth]);
@@ -145,6 +200,7 @@ function fieldsOf(thrown: unknown): unknown {
       }
     }
   }
+  noteGaps(copies);
   return root.value;
 }
 
@@ -155,5 +211,7 @@ export function storedError(error: unknown): StoredError {
     return { children: failed.map(([index, child]) => [index, child.outcome, String(child.error).slice(0, length)]) };
   }
   const types = typesOf(error);
-  return { ...(types.includes('Error') && { types, marks: marksOf(error) }), fields: fieldsOf(error) };
+  const fields = fieldsOf(error);
+  if (!types.includes('Error')) return { fields };
+  return { types, marks: marksOf(error), stack: shortened(String(Object(error).stack), stackLengthMax), fields };
 }

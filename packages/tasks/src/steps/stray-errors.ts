@@ -2,8 +2,8 @@
  * In `forEach(async …)`, the error of a step rejects a promise that the worker never sees, and the runtime would end the process.
  * A listener hands such a rejection to its run, and leaves all others to the runtime.
  */
-import { withCauses } from './caught-errors.ts';
 import { setImmediate } from './endings.ts';
+import { withCauses } from './original-errors.ts';
 
 /** Returns the function to call if the task handles the rejection after all. */
 type Owner = (reason: unknown) => () => void;

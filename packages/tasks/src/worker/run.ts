@@ -10,6 +10,7 @@ import {
   stringifyJson,
 } from '@lanemq/protocol';
 import { awaitHandler } from '../steps/await-probe.ts';
+import { withOriginals } from '../steps/original-errors.ts';
 import { current, type Suspension } from '../steps/step-runner.ts';
 import { decoded } from '../steps/stored-values.ts';
 import type { Hook } from '../tasks/app.ts';
@@ -166,7 +167,8 @@ async function callHandler({ input, handler, declaration }: Runnable, job: Runni
     job.steps?.throwIfMisused();
     if (cause instanceof Suspended) job.suspension = job.steps?.suspension ?? null;
     const reason = job.interruption?.reason;
-    throw reason instanceof TimeoutError && cause !== reason ? new TimeoutError(reason.message, { cause }) : cause;
+    const isLate = reason instanceof TimeoutError && cause !== reason;
+    throw withOriginals(isLate ? new TimeoutError(reason.message, { cause }) : cause);
   }
   const hasStopped = job.interruption?.reason instanceof TimeoutError || job.mayHaveStopped;
   const ending = job.end(!hasStopped);
@@ -239,6 +241,6 @@ export async function run(
     // A hook may have wrapped the error.
     const { suspension } = job;
     if (suspension) return { type: 'suspended', ...suspension };
-    return outcomeOfError(task, error, job.steps?.errorNote);
+    return outcomeOfError(task, withOriginals(error), job.steps?.errorNote);
   }
 }

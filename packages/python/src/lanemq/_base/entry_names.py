@@ -17,7 +17,6 @@ class Prefix(StrEnum):
     # Caught errors
     FAILED = "failed"
     ACTED = "acted"
-    BEGAN = "began"
     RETRIED = "retried"
     POLLING = "polling"
     # Children

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
 import json
 import threading
-from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
@@ -19,7 +17,8 @@ from .._client.message import leaves
 from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings, kept_failures
 from .job_log import JobLog
-from .restored_error import Restorer, is_exact
+from .original_errors import Originals
+from .restored_error import Restorer
 from .stored_error import stored_error
 
 _CAUSES_MAX = 10
@@ -72,73 +71,13 @@ class CaughtErrors:
         self._final_errors: list[BaseException] = []
         """Those of calls that cannot be repeated, such as the timeout of a wait."""
         self._storing = threading.Lock()
-        self._has_inexact = False
-        self._retraced: set[int] = set()
-        """The copies after which the run has made every recorded call, so no new step needs to search the log."""
+        self.originals = Originals()
 
     async def load(self) -> None:
         """A task that now repeats every failed step may have kept errors before."""
         if self._must_forget:
             await self._repeat(kept_failures(self._log))
             self._must_forget = False
-
-    def is_empty(self) -> bool:
-        return not self._errors
-
-    def other_branch(self, next_step: str | None = None) -> str | None:
-        """A run may skip a recorded call because of an inexact copy, but also because of a deploy or a query.
-
-        `next_step` is about to run. If it has failed before, the calls between that failure and its retry are
-        still to come.
-        """
-        copies, failed = {seq for seq, (call, _) in self._errors.copy().items() if call.error}, None
-        if copies == self._retraced:
-            return None
-        kept, times_failed = kept_failures(self._log), Counter[str]()
-        failures_of_next, called_since_copy, is_excused = set[int](), set[str](), False
-        for key, value in self._log.checkpoints():
-            prefix, _, name = key.partition(":")
-            if prefix == Prefix.FAILED and value["name"] == next_step and value["seq"] not in copies:
-                failures_of_next.add(value["seq"])
-            if prefix == Prefix.RETRIED:
-                failures_of_next.difference_update(value)
-            if prefix == Prefix.FAILED and value.get("inexact") and value["seq"] in copies:
-                failed, called_since_copy = value["name"], set()
-            if prefix == Prefix.FAILED and value["seq"] in kept:
-                times_failed[value["name"]] += 1
-            # What followed an error that a retry has repeated was its handling, unless its call overlapped the copy's.
-            is_repeated = (
-                prefix == Prefix.FAILED and value["seq"] not in kept and self._endings.times_called(value["name"])
-            )
-            if is_repeated and (not value.get("raced") or value["name"] in called_since_copy):
-                failed = None
-            is_wait = prefix in (Prefix.SLEEP, Prefix.WAIT, Prefix.GATHER)
-            is_call = is_wait or (prefix == Prefix.STEP and value.get("outer"))
-            if prefix == Prefix.BEGAN:
-                is_call, name = True, value
-            if is_call:
-                called_since_copy.add(name)
-            if not (failed and is_call) or self._endings.times_called(name) > times_failed[name]:
-                continue
-            if not failures_of_next:
-                return (
-                    f"the task called {name} after the error of {failed}, but not after the stored copy of that error. "
-                    "If a detail of the error decides that, catch it inside the step. "
-                    f"If a deploy has removed or moved {name}, restore it for this job"
-                )
-            is_excused = True
-        if not is_excused:
-            self._retraced = copies
-        return None
-
-    async def record_start(self, call: Call) -> None:
-        """After an inexact error, records that a step starts.
-
-        One that raises or is cut short leaves no other trace of its branch. A step that runs again behind the same
-        errors, as one that polls does, adds no entry.
-        """
-        if self._has_inexact and not call.is_in_step:
-            await self._log.put(Prefix.BEGAN.of(max(self._errors.copy()), call.name), json.dumps(call.name).encode())
 
     def restore(self, call: Call, stored: dict[str, Any]) -> Exception:
         """The copy of an earlier run's error."""
@@ -161,31 +100,29 @@ class CaughtErrors:
         if not call.is_in_step:
             self._works[call] = _Work(is_step)
 
-    def add(self, call: Call, error: BaseException) -> None:
+    def add(self, call: Call, raised: BaseException) -> BaseException:
+        """Returns what the task gets in place of `raised`, which is what later runs will get."""
         if self._repeats_all:
-            return
-        work = self._works.get(call)
+            return raised
+        work, error = self._works.get(call), raised
         failure = {"name": call.name, **self._endings.number(call)}
-        if isinstance(error, asyncio.CancelledError) and not call.is_replayed:
+        if isinstance(raised, asyncio.CancelledError) and not call.is_replayed:
             self._unstored.append(failure | {"error": {"cancelledMs": round((monotonic() - self._began_at) * 1000)}})
         elif not call.is_stored:
-            failure["error"] = stored_error(error)
-            caught = itertools.chain((each for _, each in self._errors.copy().values()), self._final_errors)
-            if work and work.is_step and not is_exact(error, failure["error"], caught):
-                failure["inexact"] = True
-            self._unstored.append(failure)
+            stored = json.loads(json.dumps(well_formed(stored_error(raised))))
+            self._unstored.append(failure | {"error": stored})
+            # Every run makes the error of a gather anew.
+            if "children" not in stored:
+                error = Restorer().error(stored)
+                self.originals.add(error, raised)
         elif call.error is None:
-            self._final_errors.append(error)
-            return
+            self._final_errors.append(raised)
+            return raised
         self._errors[call.seq] = (call, error)
-        self._has_inexact |= "inexact" in failure or self._is_stored_inexact(call.seq)
         if work and work.is_step:
             work.begun_at_error = len(self._works)
             work.has_failed = not (call.has_returned or isinstance(error, RetryLater) or _is_withdrawn(call, error))
-
-    def _is_stored_inexact(self, seq: int) -> bool:
-        stored = self._log.get(Prefix.FAILED.of(seq))
-        return stored is not None and "inexact" in stored.value
+        return error
 
     async def store(self, *, acts: bool = False) -> None:
         """Precedes a new call or a suspension. A step or gather `acts` on the errors so far."""
@@ -196,7 +133,7 @@ class CaughtErrors:
                 continue
             try:
                 for failure in self._unstored[:1]:
-                    await self._log.put(Prefix.FAILED.of(failure["seq"]), json.dumps(well_formed(failure)).encode())
+                    await self._log.put(Prefix.FAILED.of(failure["seq"]), json.dumps(failure).encode())
                     del self._unstored[0]
             finally:
                 self._storing.release()
@@ -209,14 +146,11 @@ class CaughtErrors:
         Returns the error that ends a job which has polled for too long.
         """
         causes = set(map(id, _with_causes(thrown, _CAUSES_MAX)))
-        if fault := self.other_branch():
-            thrown.add_note(f"A possible reason: {fault}.")
-        repeated = self._choose_repeated(causes, has_skipped_call=fault is not None)
+        repeated = self._choose_repeated(causes)
         kept = {
             seq: call.name
             for seq, (call, error) in self._errors.items()
-            if not (seq in repeated or _is_withdrawn(call, error))
-            and (fault or not self._log.get(Prefix.STEP.of(call.name)))
+            if not (seq in repeated or _is_withdrawn(call, error) or self._log.get(Prefix.STEP.of(call.name)))
         }
         await self._repeat(repeated)
         if not kept or any(id(each) in causes for each in self._final_errors):
@@ -239,11 +173,8 @@ class CaughtErrors:
             return None
         return DeadLetter(f"RetryLater has made no progress. {note} Then redrive the job.")
 
-    def _choose_repeated(self, causes: set[int], *, has_skipped_call: bool) -> set[int]:
-        """The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors.
-
-        A task that `has_skipped_call` may have raised a copy only because it lacks what led to the fallback.
-        """
+    def _choose_repeated(self, causes: set[int]) -> set[int]:
+        """The table of caught errors in docs/reference/steps.md, for a run that has failed with these errors."""
         acted_seq = max(self._log.values(Prefix.ACTED), default=0)
         failed_seq, stored_seq = 0, 0
         for key, _ in self._log.checkpoints():
@@ -256,8 +187,6 @@ class CaughtErrors:
         last_effect = max((index for index, each in enumerate(works) if not each.has_failed), default=-1)
         repeated: set[int] = set()
         for seq, (call, error) in errors:
-            if seq <= acted_seq and has_skipped_call and call.error and self._is_stored_inexact(seq):
-                continue
             work = self._works.get(call)
             begun = work.begun_at_error if work and not _is_withdrawn(call, error) else -1
             have_fallbacks_failed = not self._is_strict and seq > stored_seq and last_effect < begun < len(works)

@@ -10,7 +10,6 @@ import asyncio
 import bisect
 import math
 import threading
-from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
@@ -83,8 +82,7 @@ class Endings:
         """Stored endings of races whose calls this run has yet to make, the last first."""
         self._clock = GraceClock()
         self._expected_until: float | None = None
-        self._called: Counter[str] = Counter()
-        """How often this run has called each name. That of a failed step may be used again."""
+        self._called: set[str] = set()
         self._pending: set[Call] = set()
         self._pending_outside_steps = 0
         self._checking: set[Call] = set()
@@ -107,7 +105,7 @@ class Endings:
             self._pending_outside_steps += not is_in_step
             self.calls_outside_steps += not is_in_step
             self._pending.add(call)
-            self._called[name] += 1
+            self._called.add(name)
             if self._is_loaded:
                 self._restore(call)
             if is_wait:
@@ -220,9 +218,6 @@ class Endings:
     def pending(self) -> list[Call]:
         with self._lock:
             return list(self._pending)
-
-    def times_called(self, name: str) -> int:
-        return self._called[name]
 
     def stop_expecting(self) -> None:
         with self._lock:

@@ -1,5 +1,8 @@
 """Rebuilds a stored error.
 
+Every run gets this copy, also the one in which the step has failed, so an `except` takes the same branch in all of
+them. Using what the copy lacks raises, so the task fails in that first run.
+
 Unlike unpickling, it imports nothing and calls no constructor, since the log is data.
 """
 
@@ -10,16 +13,54 @@ import functools
 import json
 import sys
 from collections import namedtuple
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from enum import Enum
 from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any, NoReturn, cast
 from urllib.parse import parse_qsl, urlsplit
 
 from pydantic_core import PydanticCustomError, ValidationError
 
 from .stored_error import FROM_TEXT, name_of
+
+# As many runs of a function as may be in progress at once, each with a class of its own.
+_NAMESAKES_MAX = 100
+
+
+def lacking(what: str) -> str:
+    fault = f"an except gets only a stored copy of a step's error, which lacks {what}"
+    return f"{fault}. Move the except inside the step, and return what you need"
+
+
+class _Missing:
+    """Stands for a value that was not copied. It can be logged, but nothing can be decided by it."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __repr__(self) -> str:
+        return "<not stored>"
+
+    def _refuse(self, *args: object, **kwargs: object) -> NoReturn:
+        raise TypeError(lacking(self._name))
+
+    def __getattr__(self, name: str) -> NoReturn:
+        # Libraries probe values for private and special attributes.
+        if name.startswith("_"):
+            raise AttributeError(name)
+        self._refuse()
+
+    __bool__ = __call__ = __contains__ = __getitem__ = __iter__ = __len__ = __index__ = _refuse
+    __eq__ = __lt__ = __le__ = __gt__ = __ge__ = _refuse
+    __hash__ = object.__hash__
+
+
+class _Object(SimpleNamespace):
+    """Stands for an instance of any other class, without its methods and properties."""
+
+    def __getattr__(self, name: str) -> Any:
+        raise AttributeError(lacking(name))
 
 
 class _Url(str):
@@ -30,7 +71,7 @@ class _Url(str):
         members: dict[str, Any] = parts._asdict() | {"host": parts.hostname, "port": parts.port}
         members["params"] = dict(parse_qsl(parts.query))
         if name not in members:
-            raise AttributeError(name)
+            raise AttributeError(lacking(name))
         return members[name]
 
 
@@ -51,7 +92,7 @@ class _Headers(Mapping[str, Any]):
         return len(self._names)
 
 
-class _Response(SimpleNamespace):
+class _Response(_Object):
     """Stands for a response of httpx or Requests."""
 
     @property
@@ -85,9 +126,10 @@ def _joined(*kinds: type) -> type:
 
 
 def _error_class(name: str) -> Any:
-    """Of a function's classes, the newest is that of this run. Each botocore session has its own, and any may be."""
+    """Each run of a function has its own class, and so has each botocore session. The `except` may name any."""
     kinds = _find_classes(name, Exception)
-    return _joined(*kinds) if len(kinds) > 1 and "<locals>" not in name else next(iter(kinds), None)
+    kinds = kinds[:_NAMESAKES_MAX] if "<locals>" in name else kinds
+    return _joined(*kinds) if len(kinds) > 1 else next(iter(kinds), None)
 
 
 def _create(kind: Any, args: list[Any]) -> Any:
@@ -102,20 +144,6 @@ def _create(kind: Any, args: list[Any]) -> Any:
     error = base.__new__(kind, *args)
     error.args = tuple(args)
     return error
-
-
-def is_exact(error: BaseException, stored: dict[str, Any], caught: Iterable[BaseException]) -> bool:
-    """True for a plain error whose attributes are all stored.
-
-    A step in an `except` block has that `caught` error as its context, which the copy gets there too.
-    """
-    with contextlib.suppress(Exception):
-        copy = Restorer().error(stored)
-        # `__reduce__` includes the attributes only once their dict exists, which `vars` sees to.
-        is_equal = (type(copy), vars(copy), copy.__reduce__()) == (type(error), vars(error), error.__reduce__())
-        context = error.__context__
-        return is_equal and error.__cause__ is None and (context is None or any(context is each for each in caught))
-    return False
 
 
 class Restorer:
@@ -139,12 +167,16 @@ class Restorer:
         fields = stored.get("fields")
         for name, value in fields.items() if isinstance(fields, dict) else ():
             with contextlib.suppress(Exception):
-                object.__setattr__(error, name, self._value(value))
-        object.__setattr__(error, "__cause__", self._value(stored.get("cause")))
+                object.__setattr__(error, name, self._value(value, name))
+        for name in ("context", "cause"):
+            if isinstance(other := self._value(stored.get(name)), BaseException):
+                object.__setattr__(error, f"__{name}__", other)
         return error
 
-    def _value(self, value: Any) -> Any:
+    def _value(self, value: Any, field: str = "that value") -> Any:
         match value:
+            case {"missing": True}:
+                return _Missing(field)
             case [*items]:
                 return [self._value(each) for each in items]
             case {"tuple": items, "names": names}:
@@ -158,15 +190,15 @@ class Restorer:
             case {"timedelta": parts}:
                 return timedelta(*parts)
             case {"dict": fields, "keys": keys}:
-                return {self._value(keys.get(key, key)): self._value(each) for key, each in fields.items()}
+                return {self._value(keys.get(key, key)): self._value(each, key) for key, each in fields.items()}
             case {"response": fields}:
                 return _Response(**self._value({"dict": fields}))
             case {"dict": fields}:
-                return {key: self._value(each) for key, each in fields.items()}
+                return {key: self._value(each, key) for key, each in fields.items()}
             case {"headers": fields}:
                 return _Headers(self._value({"dict": fields}))
             case {"object": fields}:
-                return SimpleNamespace(**self._value({"dict": fields}))
+                return _Object(**self._value({"dict": fields}))
             case {"bytes": text}:
                 return text.encode("latin-1")
             case {"text": text, "of": "url"}:

@@ -7,6 +7,7 @@ ones. For that, the runner promises:
 - A step whose value is stored, or whose error is kept, does not run again. The task gets a value only after it is
   stored, so nothing can depend on a value that a crash would lose.
 - The task gets the endings of its calls in the same order in every run, because that order decides its races.
+- The task gets a step's error as the copy that is stored, also in the first run, so an `except` always decides alike.
 - A caught error is stored before any new call acts on it. Otherwise a crash in the fallback would let the next run
   take the first branch too.
 - The job is suspended only when every call in progress is a blocked wait, so that no step is left half done.
@@ -146,8 +147,6 @@ class Steps:
         self._running: dict[str, _Step] = {}
         self._busy = 0
         """The calls in progress, apart from waits that are blocked."""
-        self._held: set[Call] = set()
-        """Those of them that `_confirm_branch` holds back."""
         self._finished = 0
         self._on_idle: list[Callable[[], None]] = []
         self._waits: dict[Call, Wait] = {}
@@ -181,15 +180,10 @@ class Steps:
             if entry := self.log.get(Prefix.STEP.of(name)):
                 return entry
             self._endings.reopen(ending)
-            if not ending.is_in_step:
-                await self._confirm_branch(ending)
             await self._caught.store(acts=not ending.is_in_step)
-            await self._caught.record_start(ending)
             value = self._recovered(name, converter, call) or await self._run(step, ending, call, converter)
             await self.flush()
             fields = self._endings.number(ending) | ({"adopted": step.adopted} if step.adopted else {})
-            if not (ending.is_in_step or self._caught.is_empty()):
-                fields["outer"] = True
             entry = await self.log.put(Prefix.STEP.of(name), b"%s,%s" % (value[:-1], to_json(fields)[1:]))
             ending.is_stored = True
             return entry
@@ -225,29 +219,6 @@ class Steps:
             unfit = DeadLetter(f"the stored value of step {name!r} does not fit its type. {cure}: {reason}")
             self._caught.add(ending, unfit)
             raise unfit from None
-
-    async def _confirm_branch(self, call: Call) -> None:
-        """Holds back new work until the run has made the calls that followed a kept error in earlier runs.
-
-        A parallel branch may still be on its way to them, so the job fails only once nothing else has been in progress
-        for a while.
-        """
-        if self._caught.is_empty():
-            return
-        clock = GraceClock()
-        self._held.add(call)
-        try:
-            while fault := self._caught.other_branch(call.name):
-                # The missing call may follow a wait, which gets no number while a gather is checking.
-                self._endings.set_checking(call, is_checking=False)
-                self._check_running(None)
-                if self._busy > len(self._held):
-                    clock = GraceClock()
-                if clock.now() >= GRACE_SECONDS:
-                    raise self.misused(fault)
-                await driver().sleep(_DETACHED_SECONDS)
-        finally:
-            self._held.discard(call)
 
     def _recovered(self, name: str, converter: Converter, call: functools.partial[Any]) -> bytes | None:
         """The checkpoint that an earlier run has rejected, if it fits the step's type by now."""
@@ -357,10 +328,7 @@ class Steps:
         async def run(call: Call) -> Any:
             while True:
                 if not call.is_stored:
-                    if acts := is_gather and not self.log.get(Prefix.GATHER.of(name)):
-                        await self._confirm_branch(call)
-                        self._endings.set_checking(call, is_checking=True)
-                    await self._caught.store(acts=acts)
+                    await self._caught.store(acts=is_gather and not self.log.get(Prefix.GATHER.of(name)))
                 state = await check(call.error["children"] if call.error else None)
                 if isinstance(state, Over):
                     return await (state.value() if call.is_stored else self._end_wait(call, state))
@@ -557,12 +525,13 @@ class Steps:
         except (Exception, asyncio.CancelledError) as error:
             is_over = self._state is not _State.RUNNING or self._misuse or self._job._stop_reason
             # A step that runs again starts afresh, so it does not get the errors of its inner steps again.
-            if is_loaded and not is_over and not call.is_in_step:
-                self._caught.add(call, error)
-            raise
+            if not is_loaded or is_over or call.is_in_step or (copy := self._caught.add(call, error)) is error:
+                raise
         finally:
             self._endings.leave(call)
             self._doubt_until = None
+        # Inside the `except`, the copy would get the original as its context.
+        raise copy
 
     async def _until_needed(self, call: Call, began_at: float) -> None:
         """A replayed step of a race ends once the task needs it, or has taken as long as the original.
@@ -671,6 +640,8 @@ class Steps:
         self.raise_if_misused()
         if suspends:
             self.raise_if_suspended()
+        if error is not None:
+            self._caught.originals.raise_for(error)
         if stray is not None:
             raise stray
 
@@ -687,8 +658,6 @@ class Steps:
 
     async def _store_success(self) -> None:
         if self._job._stop_reason is None:
-            if fault := self._caught.other_branch():
-                self.misused(fault)
             await self._refuse_unawaited()
         await self._output.finish()
         if self._misuse is None:

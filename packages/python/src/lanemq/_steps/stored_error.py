@@ -1,4 +1,4 @@
-"""Stores an error that a task has caught, so that the `except` of a later run decides as the first did."""
+"""Turns the error of a step into JSON, from which every run builds the copy that the task gets."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from datetime import date, datetime, timedelta
 from decimal import Decimal
 from email.message import Message
 from enum import Enum
+from pathlib import Path
 from types import MemberDescriptorType
 from typing import Any
 from uuid import UUID
@@ -28,7 +29,7 @@ _ITEMS_MAX = 100
 _TEXT_MAX = 16_000
 _CHILD_ERRORS_LENGTH_MAX = 100_000
 # The errors of HTTP clients hold their requests, with the credentials.
-_SKIPPED = re.compile(r"__.*|_?(config|connection|raw|auth(orization)?|(set-)?cookies?)", re.I)
+_SKIPPED = re.compile(r"_?(config|connection|raw|auth(orization)?|(set-)?cookies?)", re.I)
 _REQUEST = re.compile(r"_?request(_info)?", re.I)
 _SECRET = re.compile(
     r"(authorization|password|secret|(api|secret|access|private)[-_]?key"
@@ -47,7 +48,16 @@ _RESPONSE_FIELDS = (
     "is_server_error",
     "reason_phrase",
 )
-FROM_TEXT: dict[type, Any] = {Decimal: Decimal, UUID: UUID, datetime: datetime.fromisoformat, date: date.fromisoformat}
+FROM_TEXT: dict[type, Any] = {
+    float: float,
+    Decimal: Decimal,
+    UUID: UUID,
+    type(Path()): Path,
+    datetime: datetime.fromisoformat,
+    date: date.fromisoformat,
+}
+# Stands for a value that is not copied.
+_MISSING = {"missing": True}
 
 
 def name_of(kind: type) -> str:
@@ -95,6 +105,8 @@ class _Encoder:
                 lines = [[each["type"], each["msg"][:200], each["loc"]] for each in error.errors()[:_ITEMS_MAX]]
                 stored["args"] = [error.title, lines]
             stored["cause"] = self._value(error.__cause__, depth)
+            if not error.__suppress_context__:
+                stored["context"] = self._value(error.__context__, depth)
         return stored
 
     def _fields(self, owner: object, depth: int) -> dict[str, Any]:
@@ -111,19 +123,23 @@ class _Encoder:
                 fields[name] = value
         return self._items(fields, depth)
 
-    def _items(self, items: Mapping[Any, Any], depth: int) -> dict[str, Any]:
+    def _items(self, items: Mapping[Any, Any], depth: int, *, is_mapping: bool = False) -> dict[str, Any]:
+        """A mapping, such as headers, just loses its credentials, so that the rest can still be turned into JSON."""
         stored: dict[str, Any] = {}
         for key, value in self._while_fitting(items.items()):
             name = str(key)[:100]
-            if value is None:
-                self._length += len(name) + 20
-                stored[name] = None
-            elif _REQUEST.fullmatch(name):
-                if hasattr(value, "url"):
-                    stored[name] = request_shape(value)
-                    self._length += len(str(stored[name]))
-            elif not (_SKIPPED.fullmatch(name) or (isinstance(value, str | bytes) and _SECRET.search(str(key)))):
-                self._length += len(name)
+            if name.startswith("__"):
+                continue
+            self._length += len(name)
+            is_secret = _SKIPPED.fullmatch(name) or (isinstance(value, str | bytes) and _SECRET.search(str(key)))
+            if _REQUEST.fullmatch(name) and not callable(value) and hasattr(value, "url"):
+                stored[name] = request_shape(value)
+                self._length += len(str(stored[name]))
+            elif value is not None and (is_secret or _REQUEST.fullmatch(name)):
+                self._length += 20
+                if not is_mapping:
+                    stored[name] = _MISSING
+            else:
                 stored[name] = self._value(value, depth)
         return stored
 
@@ -150,7 +166,7 @@ class _Encoder:
         if isinstance(value, timedelta):
             return {"timedelta": [value.days, value.seconds, value.microseconds]}
         if depth >= _DEPTH_MAX or self._length > _LENGTH_MAX or callable(value):
-            return None
+            return _MISSING
         if isinstance(value, bytes):
             return {"bytes": self._value(value.decode("latin-1"), depth)}
         if isinstance(value, list | tuple | set | frozenset):
@@ -163,11 +179,11 @@ class _Encoder:
                 return self._mapping(value, depth + 1)
             if depth < _INSTANCE_DEPTH_MAX and (depth == 0 or self._length < _INSTANCE_LENGTH_MAX):
                 return self._instance(value, depth + 1)
-        return None
+        return _MISSING
 
     def _mapping(self, value: Mapping[Any, Any], depth: int) -> dict[str, Any]:
         swapped = next((each for each in value if isinstance(each, str)), "").swapcase()
-        items = self._items(value, depth)
+        items = self._items(value, depth, is_mapping=True)
         if swapped in value and swapped not in list(value):
             return {"headers": items}
         keys = (key for key in value if isinstance(key, (int, Enum, *FROM_TEXT)) and str(key) in items)
@@ -177,7 +193,7 @@ class _Encoder:
         if isinstance(value, BaseException):
             return self.error(value, depth)
         if isinstance(value, Message):
-            return {"headers": self._items(dict(value.items()), depth)}
+            return {"headers": self._items(dict(value.items()), depth, is_mapping=True)}
         if not (hasattr(value, "status_code") and hasattr(value, "raise_for_status")):
             return {"object": self._fields(value, depth)}
         fields = {name: getattr(value, name) for name in _RESPONSE_FIELDS if hasattr(value, name)}
