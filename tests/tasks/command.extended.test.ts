@@ -85,6 +85,30 @@ test('a child that crashes after its job fails no other job', async () => {
   for (const ref of refs) await ref.result();
 });
 
+test("a finished job's uncaught error fails no later job, and its child is replaced", async () => {
+  const { worker, enqueue } = start(['--concurrency', '1']);
+  const pids = new Set<number>();
+  for (const way of ['throw', 'reject']) {
+    const pid = await (await enqueue('stray', { way })).result();
+    assert.equal(await (await enqueue('after-stray')).result(), pid);
+    pids.add(pid);
+  }
+  assert.equal(pids.size, 2);
+  await worker.printed(/a finished job of task stray has left an uncaught error: .*left behind/);
+  await assert.rejects((await enqueue('own-stray')).result(), /exited with code 1/);
+});
+
+test('the programs of a job that has thrown end before its retry, and a child without any is reused', async () => {
+  const { worker, enqueue } = start(['--concurrency', '1']);
+  const last = await (await enqueue('abandon')).result();
+  const [, first, second, program] = await worker.printed(
+    /attempt 1 in (\d+).*attempt 2 in (\d+) has started (\d+)\./s,
+  );
+  assert.equal(second, first);
+  assert.notEqual(String(last), second);
+  assert.equal(isRunning(program), false);
+});
+
 test('progress goes on while a child reports it from a busy loop', async () => {
   const ref = await start().enqueue('counting');
   await until(async () => (await ref.status()).progress > 100_000, 'a report after the burst has arrived');

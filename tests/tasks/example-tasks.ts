@@ -1,4 +1,5 @@
 /** The module that the tests of `lanemq worker` run. */
+import assert from 'node:assert/strict';
 import { execSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -31,6 +32,25 @@ queue.task({ name: 'spin', ...inProcess }, spin);
 queue.task({ name: 'limited', ...inProcess, timeout: 200 }, spin);
 queue.task({ name: 'exit', ...inProcess, retries: 1, backoff: 0, retryOn: ChildProcessError }, () => process.exit(3));
 queue.task({ name: 'careless', ...inProcess }, () => void Promise.reject(new Error('nobody awaits it')));
+queue.task({ name: 'stray', ...inProcess }, ({ way }) => {
+  const fail = way === 'throw' ? () => assert.fail('left behind') : () => void Promise.reject(new Error('left behind'));
+  // The next job sets it off.
+  const timer = setInterval(() => process.emit('stray') && (clearInterval(timer) ?? fail()), 5);
+  return process.pid;
+});
+queue.task({ name: 'after-stray', ...inProcess }, async () => {
+  await once(process, 'stray');
+  await new Promise((resolve) => setTimeout(resolve, 10));
+  return process.pid;
+});
+queue.task({ name: 'own-stray', ...inProcess }, () => new Promise(() => setTimeout(() => assert.fail('its own'))));
+queue.task({ name: 'abandon', ...inProcess, retries: 2, backoff: 0 }, (_, job) => {
+  // The shell ends, so the program is no descendant of the child any more.
+  const program = job.attempt === 2 ? Number(execSync('sleep 600 >/dev/null 2>&1 & echo $!')) : 0;
+  say(`attempt ${job.attempt} in ${process.pid} has started ${program}.`);
+  if (job.attempt < 3) throw new Error('again');
+  return process.pid;
+});
 queue.task({ name: 'counting', ...inProcess }, (_, job) => {
   for (let n = 0; ; n++) {
     job.progress(n);

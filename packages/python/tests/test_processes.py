@@ -139,20 +139,53 @@ def test_the_command_explains_bad_arguments(arguments, reason, monkeypatch, caps
     assert reason in capsys.readouterr().err
 
 
-def test_retry_on_does_not_apply_to_a_process_that_could_not_start(lanemq, real_children, tmp_path, monkeypatch):
-    (tmp_path / "picky.py").write_text("""if True:
-        import lanemq
+@pytest.mark.parametrize("fault", ["raise ImportError('a broken deploy')", "os._exit(3)"])
+def test_a_child_that_cannot_load_its_task_stops_the_worker_and_costs_jobs_nothing(
+    lanemq, real_children, tmp_path, monkeypatch, fault
+):
+    (tmp_path / "fragile.py").write_text(f"""if True:
+        import os, lanemq
         app = lanemq.App()
+        if os.path.exists({str(tmp_path / "broken")!r}):
+            {fault}
 
-        @app.queue("docs").task(run_in="process", retry_on=KeyError, retries=2)
-        def work(): ...
+        @app.queue("docs").task(run_in="process", retries=0)
+        def work(job: lanemq.Job, breaks: bool = False):
+            if breaks:
+                open({str(tmp_path / "broken")!r}, "w").close()
+                work.enqueue()
+                os._exit(0)
+            return job.attempt
     """)
     monkeypatch.syspath_prepend(tmp_path)
-    picky = importlib.import_module("picky")
-    monkeypatch.setattr("sys.executable", str(tmp_path / "missing"))
-    picky.work.enqueue()
-    drained = lanemq.drain(picky.app)
-    assert (drained.retried, drained.dead) == (2, 1)
+    monkeypatch.delitem(sys.modules, "fragile", raising=False)
+    monkeypatch.setattr("lanemq._worker.processes._START_FAILURES_MAX", 2)
+    fragile = importlib.import_module("fragile")
+    fragile.work.enqueue(breaks=True)
+    for failure in ("could not start a job", "could not load its tasks"):
+        with pytest.raises(ChildProcessError, match=failure):
+            asyncio.run(Worker(fragile.app, concurrency=1).arun())
+    (tmp_path / "broken").unlink()
+    assert (lanemq.drain(fragile.app, delayed=True).completed, fragile.app.queue("docs").counts()["failed"]) == (1, 1)
+
+
+def test_a_task_of_the_workers_script_can_use_a_process_pool(tasks, own):
+    own(Process([sys.executable, PROGRAMS / "processes.py", 0]))
+    assert [tasks.use_pool.enqueue(method).result(60) for method in ("forkserver", "spawn")] == [49, 49]
+
+
+def test_the_programs_of_a_job_that_has_raised_end_before_its_retry(lanemq, tasks, tmp_path):
+    tasks.abandon_program.enqueue(str(tmp_path / "notes"))
+    assert lanemq.drain(tasks.app).completed == 1
+    first, _, second, program, third, _ = map(int, (tmp_path / "notes").read_text().split())
+    assert first == second != third
+    assert not is_running(program)
+
+
+def test_an_alarm_does_not_outlast_its_job(lanemq, tasks):
+    jobs = [tasks.leave_alarm.enqueue() for _ in range(2)]
+    lanemq.drain(tasks.app)
+    assert [job.result() for job in jobs] == [0, 0]
 
 
 def test_output_streams_while_the_gil_is_held_and_programs_end_with_a_killed_worker(tasks, own):

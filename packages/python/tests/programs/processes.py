@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ProcessPoolExecutor
 
 from lanemq import App, Job, RetryLater, Worker
 
@@ -157,6 +158,29 @@ def fork_in_thread() -> int | None:
 @queue.task(run_in="process")
 def fork_in_process() -> int | None:
     return terminate_a_fork()
+
+
+def square(n: int) -> int:
+    return n * n
+
+
+@queue.task(run_in="process", retries=0)
+def use_pool(method: str) -> int:
+    with ProcessPoolExecutor(1, multiprocessing.get_context(method)) as pool:
+        return pool.submit(square, 7).result()
+
+
+@queue.task(run_in="process", retries=2)
+def abandon_program(job: Job, notes: str) -> None:
+    program = subprocess.Popen(["sleep", "600"]).pid if job.attempt == 2 else 0
+    with open(notes, "a") as file:
+        print(os.getpid(), program, file=file)
+    assert job.attempt == 3
+
+
+@queue.task(run_in="process", lane="a")
+def leave_alarm() -> int:
+    return signal.alarm(600)
 
 
 @app.queue("brief", lease=1).task(run_in="process")

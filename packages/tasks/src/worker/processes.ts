@@ -43,7 +43,13 @@ export type ChildEvent =
   | { readonly type: 'error'; readonly error: string }
   | { readonly type: 'progress'; readonly json: string }
   | { readonly type: 'pause'; readonly pause: Pause }
-  | { readonly type: 'outcome'; readonly outcome: Outcome; readonly rssBytes: number };
+  | {
+      readonly type: 'outcome';
+      readonly outcome: Outcome;
+      readonly rssBytes: number;
+      /** The job may run again, and programs are still running. */
+      readonly mustEnd: boolean;
+    };
 
 export interface ProcessSettings {
   readonly module: string;
@@ -112,7 +118,7 @@ export class Child {
     });
   }
 
-  /** False if the child has crashed or frozen since its last job, as after an unhandled rejection. It has then ended. */
+  /** False if the child has crashed or frozen since its last job, or has had an uncaught error. It has then ended. */
   async responds(): Promise<boolean> {
     const timer = setTimeout(() => this.kill(), pingMsMax);
     const reply = await this.ask({ type: 'ping' }).catch(() => null);
@@ -248,7 +254,11 @@ export class ProcessPool {
       child.kill('crashed');
       throw new ChildProcessError(`the task's process failed: ${event.type === 'error' ? event.error : event.type}`);
     }
-    this.release(child, event.rssBytes);
+    if (event.mustEnd) {
+      // Other jobs may share such a program, so the child cannot go on without it. The ack waits, as the retry must.
+      child.retire('killed');
+      await child.exited;
+    } else this.release(child, event.rssBytes);
     return event.outcome;
   }
 

@@ -31,10 +31,9 @@ from .._tasks.task import TaskHandler
 from .child_logging import ChildLogging
 from .child_output import ChildOutput
 from .child_timeout import raise_on_timeout
+from .process_group import group_members
 from .processes import handler_in
 from .worker import Worker
-
-IMPORT_NAME = "__lanemq_main__"
 
 
 def _end_with_parent(lifeline: int) -> None:
@@ -54,10 +53,13 @@ def _end_with_parent(lifeline: int) -> None:
 
 @functools.cache
 def _load(name: str | None, file: str) -> ModuleType:
-    if name is not None:
+    if name is not None and name != "__main__":
         return importlib.import_module(name)
     # The worker's main script. Under another name, its `if __name__ == "__main__"` block does not run.
-    module = sys.modules[IMPORT_NAME] = ModuleType(IMPORT_NAME)
+    # `multiprocessing` gives it that name too, and its processes load whichever script `__main__` is.
+    # Stored errors may name their classes by the third.
+    module = ModuleType("__mp_main__")
+    sys.modules.update(dict.fromkeys(("__main__", "__mp_main__", "__lanemq_main__"), module))
     module.__file__ = file
     exec(compile(Path(file).read_bytes(), file, "exec", dont_inherit=True), vars(module))
     return module
@@ -72,6 +74,18 @@ def _find_handler(place: dict[str, Any]) -> Handler:
         handler: Handler = importlib.import_module("lanemq.django")._find_handler(*place["djangoTask"])
         return handler
     return handler_in(_load(*place["module"]), place["function"])
+
+
+def _has_programs(initial_members: set[str] | None) -> bool:
+    """In doubt true, which costs only a new process."""
+    members = group_members()
+    return members is None or initial_members is None or not members <= initial_members
+
+
+def _cancel_alarm() -> None:
+    """An alarm that a job has left behind would go off in the next. One that repeats belongs to a profiler."""
+    if signal.getitimer(signal.ITIMER_REAL)[1] == 0:
+        signal.alarm(0)
 
 
 def _resident_bytes() -> int:
@@ -165,6 +179,8 @@ def _serve(connection: socket.socket, log_pipe: int) -> None:
     threading.Thread(target=receive, name="lanemq-receive", daemon=True).start()
     logs = ChildLogging(log_pipe, json.loads(inbox.get() or "{}"))
     handlers: dict[str, Handler] = {}
+    initial_members: set[str] | None = None
+    """This process, and the programs that were running before its first job."""
 
     def load(place: dict[str, Any]) -> Handler:
         if (key := json.dumps(place)) not in handlers:
@@ -186,6 +202,7 @@ def _serve(connection: socket.socket, log_pipe: int) -> None:
         except BaseException as error:
             send("not_loaded", Ack.of(error).error)
             continue
+        initial_members = initial_members or group_members()
         running = ProcessJob(request["queue"], request["message"], report_progress)
         raise_on_timeout(running, lambda: sender is threading.main_thread())
         send("began")
@@ -196,8 +213,10 @@ def _serve(connection: socket.socket, log_pipe: int) -> None:
         ack = contextvars.copy_context().run(handler.run, running, runner)
         with lock:
             running = None
+        _cancel_alarm()
         flush_output()
         fields = {name: getattr(ack, name) for name in ("status", "delay", "pause", "is_retriable", "is_unhandled")}
         fields["error"] = ack.error and ack.error[:4096]
-        send("ack", fields, ack.result and ack.result.decode(), ack.waits, _resident_bytes())
+        must_end = ack.status != "completed" and not ack.is_unhandled and _has_programs(initial_members)
+        send("ack", fields, ack.result and ack.result.decode(), ack.waits, _resident_bytes(), must_end)
     runner.close()

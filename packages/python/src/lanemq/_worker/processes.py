@@ -39,6 +39,7 @@ _PRELOAD_SECONDS = 60.0
 # From a job's timeout to the kill. After five seconds, the job would count as hung.
 _CLEANUP_SECONDS = 3.0
 _SIGNAL_INTERVAL = 0.1
+_START_FAILURES_MAX = 5
 
 _starting = threading.RLock()
 
@@ -106,6 +107,8 @@ class _Child:
         """Whether it has read the latest job."""
         self.memory = 0
         """Its resident size after the last job, in bytes."""
+        self.must_end = False
+        """Its last job may run again, and programs are still running."""
         self._log_reader = threading.Thread(target=handle_records, args=[log_pipe], name="lanemq-log", daemon=True)
         self._log_reader.start()
         writer.write(json.dumps(describe_loggers()).encode() + b"\n")
@@ -190,9 +193,19 @@ class _Child:
 class ProcessExecutor:
     """A child is replaced after `max_tasks` jobs, or if a job leaves it above `max_memory`. `exits` counts why."""
 
-    def __init__(self, on_done: OnDone, max_tasks: float, max_memory: float, exits: dict[str, int]) -> None:
+    def __init__(
+        self,
+        on_done: OnDone,
+        on_fatal: Callable[[Exception], None],
+        max_tasks: float,
+        max_memory: float,
+        exits: dict[str, int],
+    ) -> None:
         _delay_forks_during_starts()
         self._on_done = on_done
+        self._on_fatal = on_fatal
+        self._start_failures = 0
+        """How many jobs in a row have found no child that could load their task."""
         self._max_tasks = max_tasks
         self._max_memory = max_memory
         self._exits = exits
@@ -211,20 +224,17 @@ class ProcessExecutor:
             child.kill()
 
     async def preload(self, handlers: Sequence[Handler]) -> None:
-        """Starts a child, so that the first job does not wait for imports. After a failure, each job tries again."""
+        """Starts a child, so that the first job does not wait for imports, and a broken one fails the start."""
+        child = await _Child.start()
+        # From there, a stop ends it.
+        self._idle.append(child)
         try:
-            child = await _Child.start()
-            # From there, a stop ends it.
-            self._idle.append(child)
-            error = await asyncio.wait_for(child.preload(handlers), _PRELOAD_SECONDS)
-        except TimeoutError:
-            error = f"its imports took more than {_PRELOAD_SECONDS:g} s"
-        except OSError as cause:
-            error = repr(cause)
-        if error is None:
+            if error := await asyncio.wait_for(child.preload(handlers), _PRELOAD_SECONDS):
+                raise ChildProcessError(f"a child process could not load its tasks: {error}")
             child.is_proven = True
-        else:
-            log.error("a child process could not load its tasks: %s", error)
+        except TimeoutError:
+            # A job waits for as long as the imports take.
+            log.error("a child process could not load its tasks in %g s", _PRELOAD_SECONDS)
             self.close()
             self._idle.clear()
 
@@ -242,15 +252,26 @@ class ProcessExecutor:
             self.interrupt(message)
             outcome = error
         self._busy.pop(message, None)
+        if message._began_at is not None:
+            self._start_failures = 0
+        elif isinstance(outcome, Exception) and not isinstance(outcome, DeadLetter):
+            outcome = self._not_started(outcome)
         if isinstance(outcome, Exception):
             try:
                 outcome = await asyncio.to_thread(handler.fail, message, outcome)
             except RuntimeError as error:
                 outcome = Ack.of(error)
-            # `retry_on` describes the task's errors, not those of a process that could not start or import it.
-            outcome.is_retriable |= message._began_at is None
         # The job's last progress is still in the mailbox, and must come first.
         runtime().mailbox.post(self._on_done, message, outcome)
+
+    def _not_started(self, error: Exception) -> Ack:
+        """A child that cannot start is not the job's fault. Repeated failures stop the worker."""
+        fault = ChildProcessError(f"a child process could not start a job: {error}")
+        log.error("%s", fault)
+        self._start_failures += 1
+        if self._start_failures >= _START_FAILURES_MAX:
+            self._on_fatal(fault)
+        return Ack("retry", "the job has not started", delay=1, is_unhandled=True)
 
     async def _run_in_child(self, handler: Handler, message: Message) -> Ack | Exception:
         """An exception is a failure that the hooks in the child have not seen."""
@@ -271,15 +292,18 @@ class ProcessExecutor:
             watchdog.cancel()
         # Also after a crash, and before any output of the hooks.
         await output.flush()
-        if outcome is not None and message._stop_reason is None:
+        if isinstance(outcome, ImportError):
+            # The import has left its modules half done, so only a new child can try again.
+            child.kill()
+        elif outcome is not None and message._stop_reason is None and not child.must_end:
             self._reuse_or_retire(child)
             return outcome
-        if outcome is not None and message._stop_reason == "timeout":
+        elif outcome is not None and message._stop_reason in (None, "timeout"):
             # Its hooks may have reported the error, which an exit handler still has to send.
             await child.retire()
         child.kill()
         code = await child.ended
-        self._exits["crashed" if message._stop_reason is None else "killed"] += 1
+        self._exits["crashed" if message._stop_reason is None and not child.must_end else "killed"] += 1
         if outcome is not None:
             return outcome
         if message._stop_reason == "timeout":
@@ -341,8 +365,8 @@ class ProcessExecutor:
                         message._after_own_ack(is_applied)
                     case ["not_loaded", error]:
                         return ImportError(f"the task's process could not load it: {error}")
-                    case ["ack", fields, result, waits, memory]:
-                        child.memory = memory
+                    case ["ack", fields, result, waits, memory, must_end]:
+                        child.memory, child.must_end = memory, must_end
                         return Ack(**fields, result=result and result.encode(), waits=[Wait(*each) for each in waits])
         # The exit code is lost if the child is killed while it exits.
         await asyncio.wait([child.ended], timeout=1)

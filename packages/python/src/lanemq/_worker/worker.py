@@ -146,6 +146,7 @@ class Worker(Consumer):
         )
         self._processes = ProcessExecutor(
             self._handler_ended,
+            self._fail,
             max_tasks_per_child or math.inf,
             math.inf if max_memory_per_child is None else _memory_bytes(max_memory_per_child),
             self._metrics.process_exits,
