@@ -115,7 +115,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...syncedBatches, name: 'batched-vs-redis', summary: 'server CPU for batches, beside Redis Streams and Kafka' },
   { ...syncedScatter, name: 'scattered-vs-redis', summary: 'server CPU for scattered batches, beside Redis Streams' },
   { ...embeddedStart, name: 'embedded-start', summary: 'start-up time, disk use and package size of startBroker()' },
-  { ...libraries, name: 'libraries', summary: 'our HTTP and S3 clients, beside undici and the AWS SDK' },
+  { ...libraries, name: 'libraries', summary: 'our HTTP client, beside undici' },
   { ...baseline, name: 'baseline', summary: 'broker CPU beside the build in --baseline, with one shard and three' },
   { ...scopedTokens, name: 'grants', summary: 'broker CPU with a scoped token, beside a role' },
   { ...throughput, name: 'throughput', summary: 'CPU of a busy broker, cluster and SDK, beside --baseline' },

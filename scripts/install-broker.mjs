@@ -29,8 +29,7 @@ function dependencyPaths() {
       visit(path, Object.keys(packages[path].dependencies ?? {}));
     }
   };
-  const { dependencies, peerDependencies } = packages['packages/broker'];
-  visit('packages/broker', Object.keys({ ...dependencies, ...peerDependencies }));
+  visit('packages/broker', Object.keys(packages['packages/broker'].dependencies));
   return paths;
 }
 

@@ -1,8 +1,7 @@
-/** LaneMQ's own HTTP and S3 clients beside the libraries that could replace them. Each sample is a new process; they take turns. */
+/** LaneMQ's own HTTP client beside the library that could replace it. Each sample is a new process; they take turns. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
 import type { BenchCase } from './case.ts';
 
@@ -11,11 +10,11 @@ type Results = Record<string, number>;
 const rounds = 7;
 
 /** The medians of a probe with our client and with the library, and the library's as a multiple of ours. */
-async function compare(probe: URL, library: string, url: string, env: NodeJS.ProcessEnv = {}): Promise<Results> {
+async function compare(probe: URL, library: string, url: string): Promise<Results> {
   const samples: Results[][] = [[], []];
   for (let round = 0; round < rounds; round++) {
     for (const [index, client] of ['ours', 'library'].entries()) {
-      const { stdout } = await promisify(execFile)(process.execPath, [fileURLToPath(probe), client, url], { env });
+      const { stdout } = await promisify(execFile)(process.execPath, [fileURLToPath(probe), client, url], { env: {} });
       samples[index].push(JSON.parse(stdout));
     }
   }
@@ -30,20 +29,18 @@ async function compare(probe: URL, library: string, url: string, env: NodeJS.Pro
 export const libraries: BenchCase = {
   id: 'libraries',
   async run(options) {
-    const [broker, bucket] = await Promise.all([BenchBroker.start(options), S3Mock.start()]);
+    const broker = await BenchBroker.start(options);
     try {
       const http = await compare(new URL('../support/http-client-probe.js', import.meta.url), 'undici', broker.url);
-      const s3Probe = new URL('../support/s3-client-probe.js', import.meta.url);
-      const s3 = await compare(s3Probe, 'AWS SDK', bucket.url, bucket.environment);
       return {
         name: 'libraries',
-        question: 'what undici and the AWS SDK would cost in place of our own clients (medians)',
+        question: 'what undici would cost in place of our own client (medians)',
         shape: { rounds },
         phases: [],
-        facts: { ...http, ...s3 },
+        facts: http,
       };
     } finally {
-      await Promise.all([broker.end(), bucket.down()]);
+      await broker.end();
     }
   },
 };

@@ -42,7 +42,7 @@ const untracked = [
   'packages/broker/bin/notes.txt',
 ];
 
-/** Each dependency in this directory has the version of the lock file, and the optional one is there. */
+/** Each dependency in this directory has the version of the lock file, and those that load on demand are there. */
 async function checkLockedVersions(directory: string): Promise<void> {
   const installed = (await readdir(directory, { recursive: true }))
     .flatMap((path) => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\/package\.json$/.exec(path)?.[1] ?? [])

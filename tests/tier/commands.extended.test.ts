@@ -228,12 +228,12 @@ describe('a tiered data directory', () => {
     for (const folder of [restored, recalled]) await serving(folder, [], assertWhole);
 
     const report = `import { createRequire } from 'node:module';
-      process.on('exit', () => console.log('aws4:', Object.keys(createRequire('/').cache).some((path) => path.includes('aws4'))));`;
+      process.on('exit', () => console.log('AWS SDK:', Object.keys(createRequire('/').cache).some((path) => path.includes('@aws-sdk'))));`;
     for (const args of [[], ['--tier-url', `${bucket.url}/other`]]) {
       const broker = await prepare(fresh(), args, ['--import', `data:text/javascript,${encodeURIComponent(report)}`]);
       await broker.launch();
       await broker.dispose();
-      assert.ok(broker.output.includes(`aws4: ${args.length > 0}`), broker.output);
+      assert.ok(broker.output.includes(`AWS SDK: ${args.length > 0}`), broker.output);
     }
   });
 

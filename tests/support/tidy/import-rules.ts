@@ -50,7 +50,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   proxy: { parts: ['config'], packages: [], host: true },
   s3: {
     parts: ['ports', 'config', 'proxy'],
-    packages: ['@aws-sdk/credential-providers', 'aws4'],
+    packages: ['@aws-sdk/client-s3', '@aws-sdk/credential-providers', '@smithy/node-http-handler'],
     host: true,
   },
   routing: { parts: ['protocol', 'core', 'codec', 'ports', 'engine', 'answers'], ...pure },

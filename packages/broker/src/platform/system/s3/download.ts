@@ -1,6 +1,8 @@
-/** One attempt to read a range of an object into a buffer. */
-import type { BodySink, ResponseHeaders, S3Response } from './exchange.ts';
-import { type Failure, foreignResponse, isWebPage } from './failures.ts';
+/** Reads a range of an object into a buffer. The SDK does not check that a response holds the range that was asked for. */
+import type { Readable } from 'node:stream';
+import type { GetObjectCommandOutput } from '@aws-sdk/client-s3';
+import { type Failure, foreignResponse } from './failures.ts';
+import type { Attempt } from './s3-client.ts';
 
 /** The part of the object that a response holds. */
 interface Extent {
@@ -11,18 +13,19 @@ interface Extent {
   readonly objectSize: number;
 }
 
-function extentOf(status: number, headers: ResponseHeaders): Extent | null {
-  if (isWebPage(headers) || /gzip|deflate|br|zstd/i.test(headers['content-encoding'] ?? '')) return null;
-  if (status === 200 && headers['etag'] !== undefined && headers['content-range'] === undefined) {
-    const objectSize = Number(headers['content-length']);
-    return { start: 0, end: Number.isNaN(objectSize) ? Number.POSITIVE_INFINITY : objectSize, objectSize };
+function extentOf(output: GetObjectCommandOutput): Extent | null {
+  const { ContentEncoding = '', ContentLength, ContentRange, ETag, $metadata } = output;
+  const status = $metadata.httpStatusCode;
+  if (/gzip|deflate|br|zstd/i.test(ContentEncoding)) return null;
+  if (status === 200 && ETag !== undefined && ContentRange === undefined) {
+    return { start: 0, end: ContentLength ?? Number.POSITIVE_INFINITY, objectSize: ContentLength ?? Number.NaN };
   }
   // Some servers send a range with status 200.
-  const range = /^bytes (\d+)-(\d+)\/(\d+|\*)$/.exec(headers['content-range'] ?? '');
+  const range = /^bytes (\d+)-(\d+)\/(\d+|\*)$/.exec(ContentRange ?? '');
   if (range === null || (status !== 200 && status !== 206)) return null;
   const [start, last, objectSize] = range.slice(1).map(Number);
-  const length = Number(headers['content-length'] ?? last + 1 - start);
-  return length !== last + 1 - start || last >= objectSize ? null : { start, end: last + 1, objectSize };
+  const length = last + 1 - start;
+  return (ContentLength ?? length) !== length || last >= objectSize ? null : { start, end: last + 1, objectSize };
 }
 
 export class Download {
@@ -30,8 +33,6 @@ export class Download {
   readonly #start: number;
   readonly #end: number;
   readonly #onRangeIgnored: () => void;
-  /** Position in the object of the next byte of the body. */
-  #next = 0;
 
   constructor(target: Uint8Array, position: number, onRangeIgnored: () => void) {
     this.#target = target;
@@ -44,35 +45,33 @@ export class Download {
     return `bytes=${this.#start}-${this.#end - 1}`;
   }
 
-  sinkFor(status: number, headers: ResponseHeaders): BodySink | null {
-    this.#next = 0;
-    const extent = extentOf(status, headers);
-    if (extent === null || extent.start > this.#start || extent.end < this.#end) return null;
+  /** Null if the buffer is full. */
+  async read(output: GetObjectCommandOutput, { abortSignal, noteProgress }: Attempt): Promise<Failure | null> {
+    const extent = extentOf(output);
+    if (extent === null || extent.start > this.#start || extent.end < this.#end) return this.#misfit(output, extent);
     const hasSurplus = extent.end > this.#end;
     if (hasSurplus || extent.start < this.#start) this.#onRangeIgnored();
-    this.#next = extent.start;
-    return (chunk) => {
-      const from = Math.max(this.#next, this.#start);
-      const to = Math.min(this.#next + chunk.length, this.#end);
-      if (from < to) this.#target.set(chunk.subarray(from - this.#next, to - this.#next), from - this.#start);
-      this.#next += chunk.length;
-      return !hasSurplus || this.#next < this.#end;
-    };
+    let next = extent.start;
+    noteProgress();
+    for await (const chunk of output.Body as Readable as AsyncIterable<Buffer>) {
+      abortSignal.throwIfAborted();
+      noteProgress();
+      const from = Math.max(next, this.#start);
+      const to = Math.min(next + chunk.length, this.#end);
+      if (from < to) this.#target.set(chunk.subarray(from - next, to - next), from - this.#start);
+      next += chunk.length;
+      if (next > extent.end) return { fault: 'unavailable', text: 'the response is longer than its Content-Range' };
+      if (hasSurplus && next >= this.#end) break;
+    }
+    return next >= this.#end ? null : { fault: 'unavailable', text: 'the response ended early' };
   }
 
-  /** For a 2xx response. Null if the buffer is full. */
-  check(response: S3Response): Failure | null {
-    const { status, headers } = response;
-    const extent = extentOf(status, headers);
-    if (extent !== null && this.#next > extent.end)
-      return { fault: 'unavailable', text: 'the response is longer than its Content-Range' };
-    if (this.#next >= this.#end) return null;
-    if (extent !== null && extent.end === extent.objectSize && extent.start <= this.#start && extent.end < this.#end) {
+  #misfit({ ContentRange, $metadata: { httpStatusCode } }: GetObjectCommandOutput, extent: Extent | null): Failure {
+    if (extent !== null && extent.end === extent.objectSize && extent.start <= this.#start) {
       return { fault: 'missing', text: `the object has ${extent.objectSize} bytes, but ${this.#end} are needed` };
     }
-    if (this.#next > 0) return { fault: 'unavailable', text: 'the response ended early' };
-    if (status !== 206) return foreignResponse(response);
-    const range = headers['content-range']?.slice(0, 80) ?? 'none';
+    if (httpStatusCode !== 206) return foreignResponse(httpStatusCode);
+    const range = ContentRange?.slice(0, 80) ?? 'none';
     return { fault: 'unavailable', text: `the response does not hold ${this.range} (Content-Range: ${range})` };
   }
 }

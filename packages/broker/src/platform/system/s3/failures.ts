@@ -2,7 +2,26 @@
 import { oneLine, type TierUrl } from '../../config/mod.ts';
 import type { ObjectStoreFault } from '../../ports/mod.ts';
 import type { Credentials } from './credentials.ts';
-import type { Exchange, S3Response } from './exchange.ts';
+
+export type Method = 'GET' | 'PUT' | 'DELETE';
+type Headers = Readonly<Record<string, string | undefined>>;
+
+/** An error of the AWS SDK. It has the elements of the S3 error document, if there was one. */
+interface SdkError extends Error {
+  readonly $response?: { readonly statusCode: number; readonly headers: Headers };
+  readonly $metadata?: { readonly clockSkewCorrected?: boolean };
+  readonly Code?: unknown;
+  readonly Region?: unknown;
+  readonly Endpoint?: unknown;
+}
+
+interface S3Response {
+  readonly status: number;
+  readonly headers: Headers;
+  /** Empty if the body is no S3 error document. */
+  readonly code: string;
+  readonly error: SdkError;
+}
 
 /** `unavailable` is retried. `text` may quote the server: pass it through `printable`. */
 export interface Failure {
@@ -10,21 +29,20 @@ export interface Failure {
   readonly text: string;
   /** The region to sign for in place of the one that was used. */
   readonly region?: string;
-  /** The server's time, if ours may be why it refused. */
-  readonly serverTimeMs?: number;
+  /** Our clock may be why the server refused. */
+  readonly isAboutClock?: boolean;
   /** Newer credentials might be accepted. */
   readonly isAboutCredentials?: boolean;
   readonly retryAfterMs?: number;
 }
 
-/** `region` and `nowMs` are by the settings that signed the request, which another call may have corrected since. */
-export interface Attempt {
-  readonly method: Exchange['method'];
+/** `region` is the one that signed the request, which another call may have corrected since. */
+export interface Request {
+  readonly method: Method;
   /** What the request needs, such as `s3:GetObject`. */
   readonly permission: string;
   readonly url: TierUrl;
   readonly region: string;
-  readonly nowMs: number;
 }
 
 export const regionPattern = /^[\w-]{1,64}$/;
@@ -39,50 +57,51 @@ const credentialAdvice = new Map([
   ['InvalidAccessKeyId', 'check the access key ID'],
   ['SignatureDoesNotMatch', 'check the secret access key, and that no proxy changes the host or path'],
 ]);
-/** S3 tolerates 15 minutes, and some other stores 5. */
-const skewMs = 4 * 60_000;
-const entities: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&', quot: '"', apos: "'" };
 
-/** The text of an element of an S3 error document. Empty if there is none, or if the body is something else. */
-function element({ text }: S3Response, name: string): string {
-  return /^\s*(?:<\?xml[^>]*>\s*)?<Error[\s>]/.test(text) ? elementText(text, name) : '';
-}
+export const isWebPage = (headers: Headers): boolean => /^text\/html/i.test(headers['content-type'] ?? '');
 
-export function elementText(xml: string, name: string): string {
-  const value = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1] ?? '';
-  return value.trim().replace(/&(?:(lt|gt|amp|quot|apos)|#(\d{1,4}|x[\da-f]{1,4}));/gi, (_, named, code) => {
-    return named === undefined ? String.fromCharCode(Number(`0${code}`)) : entities[named.toLowerCase()];
-  });
-}
+const textOf = (element: unknown): string => (typeof element === 'string' ? element.trim() : '');
 
-export function isWebPage(headers: S3Response['headers']): boolean {
-  return /^text\/html/i.test(headers['content-type'] ?? '');
-}
+const describeStatus = (status: number | undefined, headers: Headers): string =>
+  `HTTP ${status}${isWebPage(headers) ? ' with a web page' : ''}`;
 
-function describe(response: S3Response): string {
-  const { status, headers } = response;
-  const code = element(response, 'Code');
-  if (code === '') return `HTTP ${status}${isWebPage(headers) ? ' with a web page' : ''}`;
+function describe({ status, headers, code, error }: S3Response): string {
+  if (code === '') return describeStatus(status, headers);
   const requestId = headers['x-amz-request-id'];
-  const details = [element(response, 'Message').slice(0, 400), requestId && `request ID ${requestId.slice(0, 64)}`];
-  const detail = details.filter(Boolean).join('; ');
+  // The SDK's text for a document without a message.
+  const message = error.message === 'UnknownError' ? '' : textOf(error.message);
+  const detail = [message.slice(0, 400), requestId && `request ID ${requestId.slice(0, 64)}`]
+    .filter(Boolean)
+    .join('; ');
   return `HTTP ${status} ${code.slice(0, 64)}${detail && ` (${detail})`}`;
 }
 
 /** A proxy may send this while the store behind it is down, so it says nothing about the object. */
-export function foreignResponse(response: S3Response): Failure {
-  return { fault: 'unavailable', text: `${describe(response)}, which is not an S3 response; check the URL` };
+export function foreignResponse(status: number | undefined, headers: Headers = {}): Failure {
+  return {
+    fault: 'unavailable',
+    text: `${describeStatus(status, headers)}, which is not an S3 response; check the URL`,
+  };
 }
 
-function misdirection(response: S3Response, { url, region: signed }: Attempt, text: string): Failure | null {
-  const named = response.headers['x-amz-bucket-region'] ?? element(response, 'Region');
+/** For whatever a command of the SDK, or the reading of its body, has thrown. */
+export function failureOf(thrown: unknown, request: Request): Failure {
+  const error = thrown as SdkError;
+  if (error.$response === undefined) return failureOfConnection(error);
+  const { statusCode: status, headers } = error.$response;
+  if (status < 300) return 'code' in error ? failureOfConnection(error) : foreignResponse(status, headers);
+  return failureOfResponse({ status, headers, code: isWebPage(headers) ? '' : textOf(error.Code), error }, request);
+}
+
+function misdirection(response: S3Response, { url, region: signed }: Request, text: string): Failure | null {
+  const named = response.headers['x-amz-bucket-region'] ?? textOf(response.error.Region);
   const region = regionPattern.test(named) ? named : null;
   if (region !== null && url.region !== null && region !== url.region) {
     const host = url.host.replace(new RegExp(`[.-]${url.region}(?=(?:\\.vpce)?\\.amazonaws)`), `.${region}`);
     return { fault: 'refused', text: `${text}; the bucket is in region ${region}: use the host ${host}` };
   }
   const location = response.headers['location'] ?? '';
-  const target = element(response, 'Endpoint') || (URL.canParse(location) ? new URL(location).origin : '');
+  const target = textOf(response.error.Endpoint) || (URL.canParse(location) ? new URL(location).origin : '');
   const advice = [
     region !== null && `the bucket is in region ${region}`,
     response.status < 400 && `redirects are not followed: use ${target.slice(0, 200) || 'its endpoint'} in the URL`,
@@ -92,15 +111,13 @@ function misdirection(response: S3Response, { url, region: signed }: Attempt, te
   return response.status < 400 ? failure : null;
 }
 
-function refusal(response: S3Response, attempt: Attempt, text: string): Failure {
-  const code = element(response, 'Code');
-  const serverTimeMs = Date.parse(response.headers['date'] ?? element(response, 'ServerTime'));
-  const isSkewed = code === 'RequestTimeTooSkewed' || Math.abs(serverTimeMs - attempt.nowMs) > skewMs;
+function refusal(response: S3Response, request: Request, text: string): Failure {
+  const { code, error } = response;
   const failure = (advice: string): Failure => ({
     fault: 'refused',
     text: advice === '' ? text : `${text}; ${advice}`,
     isAboutCredentials: true,
-    ...(isSkewed && !Number.isNaN(serverTimeMs) && { serverTimeMs }),
+    isAboutClock: code === 'RequestTimeTooSkewed' || error.$metadata?.clockSkewCorrected === true,
   });
   if (code === 'RequestTimeTooSkewed') return failure('set the clock of this machine');
   if (code === 'InvalidObjectState')
@@ -108,29 +125,28 @@ function refusal(response: S3Response, attempt: Attempt, text: string): Failure 
   const advice = credentialAdvice.get(code);
   if (advice !== undefined || (response.status !== 401 && response.status !== 403)) return failure(advice ?? '');
   const absent =
-    attempt.permission === 's3:GetObject' ? ' (without s3:ListBucket, an absent object is also reported this way)' : '';
-  return failure(`the credentials need the permission ${attempt.permission}${absent}`);
+    request.permission === 's3:GetObject' ? ' (without s3:ListBucket, an absent object is also reported this way)' : '';
+  return failure(`the credentials need the permission ${request.permission}${absent}`);
 }
 
 /** For a response whose status is not 2xx. */
-export function failureOfResponse(response: S3Response, attempt: Attempt): Failure {
-  const { status, headers } = response;
-  const code = element(response, 'Code');
+function failureOfResponse(response: S3Response, request: Request): Failure {
+  const { status, headers, code } = response;
   const text = describe(response);
   if ((status >= 500 && status !== 501) || status === 408 || status === 429 || transientCodes.includes(code)) {
     return { fault: 'unavailable', text, retryAfterMs: 1000 * Number(headers['retry-after']) || 0 };
   }
-  if (attempt.method !== 'PUT' && status === 404 && /^NoSuch(?:Key|Version)$/.test(code))
+  if (request.method !== 'PUT' && status === 404 && /^NoSuch(?:Key|Version)$/.test(code))
     return { fault: 'missing', text };
-  if (attempt.method === 'GET' && status === 416 && code === 'InvalidRange') return { fault: 'missing', text };
+  if (request.method === 'GET' && status === 416 && code === 'InvalidRange') return { fault: 'missing', text };
   if (status === 407) return { fault: 'unavailable', text: `${text}; check the credentials in http_proxy` };
   if (code === 'NoSuchBucket') return { fault: 'refused', text: `${text}; create the bucket, or correct the URL` };
-  if (code === '' && (status === 404 || status === 416)) return foreignResponse(response);
-  return (status <= 400 ? misdirection(response, attempt, text) : null) ?? refusal(response, attempt, text);
+  if (code === '' && (status === 404 || status === 416)) return foreignResponse(status, headers);
+  return (status <= 400 ? misdirection(response, request, text) : null) ?? refusal(response, request, text);
 }
 
 /** For an attempt that ended without a whole response. */
-export function failureOfConnection(error: unknown): Failure {
+function failureOfConnection(error: unknown): Failure {
   const { code = '', message } = error as NodeJS.ErrnoException;
   const text = message.trim().slice(0, 400) || code;
   if (/CERT|^UNABLE_TO_(?:VERIFY|GET_ISSUER)/.test(code)) {

@@ -1,9 +1,9 @@
 /** Lists the objects under a prefix, with ListObjectsV2 or ListObjectVersions. */
+import { ListObjectsV2Command, ListObjectVersionsCommand, type ObjectVersion } from '@aws-sdk/client-s3';
 import type { TierUrl } from '../../config/mod.ts';
 import { type ListedObject, ObjectStoreError } from '../../ports/mod.ts';
-import { elementText } from './failures.ts';
-
-export type Query = Readonly<Record<string, string>>;
+import { foreignResponse } from './failures.ts';
+import type { Attempt, S3Client } from './s3-client.ts';
 
 export interface ListedVersion extends ListedObject {
   /** Empty unless versions were asked for. */
@@ -11,58 +11,87 @@ export interface ListedVersion extends ListedObject {
   readonly isDeleteMarker: boolean;
 }
 
-/** Resolves with the body of a GET of the bucket at `path`. */
-type GetPage = (path: string, query: Query) => Promise<string>;
+type Entry = Pick<ObjectVersion, 'Key' | 'Size' | 'LastModified' | 'VersionId'>;
 
-/** Unless the host name tells the style, path style is tried first: a virtual host finds no such object. */
-async function pageOf(url: TierUrl, get: GetPage, prefix: string, query: Query): Promise<[xml: string, root: string]> {
-  const segments = url.path.split('/').slice(1);
-  const ask = async (path: string, rest: readonly string[]): Promise<[string, string]> => {
-    const root = rest.map((segment) => `${decodeURIComponent(segment)}/`).join('');
-    return [await get(path, { ...query, prefix: root + prefix }), root];
-  };
-  if (url.isVirtualHost) return ask('/', segments);
-  return ask(`/${segments[0]}`, segments.slice(1)).catch((error: unknown) =>
-    error instanceof ObjectStoreError && error.fault === 'missing' ? ask('/', segments) : Promise.reject(error),
-  );
+interface Page {
+  readonly objects: readonly Entry[];
+  readonly markers: readonly Entry[];
+  /** Undefined if the response is no listing. */
+  readonly isTruncated: boolean | undefined;
+  /** The input for the next page. */
+  readonly next: object;
 }
 
-export async function listObjects(
-  url: TierUrl,
-  get: GetPage,
+type Input = { readonly Bucket: string; readonly Prefix: string };
+
+async function pageOfObjects({ sdk, abortSignal }: Attempt, input: Input): Promise<Page> {
+  const page = await sdk.send(new ListObjectsV2Command(input), { abortSignal });
+  const next = { ContinuationToken: page.NextContinuationToken };
+  return { objects: page.Contents ?? [], markers: [], isTruncated: page.IsTruncated, next };
+}
+
+async function pageOfVersions({ sdk, abortSignal }: Attempt, input: Input): Promise<Page> {
+  const page = await sdk.send(new ListObjectVersionsCommand(input), { abortSignal });
+  const next = { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker };
+  return { objects: page.Versions ?? [], markers: page.DeleteMarkers ?? [], isTruncated: page.IsTruncated, next };
+}
+
+/** `root` is what the keys of the store begin with in the bucket. */
+async function listBucket(
+  client: S3Client,
+  bucketUrl: string,
+  root: string,
   prefix: string,
   wantsVersions: boolean,
 ): Promise<ListedVersion[]> {
+  const { deadlineMs } = client.limits;
   const found: ListedVersion[] = [];
-  for (let next: Query = {}; ;) {
-    const [xml, root] = await pageOf(url, get, prefix, {
-      ...(wantsVersions ? { versions: '' } : { 'list-type': '2' }),
-      ...next,
+  let page: Page = { objects: [], markers: [], isTruncated: true, next: {} };
+  while (page.isTruncated) {
+    const input = { Bucket: bucketUrl, Prefix: root + prefix, ...page.next };
+    await client.call({
+      method: 'GET',
+      url: bucketUrl,
+      permission: wantsVersions ? 's3:ListBucketVersions, because the bucket is versioned' : 's3:ListBucket',
+      // The SDK reads the page itself, and reports no progress.
+      stallMs: () => deadlineMs / 2,
+      deadline: performance.now() + deadlineMs,
+      async run(attempt) {
+        const received = await (wantsVersions ? pageOfVersions : pageOfObjects)(attempt, input);
+        if (attempt.abortSignal.aborted || received.isTruncated === undefined) return foreignResponse(200);
+        page = received;
+        return null;
+      },
     });
-    for (const [, kind, entry] of xml.matchAll(/<(Contents|Version|DeleteMarker)>(.*?)<\/\1>/gs)) {
-      const key = elementText(entry, 'Key');
-      if (!key.startsWith(root + prefix)) continue;
+    for (const [index, entry] of [...page.objects, ...page.markers].entries()) {
+      const { Key = '', Size = 0, LastModified, VersionId = '' } = entry;
+      if (!Key.startsWith(input.Prefix)) continue;
       found.push({
-        key: key.slice(root.length),
-        bytes: Number(elementText(entry, 'Size')),
-        modifiedMs: Date.parse(elementText(entry, 'LastModified')),
-        versionId: elementText(entry, 'VersionId'),
-        isDeleteMarker: kind === 'DeleteMarker',
+        key: Key.slice(root.length),
+        bytes: Size,
+        modifiedMs: Number(LastModified),
+        versionId: VersionId,
+        isDeleteMarker: index >= page.objects.length,
       });
     }
-    if (elementText(xml, 'IsTruncated') !== 'true') return found;
-    next = wantsVersions
-      ? {
-          'key-marker': elementText(xml, 'NextKeyMarker'),
-          'version-id-marker': elementText(xml, 'NextVersionIdMarker'),
-        }
-      : { 'continuation-token': elementText(xml, 'NextContinuationToken') };
   }
+  return found;
 }
 
-export function queryText(query: Query): string {
-  const encode = (text: string): string =>
-    encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
-  const pairs = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`);
-  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
+/** Unless the host name tells the style, path style is tried first: a virtual host finds no such object. */
+export function listObjects(
+  client: S3Client,
+  url: TierUrl,
+  prefix: string,
+  wantsVersions: boolean,
+): Promise<ListedVersion[]> {
+  const segments = url.path.split('/').slice(1);
+  const list = (path: string, rest: readonly string[]): Promise<ListedVersion[]> => {
+    const root = rest.map((segment) => `${decodeURIComponent(segment)}/`).join('');
+    return listBucket(client, url.origin + path, root, prefix, wantsVersions);
+  };
+  if (url.isVirtualHost) return list('', segments);
+  return list(`/${segments[0]}`, segments.slice(1)).catch((error: unknown) =>
+    error instanceof ObjectStoreError && error.fault === 'missing' ? list('', segments) : Promise.reject(error),
+  );
 }

@@ -1,10 +1,10 @@
-/** Temporary credentials from the providers of the AWS SDK, an optional package that is loaded on first use. */
+/** Temporary credentials from the providers of the AWS SDK, which are loaded on first use. */
 import type * as sdk from '@aws-sdk/credential-providers';
 import { type Environment, oneLine } from '../../config/mod.ts';
 import { ObjectStoreError } from '../../ports/mod.ts';
+import { credentialRequests } from './connections.ts';
 import type { CredentialSource, Credentials, StoreLog } from './credentials.ts';
 import type { Profile } from './profile-files.ts';
-import { requestHandlerOf } from './sdk-requests.ts';
 
 type Provider = ReturnType<typeof sdk.fromIni>;
 type Init = NonNullable<Parameters<typeof sdk.fromIni>[0]>;
@@ -38,7 +38,7 @@ const renewMs = 5 * 60_000;
 const renewalStalls = 6;
 
 function initOf({ environment, profile, region, stallMs }: RoleSettings): Init {
-  const requestHandler = requestHandlerOf(environment, stallMs);
+  const requestHandler = credentialRequests(environment, stallMs);
   return {
     profile: profile.name,
     ...(profile.credentialsPath !== '' && { filepath: profile.credentialsPath }),
@@ -90,9 +90,7 @@ export class RoleCredentials implements CredentialSource {
 
   async #renew(): Promise<Credentials> {
     try {
-      const providers = await import('@aws-sdk/credential-providers').catch(() => {
-        throw new Error('install the package @aws-sdk/credential-providers beside lanemq, and restart');
-      });
+      const providers = await import('@aws-sdk/credential-providers');
       const provider = this.#role.provider(providers, initOf(this.#settings));
       const found = await within(renewalStalls * this.#settings.stallMs, provider());
       const { accessKeyId, secretAccessKey, sessionToken = '', expiration } = found;

@@ -1,13 +1,15 @@
-/** Sends signed requests to an S3-compatible server, and repeats those that fail. */
+/**
+ * Makes calls with the AWS SDK, and repeats those that fail. The SDK's own retries are off, because they cover neither
+ * a streamed upload nor a download that breaks off or stalls.
+ */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
+import { S3Client as Sdk } from '@aws-sdk/client-s3';
 import type { Environment, TierUrl } from '../../config/mod.ts';
 import { ObjectStoreError } from '../../ports/mod.ts';
 import { Connections } from './connections.ts';
-import { type CredentialSource, type Credentials, credentialSource } from './credentials.ts';
-import { type Exchange, exchange, type S3Response } from './exchange.ts';
-import { type Failure, failureOfConnection, failureOfResponse, printable } from './failures.ts';
-import { Signer } from './signer.ts';
+import { type CredentialSource, type Credentials, credentialSource, type StoreLog } from './credentials.ts';
+import { type Failure, failureOf, type Method, printable, regionPattern } from './failures.ts';
 import { SourceError } from './upload.ts';
 
 export interface S3Limits {
@@ -37,16 +39,26 @@ export interface S3Options {
   readonly limits?: Partial<S3Limits>;
 }
 
-export interface Call extends Pick<Exchange, 'method' | 'path' | 'headers'> {
+export interface Attempt {
+  /** As the `Bucket` of a command, it takes the URL to which the key is appended. */
+  readonly sdk: Sdk;
+  /** Once it has aborted, the attempt must not touch the caller's file or buffer. */
+  readonly abortSignal: AbortSignal;
+  /** To be called for each chunk that is sent or received. */
+  noteProgress(): void;
+}
+
+export interface Call {
+  readonly method: Method;
+  /** For messages. */
+  readonly url: string;
   readonly permission: string;
   /** On the clock of `performance.now`. */
   readonly deadline: number;
-  readonly body?: () => AsyncIterable<Uint8Array>;
-  readonly sinkFor?: Exchange['sinkFor'];
   /** Silence that ends an attempt; they count from 1. */
   stallMs(attempt: number): number;
-  /** Judges a 2xx response, which took `tookMs`. */
-  check(response: S3Response, tookMs: number): Failure | null;
+  /** Sends the command, and judges its output. */
+  run(attempt: Attempt): Promise<Failure | null>;
 }
 
 type Correction = 'region' | 'clock' | 'credentials';
@@ -61,31 +73,27 @@ const defaultLimits: S3Limits = {
   rereadMs: 1000,
 };
 const retryAfterMsMax = 5000;
+const ignore = (): void => {};
 
 export class S3Client {
   readonly limits: S3Limits;
   readonly credentials: CredentialSource;
   readonly #url: TierUrl;
-  readonly #pooled: Connections;
-  /** For repeated reads: a new connection usually reaches another server. */
-  readonly #fresh: Connections;
-  readonly #signer: Signer;
+  readonly #log: StoreLog;
+  readonly #connections: Connections;
   readonly #closing = new AbortController();
+  #region: string;
+  #current: { readonly sdk: Sdk; readonly region: string; readonly credentials: Credentials } | null = null;
+  #hasWarnedOfClock = false;
 
   constructor(url: TierUrl, { credentialsFile, environment, limits, log }: S3Options) {
     this.#url = url;
+    this.#log = log;
     this.limits = { ...defaultLimits, ...limits };
-    this.#pooled = new Connections(url.origin, environment, true, this.limits.stallMs);
-    this.#fresh = new Connections(url.origin, environment, false, this.limits.stallMs);
-    this.#signer = new Signer(url, environment, log);
-    this.credentials = credentialSource(
-      credentialsFile,
-      environment,
-      this.limits.rereadMs,
-      log,
-      this.#signer.region,
-      this.limits.stallMs,
-    );
+    const { rereadMs, stallMs } = this.limits;
+    this.#connections = new Connections(url.origin, environment, true, stallMs);
+    this.#region = regionOf(url, environment);
+    this.credentials = credentialSource(credentialsFile, environment, rereadMs, log, this.#region, stallMs);
     setMaxListeners(0, this.#closing.signal);
   }
 
@@ -96,12 +104,11 @@ export class S3Client {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#pooled.close();
-    this.#fresh.close();
+    this.#connections.close();
   }
 
   async call(call: Call): Promise<void> {
-    const { method, path, deadline } = call;
+    const { method, url, deadline } = call;
     const { attempts, backoffMs } = this.limits;
     const corrections = new Set<Correction>();
     for (let attempt = 1; ;) {
@@ -113,48 +120,106 @@ export class S3Client {
       const pauseMs = Math.max(backoff, Math.min(failure.retryAfterMs ?? 0, retryAfterMsMax));
       if (failure.fault !== 'unavailable' || attempt >= attempts || performance.now() + pauseMs >= deadline) {
         const outcome = attempt > 1 ? `failed after ${attempt} attempts` : 'failed';
-        const cause = printable(failure.text, credentials);
-        throw new ObjectStoreError(failure.fault, `${method} ${this.#url.origin}${path} ${outcome}: ${cause}`);
+        throw new ObjectStoreError(
+          failure.fault,
+          `${method} ${url} ${outcome}: ${printable(failure.text, credentials)}`,
+        );
       }
       await delay(pauseMs, undefined, { signal: this.signal });
+      if (method === 'GET') this.#connections.dropIdle();
       attempt++;
     }
   }
 
   async #attempt(call: Call, attempt: number, credentials: Credentials): Promise<Failure | null> {
-    const { method, path, permission, sinkFor } = call;
-    const { signal } = this;
-    const startMs = performance.now();
-    const limitMs = call.deadline - startMs;
+    const { method, permission } = call;
+    const [stallMs, limitMs] = [call.stallMs(attempt), call.deadline - performance.now()];
     if (limitMs <= 0) return { fault: 'unavailable', text: 'timed out' };
-    const { region, clockOffsetMs } = this.#signer;
-    const headers = this.#signer.sign(method, path, call.headers, credentials);
-    const request = { method, path, headers, body: call.body?.() ?? null, sinkFor };
-    let response: S3Response;
+    this.signal.throwIfAborted();
+    const [sdk, region] = [this.#sdkFor(credentials), this.#region];
+    const { promise: stopped, reject: stop } = Promise.withResolvers<never>();
+    const stall = setTimeout(() => stop(new Error(`timed out after ${Math.round(stallMs)} ms of silence`)), stallMs);
+    const limit = Number.isFinite(limitMs) ? setTimeout(() => stop(new Error('timed out')), limitMs) : undefined;
+    this.signal.addEventListener('abort', stop);
+    const request = new AbortController();
+    let failure: Failure | null | undefined;
     try {
-      const connections = attempt > 1 && method === 'GET' ? this.#fresh : this.#pooled;
-      response = await exchange(connections, { ...request, stallMs: call.stallMs(attempt), limitMs, signal });
+      const noteProgress = (): void => void stall.refresh();
+      failure = await Promise.race([stopped, call.run({ sdk, abortSignal: request.signal, noteProgress })]);
     } catch (error) {
-      if (signal.aborted || error instanceof SourceError) throw error;
-      return failureOfConnection(error);
+      if (this.signal.aborted || error instanceof SourceError) throw error;
+      failure = failureOf(error, { method, permission, url: this.#url, region });
+    } finally {
+      clearTimeout(stall);
+      clearTimeout(limit);
+      this.signal.removeEventListener('abort', stop);
+      // A refusal can come before the end of an upload.
+      if (failure !== null) request.abort();
     }
-    if (response.status < 300) return call.check(response, performance.now() - startMs);
-    const nowMs = Date.now() + clockOffsetMs;
-    return failureOfResponse(response, { method, permission, url: this.#url, region, nowMs });
+    return failure;
+  }
+
+  /** An SDK client keeps its region and credentials, so it is replaced when they change. */
+  #sdkFor(credentials: Credentials): Sdk {
+    const [region, current] = [this.#region, this.#current];
+    if (current?.credentials === credentials && current.region === region) return current.sdk;
+    if (!regionPattern.test(region)) {
+      throw new ObjectStoreError('refused', 'AWS_REGION or AWS_DEFAULT_REGION must be a region, such as eu-west-1');
+    }
+    const sdk = new Sdk({
+      region,
+      credentials: { ...credentials },
+      systemClockOffset: current?.sdk.config.systemClockOffset ?? 0,
+      requestHandler: { handle: this.#connections.handle },
+      maxAttempts: 1,
+      // The URL alone says where requests go, whatever the SDK's own variables and files say.
+      bucketEndpoint: true,
+      endpoint: this.#url.origin,
+      useFipsEndpoint: false,
+      useDualstackEndpoint: false,
+      // In the mode `auto`, the SDK would ask the instance metadata service.
+      defaultsMode: 'legacy',
+      // Many stores refuse the newer checksums, and every one checks Content-MD5.
+      requestChecksumCalculation: 'WHEN_REQUIRED',
+      responseChecksumValidation: 'WHEN_REQUIRED',
+      expectContinueHeader: false,
+      // Without a logger, the SDK writes some failures to the console.
+      logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    });
+    this.#current = { sdk, region, credentials };
+    return sdk;
   }
 
   /** Applies a correction that this call has not tried yet. Returns false if there is none. */
   async #correct(failure: Failure, used: Credentials, tried: Set<Correction>): Promise<boolean> {
     if (failure.region !== undefined && !tried.has('region')) {
       tried.add('region');
-      this.#signer.adoptRegion(failure.region);
-    } else if (failure.serverTimeMs !== undefined && !tried.has('clock')) {
+      this.#adoptRegion(failure.region);
+    } else if (failure.isAboutClock && !tried.has('clock')) {
       tried.add('clock');
-      this.#signer.adoptTime(failure.serverTimeMs);
+      this.#warnOfClock();
     } else if (failure.isAboutCredentials && !tried.has('credentials')) {
       tried.add('credentials');
       return (await this.credentials.reread()) !== used;
     } else return false;
     return true;
   }
+
+  #adoptRegion(region: string): void {
+    if (region === this.#region) return;
+    this.#log('warn', `${this.#url.location} is in region ${region}, not ${this.#region}; set AWS_REGION=${region}`);
+    this.#region = region;
+  }
+
+  /** The SDK has already adopted the server's time. */
+  #warnOfClock(): void {
+    if (this.#hasWarnedOfClock) return;
+    this.#hasWarnedOfClock = true;
+    const offsetMs = this.#current?.sdk.config.systemClockOffset ?? 0;
+    const skew = `${Math.round(Math.abs(offsetMs) / 1000)} s ${offsetMs > 0 ? 'behind' : 'ahead of'} ${this.#url.origin}`;
+    this.#log('warn', `the clock of this machine is ${skew}; requests are signed with the server's time`);
+  }
 }
+
+export const regionOf = (url: TierUrl, environment: Environment): string =>
+  environment['AWS_REGION']?.trim() || environment['AWS_DEFAULT_REGION']?.trim() || url.region || 'us-east-1';

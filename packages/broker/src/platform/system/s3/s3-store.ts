@@ -1,11 +1,11 @@
 /** The `ObjectStore` of an S3-compatible bucket. Load this file with a dynamic import, and only when it is needed. */
+import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import { parseTierUrl, type TierUrl } from '../../config/mod.ts';
 import { type ListableStore, type ListedObject, ObjectStoreError, type ReadableFile } from '../../ports/mod.ts';
 import { Download } from './download.ts';
-import { foreignResponse, isWebPage } from './failures.ts';
-import { type ListedVersion, listObjects, type Query, queryText } from './listing.ts';
-import { type Call, S3Client, type S3Options } from './s3-client.ts';
-import { checkEncryption, checkUpload, chunksOf, md5Of, SourceError } from './upload.ts';
+import { listObjects } from './listing.ts';
+import { S3Client, type S3Options } from './s3-client.ts';
+import { bodyOf, checkEncryption, checkUpload, md5Of, SourceError } from './upload.ts';
 
 const mebibyte = 1024 * 1024;
 const keyPattern = /^(?:[\w-][\w.-]*\/)*[\w-][\w.-]*$/;
@@ -41,21 +41,23 @@ class S3Store implements ListableStore {
       const md5 = await md5Of(file, size, signal);
       await this.#client.call({
         method: 'PUT',
-        path: this.#pathOf(key),
+        url: this.#urlOf(key),
         permission: kmsKey === '' ? 's3:PutObject' : 's3:PutObject, and kms:GenerateDataKey for the key',
-        headers: {
-          'content-length': String(size),
-          'content-md5': md5.toString('base64'),
-          'content-type': 'application/octet-stream',
-          ...(kmsKey !== '' && {
-            'x-amz-server-side-encryption': 'aws:kms',
-            'x-amz-server-side-encryption-aws-kms-key-id': kmsKey,
-          }),
-        },
-        ...(size > 0 && { body: () => chunksOf(file, size) }),
         stallMs: () => 3 * limits.stallMs + (1000 * size) / (16 * mebibyte),
         deadline: Number.POSITIVE_INFINITY,
-        check: (response) => checkUpload(response, md5) ?? checkEncryption(response, kmsKey),
+        run: async (attempt) => {
+          const command = new PutObjectCommand({
+            Bucket: this.location,
+            Key: key,
+            Body: bodyOf(file, size, attempt),
+            ContentLength: size,
+            ContentMD5: md5.toString('base64'),
+            ContentType: 'application/octet-stream',
+            ...(kmsKey !== '' && { ServerSideEncryption: 'aws:kms', SSEKMSKeyId: kmsKey }),
+          });
+          const output = await attempt.sdk.send(command, { abortSignal: attempt.abortSignal });
+          return checkUpload(output, md5) ?? checkEncryption(output, kmsKey);
+        },
       });
     });
   }
@@ -71,15 +73,17 @@ class S3Store implements ListableStore {
       try {
         await this.#client.call({
           method: 'GET',
-          path: this.#pathOf(key),
+          url: this.#urlOf(key),
           permission: 's3:GetObject',
-          headers: { range: download.range },
-          sinkFor: (status, headers) => download.sinkFor(status, headers),
           stallMs: (attempt) => Math.min(stallMs, Math.max(slowMs, slowFactor * this.#usualGetMs) * 3 ** (attempt - 1)),
           deadline,
-          check: (response, tookMs) => {
-            this.#usualGetMs += (tookMs - this.#usualGetMs) / (this.#usualGetMs === 0 ? 1 : 8);
-            return download.check(response);
+          run: async (attempt) => {
+            const startMs = performance.now();
+            const command = new GetObjectCommand({ Bucket: this.location, Key: key, Range: download.range });
+            const output = await attempt.sdk.send(command, { abortSignal: attempt.abortSignal });
+            const failure = await download.read(output, attempt);
+            this.#usualGetMs += (performance.now() - startMs - this.#usualGetMs) / (this.#usualGetMs === 0 ? 1 : 8);
+            return failure;
           },
         });
       } finally {
@@ -93,21 +97,21 @@ class S3Store implements ListableStore {
   /** In a versioned bucket, a plain DELETE only hides the object behind a delete marker. */
   delete(key: string): Promise<void> {
     return this.#whileOpen(async () => {
-      if (!this.#isVersioned) await this.#delete(key, 's3:DeleteObject', {});
+      if (!this.#isVersioned) await this.#delete(key, 's3:DeleteObject');
       if (!this.#isVersioned) return;
-      const versions = (await this.#list(key, true)).filter((version) => version.key === key);
+      const versions = (await listObjects(this.#client, this.#url, key, true)).filter((version) => version.key === key);
       // Removing a marker first would bring the object back.
       for (const { versionId } of versions.sort((a, b) => Number(a.isDeleteMarker) - Number(b.isDeleteMarker))) {
-        await this.#delete(key, 's3:DeleteObjectVersion, because the bucket is versioned', { versionId });
+        await this.#delete(key, 's3:DeleteObjectVersion, because the bucket is versioned', versionId);
       }
     });
   }
 
   list(prefix: string): Promise<readonly ListedObject[]> {
     return this.#whileOpen(() =>
-      this.#list(prefix, true).catch((error: unknown) =>
+      listObjects(this.#client, this.#url, prefix, true).catch((error: unknown) =>
         error instanceof ObjectStoreError && error.fault === 'refused'
-          ? this.#list(prefix, false)
+          ? listObjects(this.#client, this.#url, prefix, false)
           : Promise.reject(error),
       ),
     );
@@ -117,57 +121,26 @@ class S3Store implements ListableStore {
     return this.#client.close();
   }
 
-  #delete(key: string, permission: string, query: Query): Promise<void> {
-    return this.#callWithoutBody({
+  #delete(key: string, permission: string, versionId?: string): Promise<void> {
+    const { stallMs, deadlineMs } = this.#client.limits;
+    return this.#client.call({
       method: 'DELETE',
-      path: this.#pathOf(key) + queryText(query),
+      url: this.#urlOf(key),
       permission,
-      check: (response) => {
-        this.#isVersioned ||= response.headers['x-amz-delete-marker'] === 'true';
-        return response.status !== 204 && isWebPage(response.headers) ? foreignResponse(response) : null;
+      stallMs: () => stallMs,
+      deadline: performance.now() + deadlineMs,
+      run: async ({ sdk, abortSignal }) => {
+        const command = new DeleteObjectCommand({ Bucket: this.location, Key: key, VersionId: versionId });
+        const { DeleteMarker } = await sdk.send(command, { abortSignal });
+        this.#isVersioned ||= DeleteMarker === true;
+        return null;
       },
     });
   }
 
-  #list(prefix: string, wantsVersions: boolean): Promise<ListedVersion[]> {
-    const getPage = async (path: string, query: Query): Promise<string> => {
-      let chunks: Buffer[] = [];
-      let xml = '';
-      await this.#callWithoutBody({
-        method: 'GET',
-        path: path + queryText(query),
-        permission: wantsVersions ? 's3:ListBucketVersions, because the bucket is versioned' : 's3:ListBucket',
-        sinkFor: (status) => {
-          chunks = [];
-          const keep = (chunk: Buffer): boolean => {
-            chunks.push(Buffer.from(chunk));
-            return true;
-          };
-          return status === 200 ? keep : null;
-        },
-        check: (response) => {
-          xml = Buffer.concat(chunks).toString();
-          return /<\/List\w+Result>\s*$/.test(xml) ? null : foreignResponse(response);
-        },
-      });
-      return xml;
-    };
-    return listObjects(this.#url, getPage, prefix, wantsVersions);
-  }
-
-  #callWithoutBody(call: Omit<Call, 'headers' | 'stallMs' | 'deadline'>): Promise<void> {
-    const { stallMs, deadlineMs } = this.#client.limits;
-    return this.#client.call({
-      ...call,
-      headers: {},
-      stallMs: () => stallMs,
-      deadline: performance.now() + deadlineMs,
-    });
-  }
-
-  #pathOf(key: string): string {
+  #urlOf(key: string): string {
     if (!keyPattern.test(key)) throw new ObjectStoreError('refused', `invalid object key ${JSON.stringify(key)}`);
-    return `${this.#url.path}/${key}`;
+    return `${this.location}/${key}`;
   }
 
   async #whileOpen<Result>(work: () => Promise<Result>): Promise<Result> {

@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import type { ObjectStore, ReadableFile } from '../../../../src/platform/ports/mod.ts';
+import type { ListableStore, ObjectStore, ReadableFile } from '../../../../src/platform/ports/mod.ts';
 import type { S3Options } from '../../../../src/platform/system/s3/s3-client.ts';
 import { openS3Store } from '../../../../src/platform/system/s3/s3-store.ts';
 import { type S3Fault, S3Mock } from './mock.ts';
@@ -78,6 +78,27 @@ describe('a healthy bucket', () => {
       await assert.rejects(store.delete('../a'), { fault: 'refused', message: /invalid object key/ });
     }
     assert.deepEqual([[...mock.objects.keys()], mock.counts, logged], [['p/a'], { GET: 4, PUT: 4, DELETE: 6 }, []]);
+  });
+
+  it("ignores the AWS SDK's own settings for endpoints, checksums and retries", async (t) => {
+    const [{ mock, store }, other] = [await setUp(t), await setUp(t)];
+    const settings = {
+      AWS_ENDPOINT_URL_S3: other.mock.origin,
+      AWS_EC2_METADATA_SERVICE_ENDPOINT: other.mock.origin,
+      AWS_DEFAULTS_MODE: 'auto',
+      AWS_USE_FIPS_ENDPOINT: 'true',
+      AWS_USE_DUALSTACK_ENDPOINT: 'true',
+      AWS_REQUEST_CHECKSUM_CALCULATION: 'WHEN_SUPPORTED',
+      AWS_MAX_ATTEMPTS: '9',
+    };
+    Object.assign(process.env, settings);
+    t.after(() => {
+      for (const name of Object.keys(settings)) delete process.env[name];
+    });
+    for (const call of callsOf(store)) await call();
+    mock.inject({ status: 503, code: 'SlowDown' }, always);
+    await assert.rejects(assertReads(store), { fault: 'unavailable' });
+    assert.deepEqual([mock.counts, other.mock.connections], [{ GET: 6, PUT: 1, DELETE: 1 }, 0]);
   });
 
   it('may send 100 Continue unasked', async (t) => {
@@ -258,6 +279,20 @@ describe('missing objects', () => {
       }
     }
   });
+});
+
+it('takes no other document for an empty listing', async (t) => {
+  const { mock, store } = await setUp(t);
+  for (const reply of [
+    page,
+    { body: '' },
+    { body: '<ok/>' },
+    { body: '<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Key>p/a</Key>' },
+  ]) {
+    mock.clearFaults();
+    mock.inject({ status: 200, ...reply }, always);
+    await assert.rejects((store as ListableStore).list(''), { fault: 'unavailable', message: /not an S3 response/ });
+  }
 });
 
 describe('corrections', () => {
