@@ -144,7 +144,7 @@ const options = {
   bundle: true,
   splitting: true,
   format: 'esm',
-  target: ['chrome123', 'firefox120', 'safari17.5'],
+  target: ['chrome140', 'firefox135', 'safari18.4'],
   // The modules instead of the bundles, so that a page loads only those that it uses.
   alias: {
     '@lanemq/client': '../client/dist/mod.js',

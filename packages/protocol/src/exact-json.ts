@@ -2,14 +2,10 @@
 
 const unsafeDigitsMin = 16;
 const unsafeMin = '9007199254740992';
-const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** As `JSON.parse`. A number with a fraction or an exponent is never a `bigint`. */
 export function parseJson(text: string): unknown {
-  const rounded: unknown = JSON.parse(text);
-  if (!mayHaveUnsafeInteger(text)) return rounded;
-  const quoted = text.replace(stringOrNumber, (token) => (isUnsafeInteger(token) ? `"${token}"` : token));
-  return withBigInts(rounded, JSON.parse(quoted));
+  return mayHaveUnsafeInteger(text) ? JSON.parse(text, withBigInt) : JSON.parse(text);
 }
 
 /**
@@ -24,12 +20,12 @@ export function stringifyJson(value: unknown): string | undefined {
     // Another cause than a `bigint` throws again below. The error may be of another realm, as under Jest.
     if (Object(error).name !== 'TypeError') throw error;
   }
-  const mark = `${Math.random()}:`;
-  const text = JSON.stringify(value, (_, part: unknown) => {
-    if (typeof part === 'bigint') return mark + part;
-    return Number.isInteger(part) && !Number.isSafeInteger(part) ? mark + (part as number).toExponential() : part;
+  return JSON.stringify(value, (_, part: unknown) => {
+    if (typeof part === 'bigint') return JSON.rawJSON(String(part));
+    return Number.isInteger(part) && !Number.isSafeInteger(part)
+      ? JSON.rawJSON((part as number).toExponential())
+      : part;
   });
-  return text.replace(new RegExp(`"${mark}([^"]+)"`, 'g'), '$1');
 }
 
 /** Reads only every 16th character unless that is a digit. Digits inside a string can make it true. */
@@ -49,15 +45,8 @@ function isDigit(code: number): boolean {
   return code >= 0x30 && code <= 0x39;
 }
 
-function isUnsafeInteger(token: string): boolean {
-  return /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token));
-}
-
-/** `quoted` equals `rounded`, except that it has the unsafe integers as strings. */
-function withBigInts(rounded: unknown, quoted: unknown): unknown {
-  if (typeof rounded === 'number') return typeof quoted === 'string' ? BigInt(quoted) : rounded;
-  if (typeof rounded !== 'object' || rounded === null) return rounded;
-  const [parts, quotedParts] = [rounded, quoted] as Record<string, unknown>[];
-  for (const key of Object.keys(parts)) parts[key] = withBigInts(parts[key], quotedParts[key]);
-  return parts;
+function withBigInt(_key: string, value: unknown, context?: unknown): unknown {
+  if (typeof value !== 'number' || Number.isSafeInteger(value)) return value;
+  const { source } = context as { readonly source: string };
+  return /^-?\d+$/.test(source) ? BigInt(source) : value;
 }

@@ -132,13 +132,7 @@ function dateField(date: Date | number | string): number | string {
 
 /** Base64 of bytes, or of a text in UTF-8. */
 export function base64Of(payload: Uint8Array | string): string {
-  const bytes = typeof payload === 'string' ? new TextEncoder().encode(payload) : payload;
-  let text = '';
-  // A call takes a limited number of arguments.
-  for (let from = 0; from < bytes.length; from += 8192) {
-    text += String.fromCharCode(...bytes.subarray(from, from + 8192));
-  }
-  return btoa(text);
+  return (typeof payload === 'string' ? new TextEncoder().encode(payload) : payload).toBase64();
 }
 
 /** A timer to schedule, as calls of their own and transactions send it. */
@@ -301,7 +295,7 @@ export class Timers {
     if (!answer.found) return null;
     const { found: _, payload, ...row } = answer;
     if (row.encrypted) return row;
-    const bytes = Uint8Array.from(atob(payload), (character) => character.charCodeAt(0));
+    const bytes = Uint8Array.fromBase64(payload);
     return { ...row, value: this.#transport.parse(new TextDecoder().decode(bytes)) as In };
   }
 

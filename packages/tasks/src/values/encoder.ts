@@ -63,10 +63,7 @@ function merged(hints: readonly Hint[], value: unknown): Hint[] {
 
 const bytesOf = (value: unknown): number => new TextEncoder().encode(stringifyJson(value)).length;
 
-const toBase64 = (bytes: Uint8Array): string =>
-  btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
-    .replaceAll('+', '-')
-    .replaceAll('/', '_');
+const toBase64 = (bytes: Uint8Array): string => bytes.toBase64({ alphabet: 'base64url' });
 
 const jsonForms = new Map<string, (value: never) => unknown>([
   ['undefined', () => null],

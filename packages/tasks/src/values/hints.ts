@@ -43,8 +43,8 @@ function defineGetter(owner: object, key: string | number, get: () => unknown): 
   Object.defineProperty(owner, key, { ...property, enumerable: false });
 }
 
-const fromBase64 = (text: string): Uint8Array =>
-  Uint8Array.from(atob(text.replaceAll('-', '+').replaceAll('_', '/')), (character) => character.charCodeAt(0));
+/** It takes both alphabets. */
+const fromBase64 = (text: string): Uint8Array => Uint8Array.fromBase64(text.replaceAll('-', '+').replaceAll('_', '/'));
 
 const toBuffer = ({ data }: { readonly data: readonly number[] }): Uint8Array =>
   (Object(globalThis).Buffer ?? Uint8Array).from([...data]);
