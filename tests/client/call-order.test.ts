@@ -34,6 +34,7 @@ after(async () => {
 });
 
 class Model {
+  deletions = 0;
   readonly #lanes = new Map(partitions.map((partition): [string, Label[]] => [partition, []]));
 
   lane(partition: string): Label[] {
@@ -130,7 +131,15 @@ test("a partition stores a client's calls in their order", async (t) => {
             transaction.push(random.pick([plain, checked]), model.add(partition, label), { partition });
           return transaction.commit();
         },
+        status: async (_, partition) => {
+          const id = model.lane(partition).findLast((label) => /^(push|checked|buffered)/.test(label));
+          const deletions = model.deletions;
+          const state = id && (await plain.partition(partition).status(id)).state;
+          // A later deletion does not wait for it.
+          assert.ok(state !== 'unknown' || model.deletions > deletions, `seed ${seed}: ${id} is unknown`);
+        },
         async delete(_, partition) {
+          model.deletions += 1;
           const { length } = model.lane(partition).splice(0);
           const deleted = await plain.partition(partition).delete();
           assert.equal(deleted.messages, length, `seed ${seed}`);
@@ -156,6 +165,8 @@ test("a lane stores an app's jobs in the order of their calls", async (t) => {
     const prepare = (task: typeof plain, label: Label, lane: string) =>
       task.prepare({ label: model.add(lane, label) }, { lane });
     let largeBatches = 1;
+    const partitionOf: Record<string, string> = {};
+    for (const lane of partitions) partitionOf[lane] = (await plain.prepare({}, { lane })).ref.address.partition;
     await play(
       {
         enqueue: (label, lane) => plain.enqueue({ label: model.add(lane, label) }, { lane }),
@@ -172,9 +183,36 @@ test("a lane stores an app's jobs in the order of their calls", async (t) => {
       random,
     );
     for (const lane of partitions) {
-      const { partition } = (await plain.prepare({}, { lane })).ref.address;
-      const labels = (await stored(queue.name, partition)).map((job) => Object(job).args.label);
+      const labels = (await stored(queue.name, partitionOf[lane])).map((job) => Object(job).args.label);
       assert.deepEqual({ seed, labels }, { seed, labels: model.lane(lane) });
     }
   }
+});
+
+test("a job waits for the client's earlier buffered pushes and transactions in its lane", async (t) => {
+  const app = new App({ url: proxy.url, ...options });
+  t.after(() => app.close());
+  const task = app.queue(freshName('order')).declare({ name: 'job' });
+  const { queue, partition } = (await task.enqueue({ n: 0 }, { lane: 'a' })).address;
+  const lane = app.client.queue(queue).partition(partition);
+  proxy.faultOf = ({ path }) => sleep(path.includes('transaction') ? 50 : 0, 'none');
+  await lane.buffer({ timeMillis: 60_000 }).push({ args: { n: 1 } });
+  await task.enqueue({ n: 2 }, { lane: 'a' });
+  const transaction = app.client.transaction().push(lane, { args: { n: 3 } });
+  await Promise.all([transaction.commit(), app.enqueueMany([task.prepare({ n: 4 }, { lane: 'a' })])]);
+  assert.deepEqual(
+    (await stored(queue, partition)).map((job) => Object(job).args.n),
+    [0, 1, 2, 3, 4],
+  );
+});
+
+test('a schema that is slow for one partition holds up no other', async () => {
+  const { promise: checked, resolve } = Promise.withResolvers<void>();
+  const validate = (value: unknown) => (value === 'slow' ? checked.then(() => ({ value })) : { value });
+  const queue = reader.queue(freshName('order'), { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
+  const held = [queue.partition('a').push('slow'), queue.partition('a').push('behind')];
+  await queue.partition('b').push('beside');
+  resolve();
+  await Promise.all(held);
+  assert.deepEqual(await stored(queue.name, 'a'), ['slow', 'behind']);
 });

@@ -34,7 +34,7 @@ import { Lock, type LockOptions } from './keys/lock.ts';
 import { Locks } from './keys/locks.ts';
 import { logOf } from './log.ts';
 import { BufferManager, type BufferStats } from './producer/buffer.ts';
-import { PartitionOrder } from './producer/partition-order.ts';
+import { Lanes } from './producer/lanes.ts';
 import { Producer } from './producer/producer.ts';
 import { NamespaceV1 } from './queue-v1/queue-v1.ts';
 import { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
@@ -106,23 +106,24 @@ export abstract class BrokerClient {
     const tracing = settings.tracing === null ? null : new Tracing(settings.tracing, settings.urls);
     const producer = new Producer(transport, tracing, conventions.usesBinaryForms);
     const track: ClientContext['track'] = (stop, late) => this.#track({ stop, late });
+    const buffers = new BufferManager(
+      { transport, path: '/api/v1/push', send: (items, signal) => producer.sendBatch(items, signal) },
+      log,
+      this.#watchBuffers,
+    );
     const context: ClientContext = {
       transport,
       log,
       conventions,
       tracing,
       producer,
-      order: new PartitionOrder(),
+      lanes: new Lanes(buffers),
       fetches: new FetchSender(transport),
       acks: new AckSender(transport, conventions.usesBinaryForms),
       keys: new KvSender(transport),
       transactions: new TransactionSender(transport),
       enqueuer: new Enqueuer(transport, track),
-      buffers: new BufferManager(
-        { transport, path: '/api/v1/push', send: (items, signal) => producer.sendBatch(items, signal) },
-        log,
-        this.#watchBuffers,
-      ),
+      buffers,
       leases: new LeaseBook(),
       autopilotDefault: parseBoolean(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? '') ?? true,
       configured: new Set(),
@@ -345,7 +346,7 @@ export abstract class BrokerClient {
   async #earlierCalls(): Promise<void> {
     // A call begins some microtasks after it was made.
     await new Promise<void>(afterTurn);
-    await Promise.all([this.context.order.allPushes(), this.context.transport.calls.ended()]);
+    await Promise.all([this.context.lanes.ended(), this.context.transport.calls.ended()]);
   }
 
   /** Producers go on, without buffering. */

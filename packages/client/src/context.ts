@@ -5,7 +5,7 @@ import type { Conventions } from './conventions.ts';
 import type { KvSender } from './keys/kv-sender.ts';
 import type { Log } from './log.ts';
 import type { BufferManager } from './producer/buffer.ts';
-import type { PartitionOrder } from './producer/partition-order.ts';
+import type { Lanes } from './producer/lanes.ts';
 import type { Producer } from './producer/producer.ts';
 import type { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
 import type { FetchSender } from './queues/fetch-sender.ts';
@@ -28,7 +28,7 @@ export interface ClientContext {
   /** null: no tracer was given. */
   readonly tracing: Tracing | null;
   readonly producer: Producer;
-  readonly order: PartitionOrder;
+  readonly lanes: Lanes;
   readonly fetches: FetchSender;
   readonly acks: AckSender;
   readonly keys: KvSender;

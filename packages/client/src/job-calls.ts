@@ -18,7 +18,6 @@ import { consumerName } from './consumer/consumer-name.ts';
 import { beginDelay, type Delay, type Delayed, type DelayNack } from './consumer/retry-later.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
-import { LargePushes } from './producer/large-pushes.ts';
 import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type SentItem } from './producer/push.ts';
 import { longPollOptions, PartitionCalls } from './queues/partition-calls.ts';
 import { objectIn, pathSegment, queryOf } from './transport/answers.ts';
@@ -63,7 +62,6 @@ const logPath = ({ queue, partition, id }: MessageName): string =>
  */
 export class JobCalls {
   readonly #context: ClientContext;
-  readonly #largePushes: LargePushes;
   /** Items are JSON. */
   readonly #appends = new Merger<string, Appended | AppendRefused>({
     itemsMax: entriesPerRequestMax,
@@ -90,7 +88,6 @@ export class JobCalls {
   /** @internal */
   constructor(context: ClientContext) {
     this.#context = context;
-    this.#largePushes = new LargePushes(context);
   }
 
   /**
@@ -163,15 +160,17 @@ export class JobCalls {
 
   /** @internal Like a builder's `push`, for a job that is checked and encoded already. Only spans read `item.payload`. */
   async push(item: SentItem, payloadText: string, hasGeneratedId: boolean): Promise<PushResult> {
-    const open = this.#context.order.beginPush(item.queue, [{ item, payloadText, hasGeneratedId }]);
-    if (open.ready !== undefined) await open.ready;
-    return ((await runPush(this.#context, open, {}, undefined)) as PushResult[])[0];
+    const items = [{ item, payloadText, hasGeneratedId }];
+    const ticket = this.#context.lanes.take('merger', items);
+    const turn = this.#context.lanes.turn(ticket);
+    if (turn !== undefined) await turn;
+    return ((await runPush(this.#context, ticket, items, {}, undefined)) as PushResult[])[0];
   }
 
   /** @internal Pushes any number of jobs. It can fail halfway, so `stored` gets the result of each job that is stored. */
   pushAll(queue: string, entries: readonly Entry[], stored: (PushResult | undefined)[]): Promise<void> {
     const items = entries.map((entry) => itemOf(queue, entry));
-    return this.#largePushes.send(queue, items, stored);
+    return this.#context.producer.sendAll(this.#context.lanes, items, stored);
   }
 
   /** @internal For a `RetryLater`: begins its pause, and resolves with the fields of the nack. */

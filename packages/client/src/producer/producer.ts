@@ -1,13 +1,21 @@
-/** Sends pushes. Concurrent pushes share requests, and each partition stores them in call order. */
+/** Sends pushes. Concurrent pushes share requests, and each partition stores them in the order in which they get here. */
 import { binaryForms, isTooLarge, type MessageHeaders, type PushResult, sendInParts } from '@lanemq/protocol';
 import { afterLostAnswer, isLaneError, LaneError } from '../errors.ts';
 import type { Tracing } from '../tracing.ts';
 import { arrayIn } from '../transport/answers.ts';
 import { sendInBestForm } from '../transport/binary-fallback.ts';
-import { type BatchFacts, type MergedCall, Merger, type RequestOptions } from '../transport/merger.ts';
+import {
+  type BatchFacts,
+  lacksCapacity,
+  type MergedCall,
+  Merger,
+  notSentBecauseOf,
+  type RequestOptions,
+} from '../transport/merger.ts';
 import type { Answer, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
 import { fullAccountOf } from './full-accounts.ts';
+import type { Lanes } from './lanes.ts';
 import { isConditional, itemText, type OutgoingItem } from './push.ts';
 import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pushes.ts';
 
@@ -15,6 +23,13 @@ import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pu
 const binaryItemsMin = 8;
 /** Field names and fixed-length options of an item in JSON. */
 const itemOverhead = 100;
+
+/** A request of `sendAll` that has run out of retries, and how many such calls had been made when it was first sent. */
+interface Outage {
+  readonly queue: string;
+  readonly error: LaneError;
+  readonly callsBefore: number;
+}
 
 export class Producer {
   readonly #transport: Transport;
@@ -36,24 +51,13 @@ export class Producer {
   #stored: WeakMap<OutgoingItem, PushResult> | null = null;
   /** Items of a request that may have been stored. */
   readonly #unconfirmed = new WeakSet<OutgoingItem>();
-  /** By queue: the turn of the latest push that waits for a schema validation. */
-  readonly #turns = new Map<string, Promise<void>>();
+  #sendAllCalls = 0;
+  #outage: Outage | null = null;
 
   constructor(transport: Transport, tracing: Tracing | null, usesBinary: boolean) {
     this.#transport = transport;
     this.#tracing = tracing;
     this.#usesBinary = usesBinary;
-  }
-
-  /** Settles like `validation`, but after the earlier pushes to the queue. Undefined: there is nothing to wait for. */
-  inCallOrder(queue: string, validation: Promise<void> | undefined): Promise<void> | undefined {
-    const previous = this.#turns.get(queue);
-    if (previous === undefined && validation === undefined) return undefined;
-    const turn = Promise.allSettled([previous, validation]).then(() => validation);
-    const forget = () => this.#turns.get(queue) === turn && this.#turns.delete(queue);
-    this.#turns.set(queue, turn);
-    turn.then(forget, forget);
-    return turn;
   }
 
   /** Sends items of one queue, and resolves with a result for each, refusals included. */
@@ -64,14 +68,50 @@ export class Producer {
     });
   }
 
+  /**
+   * Sends any number of items of one queue, a request at a time. Each part has its own ticket, so a later push waits only for
+   * the parts that have its partitions. It stops at the first failure, so `stored` gets the result of each item that is known to be stored.
+   */
+  async sendAll(lanes: Lanes, items: readonly OutgoingItem[], stored: (PushResult | undefined)[]): Promise<void> {
+    const call = this.#sendAllCalls++;
+    const parts: OutgoingItem[][] = [];
+    for (let start = 0; start < items.length; start += pushItemsMax)
+      parts.push(items.slice(start, start + pushItemsMax));
+    const tickets = parts.map((part) => lanes.take('merger', part));
+    try {
+      for (const [index, ticket] of tickets.entries()) {
+        const turn = lanes.turn(ticket);
+        if (turn !== undefined) await turn;
+        // As in the merger, a call that has waited through all the retries of another gets none of its own.
+        if (index === 0 && this.#outage?.queue === items[0].item.queue && call < this.#outage.callsBefore)
+          throw notSentBecauseOf(this.#outage.error);
+        const sent = this.#sendSplitting(parts[index]);
+        lanes.handOver(ticket);
+        stored.push(...(await sent));
+        lanes.end(ticket);
+      }
+    } catch (error) {
+      for (const ticket of tickets) lanes.end(ticket);
+      throw this.#afterParts(error, items, stored);
+    }
+  }
+
   /** Like `send`. If the broker refuses the items for their size, they go in halves, and no later call comes between those. */
-  sendSplitting(items: readonly OutgoingItem[]): Promise<PushResult[]> {
-    return this.#traced(items, (sent) =>
-      this.#merger.send(sent[0].item.queue, {
-        ...mergedCall(sent, this.#commonShard(sent), undefined),
-        sendAlone: (options, facts) => this.#sendInHalves(sent, options, facts),
-      }),
-    );
+  async #sendSplitting(items: readonly OutgoingItem[]): Promise<PushResult[]> {
+    const { queue } = items[0].item;
+    const callsBefore = this.#sendAllCalls;
+    try {
+      return await this.#traced(items, (sent) =>
+        this.#merger.send(queue, {
+          ...mergedCall(sent, this.#commonShard(sent), undefined),
+          sendAlone: (options, facts) => this.#sendInHalves(sent, options, facts),
+        }),
+      );
+    } catch (error) {
+      if (error instanceof LaneError && error.retriable && !lacksCapacity(error))
+        this.#outage = { queue, error, callsBefore };
+      throw error;
+    }
   }
 
   async #sendInHalves(
@@ -96,7 +136,7 @@ export class Producer {
   }
 
   /** The error of a push that failed after its first parts, whose results are in `stored`. Adds those of the failed part there. */
-  afterParts(error: unknown, items: readonly OutgoingItem[], stored: (PushResult | undefined)[]): unknown {
+  #afterParts(error: unknown, items: readonly OutgoingItem[], stored: (PushResult | undefined)[]): unknown {
     this.#noteStored(items.slice(0, stored.length), stored as PushResult[]);
     for (const [index, item] of items.entries()) stored[index] = this.#storedResult(item);
     return this.#withResults(error, items);

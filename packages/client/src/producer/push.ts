@@ -10,7 +10,7 @@ import { type StandardSchema, validated } from '../queues/schema.ts';
 import { badArgument, checkName, shown } from '../transport/answers.ts';
 import { jsonOf, snapshot } from '../transport/snapshot.ts';
 import type { Transport } from '../transport/transport.ts';
-import { type OpenPush, partitionsOf } from './partition-order.ts';
+import type { Ticket } from './lanes.ts';
 import { newTransactionId } from './transaction-id.ts';
 
 /** Options of a message beside its value. */
@@ -223,64 +223,26 @@ export function itemText({ item, payloadText }: OutgoingItem, traceHeaders: Mess
   return `${text.slice(0, -1)},"payload":${payloadText}}`;
 }
 
-/** Buffers and transactions send requests of their own, so a push waits until the earlier ones of other kinds in its partitions are stored. */
-export function beginInOrder(
-  { order, buffers }: ClientContext,
-  queue: string,
-  items: readonly OutgoingItem[],
-  isBuffered: boolean,
-): OpenPush {
-  const ends = order.endsOfKind(!isBuffered, queue, items).concat(order.endsOfTransactions(queue, partitionsOf(items)));
-  if (isBuffered) return order.beginPush(queue, items, true, ends.length === 0 ? undefined : Promise.all(ends));
-  return order.beginPush(queue, items, false, flushAfter(ends, buffers, queue, items));
-}
-
-/** Resolves when the pushes and calls made so far on the partitions of `items` have ended. Undefined if none is open. */
-export function pushesBefore(
-  { order, buffers }: ClientContext,
-  items: readonly OutgoingItem[],
-): Promise<unknown> | undefined {
-  const waits: Promise<void>[] = [];
-  for (const queue of new Set(items.map(({ item }) => item.queue))) {
-    const own = items.filter(({ item }) => item.queue === queue);
-    const ends = [...order.endsOfKind(false, queue, own), ...order.endsOfKind(true, queue, own)];
-    const flushed = flushAfter(ends, buffers, queue, own);
-    if (flushed !== undefined) waits.push(flushed);
-    waits.push(...order.gatesOf(queue, own));
-  }
-  return waits.length === 0 ? undefined : Promise.all(waits);
-}
-
-/** Waits for `ends`, and then sends what is buffered for the partitions of `items`. Undefined if there is neither. */
-function flushAfter(
-  ends: readonly Promise<void>[],
-  buffers: ClientContext['buffers'],
-  queue: string,
-  items: readonly OutgoingItem[],
-): Promise<void> | undefined {
-  const includes = partitionsOf(items);
-  if (ends.length === 0 && !buffers.holds(queue, includes)) return undefined;
-  if (ends.length > 0) buffers.leaveCallback(queue);
-  return Promise.all(ends).then(() => buffers.flushPartitions(queue, includes));
-}
-
-/** Sends a push and tells its callbacks, which may make calls that wait for `open` to end. */
+/** Sends a push in its turn and tells its callbacks, which may make calls that wait for the ticket to end. */
 export async function runPush(
   context: ClientContext,
-  open: OpenPush,
+  ticket: Ticket,
+  outgoing: readonly OutgoingItem[],
   callbacks: PushCallbacks,
   signal: AbortSignal | undefined,
   checkEmpty?: () => Promise<void>,
 ): Promise<PushResult[] | null> {
-  const items = open.items.map(({ item }) => item);
+  const items = outgoing.map(({ item }) => item);
   let results: PushResult[];
   try {
     if (items.length === 0) await checkEmpty?.();
-    results = await context.producer.send(open.items, signal);
-    context.order.endPush(open);
-    discard(open.items);
+    const sent = context.producer.send(outgoing, signal);
+    context.lanes.handOver(ticket);
+    results = await sent;
+    context.lanes.end(ticket);
+    discard(outgoing);
   } catch (error) {
-    context.order.endPush(open);
+    context.lanes.end(ticket);
     if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
     if (items.length > 0 && error.results.length === items.length) {
       await report(items, error.results, callbacks, error);

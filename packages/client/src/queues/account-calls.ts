@@ -121,13 +121,10 @@ export class AccountCalls {
    */
   async delete(options: PartitionDeleteOptions = {}): Promise<AccountDeletion> {
     const query = queryOf({ dryRun: options.dryRun || null, force: options.force || null });
-    const { order, buffers, transport } = this.#context;
+    const { lanes, transport } = this.#context;
     const includes = (partition: string): boolean => mayBelongTo(this.#account, partition);
     return await transport.calls.run(async () => {
-      // A push begins a microtask after its call.
-      await Promise.resolve();
-      await order.earlierPushes(this.#queue, includes);
-      await buffers.flushPartitions(this.#queue, includes);
+      await lanes.earlier(this.#queue, includes);
       return await this.#change('delete()', { method: 'DELETE', path: this.#path + query });
     });
   }

@@ -93,8 +93,7 @@ export class PartitionCalls {
     if (waitIfUnknown && options.wait === undefined) throw badArgument('waitIfUnknown needs the option wait');
     const place = `${this.#messagePath(id)}/status`;
     const untilMs = performance.now() + (wait === true ? Number.POSITIVE_INFINITY : Number(wait));
-    const stored = this.#context.order.earlier(this.#queue, this.#partition).then(() => this.#flush());
-    await endOrAbort(stored, signal);
+    await endOrAbort(this.#context.lanes.earlier(this.#queue, this.#partition), signal);
     for (let seen = 0, pauseMillis = pollPauseMillis; ;) {
       const askedAtMs = performance.now();
       const waitMillis = Math.min(limits.statusWaitMsMax, Math.max(0, Math.ceil(untilMs - askedAtMs)));
@@ -121,15 +120,10 @@ export class PartitionCalls {
     return `${this.#path}/messages/${pathSegment(id)}`;
   }
 
-  #flush(): Promise<void> {
-    return this.#context.buffers.flushPartitions(this.#queue, (name) => name === this.#partition);
-  }
-
   async #change<Result>(call: Call): Promise<Result> {
-    const changed = this.#context.order.run(this.#queue, this.#partition, async () => {
-      await this.#flush();
-      return objectIn<Result>(await this.#context.transport.send(call));
-    });
+    const changed = this.#context.lanes.run(this.#queue, this.#partition, async () =>
+      objectIn<Result>(await this.#context.transport.send(call)),
+    );
     return await this.#context.transport.calls.add(changed);
   }
 }

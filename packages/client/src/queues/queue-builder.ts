@@ -14,12 +14,10 @@ import {
   offsetConflict,
   outgoingItem,
   PushOperation,
-  pushesBefore,
   withCondition,
 } from '../producer/push.ts';
 import { transactionIdSeries } from '../producer/transaction-id.ts';
 import { badArgument } from '../transport/answers.ts';
-import { endOrAbort } from '../transport/end-or-abort.ts';
 import { checkGroupFilter, refuseWidening } from './builder-scope.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from './queue-calls.ts';
 import { fetchPartitions } from './reads.ts';
@@ -208,8 +206,6 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
   /** A push without values has no item to carry its condition. @throws LaneError `offset_conflict` */
   async #checkEnd(expectedOffset: number, signal: AbortSignal | undefined): Promise<void> {
     const partition = this.settings.partition ?? 'Default';
-    const earlier = pushesBefore(this.context, [outgoingItem(this.name, partition, null, {})]);
-    if (earlier !== undefined) await endOrAbort(earlier, signal);
     const read = await fetchPartitions(this.context, this.name, partition, { last: 0, ...(signal && { signal }) });
     const nextOffset = read.get(partition)?.highWatermark ?? 0;
     if (nextOffset !== expectedOffset)

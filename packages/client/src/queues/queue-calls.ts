@@ -62,8 +62,7 @@ import { CONSUME_DEFAULTS } from '../defaults.ts';
 import { LaneError } from '../errors.ts';
 import { errorText } from '../log.ts';
 import type { BufferOptions } from '../producer/buffer.ts';
-import type { OpenPush } from '../producer/partition-order.ts';
-import { beginInOrder, type OutgoingItem, PushOperation, runPush, validateOutgoing } from '../producer/push.ts';
+import { type OutgoingItem, PushOperation, runPush, validateOutgoing } from '../producer/push.ts';
 import { badArgument, checkName, objectIn, pathSegment, shown } from '../transport/answers.ts';
 import { endOrAbort } from '../transport/end-or-abort.ts';
 import { snapshot } from '../transport/snapshot.ts';
@@ -643,11 +642,13 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const { context, name: queue, settings } = this;
     const group = context.conventions.isOutspoken ? settings.group : null;
     const given = { ...options };
-    return new CallbackOperation(async () => {
-      if (context.conventions.isOutspoken && settings.partition !== null) {
+    if (context.conventions.isOutspoken && settings.partition !== null) {
+      return begunAtOnce(async () => {
         const deletion = await this.#partitionCalls('delete()', 'it deletes the whole partition').delete(given);
         return { ...deletion, deleted: deletion.existed && !deletion.dryRun };
-      }
+      });
+    }
+    return new CallbackOperation(async () => {
       if (settings.partition !== null) {
         const advice = 'use LaneClient to delete a partition, or queue(name).delete() for the queue';
         throw badArgument(`delete() of Queen cannot honour partition(): ${advice}. Nothing was changed`);
@@ -974,7 +975,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { processedBy, leasedBy } = await customer.cancel('order-9137');
    */
   cancel(id: string): CallbackOperation<MessageCancellation> {
-    return new CallbackOperation(() => this.#partitionCalls('cancel()', everyGroup).cancel(id));
+    return begunAtOnce(() => this.#partitionCalls('cancel()', everyGroup).cancel(id));
   }
 
   /**
@@ -989,7 +990,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * if (offset !== undefined) await order.truncate({ before: offset, force: true });
    */
   truncate(options: PartitionTruncationBody): CallbackOperation<PartitionTruncation> {
-    return new CallbackOperation(() => this.#partitionCalls('truncate()', everyGroup).truncate(options));
+    return begunAtOnce(() => this.#partitionCalls('truncate()', everyGroup).truncate(options));
   }
 
   /**
@@ -1002,7 +1003,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * await client.queue('orders').partition('customer-44').rateLimit(0.5);
    */
   rateLimit(perSecond: number | null): CallbackOperation<PartitionRate> {
-    return new CallbackOperation(() =>
+    return begunAtOnce(() =>
       this.#partitionCalls('rateLimit()', 'it limits the partition for every group').rateLimit(perSecond),
     );
   }
@@ -1020,7 +1021,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    */
   status(id: string, options: StatusOptions = {}): CallbackOperation<DeliveryStatus> {
     const given = { ...options };
-    return new CallbackOperation(() => {
+    return begunAtOnce(() => {
       const { group } = this.settings;
       if (group === null) this.checkScope({ call: 'status()', ignores: ['where'], effect: 'name the filtered group' });
       return this.#partitionCalls('status()', null).status(id, group, given);
@@ -1090,31 +1091,34 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   ): PushOperation<Result> {
     const { context, schema, settings } = this;
     const { buffer } = settings;
-    const made = attempt(make);
+    const { lanes } = context;
+    let outgoing: readonly OutgoingItem[] = [];
+    const checkMade = attempt(() => {
+      outgoing = make();
+    });
+    const ticket =
+      outgoing.length === 0 && checkEmpty !== undefined
+        ? lanes.take('alone', [{ item: { queue: this.name, partition: settings.partition ?? 'Default' } }])
+        : lanes.take(buffer === null ? 'merger' : 'buffer', outgoing);
     const came = buffer === null ? () => {} : context.buffers.expect();
     return new PushOperation<Result>(async (callbacks) => {
-      let outgoing: readonly OutgoingItem[];
-      let open: OpenPush | undefined;
       let added: Promise<void>;
       try {
-        outgoing = made();
+        checkMade();
         this.#refuseUnsentConfig();
         if (outgoing.some(({ item }) => item.traceId !== undefined))
           refuseMistake(context.log, 'a push stores its traceId only in a transaction: use headers');
-        open = beginInOrder(context, this.name, outgoing, buffer !== null);
-        if (open.ready !== undefined) await endOrAbort(open.ready, signal);
-        const turn = context.producer.inCallOrder(
-          this.name,
-          schema === null ? undefined : validateAll(context, schema, outgoing),
-        );
-        if (turn !== undefined) await turn;
+        if (schema !== null) await validateAll(context, schema, outgoing);
+        const turn = lanes.turn(ticket);
+        if (turn !== undefined) await endOrAbort(turn, signal);
         if (buffer === null) {
-          const results = await runPush(context, open, callbacks, signal, checkEmpty);
+          const results = await runPush(context, ticket, outgoing, callbacks, signal, checkEmpty);
           return (results === null ? null : resultOf(results)) as Result;
         }
         added = context.buffers.add(this.name, context.producer.withTraceContext(outgoing), buffer, callbacks, signal);
+        lanes.handOver(ticket);
       } catch (error) {
-        if (open !== undefined) context.order.endPush(open);
+        lanes.end(ticket);
         throw error;
       } finally {
         came();
@@ -1122,9 +1126,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       const sent = outgoing.map(({ item }) => item);
       try {
         await added;
-        context.order.endPush(open);
+        lanes.end(ticket);
       } catch (error) {
-        context.order.endPush(open);
+        lanes.end(ticket);
         if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
         await callbacks.onError(sent, error);
         return null as Result;
@@ -1240,6 +1244,11 @@ function attempt<Value>(make: () => Value): () => Value {
       throw error;
     };
   }
+}
+
+/** For a call on a partition, whose place among the other calls is fixed when it is made. */
+function begunAtOnce<Result>(run: () => Promise<Result>): CallbackOperation<Result> {
+  return new CallbackOperation(attempt(run));
 }
 
 async function validateAll(

@@ -27,14 +27,12 @@ import {
   itemText,
   type MessageOptions,
   type OutgoingItem,
-  pushesBefore,
   validateOutgoing,
 } from '../producer/push.ts';
 import type { QueueBuilder } from '../queues/queue-builder.ts';
 import type { CallOptions, Mode } from '../queues/queue-calls.ts';
 import type { StandardSchema } from '../queues/schema.ts';
 import { type NewTimer, TransactionTimers } from '../queues/timers.ts';
-import { queueMicrotask } from '../real-time.ts';
 import { arrayIn, badArgument, objectIn } from '../transport/answers.ts';
 import { endOrAbort } from '../transport/end-or-abort.ts';
 import type { OpenCalls } from '../transport/open-calls.ts';
@@ -208,9 +206,12 @@ export class TransactionOperations {
   commit(signal: AbortSignal | undefined): Promise<TransactionDone | TransactionRolledBack> {
     const pushed = this.#collected.filter((operation) => operation.type === 'push');
     const outgoing = pushed.map((operation) => operation.outgoing);
-    const answered = this.#commit(signal);
-    // A push begins a microtask after its call.
-    if (outgoing.length > 0) queueMicrotask(() => this.#context.order.addTransaction(outgoing, answered));
+    if (outgoing.length === 0) return this.calls.add(this.#commit(undefined, signal));
+    const { lanes } = this.#context;
+    const ticket = lanes.take('transaction', outgoing);
+    const answered = this.#commit(lanes.turn(ticket), signal);
+    const end = (): void => lanes.end(ticket);
+    answered.then(end, end);
     return this.calls.add(answered);
   }
 
@@ -218,17 +219,16 @@ export class TransactionOperations {
     return this.#context.transport.calls;
   }
 
-  async #commit(signal: AbortSignal | undefined): Promise<TransactionDone | TransactionRolledBack> {
+  async #commit(
+    turn: Promise<unknown> | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<TransactionDone | TransactionRolledBack> {
     if (this.#collected.length + this.#others === 0) throw badArgument('Transaction has no operations to commit');
     const pushed = this.#collected.filter((operation) => operation.type === 'push');
     const { transport, keys } = this.#context;
     const outgoing = pushed.map((operation) => operation.outgoing);
     const earlierKeys = this.#keys.length === 0 ? undefined : keys.order.earlier(this.#keys.map((make) => make()));
-    // A push begins a microtask after its call.
-    const earlier = Promise.resolve().then(() => {
-      const earlierPushes = pushesBefore(this.#context, outgoing);
-      return earlierPushes === undefined ? earlierKeys : endOrAbort(earlierPushes, signal).then(() => earlierKeys);
-    });
+    const earlier = Promise.resolve(turn && endOrAbort(turn, signal)).then(() => earlierKeys);
     for (const { outgoing, schema } of [...pushed, ...this.#scheduled]) {
       if (schema !== null) await validateOutgoing(transport, schema, outgoing);
     }
