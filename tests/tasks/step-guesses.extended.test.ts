@@ -7,6 +7,7 @@ import { inspect, promisify } from 'node:util';
 import { App, type Job, type JobRef, RetryLater } from 'lanemq/tasks';
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker } from 'lanemq/tasks/worker';
+import { restoredError } from '../../../packages/tasks/dist/steps/restored-error.js';
 
 type Handler = (job: Job) => unknown;
 
@@ -178,6 +179,25 @@ test('a catch that needs what the copy lacks fails in its first run, before it t
   const [ref] = await enqueue([inside]);
   await broker.drain();
   assert.equal(await ref.result({ timeout: 0 }), 'funds');
+});
+
+test('a task may return the copy of an error, or throw it from a later step', async () => {
+  const refs = await enqueue([
+    (job) => caught(job).then(({ name, request }) => ({ name, id: request.id })),
+    (job) => job.step('call', () => Promise.reject(new Ours('busy'))).catch((error) => ({ error })),
+    async (job) => {
+      const first = await caught(job);
+      return await job.step('again', () => Promise.reject(first)).catch((error) => error instanceof APIError);
+    },
+  ]);
+  await broker.drain();
+  const [parts, whole, again] = await Promise.all(refs.map((ref) => ref.result({ timeout: 0 })));
+  assert.deepEqual([parts, Object(whole).error.message, again], [{ name: 'Error', id: 4 }, 'busy', true]);
+});
+
+test('an error that a Python worker has stored is restored as an Error', () => {
+  const copy = restoredError({ types: ['builtins:KeyError', 'builtins:LookupError'], fields: { status: 402 } });
+  assert.deepEqual([copy instanceof Error, Object(copy).status], [true, 402]);
 });
 
 test('hooks and retryOn get the original of a copy that leaves the task, with what the task has added', async (t) => {

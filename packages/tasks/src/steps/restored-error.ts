@@ -16,7 +16,7 @@ const lacking = (what: string, options?: ErrorOptions): TypeError =>
   );
 
 /** JavaScript cannot find a class by its name, but `instanceof` names it, and every error class inherits this method. */
-function hasInstance(this: ErrorConstructor, value: unknown): boolean {
+function hasInstance(this: { readonly prototype: object }, value: unknown): boolean {
   if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
   return Object.getOwnPropertyDescriptor(Object(value), classTestKey)?.value(this.prototype) ?? false;
 }
@@ -34,8 +34,10 @@ function isStoredClass(prototype: object, types: readonly string[], bodies: read
 
 /** The nearest built-in class, extended by empty classes with the stored names, as for `error.constructor.name`. */
 function standIn(types: readonly string[]): { readonly prototype: object; readonly builtIn: object } {
-  const global = Reflect.get(globalThis, types[0])?.prototype;
-  if (types[0] === 'Error' || String(typesOf(global)) === String(types)) return { prototype: global, builtIn: global };
+  // An error that Python has stored has none of JavaScript's classes.
+  const global = Reflect.get(globalThis, types[0] ?? 'Error')?.prototype;
+  if (global === Error.prototype || String(typesOf(global)) === String(types))
+    return { prototype: global, builtIn: global };
   const { prototype, builtIn } = standIn(types.slice(1));
   const type = Object.defineProperty(class extends Object(prototype).constructor {}, 'name', { value: types[0] });
   return { prototype: type.prototype, builtIn };
@@ -104,7 +106,8 @@ function assignClass(copy: object, types: readonly string[], stored: Copied, ori
   hide(Error, Symbol.hasInstance, hasInstance);
   hide(copy, classTestKey, (tested: object): boolean => {
     if (!Object.prototype.isPrototypeOf.call(known, tested) || !isStoredClass(tested, types, _bodies)) return false;
-    if (original !== undefined && !Object.prototype.isPrototypeOf.call(tested, Object(original)))
+    // The original may itself be a copy, which a later step has thrown.
+    if (original !== undefined && !hasInstance.call(tested.constructor, original))
       throw lacking(`cannot tell its class ${typesOf(tested)[0]} from another of that name`);
     known = tested;
     return Reflect.setPrototypeOf(gaps ?? copy, tested);
