@@ -36,7 +36,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   base: { parts: [], ...pure },
   ports: { parts: [], ...pure },
   core: { parts: ['protocol'], ...pure },
-  codec: { parts: ['protocol', 'core'], packages: ['xxhash-wasm'], host: false },
+  codec: { parts: ['protocol', 'core'], packages: ['xxhash-wasm', 'node:zlib'], host: false },
   engine: { parts: ['protocol', 'core', 'codec'], ...pure },
   answers: { parts: ['protocol', 'core', 'codec', 'engine'], ...pure },
   ephemeral: { parts: ['protocol', 'base', 'codec', 'core', 'ports', 'engine'], ...pure },
@@ -281,7 +281,7 @@ function relativeFault(tree: Tree, path: string, part: string, allowed: Part, sp
 
 function packageFault(part: string, allowed: Part, specifier: string): string | null {
   if (specifier.startsWith('node:')) {
-    if (allowed.host) return null;
+    if (allowed.host || allowed.packages.includes(specifier)) return null;
     return `${part} has no host: take ${specifier} behind an interface in ports and implement it in system`;
   }
   const own = packageOfPart[specifier];

@@ -9,9 +9,12 @@ import { JsonChecker, verdict } from './kernel.ts';
 /** Functions of the host that binary bodies need. */
 export interface BinaryTools {
   isUtf8(bytes: Uint8Array): boolean;
-  /** Unpacks zstd data of `bytes` bytes; undefined when it is damaged, or has another size. */
+  /** Unpacks zstd data of `bytes` bytes into memory of its own; undefined when it is damaged, or has another size. */
   unpack(packed: Uint8Array, bytes: number): Uint8Array | undefined;
 }
+
+/** For bytes that are passed over, or were checked before. */
+export const noTools: BinaryTools = { isUtf8: () => true, unpack: () => undefined };
 
 /** Longer texts are checked by the host, which takes as long for a short one as this many bytes take here. */
 const ownCheckMax = 512;

@@ -92,7 +92,7 @@ export function writeId(
 ): number {
   if (isLegacy(identity, stampUs)) {
     writeIdBytes(bytesOf, 0, identity, stampUs, number, index);
-    return writeUuid(t, at, bytesOf);
+    return writeUuidText(t, at, bytesOf, 0);
   }
   const ms = Math.floor(stampUs / 1000);
   const us = stampUs - ms * 1000;
@@ -157,12 +157,13 @@ export function writeId(
   return at + idTextLength;
 }
 
-function writeUuid(t: Uint8Array, at: number, id: Uint8Array): number {
+/** Writes the text of the 16 bytes at `from` in `ids`, and returns the index behind it. */
+export function writeUuidText(t: Uint8Array, at: number, ids: Uint8Array, from: number): number {
   let p = at;
   for (let i = 0; i < 16; i++) {
     if (i === 4 || i === 6 || i === 8 || i === 10) t[p++] = dash;
-    t[p++] = firstDigit[id[i]];
-    t[p++] = secondDigit[id[i]];
+    t[p++] = firstDigit[ids[from + i]];
+    t[p++] = secondDigit[ids[from + i]];
   }
   return p;
 }
@@ -273,6 +274,21 @@ export function readUuid(bytes: Uint8Array, start: number, end: number, into: Ui
     into[at + i] = (high << 4) | low;
   }
   return true;
+}
+
+/** Where the digits of each byte are in the text of a UUID. */
+const digitsAt = Uint8Array.of(0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34);
+
+/** True if `text[start, end)` is the lower-case text of the 16 bytes at `at` in `ids`. */
+export function spellsUuid(text: Uint8Array, start: number, end: number, ids: Uint8Array, at: number): boolean {
+  if (end - start !== idTextLength) return false;
+  let differs =
+    (text[start + 8] ^ dash) | (text[start + 13] ^ dash) | (text[start + 18] ^ dash) | (text[start + 23] ^ dash);
+  for (let i = 0; i < 16; i++) {
+    const p = start + digitsAt[i];
+    differs |= (text[p] ^ firstDigit[ids[at + i]]) | (text[p + 1] ^ secondDigit[ids[at + i]]);
+  }
+  return differs === 0;
 }
 
 /** Like `parseId`, from the 16 bytes at `at`. */

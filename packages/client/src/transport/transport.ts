@@ -49,6 +49,8 @@ import { alwaysStrictPath, strictHeaders } from './strict.ts';
 /** A binary form of an answer. */
 export interface BinaryForm {
   readonly type: string;
+  /** Follows the type in `Accept`. */
+  readonly parameters?: string;
   /** Gives what the JSON form holds. Errors make the answer a bad one. */
   readonly read: (bytes: Uint8Array, parse: (json: string) => unknown) => unknown;
 }
@@ -172,6 +174,8 @@ export class Transport {
   /** Has every write that is being sent. A caller adds those that wait for their turn. */
   readonly calls = new OpenCalls();
   readonly revocations = new Revocations();
+  /** While it returns true, someone is waiting for the calls, so they end soon if no broker accepts connections. */
+  failsFast = (): boolean => false;
   readonly #settings: ClientSettings;
   readonly #isPatient: boolean;
   readonly #endpoints: Endpoints;
@@ -361,6 +365,7 @@ export class Transport {
           error,
           atMs: performance.now(),
           isUnsafe: call.repeatable === false && error.outcomeUnknown && !key?.isStrict,
+          isRefused: error.code === 'network' && !error.outcomeUnknown,
           wasParked,
           refusedToken: caught.status === 401 && this.#token.isRenewable ? (token ?? '') : null,
           canRedate: isExpired && key?.redate(keyFacts.get(error) ?? {}, tries.hasLostAnswer) === true,
@@ -411,7 +416,8 @@ export class Transport {
     const outage = { firstMs, capMs: 30_000, triesMin: attempts ?? fewAttempts, triesMax: Infinity, forMs: 0 };
     if (attempts !== null || !this.#isPatient || call.callerRepeats)
       return { outage, throttle, leaderlessCapMs: 30_000 };
-    return { outage: { ...outage, capMs: 5000, forMs: 30_000 }, throttle, leaderlessCapMs: 2000 };
+    const refusedForMs = this.failsFast() ? 4500 : Infinity;
+    return { outage: { ...outage, capMs: 5000, forMs: 30_000 }, throttle, leaderlessCapMs: 2000, refusedForMs };
   }
 
   #attempt(
@@ -451,11 +457,12 @@ export class Transport {
     this.log.warn('address.down', text, { url: endpoint.url, error: error.message });
   }
 
-  #warnOfRetry(call: Call, { action, throttles: refusals, rounds }: Step, error: LaneError): void {
+  #warnOfRetry(call: Call, { action, throttles: refusals, rounds, refusedSinceMs }: Step, error: LaneError): void {
     if (action === 'throttle' && refusals % refusalsPerWord === 0) {
       const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
       this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
     } else if (action === 'back_off' && rounds === fewAttempts && this.#policyOf(call).outage.forMs > 0) {
+      if (refusedSinceMs !== null && this.failsFast()) return;
       const text = `${nameOf(call)} is retried for half a minute before it fails: ${reasonText(error)}`;
       this.log.warn('call.repeated', text, { path: call.path, error: error.message });
     }
@@ -655,7 +662,8 @@ export class Transport {
     if (alwaysStrictPath.test(call.path)) Object.assign(headers, strictHeaders(this.log));
     if (call.headers !== undefined) Object.assign(headers, call.headers);
     if (key !== null) headers[idempotencyKeyHeader] = key.text;
-    if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
+    if (call.accepts !== undefined)
+      headers['accept'] = `${call.accepts.type}${call.accepts.parameters ?? ''}, application/json`;
     const { method, shard } = call;
     if (body === undefined) return { method, headers, stop, shard };
     if (typeof body === 'string') headers['content-type'] = 'application/json';

@@ -6,14 +6,16 @@ import { BatchOrder } from './batch-order.ts';
 import { isPending } from './call-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
+import type { JobKey } from './job-options.ts';
 import { JobRef } from './job-ref.ts';
 import { tracingOfJobs } from './job-spans.ts';
 import { MissingWorkers } from './missing-workers.ts';
 import { OpenCalls } from './open-calls.ts';
 import { Queue, type QueueOptions } from './queue.ts';
+import { Registrations } from './registrations.ts';
 import { ResultWaits } from './result-waits.ts';
 import type { Child } from './steps.ts';
-import type { Job, PreparedJob } from './task.ts';
+import type { Failure, Job, PreparedJob } from './task.ts';
 
 /** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
@@ -28,6 +30,14 @@ export type EnqueueHook = (job: {
   readonly account: string | null;
   readonly args: unknown;
 }) => Readonly<Record<string, string | undefined>> | undefined;
+
+export interface AppOptions extends LaneClientOptions {
+  /**
+   * Gives the account of each job or schedule whose call and task name none, or null for no account. It runs synchronously
+   * in the caller's context, also for `find`, but not for cron jobs.
+   */
+  readonly account?: () => JobKey | null | undefined;
+}
 
 const concurrentLookups = 8;
 const warningsMax = 1000;
@@ -63,6 +73,11 @@ export class App {
   readonly calls = new OpenCalls();
   /** @internal One for each running worker: true if the worker would overlook a new handler or option of this queue. */
   readonly serving = new Set<(queue: string, isHandler: boolean) => boolean>();
+  /**
+   * @internal One for each worker or child process: true while it runs a job. A job should outlast an outage, and a web
+   * request should not wait for its end. Their calls share requests, so the client is patient with all while any job runs.
+   */
+  readonly runsJobs = new Set<() => boolean>();
   /** @internal */
   readonly batchOrder = new BatchOrder();
   /** @internal */
@@ -72,6 +87,10 @@ export class App {
   /** @internal */
   readonly enqueueHooks = new Set<EnqueueHook>();
   /** @internal */
+  failureHandler: ((failure: Failure) => unknown) | null = null;
+  /** @internal */
+  readonly defaultAccount: AppOptions['account'];
+  /** @internal */
   readonly options: LaneClientOptions;
   /** @internal Overrides the options during a test. */
   testConnection: Connection | null = null;
@@ -79,17 +98,30 @@ export class App {
   readonly missingWorkers = new MissingWorkers(this);
   /** @internal */
   resultWaits: ResultWaits = new ResultWaits();
+  readonly #registrations = new Registrations();
   readonly #warnings = new Set<string>();
   #client: LaneClient | null = null;
 
-  /** Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`. */
-  constructor(options: string | LaneClientOptions = {}) {
-    this.options = typeof options === 'string' ? { url: options } : { ...options };
+  /**
+   * Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`.
+   *
+   * A call gives up within five seconds if no broker accepts its connections. With `retryAttempts`, or while this process
+   * runs a job, it is retried as by a `LaneClient`.
+   */
+  constructor(options: string | AppOptions = {}) {
+    const { account, ...ofClient }: AppOptions = typeof options === 'string' ? { url: options } : { ...options };
+    if (account !== undefined && typeof account !== 'function')
+      throw new TypeError('the account of an App must be a function');
+    this.defaultAccount = account;
+    this.options = ofClient;
     if (this.options.handleSignals) throw new TypeError('an App cannot handle signals: call worker.run() instead');
   }
 
   get client(): LaneClient {
-    this.#client ??= this.createClient();
+    if (this.#client === null) {
+      this.#client = this.createClient();
+      this.#client.jobs.failFastWhile(() => ![...this.runsJobs].some((isRunning) => isRunning()));
+    }
     return this.#client;
   }
 
@@ -117,6 +149,19 @@ export class App {
     if (typeof hook !== 'function') throw new TypeError('onEnqueue needs a function that returns headers');
     this.enqueueHooks.add(hook);
     return () => void this.enqueueHooks.delete(hook);
+  }
+
+  /**
+   * Runs at least once for each job in the app's queues that is dead-lettered or misses its `expires`, whatever its task.
+   * It runs beside the task's own `onFailure`, as a job of its own.
+   */
+  onFailure(handler: (failure: Failure) => unknown): this {
+    if (typeof handler !== 'function') throw new TypeError('onFailure needs a function');
+    for (const queue of this.queues.values()) queue.refuseWhileServed('the failure handler of the app', false);
+    if (!this.#registrations.add('failure', handler, this.onFailure))
+      throw new TypeError('the app already has a failure handler');
+    this.failureHandler = handler;
+    return this;
   }
 
   /** The job with this ID; its result is plain JSON. Throws a TypeError unless the ID names a declared queue. */

@@ -40,6 +40,9 @@ export interface QueueOptions {
   /**
    * How long finished jobs, their results and their keys are kept; 0 is forever. Default: an hour.
    *
+   * If the queue has `retentionSeconds` or `completedRetentionSeconds`, the default is 0. With 0, a result can have only
+   * 64 KiB, and is deleted after an hour.
+   *
    * With 0, once the broker holds a million finished jobs, their status can lack the start and end times.
    *
    * Until a worker has applied it to a queue, the queue's expired jobs are deleted after an hour.
@@ -56,7 +59,9 @@ export interface QueueOptions {
   readonly options?: QueueOptionChanges;
 }
 
-export interface CronOptions extends RunOptions, Pick<TaskOptions<void>, 'priority' | 'expires' | 'headers'> {
+export interface CronOptions
+  extends RunOptions,
+    Pick<TaskOptions<void>, 'formerNames' | 'priority' | 'expires' | 'headers'> {
   readonly name: string;
   /** Default: UTC. */
   readonly timeZone?: string;
@@ -79,7 +84,7 @@ const seconds = (name: string, duration: Duration | undefined): number | undefin
 export class Queue {
   readonly app: App;
   readonly name: string;
-  /** @internal */
+  /** @internal By their names and former names. */
   readonly tasks = new Map<string, Task>();
   /** @internal By task. */
   readonly crons = new Map<string, { readonly cron: string; readonly timeZone: string; readonly coalesce: boolean }>();
@@ -262,13 +267,16 @@ export class Queue {
       runnableOf(options, handler);
       this.refuseWhileServed(`the task ${declared.name}`, true);
     }
-    if (!this.registrations.add(`task ${declared.name}`, handler ?? Object.keys(options), method)) {
-      throw new TypeError(`queue ${this.name} already has a task ${declared.name}`);
+    const names = [declared.name, ...(options.formerNames ?? [])];
+    for (const name of names) {
+      if (!this.registrations.add(`task ${name}`, handler ?? Object.keys(options), method))
+        throw new TypeError(`queue ${this.name} already has a task ${name}`);
     }
     const task = this.tasks.get(declared.name) ?? declared;
     task.declaration = declared.declaration;
-    if (task.declaration.account !== undefined) Object.assign(this.options, { accountSeparator: separator });
-    this.tasks.set(task.name, task);
+    if (task.declaration.account ?? this.app.defaultAccount)
+      Object.assign(this.options, { accountSeparator: separator });
+    for (const name of names) this.tasks.set(name, task);
     return task;
   }
 }

@@ -1,7 +1,7 @@
 /** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
 import type { AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
 import { LaneError } from '@lanemq/client';
-import { limits, parentHeader } from '@lanemq/protocol';
+import { counted, limits, parentHeader } from '@lanemq/protocol';
 import { setImmediate } from '../steps/endings.ts';
 import { orphanErrors, type Parents } from '../steps/parents.ts';
 import type { Suspension } from '../steps/step-runner.ts';
@@ -16,6 +16,7 @@ import { throughOutage } from '../tasks/outage.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
+import type { JobLines } from './job-lines.ts';
 import { LateJobs } from './late-jobs.ts';
 import type { LeaseThread } from './lease-thread.ts';
 import { type RunResult, TaskMetrics } from './metrics.ts';
@@ -45,6 +46,8 @@ export interface RunnerContext {
   /** Null except in tests. */
   readonly waitingJobs: WaitingJobs | null;
   readonly log: Log;
+  /** Null in tests. */
+  readonly jobLines: JobLines | null;
   readonly onOutage: (error: unknown) => void;
   readonly onFatal: (error: unknown) => void;
   readonly onRun: (runner: QueueRunner, result: RunResult, error: string | null) => void;
@@ -70,8 +73,10 @@ const shortErrorLength = 100;
 /** Thrown for a failed run that needs no ack from the client's consumer, so that the job's span is marked as failed. */
 class Settled extends Error {}
 
+const isCancelled = ({ interruption }: RunningJob): boolean => Object(interruption?.reason).code === 'cancelled';
+
 const subjectOf = (task: unknown, message: RunningJob['message']): string =>
-  `task ${task} (job ${encodeId(addressOf(message))} in partition ${message.partition} of queue ${message.queue})`;
+  `task ${task} (job ${encodeId(addressOf(message))} in lane ${message.partition} of queue ${message.queue})`;
 
 export class QueueRunner {
   readonly name: string;
@@ -115,7 +120,7 @@ export class QueueRunner {
     const onTrouble = (error: unknown, messages: readonly unknown[]): void => {
       if (error instanceof Settled || !isLaneError(error)) return;
       if (messages.length === 0 || error.retriable) onOutage(error);
-      else log('warn', `queue ${this.name}: ${error.message}`);
+      else log('warn', `queue ${this.name}: ${error.message.replace('an ack', "a job's outcome")}`);
     };
     await this.#client
       .queue(this.name)
@@ -135,7 +140,7 @@ export class QueueRunner {
   /** Returns the running jobs of a process that is about to exit. The delay keeps their next runs from overlapping. */
   async abandon(): Promise<void> {
     const context = { error: 'interrupted: the worker exited', delayMs: 3000, unhandled: this.hasMaxDeliveries };
-    await Promise.allSettled([...this.running].map(({ message }) => this.#client.ack(message, 'retry', context)));
+    await Promise.allSettled([...this.running].map(({ message }) => this.#client.jobs.nack(message, 'retry', context)));
   }
 
   async #handle(message: Message, lease: HandlerContext): Promise<string | undefined> {
@@ -148,14 +153,19 @@ export class QueueRunner {
     } catch (error) {
       return await this.#deadLetter(name, message, lease, `invalid headers: ${(error as Error).message}`);
     }
-    const { app, processes, leaseThread, waitingJobs, onRun, log } = this.#context;
+    const { app, processes, leaseThread, waitingJobs, onRun, log, jobLines } = this.#context;
     const isChild = message.headers?.[parentHeader] !== undefined;
     if (isChild && !(await this.#isAwaited(message, lease))) return undefined;
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
     const isRedelivery = message.deliveryAttempt > 1;
     const failures = isRedelivery ? await this.retryPolicy.failuresOf(task, message) : 0;
+    const crashes = message.deliveryAttempt > task.maxCrashes ? await this.retryPolicy.crashesOf(message) : 0;
     // The client's consumer handles a cancellation or a lost lease.
     if (isRedelivery && lease.signal.aborted) throw new Settled(notStarted.error);
+    if (crashes >= task.maxCrashes) {
+      const error = `its worker crashed or froze in ${counted(crashes, 'run')}, the limit of the task's maxCrashes`;
+      return await this.#deadLetter(name, message, lease, error);
+    }
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
     let mayStart: ReturnType<Lease['mayStart']>;
     do {
@@ -184,7 +194,8 @@ export class QueueRunner {
     this.running.delete(job);
     leaseThread?.free(row);
     if (timer !== undefined) clearTimeout(timer);
-    metrics.observe((performance.now() - job.startedAtMs) / 1000);
+    const elapsedMs = performance.now() - job.startedAtMs;
+    metrics.observe(elapsedMs / 1000);
     if (outcome.type === 'completed') {
       const { result, resultError } = outcome;
       if (resultError) log('error', `the result of ${subjectOf(name, message)} was not stored: ${resultError}`);
@@ -193,12 +204,13 @@ export class QueueRunner {
       if (isChild) await this.#parents.notify(message, 'succeeded', result);
       this.settling -= 1;
       metrics.runs.succeeded += 1;
+      jobLines?.add(task.name, message, job.interruption && isCancelled(job) ? 'cancelled' : 'succeeded', elapsedMs);
       onRun(this, 'succeeded', null);
       return result;
     }
     if (outcome.type === 'suspended') return await this.#suspend(message, outcome, lease, metrics);
     this.settling += 1;
-    return await this.#settleFailure(task, job, outcome, lease, metrics).finally(() => {
+    return await this.#settleFailure(task, job, outcome, lease, metrics, elapsedMs).finally(() => {
       this.settling -= 1;
     });
   }
@@ -223,8 +235,8 @@ export class QueueRunner {
     try {
       const fate = await this.#parents.fateOf(message);
       if (fate === 'wanted') return true;
-      const isCancelled = fate === 'abandoned' && (await this.#cancel(message));
-      await this.#nack(message, { status: isCancelled ? 'retry' : 'dlq', error: orphanErrors[fate] }, lease);
+      const isWithdrawn = fate === 'abandoned' && (await this.#cancel(message));
+      await this.#nack(message, { status: isWithdrawn ? 'retry' : 'dlq', error: orphanErrors[fate] }, lease);
     } catch (error) {
       this.#context.onOutage(error);
       await this.#nack(message, { ...notStarted, delayMs: 1000 }, lease);
@@ -253,8 +265,9 @@ export class QueueRunner {
     outcome: Failed,
     lease: HandlerContext,
     metrics: TaskMetrics,
+    elapsedMs: number,
   ): Promise<undefined> {
-    const { onRun, log } = this.#context;
+    const { onRun, log, jobLines } = this.#context;
     const { task: name, message } = job;
     const [intended, nack] = await this.#nackOf(task, job, outcome, lease);
     const isDead = nack !== null && (await this.#nack(message, nack, lease));
@@ -268,6 +281,8 @@ export class QueueRunner {
     if (result === 'failed') log('warn', `${subject} failed and will be retried: ${outcome.error}`);
     if (result === 'interrupted')
       log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message ?? outcome.error}`);
+    if (result === 'dead' || isCancelled(job))
+      jobLines?.add(name, message, result === 'dead' ? 'failed' : 'cancelled', elapsedMs);
     onRun(this, result, outcome.error);
     if (result === 'retry_later' && nack?.status === 'retry') return undefined;
     throw standingFor(outcome, new Settled(outcome.error.split('\n')[0], { cause: outcome.cause }));
@@ -339,7 +354,8 @@ export class QueueRunner {
     }
     if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
     // The stop may be the cause, as when it has closed a connection pool.
-    if (this.#context.stopping.aborted) return ['interrupted', { status: 'retry', error, delayMs: 1000, unhandled }];
+    if (this.#context.stopping.aborted)
+      return ['interrupted', { status: 'retry', error: `interrupted: ${error}`, delayMs: 1000, unhandled }];
     if (!outcome.isRetried) return ['dead', { status: 'dlq', error }];
     const { isExhausted, ...retry } = await this.retryPolicy.retryOf(task, job.message);
     // The end of a task's own retries leaves a dead letter, even in a queue that would drop the job.
@@ -368,12 +384,13 @@ export class QueueRunner {
   }
 
   async #deadLetter(name: unknown, message: Message, lease: HandlerContext, error: string): Promise<undefined> {
-    const { log, onRun } = this.#context;
+    const { log, onRun, jobLines } = this.#context;
     this.settling += 1;
     await this.#nack(message, { status: 'dlq', error }, lease);
     await this.#parents.notify(message, 'failed');
     this.settling -= 1;
     log('error', `${subjectOf(name, message)} was dead-lettered: ${error}`);
+    jobLines?.add(typeof name === 'string' ? name : '', message, 'failed', 0);
     onRun(this, 'dead', error);
     return undefined;
   }
@@ -393,7 +410,12 @@ export class QueueRunner {
       return error.retriable && !stopping.aborted && !lease.signal.aborted;
     };
     try {
-      const ack = await throughOutage(() => this.#client.ack(message, status, context), waits);
+      const ack = await throughOutage(() => this.#client.jobs.nack(message, status, context), waits);
+      if (!ack.success)
+        log(
+          'warn',
+          `the outcome of ${subjectOf(Object(message.data).task, message)} was not stored: it has lost its lease`,
+        );
       return ack.success && (ack.dlq || status === 'dlq');
     } catch (error) {
       if (isLaneError(error) && error.status === 413 && rest.error && rest.error.length > shortErrorLength) {

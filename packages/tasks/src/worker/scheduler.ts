@@ -22,12 +22,12 @@ export interface Slots {
   readonly pool: ConsumeOptions['pool'];
 }
 
-/** @internal */
+/** @internal A task has one for each of its names. */
 export const runnablesOf = ({ tasks }: Queue): Runnable[] =>
-  [...tasks.values()].flatMap(({ runnable }) => runnable ?? []);
+  [...tasks].flatMap(([name, { runnable }]) => (runnable ? { ...runnable, name } : []));
 
 /** @internal */
-export const hasFailureQueue = ({ tasks }: Queue): boolean =>
+export const hasFailureHandlers = ({ tasks }: Queue): boolean =>
   [...tasks.values()].some(({ failureHandler }) => failureHandler);
 
 /** @internal */
@@ -61,7 +61,7 @@ export class Scheduler {
     const served = this.#served(app);
     const slotsFor = (queues: readonly Queue[], count: number, strictOrder: boolean): Slots => ({
       count,
-      pool: queues.length > 1 || queues.some(hasFailureQueue) ? { strictOrder } : undefined,
+      pool: queues.length > 1 || app.failureHandler || queues.some(hasFailureHandlers) ? { strictOrder } : undefined,
     });
     const shared = slotsFor(
       served.filter(({ name }) => !this.#own.has(name)),

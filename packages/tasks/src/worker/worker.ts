@@ -17,6 +17,7 @@ import { Crons } from './crons.ts';
 import { Declarations } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { Heartbeat } from './heartbeat.ts';
+import { JobLines } from './job-lines.ts';
 import { LeaseThread } from './lease-thread.ts';
 import { childMark, moduleUrl } from './load-app.ts';
 import { metricsText } from './metrics.ts';
@@ -24,7 +25,7 @@ import { ProcessPool } from './processes.ts';
 import { type Log, QueueRunner, type RunnerContext } from './queue-runner.ts';
 import { Reaper } from './reaper.ts';
 import type { RunningJob } from './running-job.ts';
-import { hasFailureQueue, runnablesOf, Scheduler, type SchedulerOptions, type Slots } from './scheduler.ts';
+import { hasFailureHandlers, runnablesOf, Scheduler, type SchedulerOptions, type Slots } from './scheduler.ts';
 import { UnknownTasks } from './unknown-tasks.ts';
 
 export { loadApp } from './load-app.ts';
@@ -101,6 +102,7 @@ export class Worker {
   readonly #unknownTasks: UnknownTasks;
   readonly #childLimits: { readonly maxTasks: number; readonly maxMemoryBytes: number };
   readonly #control: LaneClient;
+  readonly #jobLines: JobLines;
   readonly #stopping = new AbortController();
   readonly #exits = { max_tasks: 0, max_memory: 0, crashed: 0, killed: 0 };
   #heartbeat: Heartbeat | null = null;
@@ -134,6 +136,7 @@ export class Worker {
       maxTasks: maxTasks === undefined ? Number.POSITIVE_INFINITY : wholeNumber('maxTasksPerChild', maxTasks, 1),
       maxMemoryBytes: memoryBytes(options.maxMemoryPerChild),
     };
+    this.#jobLines = new JobLines(app.options);
     // Its writes are made again by the next worker, so they must not delay a stop.
     this.#control = app.createClient({ closeTimeoutMillis: 0 });
     // Each queue has a listener.
@@ -221,6 +224,7 @@ export class Worker {
     this.#stopping.signal.throwIfAborted();
     this.#processes = this.#createPool([...queues.keys()]);
     this.#holdDeclarations([...queues.keys()]);
+    this.#app.runsJobs.add(this.#runsJobs);
     await this.#serveHealth();
     this.#stopping.signal.throwIfAborted();
     if (this.observer === null) this.#leaseThread = new LeaseThread(this.#log);
@@ -280,7 +284,7 @@ export class Worker {
         throw new TypeError(
           `a worker ignores the priority of queue ${queue.name}: rank queues with strictOrder instead`,
         );
-      if (served.has(queue) || queues !== undefined || this.observer !== null || !hasFailureQueue(queue)) continue;
+      if (served.has(queue) || queues !== undefined || this.observer !== null || !hasFailureHandlers(queue)) continue;
       const remedy = 'import one, or if other workers serve that queue, give this one its `queues`';
       throw new TypeError(`onFailure in queue ${queue.name} runs only beside a handler of a task there: ${remedy}`);
     }
@@ -320,6 +324,7 @@ export class Worker {
       skipsDelays: this.observer !== null,
       waitingJobs: this.waitingJobs,
       log: this.#log,
+      jobLines: this.observer === null ? this.#jobLines : null,
       onOutage: (error) => void this.#watchOutage(error),
       parents,
       onFatal: this.#fail,
@@ -448,7 +453,7 @@ export class Worker {
     this.#isSweeping = true;
     this.#sweepAtMs = performance.now() + sweepMs;
     for (const sweep of this.sweeps) {
-      await sweep.sweep(this.#heartbeat?.hints.get(sweep.sourceName)?.deadLetterMark).catch(({ message }: Error) => {
+      await sweep.sweep(this.#heartbeat?.hints.get(sweep.sourceName)).catch(({ message }: Error) => {
         if (this.#state !== 'stopped') this.#log('warn', `the jobs of ${sweep.queueName} are delayed: ${message}`);
       });
     }
@@ -469,6 +474,8 @@ export class Worker {
     return this.runners.flatMap(({ running }) => [...running]);
   }
 
+  readonly #runsJobs = (): boolean => this.runners.some(({ running, settling }) => running.size + settling > 0);
+
   readonly #fail = (error: unknown): void => {
     if (this.#error === null) this.#log('error', `the worker stops: ${(error as Error).message}`);
     this.#error ??= error as Error;
@@ -485,6 +492,8 @@ export class Worker {
     }
     for (const { task } of this.#running()) this.#log('error', `a job of task ${task} ignores its signal, and goes on`);
     this.#state = 'stopped';
+    this.#jobLines.flush();
+    this.#app.runsJobs.delete(this.#runsJobs);
     clearTimeout(this.#timer);
     this.#reaper?.close(this.#running().length > 0);
     await within(tickMs, Promise.resolve(this.#leaseThread?.stop()));

@@ -10,16 +10,19 @@ from typing import Any, Unpack
 
 from .._base.drivers import blocking, run_blocking
 from .._base.durations import Duration, whole_seconds
+from .._base.runtime import is_on_io_thread
 from .._base.warn import warn_once
 from .._client.client import Client, ClientOptions
 from .._client.message import Hook
 from .._client.queue_options import QUEUE_OPTIONS
 from .._values.encoding import check_options
 from .._values.job_format import SEPARATOR, JobAddress
-from .job import Job
+from .._values.job_options import Key
+from .errors import Failure
+from .job import Job, running_job
 from .job_ref import JobRef
 from .queue import Limits, Queue
-from .task import EnqueueHook, PreparedJob, push_jobs
+from .task import EnqueueHook, PreparedJob, check_failure_handler, is_redefinition, push_jobs
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,14 +37,37 @@ class WorkerInfo:
     running: int
 
 
-class App:
-    """Holds queues and their tasks. It takes the options of `Client`, and opens no connection until it is used."""
+def _is_outside_worker() -> bool:
+    return running_job.get() is None and not is_on_io_thread()
 
-    def __init__(self, url: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+
+class App:
+    """Holds queues and their tasks. It takes the options of `Client`, and opens no connection until it is used.
+
+    `account` gives the account of each job or schedule whose call and task name none, or None for no account. It runs
+    in the caller's context, also for `find`, but not for cron jobs.
+
+    A call gives up within five seconds if no broker accepts its connections, except in a job or with `retry_for`.
+    """
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        account: Callable[[], Key | None] | None = None,
+        **options: Unpack[ClientOptions],
+    ) -> None:
+        if account is not None and (not callable(account) or inspect.iscoroutinefunction(account)):
+            raise TypeError("the account of an App must be a plain function")
+        self._default_account = account
         self.client = Client(url, **options)
+        if "retry_for" not in options:
+            # A job or its worker should outlast an outage, and a web request should not wait for its end.
+            self.client._transport.fails_fast = _is_outside_worker
         self.queues: dict[str, Queue] = {}
         self._hooks: list[Hook] = list(self.client._hooks)
         self._enqueue_hooks: list[EnqueueHook] = []
+        self._on_failure: Callable[[Failure], object] | None = None
         self._discovers_tasks = False
         self._serving: dict[object, tuple[Collection[str], bool]] = {}
         """For each running worker: its queues, and whether it was meant to serve all."""
@@ -61,6 +87,9 @@ class App:
         `lease` is how long the jobs of a crashed worker wait, not a limit on their length. `forget_after` is how long
         finished jobs, their results and their keys are kept: an hour by default. `options` has further queue options
         under their names in the HTTP API.
+
+        If the queue has `retentionSeconds` or `completedRetentionSeconds`, `forget_after` defaults to 0, which is
+        forever. A result can then have only 64 KiB, and is deleted after an hour.
 
         The option `encryptionEnabled` is set before jobs are stored, which costs each call one more request. The token
         needs `read` for that check, and `manage` unless the queue is encrypted already. Only a process's first job
@@ -116,6 +145,19 @@ class App:
         if not callable(function) or inspect.iscoroutinefunction(function):
             raise TypeError("on_enqueue needs a plain def that returns headers")
         self._enqueue_hooks.append(function)
+        return function
+
+    def on_failure[F: Callable[[Failure], object]](self, function: F, /) -> F:
+        """Decorates a function that runs at least once for each job that is dead-lettered or misses its `expires`.
+
+        It covers every job in the app's queues, and runs beside the task's own `on_failure`, as a job of its own.
+        """
+        if self._on_failure is not None and not is_redefinition(function, self._on_failure):
+            raise ValueError("the app already has an on_failure handler")
+        check_failure_handler(function)
+        for queue in self.queues.values():
+            queue._refuse_if_overlooked("the failure handler of the app")
+        self._on_failure = function
         return function
 
     def autodiscover_tasks(self) -> None:

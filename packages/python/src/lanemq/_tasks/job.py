@@ -12,11 +12,15 @@ from .._values.job_format import JobAddress, account_of, address_of
 from .._values.job_options import Headers
 from .._values.logged_hint import WithHint
 
-current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
+running_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 
 
 class Job(StepCalls):
     """The job that is running. A task receives it if its first parameter has this type."""
+
+    _run_seconds = 0.0
+    _is_logged = False
+    """Its line as a finished job is written."""
 
     @property
     def _address(self) -> JobAddress:
@@ -58,14 +62,22 @@ class Job(StepCalls):
             await store_result_hint(self, JobLog(self, self._appender), result)
 
     def __repr__(self) -> str:
-        return f"task {self.task!r} (job {self.id} in partition {self.partition!r} of queue {self.queue!r})"
+        return f"task {self.task!r} (job {self.id} in lane {self.partition!r} of queue {self.queue!r})"
+
+
+def current_job() -> Job | None:
+    """The job whose task has called this code, however indirectly. None outside a job.
+
+    Like any context variable, it reaches asyncio tasks and `asyncio.to_thread`, but no thread that you start yourself.
+    """
+    return running_job.get()
 
 
 def without_own_options(headers: Headers | None) -> Headers | None:
     """A call may pass on `job.headers`, whose reserved ones describe only that job."""
     if not isinstance(headers, Mapping):
         return headers
-    own = job.headers if (job := current_job.get()) else {}
+    own = job.headers if (job := running_job.get()) else {}
     return {
         name: value for name, value in headers.items() if not str(name).startswith("lanemq-") or own.get(name) != value
     }
