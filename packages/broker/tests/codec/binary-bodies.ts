@@ -1,10 +1,20 @@
-/** Writes the binary bodies that the client queen-mq sends, with zstd frames that do not compress. */
+/** Writes the binary bodies that the client queen-mq sends. By default, their zstd frames do not compress. */
+import { constants, zstdCompressSync } from 'node:zlib';
+
+export interface BinaryItem {
+  /** '' = the item has no transactionId. */
+  readonly id: string;
+  readonly payload: unknown;
+  /** 32 digits, for framed groups; missing = some bytes that are no id. */
+  readonly messageId?: string;
+  /** For framed groups. */
+  readonly headers?: Readonly<Record<string, string>>;
+}
 
 export interface BinaryGroup {
   readonly queue: string;
   readonly partition: string;
-  /** `id` '' = the item has no transactionId. `messageId`: 32 digits, for framed groups; missing = some bytes that are no id. */
-  readonly items: readonly { readonly id: string; readonly payload: unknown; readonly messageId?: string }[];
+  readonly items: readonly BinaryItem[];
 }
 
 export const flag = { packed: 1, counts: 2, ids: 4, framed: 8 } as const;
@@ -55,6 +65,16 @@ export function zstdBomb(bytes: number, stated: number | null = null): Buffer {
   return Buffer.concat(parts);
 }
 
+/** A frame that the broker stores as it is, if the content has 4 KiB to 1 MiB. Level 3 is the default of zstd. */
+export function keptFrame(bytes: Buffer, level = 3): Buffer {
+  return zstdCompressSync(bytes, { params: { [constants.ZSTD_c_compressionLevel]: level } });
+}
+
+/** The same frame and an empty skippable one. The broker stores these items as a plain block. */
+export function unkeptFrame(bytes: Buffer, level = 3): Buffer {
+  return Buffer.concat([keptFrame(bytes, level), u32(0x184d2a50), u32(0)]);
+}
+
 function jsonOf(payload: unknown): Buffer {
   return Buffer.from(JSON.stringify(payload));
 }
@@ -69,9 +89,26 @@ export function framedGroups(groups: readonly BinaryGroup[], pack: (items: Buffe
   return Buffer.concat(parts);
 }
 
-function framedItem({ id, payload, messageId = '07'.repeat(16) }: BinaryGroup['items'][number]): Buffer {
-  const rest = Buffer.concat([Buffer.of(0), Buffer.from(messageId, 'hex'), text(id), jsonOf(payload)]);
+function framedItem({ id, payload, messageId = '07'.repeat(16), headers }: BinaryItem): Buffer {
+  const head = [Buffer.of(headers ? 8 : 0), Buffer.from(messageId, 'hex'), text(id)];
+  const rest = Buffer.concat([...head, ...(headers ? [framedHeaders(headers)] : []), jsonOf(payload)]);
   return Buffer.concat([u32(rest.length), rest]);
+}
+
+function framedHeaders(headers: Readonly<Record<string, string>>): Buffer {
+  const entries = Object.entries(headers);
+  const pairs = entries.flatMap(([name, value]) => [
+    Buffer.of(Buffer.byteLength(name)),
+    Buffer.from(name),
+    text(value),
+  ]);
+  const rest = Buffer.concat([u16(entries.length), ...pairs]);
+  return Buffer.concat([u16(rest.length), rest]);
+}
+
+/** A push with flag 8, whose frames `pack` makes. */
+export function framedPush(groups: readonly BinaryGroup[], pack: (items: Buffer) => Buffer): Buffer {
+  return Buffer.concat([Buffer.from('QPB1'), Buffer.of(flag.framed), framedGroups(groups, pack)]);
 }
 
 /** A push; `flags` says how its groups are written. */
@@ -91,7 +128,12 @@ export function binaryPush(groups: readonly BinaryGroup[], flags: number = flag.
   return Buffer.concat((flags & flag.packed) === 0 ? [head, rest] : [head, u32(rest.length), zstdFrame(rest)]);
 }
 
-export function binaryTransaction(head: object | null, groups: readonly BinaryGroup[], flags = 0): Buffer {
+export function binaryTransaction(
+  head: object | null,
+  groups: readonly BinaryGroup[],
+  flags = 0,
+  pack: (items: Buffer) => Buffer = zstdFrame,
+): Buffer {
   const json = head === null ? Buffer.alloc(0) : jsonOf(head);
-  return Buffer.concat([Buffer.from('QTB1'), Buffer.of(flags), u32(json.length), json, framedGroups(groups)]);
+  return Buffer.concat([Buffer.from('QTB1'), Buffer.of(flags), u32(json.length), json, framedGroups(groups, pack)]);
 }
