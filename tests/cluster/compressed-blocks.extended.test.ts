@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { zstdCompressSync } from 'node:zlib';
 import type { Message } from '../support/broker-client.ts';
-import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
+import { BrokerProcess, brokerMain, soakTest } from '../support/broker-process.ts';
 import { eventually } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
@@ -73,7 +73,7 @@ async function stores({ dataFolder }: BrokerProcess, frame: Buffer): Promise<boo
 
 const run = (...args: string[]) => promisify(execFile)(process.execPath, [brokerMain, ...args]);
 
-test('a spread queue keeps the frames of concurrent pushes, and so does its backup', async (t) => {
+soakTest('a spread queue keeps the frames of concurrent pushes, and so does its backup', async (t) => {
   const args = ['--shards', '2', '--segment-bytes', '1MiB'];
   const broker = await BrokerProcess.start({ args });
   t.after(() => broker.dispose());
