@@ -2,7 +2,7 @@
  * The binary answer of a pop (`binaryForms.popped`). Records are copied as they are stored, all of a block at once, so that a message costs
  * little more than its bytes.
  */
-import { asciiBytes, block, hasLinks, originBytes, recordBytes, recordFlag } from '../codec/mod.ts';
+import { asciiBytes, block, hasLinks, originBytes, recordFlag } from '../codec/mod.ts';
 import { type DeliveredPiece, type DeliveredRun, type PopOutcome, writeIdBytes } from '../core/mod.ts';
 import { BinaryPopWriter, idBytes } from './binary-pop-writer.ts';
 
@@ -109,7 +109,7 @@ export class BlockPopWriter extends BinaryPopWriter {
       writer.number(count + frameBit, 4);
       writer.number(frame.frameAt - frame.subjectAt, 2);
       writer.copy(piece.bytes, frame.subjectAt, frame.frameAt);
-      writer.number(recordBytes(piece), 4);
+      writer.number(frame.contentBytes, 4);
       writer.number(frame.frameEnd - frame.frameAt, 4);
       writer.copy(piece.bytes, frame.frameAt, frame.frameEnd);
       return true;

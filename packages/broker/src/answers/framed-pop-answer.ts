@@ -65,7 +65,7 @@ export class FramedPopWriter extends BinaryPopWriter {
     writer.number(this.times.of(reader.stampUs), 8);
     writer.number(toIndex - fromIndex, 4);
     const frame = this.wholeFrameOf(piece);
-    if (frame?.hasAllIds && frame.subjectAt === frame.frameAt) {
+    if (frame?.isComplete) {
       writer.byte(1);
       writer.number(frame.frameEnd - frame.frameAt, 4);
       writer.copy(bytes, frame.frameAt, frame.frameEnd);

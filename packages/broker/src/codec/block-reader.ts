@@ -5,7 +5,7 @@
  * Callers see only plain blocks. A compressed one is expanded when its bytes are first needed, so the header and the table cost nothing.
  */
 import { type DeliveredPiece, linkFingerprint } from '../core/mod.ts';
-import { CompressedParts, isCompressed } from './compressed-block.ts';
+import { CompressedParts, endOf, isCompressed } from './compressed-block.ts';
 import { expandedBlock } from './expanded-blocks.ts';
 import { block, blockFlag, originBytes, readU64, recordFlag } from './format.ts';
 
@@ -187,11 +187,6 @@ export class BlockReader {
 
 export function hasLinks(view: DataView, at: number): boolean {
   return (view.getUint16(at + 6, true) & blockFlag.hasLinks) !== 0;
-}
-
-/** Where a record ends in the data of its block, before compression; 0 for the index −1. */
-function endOf(view: DataView, at: number, index: number): number {
-  return index < 0 ? 0 : view.getInt32(at + block.tableAt + index * block.rowBytes, true) & 0x7fff_ffff;
 }
 
 const keyReader = new BlockReader();

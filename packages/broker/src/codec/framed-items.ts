@@ -13,7 +13,7 @@ import { textOf } from './utf8.ts';
 export const itemFlag = { traceId: 1, headers: 8 } as const;
 
 /** Positions in an item without a traceId. */
-export const framedItem = { flagsAt: 4, messageIdAt: 5, idLengthAt: 21, idAt: 23 } as const;
+export const framedItem = { flagsAt: 4, messageIdAt: 5, idAt: 23 } as const;
 
 /** True if the 16 bytes at `at` are a UUID of version 7. An item with any other message id gets one from the broker. */
 export function isUuid7(bytes: Uint8Array, at: number): boolean {

@@ -1,8 +1,6 @@
 /** Compresses and decompresses zstd data, into memory that the caller owns and may transfer. */
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 
-const params = { [constants.ZSTD_c_compressionLevel]: 1 };
-
 /**
  * zlib refers to its output buffer until the next full garbage collection, so a busy broker would need one for every few
  * hundred frames. Transferring the memory to a new ArrayBuffer lets a minor collection free it.
@@ -14,7 +12,8 @@ function takeOutput(output: Uint8Array<ArrayBuffer>, chunkSize: number): Uint8Ar
   return isExclusive ? new Uint8Array(buffer.transfer(), byteOffset, length) : new Uint8Array(output);
 }
 
-export function packZstd(bytes: Uint8Array): Uint8Array {
+export function packZstd(bytes: Uint8Array, level = 1): Uint8Array {
+  const params = { [constants.ZSTD_c_compressionLevel]: level };
   const chunkSize = Math.max(bytes.length, constants.Z_MIN_CHUNK);
   return takeOutput(zstdCompressSync(bytes, { chunkSize, params }), chunkSize);
 }

@@ -48,7 +48,8 @@ const backfillStepsMax = 20_000;
 export interface BlockPlaces {
   /** Stamp of the block that holds `offset`; 0 when only the disk knows it. */
   stampOf(slot: number, pid: number, offset: number): number;
-  blockAppended(queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number): void;
+  /** Returns the length of the block in its plain form. */
+  blockAppended(queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number): number;
   partitionRemoved(slot: number): void;
 }
 
@@ -56,7 +57,7 @@ export interface BlockPlaces {
 export interface ReadyListener {
   rowReady(subscription: Subscription, row: number): void;
   /** A partition got an append: pinned pops of groups without a cursor there may be waiting. */
-  slotAppended(queue: Queue, slot: number): void;
+  slotAppended(queue: Queue, slot: number, bytes: number): void;
   /** Groups of which pops wait for any partition of a queue. */
   waitingGroups(queue: Queue): readonly Subscription[];
   /** The subscription may have a backlog to walk. */
@@ -643,7 +644,7 @@ export class Schedule implements StateObserver {
   }
 
   blockAppended(queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number, count: number): void {
-    this.#places.blockAppended(queue, slot, bytes, view, at);
+    const length = this.#places.blockAppended(queue, slot, bytes, view, at);
     this.watcher?.appended(queue, slot, count);
     this.statusWaiters?.appended(queue, slot);
     this.expiry.appended(queue, slot);
@@ -666,7 +667,7 @@ export class Schedule implements StateObserver {
       const isAhead = registered && !isPaused && !this.#isWalked(subscription, slot);
       if (isAhead && cursors.find(first, number) < 0) this.#listener.subscriptionReady(subscription);
     }
-    this.#listener.slotAppended(queue, slot);
+    this.#listener.slotAppended(queue, slot, length);
   }
 
   /** Files a partition that was empty for the groups without a cursor in it whose walk over the backlog has passed it. */

@@ -148,7 +148,7 @@ export class Session {
     this.ephemeral = owner.ephemeral;
     this.series = owner.series;
 
-    const { state, index, hasher } = store;
+    const { state, hasher } = store;
     this.store = store;
     this.state = state;
     this.hasher = hasher;
@@ -169,7 +169,7 @@ export class Session {
       (tenant) => owner.ephemeral.useOf(tenant).waiting,
       this.sharedLimits,
     );
-    this.parkedFetches = new FetchWaiters(state, index, this.pace);
+    this.parkedFetches = new FetchWaiters(state, this.pace);
     this.keyWrites = new KeyWrites(state.kv.history, [this.parkedWatches, this.parkedLocks]);
     this.parkedPops = new Waiters(state, this.parkedFetches, this.pace);
     this.parkedPops.watches = this.readyWatches;

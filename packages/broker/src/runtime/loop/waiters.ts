@@ -275,8 +275,8 @@ export class Waiters implements ReadyListener {
     if (this.#labelled.size > 0) this.#wakeLabelled(subscription);
   }
 
-  slotAppended(queue: Queue, slot: number): void {
-    if (queue.group === null) this.#appends?.slotAppended(queue, slot);
+  slotAppended(queue: Queue, slot: number, bytes: number): void {
+    if (queue.group === null) this.#appends?.slotAppended(queue, slot, bytes);
     if (this.#pinned.size === 0) return;
     const byPartition = this.#pinned.get(queue.tenant, queue.name);
     if (byPartition === undefined) return;

@@ -5,7 +5,6 @@
 import { limits } from '@lanemq/protocol';
 import { type BrokerState, exceedsShare, type Queue, type Refusal, TenantNames } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
-import type { RecordIndex } from '../../platform/ports/mod.ts';
 import type { ParkedCount } from '../tenants/tenant-pace.ts';
 
 export interface FetchWaiter {
@@ -22,7 +21,6 @@ export interface FetchWaiter {
 
 export class FetchWaiters {
   readonly #state: BrokerState;
-  readonly #index: RecordIndex;
   readonly #pace: ParkedCount;
   /** By queue name and partition name. */
   readonly #byQueue = new TenantNames<Map<string, Set<FetchWaiter>>>();
@@ -31,9 +29,8 @@ export class FetchWaiters {
   watchedCount = 0;
   readonly #byTenant = new Map<number, { readonly count: number; readonly watched: number }>();
 
-  constructor(state: BrokerState, index: RecordIndex, pace: ParkedCount) {
+  constructor(state: BrokerState, pace: ParkedCount) {
     this.#state = state;
-    this.#index = index;
     this.#pace = pace;
   }
 
@@ -106,15 +103,13 @@ export class FetchWaiters {
     for (const waiter of [...this.#all]) waiter.release(refusal);
   }
 
-  slotAppended(queue: Queue, slot: number): void {
+  slotAppended(queue: Queue, slot: number, bytes: number): void {
     if (this.#all.size === 0) return;
     const byPartition = this.#byQueue.get(queue.tenant, queue.name);
     if (byPartition === undefined) return;
     const { partitions } = this.#state;
     const waiters = byPartition.get(partitions.nameText(slot));
     if (waiters === undefined) return;
-    const newest = this.#index.find(slot, partitions.pid[slot], partitions.nextOffset[slot] - 1);
-    const bytes = newest?.length ?? 1;
     for (const waiter of waiters) waiter.appended(bytes);
   }
 

@@ -12,6 +12,7 @@ import {
   type Hasher,
   hasLinks,
   isWholeBlock,
+  recordBytes,
 } from '../../codec/mod.ts';
 import {
   type BlockPlaces,
@@ -531,8 +532,10 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     return this.#index.find(slot, pid, offset)?.stampUs ?? 0;
   }
 
-  blockAppended(_queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number): void {
+  blockAppended(_queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number): number {
     this.#index.addBlock(slot, bytes, view, at, this.#log.draft.base + at);
+    const count = blockCount(view, at);
+    return block.headerBytes + count * block.rowBytes + recordBytes({ view, at, fromIndex: 0, toIndex: count });
   }
 
   partitionRemoved(slot: number): void {
