@@ -227,6 +227,31 @@ test('a task takes over the jobs, failures, schedules and cron job of its former
   assert.deepEqual(rows.map(({ timerKey }) => timerKey).sort(), ['new-cron', 'schedule:new:moved']);
 });
 
+test('a job that a hook enqueues gets the account of the running job', async (t) => {
+  const { app, start, name } = open(t, { account: () => currentJob()?.account });
+  const [audit, accounts] = [app.queue(`${name}-audit`).declare({ name: 'audit' }), []];
+  app.hook(async (_, next) => {
+    accounts.push((await audit.enqueue()).account);
+    await next();
+    accounts.push((await audit.enqueue()).account);
+  });
+  const task = app.queue(name).task({ name: 'work' }, () => {});
+  await start();
+  await (await task.enqueue(undefined, { account: 'acme' })).result();
+  assert.deepEqual(accounts, ['acme', 'acme']);
+});
+
+test('a renamed cron job stops under its former name, also if an old worker was the last to start', async (t) => {
+  const [old, { app, start, name }] = [open(t), open(t)];
+  old.app.queue(name).cron('0 0 1 1 *', { name: 'old' }, () => {});
+  app.queue(name).cron('0 0 1 1 *', { name: 'new', formerNames: ['old'] }, () => {});
+  await start({ unknownTaskWait: 0 });
+  await (await old.start()).stop();
+  const timers = async () => (await app.client.jobs.request({ method: 'GET', path: `/api/v1/timers/${name}` })).rows;
+  await until(async () => (await timers()).length === 1, 'one timer is left');
+  assert.equal((await timers())[0].timerKey, 'new');
+});
+
 test('a SuppressedError shows the error of the body, and that of the cleanup', async (t) => {
   const { app, start, name } = open(t);
   const work = (): never => {

@@ -56,6 +56,19 @@ def test_a_worker_logs_one_line_for_each_finished_job_without_its_arguments(app,
     assert "hush" not in caplog.text
 
 
+def test_a_job_finishes_if_the_application_gives_its_log_records_a_job_attribute(app, lanemq, caplog, monkeypatch):
+    def record_with_job(*args, **kwargs):
+        record = logging.LogRecord(*args, **kwargs)
+        record.job = current_job()
+        return record
+
+    caplog.set_level(logging.INFO, "lanemq.jobs")
+    monkeypatch.setattr(logging, "_logRecordFactory", record_with_job)
+    ref = app.queue("jobs").task(name="work")(lambda: "done").enqueue()
+    beside([Worker(app)], lambda: ref.result(10))
+    assert [each.job["id"] for each in caplog.records if each.name == "lanemq.jobs"] == [ref.id]
+
+
 def test_the_failure_handler_of_the_app_hears_of_every_failed_job(app, lanemq):
     queue, heard, own = app.queue("jobs"), [], []
     app.on_failure(lambda failure: heard.append(failure))
@@ -198,6 +211,33 @@ def test_a_task_takes_over_the_jobs_failures_schedules_and_cron_job_of_its_forme
     assert (passing.result(), failures) == ("old", [failing.id])
     rows = app.client.request("GET", "/api/v1/timers/jobs")["rows"]
     assert sorted(row["timerKey"] for row in rows) == ["new-cron", "schedule:new:moved"]
+
+
+def test_a_job_that_a_hook_enqueues_gets_the_account_of_the_running_job(lanemq):
+    app, accounts = App(account=lambda: (job := current_job()) and job.account), []
+    audit = app.queue("audit").declare(name="audit")(lambda: None)
+
+    @app.hook
+    def record(job):
+        accounts.append(audit.enqueue().account)
+        yield
+        accounts.append(audit.enqueue().account)
+
+    app.queue("jobs").task(name="work")(lambda: None).using(account="acme").enqueue()
+    lanemq.drain(app)
+    assert accounts == ["acme", "acme"]
+
+
+def test_a_renamed_cron_job_stops_under_its_former_name_also_if_an_old_worker_was_the_last_to_start(app, lanemq):
+    old = App()
+    old.queue("jobs").cron("0 0 1 1 *", name="old")(lambda: None)
+    app.queue("jobs").cron("0 0 1 1 *", name="new", former_names=["old"])(lambda: None)
+
+    def check():
+        beside([Worker(old)], lambda: None)
+        until(lambda: [row["timerKey"] for row in app.client.request("GET", "/api/v1/timers/jobs")["rows"]] == ["new"])
+
+    beside([Worker(app, unknown_task_wait=0)], check)
 
 
 def test_a_task_takes_kwargs_and_a_uuid_needs_no_annotation(app, lanemq):

@@ -93,6 +93,18 @@ it('a job whose deadline passes in a later run expires when that run asks for a 
   assert.equal((await machine.record('a')).phase, 'expired');
 });
 
+it('a deferred job still expires if a worker has returned it unstarted at its deadline', async (t) => {
+  const machine = await RecordsMachine.with(t, 1);
+  await machine.enqueue(expiring);
+  await machine.run({ ...later, delayMs: 100 });
+  await machine.pass(1);
+  await machine.run({ status: 'retry', unhandled: true });
+  await machine.pass(2);
+  await machine.run(later);
+  await machine.pass(6);
+  assert.equal((await machine.record('a')).phase, 'expired');
+});
+
 for (const [what, ack] of Object.entries({
   'has failed': { ...later, status: 'failed' },
   'was returned at once': { status: 'retry' },
