@@ -13,17 +13,16 @@ export interface RunningIn {
 
 /** Shared by all copies of the package. */
 export const storageKey = Symbol.for('lanemq.currentJob.1');
+/** Hooks have a storage of their own, because their steps, output and programs are not those of the handler. */
+export const hookStorageKey = Symbol.for('lanemq.hookedJob.1');
 
-function runningIn(): RunningIn | undefined {
-  const storage: { getStore(): { readonly job: RunningIn } | undefined } | undefined = Reflect.get(
-    globalThis,
-    storageKey,
-  );
+function runningIn(key: symbol = storageKey): RunningIn | undefined {
+  const storage: { getStore(): { readonly job: RunningIn } | undefined } | undefined = Reflect.get(globalThis, key);
   return storage?.getStore()?.job;
 }
 
-/** The job whose handler has called this code, however indirectly. Null outside a job. */
-export const currentJob = (): Job | null => (runningIn() as Job | undefined) ?? null;
+/** The job whose handler or hook has called this code, however indirectly. Null outside a job. */
+export const currentJob = (): Job | null => ((runningIn() ?? runningIn(hookStorageKey)) as Job | undefined) ?? null;
 
 /** True if waiting for an unfinished job of this lane would never end. */
 export function holdsLane(address: JobAddress): boolean {

@@ -109,8 +109,8 @@ export interface RunOptions {
    * A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
    *
    * Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds, and
-   * the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs. The broker itself stops
-   * at 10, unless the queue has `maxDeliveries`.
+   * the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs, as can any limit while
+   * new jobs keep crashing the worker. The broker itself stops at 10, unless the queue has `maxDeliveries`.
    */
   readonly maxCrashes?: number;
   /** The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s. */

@@ -27,6 +27,10 @@ const waitMsMin = 5000;
 const hashOf = (queue: string, task: string): string =>
   createHash('sha256').update(`${queue}\n${task}`).digest('hex').slice(0, 8);
 
+/** Their timers must go, or a renamed cron job would run twice. */
+const formerCronsOf = ({ crons, tasks }: Queue): string[] =>
+  [...crons.keys()].flatMap((name) => tasks.get(name)?.declaration.formerNames ?? []);
+
 const unlessForbidden = (error: unknown): void => {
   if (Object(error).status !== 403) throw error;
 };
@@ -41,6 +45,7 @@ export class Crons {
   #contactAtMs = performance.now();
   #sweepAtMs = 0;
   #wasCutOff = false;
+  #formerCheckedAtMs = performance.now();
 
   constructor(context: Pick<RunnerContext, 'app' | 'control' | 'log'>, waitMs: number) {
     this.#context = context;
@@ -52,8 +57,7 @@ export class Crons {
   async schedule(queue: Queue, onlyMissing = false): Promise<void> {
     const { control } = this.#context;
     for (const [name, { coalesce, ...time }] of queue.crons) {
-      const task = queue.tasks.get(name) as Task;
-      const job = await task.timerJob(name, undefined, {}, coalesce);
+      const job = await (queue.tasks.get(name) as Task).timerJob(name, undefined, {}, coalesce);
       if (onlyMissing && (await control.timers.get(control.queue(queue.name).partition(job.partition), name))) continue;
       const others = this.#tasks.filter((hash) => hash !== hashOf(queue.name, name)).slice(0, namedTasksMax);
       await putTimer(
@@ -63,10 +67,8 @@ export class Crons {
         { ...job, headers: { ...job.headers, [tasksHeader]: others.join(' ') } },
         time,
       );
-      // Its jobs would run this task a second time.
-      for (const former of task.declaration.formerNames ?? [])
-        await removeTimer({ name: queue.name, options: queue.options, app: { client: control } }, former);
     }
+    for (const name of formerCronsOf(queue)) await this.#remove(queue, name);
     if (queue.crons.size === 0 || this.#scheduled.has(queue)) return;
     this.#scheduled.add(queue);
     // Without the key, the cron jobs still stop as long as the code declares their queue.
@@ -94,15 +96,27 @@ export class Crons {
       for (const queue of this.#scheduled) await this.schedule(queue, true);
       this.#wasCutOff = false;
     }
-    if (others.size === 0) return;
+    // An old worker that starts during a rolling deploy declares the former name again.
+    const renamed = [...this.#scheduled].filter((queue) => formerCronsOf(queue).length > 0);
+    const checksFormer = renamed.length > 0 && nowMs - this.#formerCheckedAtMs >= this.#waitMs / 5;
+    if (others.size === 0 && !checksFormer) return;
     const call = { method: 'GET', path: '/api/v1/workers' } as const;
     const { workers } = await this.#context.control.jobs.request<WorkerList>(call);
     const served = workers.flatMap(({ queues }) => queues);
+    const isLive = (queue: string, name: string): boolean =>
+      served.some((each) => each.queue === queue && each.crons?.includes(name));
     for (const [row, seenAtMs] of others) {
-      if (served.some(({ queue, crons }) => queue === row.queue && crons?.includes(row.timerKey)))
-        others.set(row, nowMs);
+      if (isLive(row.queue, row.timerKey)) others.set(row, nowMs);
       else if (nowMs - seenAtMs >= this.#waitMs) await this.#stop(row).then(() => others.delete(row));
     }
+    if (!checksFormer) return;
+    this.#formerCheckedAtMs = nowMs;
+    for (const queue of renamed)
+      for (const name of formerCronsOf(queue)) if (!isLive(queue.name, name)) await this.#remove(queue, name);
+  }
+
+  async #remove({ name, options }: Queue, key: string): Promise<void> {
+    await removeTimer({ name, options, app: { client: this.#context.control } }, key);
   }
 
   async #findOthers(): Promise<Map<TimerRow, number>> {

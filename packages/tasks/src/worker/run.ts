@@ -1,4 +1,5 @@
 /** One run of a job: its arguments, hooks and handler, and the outcome. It is the same in a child process. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import type { RetryLater } from '@lanemq/client';
 import {
   correctedHeader,
@@ -13,6 +14,7 @@ import { awaitHandler } from '../steps/await-probe.ts';
 import { current, type Suspension } from '../steps/step-runner.ts';
 import { decoded } from '../steps/stored-values.ts';
 import type { Hook } from '../tasks/app.ts';
+import { hookStorageKey } from '../tasks/current-job.ts';
 import { DeadLetter, Retry, Suspended, TimeoutError } from '../tasks/errors.ts';
 import { resultErrorKey } from '../tasks/job-format.ts';
 import type { Runnable } from '../tasks/task.ts';
@@ -219,10 +221,14 @@ function callHooks(
   return callHook(hooks[index], job, () => callHooks(hooks, index + 1, task, job, call));
 }
 
+const hooked: AsyncLocalStorage<{ job: RunningJob }> =
+  Reflect.get(globalThis, hookStorageKey) ?? new AsyncLocalStorage();
+Reflect.set(globalThis, hookStorageKey, hooked);
+
 /** Also stores the steps and output of the hooks. */
 async function callWithHooks(hooks: readonly Hook[], task: Runnable, job: RunningJob, call: Call): Promise<unknown> {
   job.isInHooks = true;
-  const running = callHooks(hooks, 0, task, job, call).finally(() => {
+  const running = hooked.run({ job }, callHooks, hooks, 0, task, job, call).finally(() => {
     job.isInHooks = false;
   });
   const value = await running.catch(async (error: unknown) => {

@@ -91,7 +91,8 @@ export function progressForExpiry(context: Pick<DecisionContext, 'state' | 'nowU
   // A worker that stops may return a job with a delay too, which only its error tells from `RetryLater`.
   const error = cursors.lastErrors.get(claim)?.error;
   const isInterrupted = error !== undefined && openError(state, error).startsWith(interruptedPrefix);
-  return cursors.heldUntilUs[claim] > 0 && !isInterrupted ? 'unstarted' : progress;
+  // Any other returned job runs again. It keeps its deadline, since that run may ask for a delay.
+  return cursors.heldUntilUs[claim] > 0 && !isInterrupted ? 'unstarted' : 'leased';
 }
 
 /** True for a job that has not started by its deadline, but is not withdrawn yet. */

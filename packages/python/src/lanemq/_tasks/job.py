@@ -66,7 +66,7 @@ class Job(StepCalls):
 
 
 def current_job() -> Job | None:
-    """The job whose task has called this code, however indirectly. None outside a job.
+    """The job whose task or hook has called this code, however indirectly. None outside a job.
 
     Like any context variable, it reaches asyncio tasks and `asyncio.to_thread`, but no thread that you start yourself.
     """

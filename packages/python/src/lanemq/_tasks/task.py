@@ -7,6 +7,7 @@ import inspect
 import os
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
@@ -100,8 +101,8 @@ class RunOptions(TypedDict, total=False):
     """A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
 
     Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds,
-    and the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs. The broker itself
-    stops at 10, unless the queue has `maxDeliveries`.
+    and the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs, as can any limit
+    while new jobs keep crashing the worker. The broker itself stops at 10, unless the queue has `maxDeliveries`.
     """
     backoff: Duration
     """The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s."""
@@ -654,6 +655,11 @@ class TaskHandler(Handler):
             log.exception("retry_on of task %r failed, so the job is retried", self.name)
             return True
 
+    def _hooks_around(self, message: Message) -> AbstractContextManager[object, bool | None]:
+        assert isinstance(message, Job)
+        running_job.set(message)
+        return super()._hooks_around(message)
+
     def call(self, message: Message) -> Any:
         assert isinstance(message, Job)
         signature = self.task._signature
@@ -666,7 +672,6 @@ class TaskHandler(Handler):
         if self.function is not self.task.function:
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named
-        running_job.set(message)
         message._encode_own_result = signature.encode_own_result
         return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))
 

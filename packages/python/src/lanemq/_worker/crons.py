@@ -35,6 +35,11 @@ def _hash_of(queue: str, task: str) -> str:
     return hashlib.sha256(f"{queue}\n{task}".encode()).hexdigest()[:8]
 
 
+def _former_crons(queue: Queue) -> list[str]:
+    """Their timers must go, or a renamed cron job would run twice."""
+    return [former for name in queue._crons for former in queue.tasks[name]._former_names]
+
+
 @contextlib.contextmanager
 def _unless_forbidden() -> Iterator[None]:
     try:
@@ -65,7 +70,7 @@ class Crons:
         )
         self._scheduled: dict[str, Queue] = {}
         self._others: list[_Other] | None = None
-        self._contact_at = monotonic()
+        self._contact_at = self._former_checked_at = monotonic()
         self._contact = asyncio.Event()
         self._was_cut_off = False
 
@@ -78,9 +83,8 @@ class Crons:
             others = [each for each in self._tasks if each != _hash_of(queue.name, name)]
             job.headers[_TASKS_HEADER] = " ".join(others[:_NAMED_TASKS_MAX])
             await put_timer(client, name, job, cron.when, is_spread=bool(queue._options.get("spread")))
-            # Its jobs would run this task a second time.
-            for former in queue.tasks[name]._former_names:
-                await remove_timer(client, queue.name, former)
+        for former in _former_crons(queue):
+            await remove_timer(client, queue.name, former)
         if queue._crons and queue.name not in self._scheduled:
             self._scheduled[queue.name] = queue
             # Without the key, the cron jobs still stop as long as the code declares their queue.
@@ -111,10 +115,17 @@ class Crons:
             for queue in list(self._scheduled.values()):
                 await self.schedule(queue, only_missing=True)
             self._was_cut_off = False
-        if not self._others:
+        # An old worker that starts during a rolling deploy declares the former name again.
+        former = set[tuple[str, str]]()
+        if now - self._former_checked_at >= self._wait / 5:
+            self._former_checked_at = now
+            former = {(queue.name, name) for queue in self._scheduled.values() for name in _former_crons(queue)}
+        if not (self._others or former):
             return
         workers = (await self._app.client.arequest("GET", "/api/v1/workers"))["workers"]
         live = {(each["queue"], name) for row in workers for each in row["queues"] for name in each.get("crons", ())}
+        for queue_name, name in former - live:
+            await remove_timer(self._app.client, queue_name, name)
         for other in list(self._others):
             if (other.row["queue"], other.row["timerKey"]) in live:
                 other.seen_at = now

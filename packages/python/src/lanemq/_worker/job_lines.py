@@ -30,5 +30,8 @@ def log_finished(job: Job, job_id: str, outcome: JobOutcome, seconds: float) -> 
     names = {"queue": job.queue, "task": job.task, "account": job.account}
     duration_ms = round(seconds * 1000)
     fields = {"id": job_id, **names, "outcome": outcome, "attempt": job.attempt, "duration_ms": duration_ms}
-    quoted = map(_quoted, names.values())
-    job_log.info(_LINE, outcome, *quoted, job.attempt, duration_ms, _quoted(job_id), extra={"job": fields})
+    values = (outcome, *map(_quoted, names.values()), job.attempt, duration_ms, _quoted(job_id))
+    record = job_log.makeRecord(job_log.name, logging.INFO, __file__, 0, _LINE, values, None, "log_finished")
+    # `extra` would raise if the application's record factory sets this attribute too.
+    record.job = fields
+    job_log.handle(record)
