@@ -25,7 +25,7 @@ const workloads: Readonly<Record<string, Workload>> = {
   published: { flags: published, rates: [150_000, 75_000] },
   moderate: { flags: published, rates: [60_000, 25_000] },
   // More than either broker carries. The cap keeps the load generator's own backlog from taking the cores.
-  overload: { flags: `${published} -max-inflight 64`, rates: [600_000, 300_000] },
+  overload: { flags: `${published} -max-inflight 256`, rates: [600_000, 300_000] },
   json: { flags: `${common} -batch 100 -payload 256`, rates: [60_000, 20_000] },
   scattered: { flags: `${common} -batch 100 -payload 256 -push-spread 100 -pop-width 100`, rates: [30_000, 8000] },
   single: { flags: `${common} -batch 1 -payload 256`, rates: [4000, 1000] },

@@ -6,6 +6,7 @@ import type { ShardTime } from '../routing/shard-time.ts';
 import type { AdmissionOptions } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
 import type { Route } from './call.ts';
+import type { IntakeScheduler } from './exchange/intake.ts';
 import type { WaitLimits } from './exchange/wait-memory.ts';
 import type { ClusterOptions } from './forwarding/options.ts';
 import type { LogLine } from './log-line.ts';
@@ -87,7 +88,7 @@ export interface HttpOptions {
   /** Runs a task periodically on the thread's shared timer. Returns a function that cancels it. Missing = a timer of its own. */
   readonly onTicks?: (periodMs: number, task: () => void) => () => void;
   /** The scheduler of the thread's shard: see `SystemScheduler`. Missing = pushes are parsed as they arrive, and new connections get no precedence. */
-  readonly loop?: { soon(task: () => void): void; yieldToConnections(): void };
+  readonly loop?: IntakeScheduler & { yieldToConnections(): void };
   /** Shards over which a queue can be spread. */
   readonly shards: number;
   /** Version of this broker, shown by /health. */

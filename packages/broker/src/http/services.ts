@@ -140,8 +140,7 @@ export class Services {
     this.refusalNotes = new RefusalNotes(engine, this);
     const { admissionBytes: bytesMax, admissionWaitMs: waitMs } = options;
     const smallBytesMax = bytesMax * smallPushShare;
-    const { loop } = options;
-    this.intake = loop === undefined ? null : new Intake((task) => loop.soon(task));
+    this.intake = options.loop === undefined ? null : new Intake(options.loop);
     this.pushBudget = new BodyBudget({ bytesMax: bytesMax - smallBytesMax, waitMs });
     this.smallPushBudget = new BodyBudget({ bytesMax: smallBytesMax, waitMs });
     this.bodyBudget = new BodyBudget({ bytesMax, waitMs });

@@ -32,6 +32,8 @@ export interface BudgetedBody {
 /** The bytes charged to one request body, and the bytes that it waits for. */
 export class BudgetPlace extends ListNode<BudgetPlace> {
   readonly request: BudgetedBody;
+  /** Rises in the order in which bodies began. */
+  readonly number: number;
   chargedBytes = 0;
   /** Bytes that the body waits for; −1 = it is not waiting. */
   wantedBytes = -1;
@@ -42,8 +44,9 @@ export class BudgetPlace extends ListNode<BudgetPlace> {
   /** `receivedBytes` at the last check; −1 = the body was not checked while it was arriving. */
   seenBytes = -1;
 
-  constructor(request: BudgetedBody) {
+  constructor(request: BudgetedBody, number: number) {
     super();
+    this.number = number;
     this.request = request;
   }
 }
@@ -65,6 +68,9 @@ export class BodyBudget {
    * V8 keeps the old tables of a Map, and with them the requests, until the next full collection.
    */
   readonly #places = new LinkedList<BudgetPlace>();
+  /** The first place that may be waiting; null = none is. Thousands before it may have their room, and wait for their shard. */
+  #firstWaiting: BudgetPlace | null = null;
+  #placesBegun = 0;
   /** The body that may exceed the budget. */
   #exceeding: BudgetedBody | null = null;
   #looking: NodeJS.Timeout | null = null;
@@ -85,7 +91,7 @@ export class BodyBudget {
   ask(request: BudgetedBody, bytes: number): boolean {
     let { place } = request;
     if (place === null) {
-      place = new BudgetPlace(request);
+      place = new BudgetPlace(request, this.#placesBegun++);
       request.place = place;
       this.#places.add(place);
     }
@@ -95,6 +101,7 @@ export class BodyBudget {
     place.timer = setTimeout(() => this.#refuse(request), this.#waitMs * (0.75 + this.#random() / 2));
     place.timer.unref();
     this.waiting++;
+    if (this.#firstWaiting === null || place.number < this.#firstWaiting.number) this.#firstWaiting = place;
     this.#looking ??= setInterval(() => this.#look(), lookEveryMs).unref();
     return false;
   }
@@ -119,6 +126,7 @@ export class BodyBudget {
     const { place } = request;
     if (place === null) return;
     request.place = null;
+    if (this.#firstWaiting === place) this.#firstWaiting = place.newer;
     this.#places.remove(place);
     this.#endWait(place);
     this.bytesInUse -= place.chargedBytes;
@@ -163,10 +171,10 @@ export class BodyBudget {
   }
 
   #admitInOrder(): void {
-    for (const place of this.#places) {
-      if (this.waiting === 0) return;
+    for (let place = this.#firstWaiting; place !== null && this.waiting > 0; place = this.#firstWaiting) {
+      if (place.timer !== null && !this.#charge(place, place.wantedBytes)) return;
+      this.#firstWaiting = place.newer;
       if (place.timer === null) continue;
-      if (!this.#charge(place, place.wantedBytes)) return;
       this.#endWait(place);
       place.seenBytes = -1;
       place.request.admitted();

@@ -1,50 +1,97 @@
 /**
- * Limits the pushes that are parsed in one turn of the event loop. Producers can send any number of requests at once, but a consumer
- * sends its next pop only after the last response. A turn that parsed every push that has arrived would grow with the overload,
- * serve each consumer once, and hold the decompressed form of the whole backlog in memory. So the rest waits here, as it arrived.
+ * Limits the large pushes that are parsed and not yet answered. Producers can send any number of requests at once, but a consumer
+ * sends its next pop only after the last response. If every push went on at once, each pop would wait in the turn and in the log
+ * behind the whole backlog, and consumers would nearly stop. So the rest of the pushes wait here, as they arrived.
  */
 import { FairQueue } from '../../platform/base/fair-queue.ts';
 
-/** About as much as a shard decides in one of its turns. */
-const bytesPerTurn = 256 * 1024;
+/** A few milliseconds of work. */
+const bytesPerTurn = 512 * 1024;
+/** Enough to keep a disk or a cluster busy while earlier entries become durable. */
+const bytesInFlightMax = 2 * 1024 * 1024;
+/** Pushes may also wait for something of their own, such as a shard without a leader. After this time, they hold up no others. */
+const timeoutMs = 100;
 /** A smaller push never waits: most of its cost has been paid when its request is read. */
 const waitingBytesMin = 4096;
 
+export interface IntakeScheduler {
+  /** Runs a task after the input and output of this turn. */
+  soon(task: () => void): void;
+  /** Returns a function that cancels the task. */
+  after(delayMs: number, task: () => void): () => void;
+}
+
+/** Starts a push, and must not throw. It calls `done` once the push is answered; further calls do nothing. */
+type Start = (done: () => void) => void;
+
 interface Waiting {
   readonly bytes: number;
-  parse(): void;
+  readonly start: Start;
 }
+
+const nothing = (): void => undefined;
 
 export class Intake {
   readonly #waiting = new FairQueue<Waiting>(bytesPerTurn / 4);
-  readonly #soon: (task: () => void) => void;
-  #bytes = 0;
+  readonly #scheduler: IntakeScheduler;
+  #turnBytes = 0;
+  #isTurnDue = false;
+  /** Replaced when the pushes in flight cease to count. */
+  #inFlight = { bytes: 0 };
+  #cancelTimeout: (() => void) | null = null;
 
-  /** @param soon runs a task after the input and output of this turn */
-  constructor(soon: (task: () => void) => void) {
-    this.#soon = soon;
+  constructor(scheduler: IntakeScheduler) {
+    this.#scheduler = scheduler;
   }
 
-  /** Calls `parse` now or in a later turn. It must not throw. */
-  take(tenant: number, bytes: number, parse: () => void): void {
-    if (bytes < waitingBytesMin) parse();
-    else if (this.#bytes >= bytesPerTurn || this.#waiting.size > 0) this.#waiting.push(tenant, { bytes, parse });
-    else this.#run(bytes, parse);
+  /** Calls `start` now or in a later turn. */
+  take(tenant: number, bytes: number, start: Start): void {
+    if (bytes < waitingBytesMin) start(nothing);
+    else if (this.#hasCapacity && this.#waiting.size === 0) this.#run({ bytes, start });
+    else {
+      this.#waiting.push(tenant, { bytes, start });
+      this.#requestTurn();
+    }
   }
 
-  #run(bytes: number, parse: () => void): void {
-    if (this.#bytes === 0) this.#soon(() => this.#beginTurn());
-    this.#bytes += bytes;
-    parse();
+  get #hasCapacity(): boolean {
+    return this.#turnBytes < bytesPerTurn && this.#inFlight.bytes < bytesInFlightMax;
+  }
+
+  #run({ bytes, start }: Waiting): void {
+    const inFlight = this.#inFlight;
+    let counted = bytes;
+    inFlight.bytes += bytes;
+    this.#turnBytes += bytes;
+    this.#requestTurn();
+    start(() => {
+      inFlight.bytes -= counted;
+      counted = 0;
+      if (this.#waiting.size > 0) this.#requestTurn();
+    });
+  }
+
+  #requestTurn(): void {
+    if (this.#isTurnDue) return;
+    this.#isTurnDue = true;
+    this.#scheduler.soon(() => this.#beginTurn());
   }
 
   #beginTurn(): void {
-    this.#bytes = 0;
-    while (this.#bytes < bytesPerTurn) {
-      const next = this.#waiting.shift();
-      if (next === null) return;
+    this.#isTurnDue = false;
+    this.#turnBytes = 0;
+    while (this.#hasCapacity && this.#waiting.size > 0) {
+      const next = this.#waiting.shift() as Waiting;
       this.#waiting.spend(next.bytes);
-      this.#run(next.bytes, next.parse);
+      this.#cancelTimeout?.();
+      this.#cancelTimeout = null;
+      this.#run(next);
     }
+    if (this.#waiting.size === 0 || this.#isTurnDue) return;
+    this.#cancelTimeout ??= this.#scheduler.after(timeoutMs, () => {
+      this.#cancelTimeout = null;
+      this.#inFlight = { bytes: 0 };
+      this.#requestTurn();
+    });
   }
 }

@@ -46,6 +46,12 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
   #takesRuns = false;
   /** JSON results of a push that was refused in part. */
   #partialResults: readonly Uint8Array[] | null = null;
+  #leaveIntake: (() => void) | null = null;
+
+  protected override releaseBody(): void {
+    super.releaseBody();
+    this.#leaveIntake?.();
+  }
 
   protected override isBinary(body: Uint8Array): boolean {
     return isBinaryPush(body);
@@ -72,9 +78,12 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
       const isPassed = isBinary && this.services.placement?.passesBinaryPush(this.#read(body));
       if (isPassed) return;
       const { intake } = this.services;
+      const start = (done: () => void): void => {
+        this.#leaveIntake = done;
+        this.guarded(() => this.#scanHere(body));
+      };
       if (intake === null) this.#scanHere(body);
-      else
-        intake.take(this.caller.tenant, body.length + this.partsBytes, () => this.guarded(() => this.#scanHere(body)));
+      else intake.take(this.caller.tenant, body.length + this.partsBytes, start);
       return;
     }
     const { engine, largeBodies } = this.services;
@@ -104,7 +113,11 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
     if (scanned.items.ignoresMaxSize && !this.#authorizeIgnoreMaxSize()) return;
     const { placement, supervisor, traffic } = this.services;
     placement?.describePush(this.call, scanned.items);
-    if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) return;
+    if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) {
+      // Its shard has an intake too.
+      this.#leaveIntake?.();
+      return;
+    }
     if (scanned.items.count === 0) {
       this.releaseBody();
       if (this.#wantsCounts) this.answerValue(201, pushCountsJson({ count: 0, statuses: new Uint8Array(0) }));

@@ -170,7 +170,11 @@ export class ShardedBroker {
       ownShard: 0,
       shardPorts: ports,
       sharesPort: false,
-      loop: { soon: (task) => scheduler.soon(() => first.run(task)), yieldToConnections() {} },
+      loop: {
+        soon: (task) => scheduler.soon(() => first.run(task)),
+        after: (ms, task) => scheduler.after(ms, () => first.run(task)),
+        yieldToConnections() {},
+      },
       shardTime: {
         nowMs: () => scheduler.nowMs,
         after: (ms, task) => scheduler.after(ms, () => first.run(task)),
