@@ -16,8 +16,9 @@ from lanemq import App, Every, Job, JobRef, Push, Worker
 Steps = AsyncGenerator[None]
 
 REASONS = {
-    "it sends no request": """App.autodiscover_tasks App.hook App.job App.on_enqueue App.queue Client.transaction
-        Enqueuer.prepare Job.step_key Queue.declare Queue.job Queue.task Task.handler Task.job Task.using""",
+    "it sends no request": """App.autodiscover_tasks App.hook App.job App.on_enqueue App.on_failure App.queue
+        Client.transaction Enqueuer.prepare Job.step_key Queue.declare Queue.job Queue.task Task.handler Task.job
+        Task.using""",
     "it is one request, whose route has a workload": """Client.cancel Client.configure Client.configure_account
         Client.request Client.schedule Client.seek Client.status Client.truncate Client.unschedule JobRef.retry
         JobRef.reschedule JobRef.run_now JobRef.updates Queue.configure_account Queue.pause Queue.resume

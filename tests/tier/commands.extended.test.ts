@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { inflateRawSync } from 'node:zlib';
+import { inflateRawSync, zstdDecompressSync } from 'node:zlib';
 import { LaneClient } from '@lanemq/client';
 import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { BackgroundWork } from '../support/background-work.ts';
@@ -88,7 +88,7 @@ function inflated(object: Buffer): Buffer {
   const parts: Buffer[] = [];
   for (let at = 128; at < object.length; at += object.readUInt32LE(at + 12)) {
     const stored = object.subarray(at + 32, at + object.readUInt32LE(at + 12));
-    parts.push(object[at + 17] === 0 ? stored : inflateRawSync(stored));
+    parts.push([(bytes) => bytes, inflateRawSync, zstdDecompressSync][object[at + 17]](stored));
   }
   return Buffer.concat(parts);
 }

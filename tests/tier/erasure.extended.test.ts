@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
-import { inflateRawSync } from 'node:zlib';
+import { inflateRawSync, zstdDecompressSync } from 'node:zlib';
 import { LaneClient } from '@lanemq/client';
 import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { BackgroundWork } from '../support/background-work.ts';
@@ -25,8 +25,8 @@ function markersIn(bytes: Buffer): string[] {
   const contents = [bytes];
   for (let at = bytes.indexOf('LMQF'); at >= 0; at = bytes.indexOf('LMQF', at + 1)) {
     try {
-      if (bytes[at + 17] === 1)
-        contents.push(inflateRawSync(bytes.subarray(at + 32, at + bytes.readUInt32LE(at + 12))));
+      const decompress = [undefined, inflateRawSync, zstdDecompressSync][bytes[at + 17]];
+      if (decompress) contents.push(decompress(bytes.subarray(at + 32, at + bytes.readUInt32LE(at + 12))));
     } catch {
       // Not a frame of a pack.
     }
