@@ -12,11 +12,11 @@
  */
 import { assert, hasMessageId, messageIdBytes, type PushItems, pushFrame, pushHash, pushSlice } from '../core/mod.ts';
 import { BinaryReader, noTools } from './binary-reader.ts';
-import { block, recordFlag, recordType, writeU64 } from './format.ts';
+import { block, recordFlag } from './format.ts';
 import { framedItem, isUuid7, itemFlag, readHeaders } from './framed-items.ts';
 import { ByteWriter } from './json-writer.ts';
 import { fingerprintMessageId } from './message-fingerprint.ts';
-import { type RecordOutput, recordVersion, writeHeader } from './record-layout.ts';
+import { type RecordOutput, recordVersion, writeBlockHeader } from './record-layout.ts';
 import { discard, packZstd, unpackWholeZstd } from './zstd.ts';
 
 export const compressedBlockVersion = 2;
@@ -196,12 +196,8 @@ export function writeCompressedBlock(
   const frameEnd = subjectAt + subjectBytes + frame.length;
   const end = Math.max(frameEnd + spareBytes, start + block.headerBytes + count * messageBytesMin);
   target.fill(0, frameEnd, end);
-  writeHeader(view, start, end - start, recordType.block, 0);
+  writeBlockHeader(view, start, end, 0, { pid, firstOffset, stampUs }, count);
   view.setUint8(start + 5, compressedBlockVersion);
-  writeU64(view, start + block.pidAt, pid);
-  writeU64(view, start + block.firstOffsetAt, firstOffset);
-  writeU64(view, start + block.stampAt, stampUs);
-  view.setUint32(start + block.countAt, count, true);
   hasher.checksum(target, start + block.tableAt, end);
   view.setUint32(start + block.checksumAt, hasher.low, true);
   space.position = end;

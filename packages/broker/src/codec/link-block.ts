@@ -12,9 +12,9 @@ import {
   writeIdBytes,
 } from '../core/mod.ts';
 import type { BlockReader } from './block-reader.ts';
-import { block, blockFlag, originBytes, recordFlag, recordType, writeU64 } from './format.ts';
+import { block, blockFlag, originBytes, recordFlag, writeU64 } from './format.ts';
 import { asciiBytes } from './json-writer.ts';
-import { type RecordOutput, writeHeader } from './record-layout.ts';
+import { type BlockPlace, type RecordOutput, writeBlockHeader } from './record-layout.ts';
 
 const idTextBytes = 36;
 const hex = asciiBytes('0123456789abcdef');
@@ -54,20 +54,6 @@ export function linkBytesMax({ slices, subject, links }: PushItems, item: number
   const subjectBytes = (links?.origins[item]?.subject ?? subject)?.length ?? 0;
   // Flags, three lengths, trace ID and due stamp.
   return block.rowBytes + 31 + messageIdBytes + originBytes + idBytes + headersBytes + subjectBytes;
-}
-
-interface BlockPlace {
-  readonly pid: number;
-  readonly firstOffset: number;
-  readonly stampUs: number;
-}
-
-function writeHead(view: DataView, at: number, end: number, flags: number, place: BlockPlace, count: number): void {
-  writeHeader(view, at, end - at, recordType.block, flags);
-  writeU64(view, at + block.pidAt, place.pid);
-  writeU64(view, at + block.firstOffsetAt, place.firstOffset);
-  writeU64(view, at + block.stampAt, place.stampUs);
-  view.setUint32(at + block.countAt, count, true);
 }
 
 export function someAreLinks({ links }: PushItems, numbers: Int32Array): boolean {
@@ -149,7 +135,7 @@ export function writeLinkBlock(
     bytes[flagsAt] = flags;
     view.setUint32(row, p - dataAt, true);
   }
-  writeHead(view, start, p, blockFlags, place, numbers.length);
+  writeBlockHeader(view, start, p, blockFlags, place, numbers.length);
   hasher.checksum(bytes, start + block.tableAt, p);
   view.setUint32(start + block.checksumAt, hasher.low, true);
   space.position = p;
@@ -191,7 +177,7 @@ export class ResolvedBlock {
   write(bytes: Uint8Array, view: DataView, at: number): void {
     const stored = this.#stored;
     const place = { pid: stored.pid, firstOffset: stored.firstOffset + this.#from, stampUs: stored.stampUs };
-    writeHead(view, at, at + this.length, blockFlag.hasLinks, place, this.count);
+    writeBlockHeader(view, at, at + this.length, blockFlag.hasLinks, place, this.count);
     const dataAt = at + block.tableAt + this.count * block.rowBytes;
     let p = dataAt;
     this.#parts.forEach((part, i) => {

@@ -31,7 +31,14 @@ import { readKvWritten, writeKvWritten } from './kv-record.ts';
 import { type SealedPayloads, someAreLinks, writeLinkBlock } from './link-block.ts';
 import { readLogRun, writeLogRun } from './log-record.ts';
 import { fingerprintMessageId } from './message-fingerprint.ts';
-import { type ReadRecord, type RecordOutput, recordCodec, recordVersion, writeHeader } from './record-layout.ts';
+import {
+  type ReadRecord,
+  type RecordOutput,
+  recordCodec,
+  recordVersion,
+  writeBlockHeader,
+  writeHeader,
+} from './record-layout.ts';
 import { callerRequestVersion, readRequest, writeRequest } from './request-record.ts';
 import { readTimer, writeTimer } from './timer-record.ts';
 
@@ -303,11 +310,7 @@ function writeBlock(
   const { bytes: target, view } = space;
   const start = space.position;
   const flags = (dueCount > 0 ? blockFlag.hasDue : 0) | (keyCount > 0 ? blockFlag.hasMessageKeys : 0);
-  writeHeader(view, start, length, recordType.block, flags);
-  writeU64(view, start + block.pidAt, pid);
-  writeU64(view, start + block.firstOffsetAt, firstOffset);
-  writeU64(view, start + block.stampAt, stampUs);
-  view.setUint32(start + block.countAt, count, true);
+  writeBlockHeader(view, start, start + length, flags, { pid, firstOffset, stampUs }, count);
   let row = start + block.tableAt;
   const dataAt = row + count * block.rowBytes;
   let p = dataAt;

@@ -3,7 +3,7 @@
  * format.ts.
  */
 import type { JsonKind } from '../core/mod.ts';
-import { recordHeaderBytes } from './format.ts';
+import { block, recordHeaderBytes, recordType, writeU64 } from './format.ts';
 import type { Hasher } from './hasher.ts';
 import { utf8BytesMax, writeUtf8 } from './utf8.ts';
 
@@ -54,6 +54,28 @@ export function writeHeader(view: DataView, at: number, length: number, type: nu
   view.setUint8(at + 4, type);
   view.setUint8(at + 5, recordVersion);
   view.setUint16(at + 6, flags, true);
+}
+
+export interface BlockPlace {
+  readonly pid: number;
+  readonly firstOffset: number;
+  readonly stampUs: number;
+}
+
+/** Writes the header of the block in [at, end), without its checksum. */
+export function writeBlockHeader(
+  view: DataView,
+  at: number,
+  end: number,
+  flags: number,
+  place: BlockPlace,
+  count: number,
+): void {
+  writeHeader(view, at, end - at, recordType.block, flags);
+  writeU64(view, at + block.pidAt, place.pid);
+  writeU64(view, at + block.firstOffsetAt, place.firstOffset);
+  writeU64(view, at + block.stampAt, place.stampUs);
+  view.setUint32(at + block.countAt, count, true);
 }
 
 function writeJson({ space }: RecordOutput, type: number, record: object): void {
