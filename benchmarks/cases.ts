@@ -14,6 +14,7 @@ import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
 import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { failover } from './cases/failover.ts';
 import { fairness } from './cases/fairness.ts';
+import { feed } from './cases/feed.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { fleet } from './cases/fleet.ts';
 import { growth } from './cases/growth.ts';
@@ -49,6 +50,7 @@ import { waitingPop } from './cases/waiting-pop.ts';
 export const cases: readonly (BenchCase & { readonly name: string; readonly summary: string })[] = [
   { ...application, name: 'application', summary: 'tasks on ten queues, with accounts and results, beside BullMQ' },
   { ...entities, name: 'entities', summary: 'event-sourced commands, beside a PostgreSQL table and JetStream' },
+  { ...feed, name: 'feed', summary: 'reading a history in order, beside a PostgreSQL table and Queen MQ' },
   { ...history, name: 'history', summary: 'importing and exporting 1,000,000 and 10,000,000 records' },
   { ...fleet, name: 'fleet', summary: '20 workers on 30 queues, idle and at a light load, beside BullMQ' },
   {

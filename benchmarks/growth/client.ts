@@ -139,6 +139,12 @@ export const clientWorkloads: readonly Workload[] = [
     }),
   ),
   linear(
+    'LaneClient.feed',
+    'n partitions',
+    1000,
+    stored('wide', ({ client, queue }) => read(client.feed({ queues: [queue.name], follow: false }))),
+  ),
+  linear(
     'QueueCalls.follow',
     'one partition',
     2000,

@@ -254,12 +254,13 @@ async def _consume(data: Data) -> Steps:
     yield
 
 
-@workload("Client.changed_since Client.fetch Client.follow", "n partitions, and one of n messages", 1000)
+@workload("Client.changed_since Client.feed Client.fetch Client.follow", "n partitions, and one of n messages", 1000)
 async def _reads(data: Data) -> Steps:
     await asyncio.gather(data.messages(), data.messages("deep"))
     yield
     await data.client.achanged_since(data.name)
     await data.client.afetch(data.name, [f"p{n}" for n in data.all])
+    await read(data.client.feed(data.name, max_records=1, follow=False), 2)
     await read(data.client.follow(data.name, "deep", start="all"), data.n)
     yield
 

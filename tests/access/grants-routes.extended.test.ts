@@ -83,6 +83,7 @@ const namedWays = (mine) => ({
   'POST /api/v1/messages/status': [
     { entries: ['mine', 'orders'].map((queue) => ({ queue, partition: 'customer', id: 'leased' })) },
   ],
+  'POST /api/v1/feed': [{ from: 'earliest', queues: ['mine', 'orders'] }],
   'POST /api/v1/partitions/changed': [{ entries: [{ queue: 'mine' }, { queue: 'orders' }] }],
   'POST /api/v1/dlq/redrive': [{ queue: 'mine', destination: { queue: ' orders' } }],
   'POST /api/v1/dlq/*/replay': [{ queue: 'orders' }],

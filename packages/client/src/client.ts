@@ -6,6 +6,7 @@ import { BrokerClient } from './broker-client.ts';
 import { type LaneClientConfig, type LaneClientOptions, optionsOf } from './client-options.ts';
 import { laneConventions } from './conventions.ts';
 import { JobCalls } from './job-calls.ts';
+import { type FeedOptions, type FeedPage, feedPages } from './queues/feed.ts';
 import { QueueBuilder } from './queues/queue-builder.ts';
 import type { StandardSchema } from './queues/schema.ts';
 import { Timers } from './queues/timers.ts';
@@ -49,6 +50,22 @@ export class LaneClient extends BrokerClient {
   queue<In, Out>(name: string, options: { readonly schema: StandardSchema<In, Out> }): QueueBuilder<In, Out>;
   queue(name = '', options: { readonly schema?: StandardSchema } = {}): QueueBuilder {
     return new QueueBuilder(this.context, name, options.schema ?? null);
+  }
+
+  /**
+   * Yields every message of many queues once, in the order of their commits. It needs no group, and stores nothing: keep the
+   * `cursor` of each page with its effects, and pass it as `from` to go on.
+   *
+   * @throws LaneError `messages_missed` if retention has removed unread messages, unless `onMissed` is given; `feed_gone` if a
+   * restore has replaced the log of the cursor; as other calls, when the broker does not answer for half a minute.
+   *
+   * @example
+   * for await (const { entries, cursor } of client.feed({ queues: ['orders'], follow: false })) {
+   *   console.log(entries.length, cursor);
+   * }
+   */
+  feed<T = unknown>(options: FeedOptions = {}): AsyncGenerator<FeedPage<T>, void, undefined> {
+    return feedPages(this.context, options);
   }
 
   /**

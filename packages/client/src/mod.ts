@@ -45,6 +45,9 @@ export type {
   EphemeralQueueRow,
   EphemeralReset,
   FailingLanes,
+  FeedEntry,
+  FeedPosition,
+  FeedSelection,
   FetchedRecord,
   Filter,
   FilterCondition,
@@ -250,6 +253,8 @@ export {
   type EphemeralPushOptions,
   type FollowedMessage,
 } from './queues/ephemeral.ts';
+/** @internal For the CLI, which keeps the text of payloads. */
+export { type FeedOptions, type FeedPage, feedPages, hasPassed } from './queues/feed.ts';
 export type {
   FieldValue,
   FilterField,

@@ -12,6 +12,7 @@ export const binaryForms = {
    * Response to a push. Items with consecutive offsets make a run:
    *
    *   "LPR1" | u32 runs | per run: u32 items | u8 0 = queued, 1 = duplicate | u64 first offset | first id
+   *          | then, except from 0.10, per run: u64 position in the feed | u8 shard
    */
   pushed: 'application/x-lanemq-pushed',
   /**

@@ -134,6 +134,11 @@ export const errorTable = {
   },
   body_too_large: { status: 413, retriable: false, meaning: 'The body, after decompression, is over the limit.' },
   unsupported_encoding: { status: 415, retriable: false, meaning: 'Unsupported Content-Encoding.' },
+  feed_gone: {
+    status: 410,
+    retriable: false,
+    meaning: 'The cursor of the feed is not in this log, which was restored or replaced since.',
+  },
   encryption_key_missing: {
     status: 409,
     retriable: false,

@@ -173,6 +173,12 @@ export const limits = {
    * Bytes after which the response of a fetch or a list of changed partitions ends, as if its own limit were reached.
    */
   fetchAnswerBytesMax: 32 * 1024 * 1024,
+  /** Of a read of the feed: names or patterns of queues, names of partitions, and readers that share the work. */
+  feedQueuesMax: 256,
+  feedPartitionsMax: 1000,
+  feedReadersMax: 4096,
+  feedRecordsDefault: 1000,
+  feedBytesMax: 16 * 1024 * 1024,
   /** Waiting fetches, and the entries of all of them; above either a fetch that would wait is refused with `retry`. */
   parkedFetchesMax: 16_384,
   parkedFetchEntriesMax: 262_144,

@@ -99,6 +99,16 @@ export { fieldsText, isSecretField, isSkippedField } from './error-fields.ts';
 export { errorTypeOf } from './error-type.ts';
 export { type ErrorBody, type ErrorBodyV1, type ErrorCode, type ErrorFacts, errorTable } from './errors.ts';
 export { parseJson, stringifyJson } from './exact-json.ts';
+export {
+  cursorText,
+  type FeedBody,
+  type FeedEntry,
+  type FeedPosition,
+  type FeedResponse,
+  type FeedSelection,
+  parseCursor,
+  type ShardCursor,
+} from './feed.ts';
 export { isBracketField, normalField, pathOf, readField, shownField } from './field-paths.ts';
 export {
   type Filter,

@@ -1,4 +1,5 @@
 /** `POST /api/v1/push`: stores messages, and returns a result for each. */
+import type { FeedPosition } from './feed.ts';
 
 /** String headers of a message, such as a trace context. */
 export type MessageHeaders = Readonly<Record<string, string>>;
@@ -48,7 +49,7 @@ export interface AppendBody {
  * The result of one pushed item. The response to a push is a list of these. The mixed casing is that of the Queen MQ
  * API.
  */
-export interface PushResult {
+export interface PushResult extends Partial<FeedPosition> {
   /** Position of the item in the push. */
   readonly index: number;
   /** UUID of the message; for a duplicate, of the first message. */

@@ -1,6 +1,8 @@
 /** `POST /api/v1/transaction`: its operations take effect together or not at all. */
+
 import type { AckItem } from './ack.ts';
 import type { ErrorBody } from './errors.ts';
+import type { FeedPosition } from './feed.ts';
 import type { KvOperationBody, KvPreconditionLost, KvResult } from './kv.ts';
 import type { ConditionalMessage, NewMessage } from './push.ts';
 import type { LinkOperation, LinkResult } from './reading-queues.ts';
@@ -115,8 +117,8 @@ export interface TransactionPositionResult {
   readonly success: true;
 }
 
-/** Response to a committed transaction. */
-export interface TransactionDone {
+/** Response to a committed transaction. It has a position if it has pushes. */
+export interface TransactionDone extends Partial<FeedPosition> {
   /** UUID of this call. */
   readonly transactionId: string;
   readonly success: true;

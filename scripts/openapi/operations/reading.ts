@@ -12,6 +12,8 @@ export interface Fetch {
    * is corrected.
    */
   listChangedPartitions: { route: 'POST partitions/changed'; body: P.ChangedBody; 200: P.ChangedPage };
+  /** Reads the messages of many queues in the order of their commits. Pass a page's `cursor` as the next `from`. */
+  readFeed: { route: 'POST feed'; body: P.FeedBody; 200: P.FeedResponse; errors: 410 };
 }
 
 export interface Events {

@@ -11,6 +11,7 @@ import { eventually, passed } from '../../support/clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { startEntityLoad } from './entity-load.ts';
 import { auditEphemeral, startEphemeralLoad } from './ephemeral-load.ts';
+import { startFeedLoad } from './feed-load.ts';
 import { startKeyLoad } from './key-load.ts';
 import { Load } from './load.ts';
 import { type HostName, hostNames, Network } from './network.ts';
@@ -137,6 +138,7 @@ const histories = startKeyLoad(load, new SeededRandom(Number(process.env['LANEMQ
 const queues = new QueueLoad(load);
 await queues.start(scenario.isSpread === true);
 Object.assign(histories, await startEntityLoad(load, scenario.isSpread === true));
+const auditFeed = await startFeedLoad(load, scenario.isSpread === true);
 startEphemeralLoad(load, ephemeralQueues);
 await eventually(() => site.spreadsEphemeralQueues(), stepTimeoutMs, 'every member holds ephemeral queues');
 await works(0, 'before the fault');
@@ -155,6 +157,7 @@ for (const { name, successes } of load.loops) {
   step(`pauses of ${name}: ${gaps.join(', ')}`);
 }
 await queues.audit();
+await auditFeed();
 await auditEphemeral(load, urls, ephemeralQueues);
 await eventually(async () => (await site.statusFailure('a')) === null, stepTimeoutMs, 'cluster status succeeds');
 

@@ -214,6 +214,15 @@ const messages = [
     { entries: [{ queue: '$queue', since: '$past', limit: 2 }] },
     { binds: { next: 'next' } },
   ),
+  step('POST feed', { from: 'earliest', queues: ['$queue'], maxRecords: 2 }, { binds: { cursor: 'cursor' } }),
+  step('POST feed', {
+    from: '$cursor',
+    since: '$past',
+    partitions: ['p'],
+    where: 'data.n exists',
+    shard: { count: 2, index: 1, queues: ['*'] },
+    maxBytes: 1000,
+  }),
   step('POST partitions/changed', { entries: [{ queue: '$queue', after: '$next' }] }),
   ...['$due', '$pid/$dueId', 'queues/$queue/partitions/p/$dueId'].flatMap((path) => [
     step(

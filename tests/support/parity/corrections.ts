@@ -26,6 +26,12 @@ export const spreadCorrections: readonly Correction[] = [
 ];
 
 export const corrections: readonly Correction[] = [
+  { reason: 'The feed is new', request: /^POST \S*\/v1\/feed\b/ },
+  {
+    reason: 'Pushes and transactions return their position in the feed',
+    request: /^POST \S*\/(push|transaction)/,
+    accepts: /\/(position|shard): was absent/,
+  },
   {
     reason: 'A request that changes state is refused for input that its route does not declare',
     request: /^(POST|PUT|DELETE|GET \S*\/pop\b).*\[unknown (parameter|member)\]/,

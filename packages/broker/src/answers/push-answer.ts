@@ -12,6 +12,7 @@ import {
   pushSlice,
   type Refusal,
   readingQueueOffset,
+  shardOf,
 } from '../core/mod.ts';
 import type { Times } from './iso-time.ts';
 import { writeUuid } from './pop-answer.ts';
@@ -20,6 +21,8 @@ const indexIs = literal('{"index":');
 const messageIdIs = literal(',"message_id":"');
 const transactionIdIs = literal('","transaction_id":');
 const queueNameIs = literal(',"queueName":');
+const positionIs = literal(',"position":');
+const shardIs = literal(',"shard":');
 const quote = 34;
 const comma = 44;
 
@@ -72,6 +75,15 @@ export function writePushedId(writer: ByteWriter, identity: BrokerIdentity, outc
   else writer.id(identity, stamps[item], pids[item], indexes[item]);
 }
 
+/** Writes the fields of a stored item's `FeedPosition`. */
+export function writePosition(writer: ByteWriter, { stamps, pids }: PushOutcome, item: number): void {
+  writer.literal(positionIs);
+  writer.integer(stamps[item]);
+  if (shardOf(pids[item]) === 0) return;
+  writer.literal(shardIs);
+  writer.integer(shardOf(pids[item]));
+}
+
 /** Writes the answer for items [from, to), by default all. An item without a transactionId shows its message id there. */
 export function writePushAnswer(
   writer: ByteWriter,
@@ -112,6 +124,7 @@ export function writePushAnswer(
         status === itemStatus.queued ? queuedAt : status === itemStatus.duplicate ? duplicateOf : conflictAt,
       );
       writer.integer(offsets[i]);
+      if (status !== itemStatus.conflict) writePosition(writer, outcome, i);
       if (dues !== null && dues[i] > 0) {
         writer.raw(dueAtIs);
         writer.text(times.text(dues[i]));

@@ -1,9 +1,9 @@
 /**
  * The binary answer of a push (`binaryForms.pushed`). Items that were stored one behind the other share one row of it: an answer to 100 messages of
- * one partition has 37 bytes instead of 19,000.
+ * one partition has 46 bytes instead of 19,000.
  */
 import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
-import { type BrokerIdentity, itemStatus, type PushOutcome, writeIdBytes } from '../core/mod.ts';
+import { type BrokerIdentity, itemStatus, type PushOutcome, shardOf, writeIdBytes } from '../core/mod.ts';
 
 const magic = asciiBytes('LPR1');
 const idBytes = 16;
@@ -16,7 +16,7 @@ export function writePushRuns(writer: ByteWriter, identity: BrokerIdentity, outc
   writer.raw(magic);
   const runsAt = writer.length;
   writer.number(0, 4);
-  let runs = 0;
+  const firsts: number[] = [];
   for (let first = 0, next = 0; first < count; first = next) {
     const isBehind = (i: number): boolean =>
       statuses[i] === statuses[first] &&
@@ -32,11 +32,15 @@ export function writePushRuns(writer: ByteWriter, identity: BrokerIdentity, outc
     writer.ensure(idBytes);
     writeIdBytes(writer.bytes, writer.length, identity, stamps[first], pids[first], indexes[first]);
     writer.length += idBytes;
-    runs++;
+    firsts.push(first);
+  }
+  for (const first of firsts) {
+    writer.number(stamps[first], 8);
+    writer.byte(shardOf(pids[first]));
   }
   const end = writer.length;
   writer.length = runsAt;
-  writer.number(runs, 4);
+  writer.number(firsts.length, 4);
   writer.length = end;
   return true;
 }

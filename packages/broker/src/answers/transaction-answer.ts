@@ -9,6 +9,7 @@ import {
   idText,
   itemStatus,
   type PushItems,
+  type PushOutcome,
   pushSlice,
   type RolledBack,
   transactionIdIndex,
@@ -16,7 +17,7 @@ import {
 import { errorTexts, firstResultError, writeResultError } from './ack-answer.ts';
 import type { Times } from './iso-time.ts';
 import { kvLostText, kvResultText } from './kv-json.ts';
-import { conflictText, placeOf, writePushedId } from './push-answer.ts';
+import { conflictText, placeOf, writePosition, writePushedId } from './push-answer.ts';
 import { timerResultJson } from './timer-json.ts';
 
 const transactionIdIs = asciiBytes('{"transactionId":"');
@@ -61,6 +62,8 @@ export function writeCommitted(
   writer.raw(transactionIdIs);
   writer.id(identity, stampUs, 0, transactionIdIndex);
   writer.raw(quoteSuccess);
+  if (committed.push !== null && committed.push.count > 0)
+    writePosition(writer, committed.push, newestItem(committed.push));
   if (countsOnly) writeCounts(writer, items, committed);
   writer.raw(resultsAre);
   let isFirst = countsOnly || order.length === 0;
@@ -85,6 +88,13 @@ export function writeCommitted(
     writer.text(JSON.stringify({ index, type: 'position', opIndex, success: true }));
   }
   writer.raw(end);
+}
+
+/** A duplicate has the stamp of its original. */
+function newestItem({ count, stamps }: PushOutcome): number {
+  let newest = 0;
+  for (let item = 1; item < count; item++) if (stamps[item] > stamps[newest]) newest = item;
+  return newest;
 }
 
 function writeCounts(writer: ByteWriter, { request }: TransactionItems, { acks, push }: Committed): void {

@@ -12,6 +12,8 @@ import {
   streamNamespace,
 } from '../core/mod.ts';
 import type { ConfigureRequest, SentTransaction } from '../engine/mod.ts';
+import { isPattern } from '../features/feed/selection.ts';
+import type { FeedRequest } from '../features/feed/views.ts';
 import { parameterOf } from '../http/access/route-grants.ts';
 import type { GrantCheck, GrantRule, Visit } from '../http/call.ts';
 import { listedQueues } from '../http/messages/pop-any.ts';
@@ -218,6 +220,21 @@ export const appendedEvents: GrantRule = {
 export const changedQueues: BodyRule = {
   ...entries,
   body: (queues: readonly Place[], grants) => first(queues, ({ queue }) => grants.missing('read', queue)),
+};
+
+/** The shard leaves out the queues that a pattern finds without a grant, and the partitions that a token is not for. */
+export const feed: BodyRule = {
+  action: 'read',
+  text: '`read`, filtered',
+  body: ({ queues, partitions }: Pick<FeedRequest, 'queues' | 'partitions'>, grants) => {
+    const { names, prefixes } = grants.patternsOf('read');
+    if (names.size + prefixes.length === 0) return grants.missingAny('read');
+    const { partition } = grants.plain;
+    const asked = partition !== null && partitions.length > 0 ? partitions : [partition ?? undefined];
+    return first(queues, (queue) =>
+      isPattern(queue) ? null : first(asked, (name) => grants.missing('read', queue, name)),
+    );
+  },
 };
 
 export const followedEphemeral: GrantRule = {

@@ -79,6 +79,7 @@ import {
 } from '../features/dead-letters/http-changes.ts';
 import { cancelDue, listDue, moveDue } from '../features/delayed/http.ts';
 import { find, giveUp, listConsumers, rankLanes, tryAllNow, tryNow, why } from '../features/diagnostics/http.ts';
+import { readFeed } from '../features/feed/http.ts';
 import { changedPartitions, fetchOffsets, fetchRecords } from '../features/fetch/http.ts';
 import { followLane } from '../features/fetch/http-follow.ts';
 import {
@@ -343,6 +344,7 @@ const rows: readonly Route[] = [
 
   inBody(rules.entries, bodyRoute('POST', '/api/v1/fetch', 'read-only', 'body', fetchRecords)),
   inBody(rules.entries, bodyRoute('POST', '/api/v1/fetch/offsets', 'read-only', 'body', fetchOffsets)),
+  inBody(rules.feed, bodyRoute('POST', '/api/v1/feed', 'read-only', 'all', readFeed)),
   inBody(rules.changedQueues, bodyRoute('POST', '/api/v1/partitions/changed', 'read-only', 'all', changedPartitions)),
 
   filtered('read', route('GET', '/api/v1/messages', 'read-only', 'all', listMessages)),

@@ -1,6 +1,14 @@
 /** The client of the CLI. It adds reads and writes that keep the exact text of a value, which `JSON` cannot do. */
 
-import { type KvWritten, LaneClient, LaneError, type PushResult } from '@lanemq/client';
+import {
+  type FeedOptions,
+  type FeedPage,
+  feedPages,
+  type KvWritten,
+  LaneClient,
+  LaneError,
+  type PushResult,
+} from '@lanemq/client';
 import {
   type ChangedEntry,
   type ChangedPartition,
@@ -17,6 +25,7 @@ import { withQuotedField } from './json-tokens.ts';
 const pageBytes = 1024 * 1024;
 /** The response, its entries, an entry and its records enclose a record. */
 const fetchedRecordDepth = 5;
+const feedEntryDepth = 3;
 
 const missingQueue = (queue: string): LaneError =>
   new LaneError({ code: 'queue_not_found', status: 404, message: `queue ${queue} does not exist` });
@@ -44,6 +53,11 @@ export class ExactClient extends LaneClient {
       items.length,
     ).catch((error: LaneError) => (error.code === 'offset_conflict' ? error.body['results'] : Promise.reject(error)));
     return unlessRefused(results as PushResult[]);
+  }
+
+  /** As `feed`. Payloads are their exact text. */
+  feedExactly(options: FeedOptions): AsyncGenerator<FeedPage<string>> {
+    return feedPages(this.context, options, (json) => JSON.parse(withQuotedField(json, 'payload', feedEntryDepth)));
   }
 
   /** @throws LaneError `queue_not_found` */

@@ -63,21 +63,28 @@ const cursorBytesMax = cursorFixedBytes + 24 + 16 + 20 + 8 + 4 + 12;
 const partitionFixedBytes = recordHeaderBytes + 8 + 4 + 8 + 4;
 const logStartBytes = recordHeaderBytes + 5 * 8;
 
-/** Layout: header | u64 pid | u64 logStart | u64 records | u64 bytes | u64 keptSinceUs. */
+const expiryVersion = 2;
+
+/** Layout: header | u64 pid | u64 logStart | u64 records | u64 bytes | u64 keptSinceUs | in version 2 u64 expiredUs. */
 function writeLogStart({ space }: RecordOutput, record: LogStartRecord): void {
-  space.require(logStartBytes);
+  const length = logStartBytes + (record.expiredUs ? 8 : 0);
+  space.require(length);
   const { view, position: p } = space;
-  writeHeader(view, p, logStartBytes, recordType.logStart, 0);
+  writeHeader(view, p, length, recordType.logStart, 0);
   writeU64(view, p + 8, record.pid);
   writeU64(view, p + 16, record.logStart);
   writeU64(view, p + 24, record.records);
   writeU64(view, p + 32, record.bytes);
   writeU64(view, p + 40, record.keptSinceUs);
-  space.position = p + logStartBytes;
+  if (record.expiredUs) {
+    view.setUint8(p + 5, expiryVersion);
+    writeU64(view, p + 48, record.expiredUs);
+  }
+  space.position = p + length;
 }
 
 /** Reused for every record. */
-const logStartRead = { pid: 0, logStart: 0, records: 0, bytes: 0, keptSinceUs: 0 };
+const logStartRead = { pid: 0, logStart: 0, records: 0, bytes: 0, keptSinceUs: 0, expiredUs: 0 };
 
 function readLogStart(view: DataView, at: number): LogStartRecord {
   logStartRead.pid = readU64(view, at + 8);
@@ -85,6 +92,7 @@ function readLogStart(view: DataView, at: number): LogStartRecord {
   logStartRead.records = readU64(view, at + 24);
   logStartRead.bytes = readU64(view, at + 32);
   logStartRead.keptSinceUs = readU64(view, at + 40);
+  logStartRead.expiredUs = view.getUint8(at + 5) === expiryVersion ? readU64(view, at + 48) : 0;
   return logStartRead;
 }
 
@@ -496,6 +504,7 @@ const allReaders: readonly (ReadRecord<SomeHandlers> | undefined)[] = readers.ma
 const secondVersions: Readonly<Record<number, number>> = {
   [recordType.block]: compressedBlockVersion,
   [recordType.request]: callerRequestVersion,
+  [recordType.logStart]: expiryVersion,
 };
 
 function edgeReader(read: ReadRecord<EdgeRecordHandlers> | undefined): ReadRecord<SomeHandlers> | undefined {

@@ -414,6 +414,7 @@ export { resumeIfReady, suspensionOf, untilTimeOnly } from './jobs/suspension.ts
 export { declareTaskQueue } from './jobs/task-queues.ts';
 export type { JsonKind } from './json-kinds.ts';
 export { hasNewestFormat, mayRaiseFormat, raiseFormat } from './kinds/data-format.ts';
+export { historyBefore, isLostPosition } from './kinds/feed-losses.ts';
 export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
 export { dutiesOf, kindUseOf } from './kinds/state-kinds.ts';
 export { hasRepeatingTimer } from './kinds/timers.ts';

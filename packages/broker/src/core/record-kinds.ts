@@ -481,6 +481,8 @@ export interface EphemeralRemovedRecord {
 export interface ForkedRecord {
   readonly nextKvVersion: number;
   readonly nextPid: number;
+  /** A random name for what follows, by which the feed refuses the cursors of other histories. */
+  readonly history?: number;
 }
 
 /** Deletes the oldest records of a partition. The reader reuses one mutable object. */
@@ -493,6 +495,8 @@ export interface LogStartRecord {
   readonly bytes: number;
   /** Stamp of the first append that is kept; 0 when none is kept. */
   readonly keptSinceUs: number;
+  /** Stamp of the last append that retention deletes, for readers of the feed. Missing or 0 for any other deletion. */
+  readonly expiredUs?: number;
 }
 
 /**

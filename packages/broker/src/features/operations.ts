@@ -9,6 +9,7 @@ import * as browse from './browse/operations.ts';
 import * as deadLetters from './dead-letters/operations.ts';
 import * as delayed from './delayed/operations.ts';
 import * as diagnostics from './diagnostics/operations.ts';
+import * as feed from './feed/operations.ts';
 import * as fetch from './fetch/operations.ts';
 import * as groups from './groups/operations.ts';
 import * as jobs from './jobs/operations.ts';
@@ -29,6 +30,7 @@ const features = [
   deadLetters,
   delayed,
   diagnostics,
+  feed,
   fetch,
   groups,
   jobs,

@@ -28,6 +28,7 @@ export const KvConditionShape: Shape = { fields: { expect: 'number' } };
 export const KvOperationBodyShape: Shape = { fields: { op: { or: 'string', words: ['check', 'delete', 'get', 'getMany', 'getPrefix', 'incr', 'put', 'putIfAbsent'] }, ns: { or: 'string', fields: { name: 'string', queue: 'string', partition: 'string' } }, key: 'string', keys: { list: 'string' }, prefix: 'string', after: 'string', limit: 'number', keysOnly: 'boolean', value: 'any', ttlSeconds: 'number', forever: 'boolean', expect: 'number', required: 'boolean', delta: 'number', min: 'number', max: 'number' } };
 export const Retry429OptionsShape: Shape = { fields: { maxAttempts: 'Infinity number', baseMs: 'number', capMs: 'Infinity number' } };
 export const LaneClientOptionsShape: Shape = { fields: { url: 'string', urls: { list: 'string' }, timeoutMillis: 'number', retryAttempts: 'number', retryDelayMillis: 'number', retry429: Retry429OptionsShape, loadBalancingStrategy: { or: 'string', words: ['affinity', 'round-robin', 'session'] }, affinityHashRing: 'number', enableFailover: 'boolean', healthRetryAfterMillis: 'number', bearerToken: 'function string', headers: { fields: {}, values: 'string' }, hostHeader: 'string', handleSignals: 'boolean', closeTimeoutMillis: 'number', logger: { has: ['error'] }, structuredLogs: 'boolean', parse: 'function', tracing: { has: ['context'] } } };
+export const FeedOptionsShape: Shape = { fields: { from: 'string', since: 'Date number string', follow: 'boolean', onMissed: 'function', signal: { has: ['addEventListener'] }, queues: { list: 'string' }, namespace: 'string', partitions: { list: 'string' }, where: { or: 'string', list: { or: 'bigint boolean number string', list: { or: 'bigint boolean number string', list: 'bigint boolean number string' }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'bigint boolean number string', list: 'bigint boolean number string' } } }, fields: { field: 'string', op: { or: 'string', words: ['!=', '!prefix', '<', '<=', '<>', '=', '==', '>', '>=', 'exists', 'in', 'prefix'] }, value: { or: 'bigint boolean number string', list: 'bigint boolean number string' } } }, shard: { fields: { count: 'number', index: 'number', queues: { list: 'string' } } }, maxRecords: 'number', maxBytes: 'number' } };
 export const LockWaitOptionsShape: Shape = { fields: { wait: 'string', signal: { has: ['addEventListener'] } } };
 export const LockSlotShape: Shape = { fields: { token: 'number', slot: 'number' }, isOpen: true };
 export const LockOperationBodyShape: Shape = { fields: { op: { or: 'string', words: ['acquire', 'get', 'release', 'renew'] }, name: 'string', namespace: 'string', owner: 'string', ttlSeconds: 'number', limit: 'number', waitMs: 'number', slot: 'number', token: 'number' }, isOpen: true };
@@ -225,6 +226,7 @@ export const KeyValue = {
 
 export const LaneClient = {
   queue: [{ 'name?': 'string', 'options?': { fields: { schema: { has: ['~standard'] } } } }],
+  feed: [{ 'options?': FeedOptionsShape }, 'AsyncGenerator'],
   transaction: [{}],
 } satisfies Signatures;
 

@@ -87,7 +87,12 @@ export function readPushed(bytes: Uint8Array, items: readonly OutgoingItem[]): P
   if (view.getUint32(0, true) !== pushedMagic) throw new RangeError('invalid push response');
   const results: PushResult[] = [];
   let at = 8;
-  for (let runs = view.getUint32(4, true); runs > 0; runs--) {
+  const runs = view.getUint32(4, true);
+  const positionsAt = at + runs * (13 + idBytes);
+  for (let run = 0; run < runs; run++) {
+    // A broker of 0.10 sends no positions.
+    const position = positionsAt < bytes.length ? Number(view.getBigUint64(positionsAt + run * 9, true)) : 0;
+    const shard = position && view.getUint8(positionsAt + run * 9 + 8);
     const count = view.getUint32(at, true);
     const status = view.getUint8(at + 4) === 0 ? 'queued' : 'duplicate';
     const firstOffset = Number(view.getBigUint64(at + 5, true));
@@ -96,7 +101,7 @@ export function readPushed(bytes: Uint8Array, items: readonly OutgoingItem[]): P
     for (let i = 0; i < count; i++) {
       const index = results.length;
       const { transactionId, queue = '' } = items[index].item;
-      results.push({
+      const result: { -readonly [Field in keyof PushResult]: PushResult[Field] } = {
         index,
         message_id: idOf(i),
         // An empty one is none: the broker has made another.
@@ -104,7 +109,10 @@ export function readPushed(bytes: Uint8Array, items: readonly OutgoingItem[]): P
         queueName: queue,
         status,
         offset: firstOffset + i,
-      });
+      };
+      if (position > 0) result.position = position;
+      if (shard > 0) result.shard = shard;
+      results.push(result);
     }
   }
   return results;

@@ -342,7 +342,7 @@ export async function changedSince(
 }
 
 /** ISO text of a time. A text is sent unchanged: the broker reads more digits than this machine's `Date` has. */
-function isoTime(time: Date | number | string): string {
+export function isoTime(time: Date | number | string): string {
   if (typeof time === 'string' && time !== '') return time;
   const date = typeof time === 'string' ? new Date(Number.NaN) : new Date(time);
   if (Number.isNaN(date.getTime())) throw badArgument(`a time must be a Date, milliseconds or ISO-8601, got ${time}`);

@@ -3,6 +3,7 @@
 import type {
   AckItem,
   AckStatus,
+  FeedPosition,
   KvOperationBody,
   LinkOperation,
   LinkSource,
@@ -49,8 +50,8 @@ export interface CommitOptions extends CallOptions {
   readonly onDuplicate?: 'ack' | 'throw';
 }
 
-/** Result of a transaction that was not refused. */
-export interface TransactionOutcome {
+/** Result of a transaction that was not refused. It has a position if it has stored or found messages. */
+export interface TransactionOutcome extends Partial<FeedPosition> {
   /** `duplicate`: the transaction had been done before, and was not done again; its messages are settled. */
   readonly status: 'committed' | 'duplicate';
   /** One result for each ack, push and link in their order, then for each operation on keys, each on timers and each position; none for a duplicate. */
@@ -527,7 +528,10 @@ export class Transaction {
 
   async #commit({ signal, onDuplicate }: CommitOptions): Promise<TransactionOutcome> {
     const answer = await this.#operations.commit(signal);
-    if (answer.success) return { status: 'committed', results: answer.results };
+    if (answer.success) {
+      const { results, position, shard } = answer;
+      return { status: 'committed', results, ...(position && { position }), ...(shard && { shard }) };
+    }
     if (answer.alreadyDone === true && (this.#operations.isRepeat || onDuplicate === 'ack'))
       return { status: 'duplicate', results: [] };
     if (answer.alreadyPushed !== true) throw refusalOf(answer, this.#operations);

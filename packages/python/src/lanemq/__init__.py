@@ -1,9 +1,10 @@
 """A fair, ordered task queue on the LaneMQ broker. Start with `App`."""
 
 from ._base.durations import Duration
-from ._base.errors import DeadLetter, EventTimeout, LaneError, Pushed, Retry, RetryLater, Suspended
+from ._base.errors import DeadLetter, EventTimeout, LaneError, Position, Pushed, Retry, RetryLater, Suspended
 from ._client.client import Client, ClientOptions, Entry
 from ._client.consumer import Consumer
+from ._client.feed import FeedEntry, FeedPage, has_passed
 from ._client.message import Message
 from ._client.push import Push
 from ._client.reads import Changes, FetchedPartition, Record
@@ -43,6 +44,8 @@ __all__ = [
     "Every",
     "FailedAttempt",
     "Failure",
+    "FeedEntry",
+    "FeedPage",
     "FetchedPartition",
     "Job",
     "JobFailed",
@@ -61,6 +64,7 @@ __all__ = [
     "OutputUpdate",
     "Pause",
     "Phase",
+    "Position",
     "PreparedJob",
     "Push",
     "Pushed",
@@ -82,6 +86,7 @@ __all__ = [
     "Worker",
     "WorkerInfo",
     "current_job",
+    "has_passed",
 ]
 
 # Dead letters and tracebacks name an exception by its module.

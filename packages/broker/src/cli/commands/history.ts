@@ -28,10 +28,14 @@ async function exportQueue({ client, given, terminal }: Call): Promise<undefined
     if (terminal.columns === null) terminal.progress?.(`${count(total, 'record')} exported`);
     return (await terminal.flush?.()) ?? true;
   };
-  for await (const partitions of client.partitionPages(queue)) {
-    const offsets = new Map(partitions.map(({ name, logStart }) => [name, logStart]));
-    for await (const [partition, { payload, cancelled, headers, ...record }] of client.records(queue, offsets)) {
-      if (cancelled) continue;
+  // The feed takes a missing queue for an empty one.
+  await client.partitionPages(queue).next();
+  const onMissed = (): void => terminal.err('lanemq export: retention has removed records before they were exported');
+  for await (const { entries } of client.feedExactly({ queues: [queue], follow: false, onMissed })) {
+    for (const { partition, offset, transactionId, ts, dueAt, headers, payload, ...entry } of entries) {
+      // The feed takes `*` and `?` in the name for a pattern.
+      if (entry.cancelled || entry.queue !== queue) continue;
+      const record = { offset, transactionId, ts, dueAt };
       const { [importHeader]: _, ...own } = headers ?? {};
       const fields = JSON.stringify({ partition, ...record, ...(Object.keys(own).length > 0 && { headers: own }) });
       // In JSON, a line break can only stand between tokens.
@@ -125,7 +129,7 @@ export const exportCommand = callCommand({
   summary: 'Print all records of a queue as JSON Lines. Does not affect consumers.',
   details:
     'Each line has partition, offset, transactionId, ts, any headers, and the exact payload.\n' +
-    'Records are in order within each lane. Cancelled ones are left out.',
+    'Records are in the order of their commits, in a spread queue within each shard. Cancelled ones are left out.',
   operands: [queueOperand],
   run: exportQueue,
 });

@@ -283,6 +283,7 @@ export function decideTrim(context: DecisionContext, trim: Trim): boolean {
     records: trim.to - trim.from,
     bytes: Math.min(partitions.retainedBytes[slot], whole ? Number.POSITIVE_INFINITY : trim.bytes),
     keptSinceUs: whole ? 0 : trim.keptSinceUs,
+    expiredUs: raiseFormat(context) ? trim.lastStampUs : 0,
   });
   return true;
 }
@@ -299,6 +300,7 @@ export function decideTrimWhole(context: DecisionContext, queue: Queue, slot: nu
     records: partitions.nextOffset[slot] - partitions.logStart[slot],
     bytes: partitions.retainedBytes[slot],
     keptSinceUs: 0,
+    expiredUs: raiseFormat(context) ? partitions.lastStampUs[slot] : 0,
   });
   return true;
 }

@@ -6,6 +6,7 @@ import { auditEntries } from './audit-entries.ts';
 import { awaitedNames } from './awaited-names.ts';
 import { dataFormat } from './data-format.ts';
 import { ephemeralDeclarations } from './ephemeral-declarations.ts';
+import { feedLosses } from './feed-losses.ts';
 import { idempotencyKeys } from './idempotency-keys.ts';
 import { jobAttempts } from './job-attempts.ts';
 import { jobOptions } from './job-options.ts';
@@ -34,6 +35,7 @@ const kinds = [
   truncations,
   dataFormat,
   awaitedNames,
+  feedLosses,
 ] as const;
 
 export const stateKinds: readonly StateKind[] = kinds;

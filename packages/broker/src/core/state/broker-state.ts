@@ -12,6 +12,7 @@ import { EdgeState } from '../edges/edge-state.ts';
 import { type BrokerIdentity, firstNumber, shardOf, shardsMax } from '../ids.ts';
 import { addJobEffects } from '../jobs/job-effects.ts';
 import { JobState } from '../jobs/job-state.ts';
+import { FeedLosses, noteFork } from '../kinds/feed-losses.ts';
 import type { ValueWalk } from '../kinds/state-kind.ts';
 import { dutiesOf, KindHandlers } from '../kinds/state-kinds.ts';
 import { namesakeIn } from '../links/holds.ts';
@@ -198,6 +199,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   /** Rises with each truncation. It is not stored. */
   truncatedRecords = 0;
   readonly resets = new Resets();
+  readonly feedLosses = new FeedLosses();
 
   /** Deleted queues with partition rows that are not given back yet. */
   readonly #deleted: Queue[] = [];
@@ -255,11 +257,12 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     this.seen(record.createdAtUs);
   }
 
-  forked({ nextKvVersion, nextPid }: ForkedRecord): void {
+  forked({ nextKvVersion, nextPid, history }: ForkedRecord): void {
     assert(nextKvVersion > this.kv.nextVersion && nextPid >= this.nextPid, 'a fork moves counters forward');
     this.kv.history.startAt(nextKvVersion);
     this.nextPid = nextPid;
     this.tier.disown();
+    if (history !== undefined) noteFork(this, history);
     this.resets.forkedUs = null;
     this.mix(nextKvVersion);
     this.mix(nextPid);
@@ -803,6 +806,8 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
 
   logStart(record: LogStartRecord): void {
     this.#moveLogStart(record, true);
+    if (!record.expiredUs) return;
+    this.feedLosses.expired(this.partitions.queueNumber[this.slotOf(record.pid)], record.expiredUs, this.lastStampUs);
   }
 
   /** `isExpiry`: groups that had not reached the records have missed them. */

@@ -309,6 +309,14 @@ export class DueTable {
     return this.#groups.keys();
   }
 
+  /** The due time that reads show: 0 = the record does not wait, −1 = it was cancelled. */
+  shownUs(pid: number, offset: number, nowUs: number): number {
+    const row = this.size === 0 ? -1 : this.find(pid, offset);
+    if (row < 0) return 0;
+    if (this.isCancelled(row)) return -1;
+    return this.isWaiting(row, nowUs) ? this.dueUsOf(row) : 0;
+  }
+
   isCancelledAt(pid: number, offset: number): boolean {
     const row = this.size === 0 ? -1 : this.find(pid, offset);
     return row >= 0 && this.isCancelled(row);

@@ -144,15 +144,7 @@ export class FetchOperation implements Operation, FetchWaiter {
     const { host, parkedFetches: waiters } = this.#reads.session;
     // A record counts for at least one byte: the available ones are enough, and this fetch will not wait.
     if ((available && this.#request.minBytes <= 1) || waiters.has(this)) return null;
-    if (!waiters.hasCapacity(this.caller.tenant)) {
-      return {
-        ok: false,
-        code: 'retry',
-        message: `${waiters.count} fetches of ${waiters.watchedCount} entries are waiting, which is the limit for this tenant`,
-        retryAfterSeconds: 1,
-      };
-    }
-    const full = this.#reads.session.pace.parkRefusal(this.caller.tenant);
+    const full = waiters.refusalFor(this.caller.tenant);
     if (full !== null) return full;
     waiters.add(this);
     this.#cancelTimer ??= host.scheduler.after(this.#request.maxWaitMs, () => this.end());
@@ -280,11 +272,9 @@ export class FetchOperation implements Operation, FetchWaiter {
   /** Due time of a record for the answer, see `FetchReply.record`. */
   #dueUsOf(pid: number, offset: number): number {
     const { due, lastStampUs } = this.#reads.session.state;
-    const row = due.size === 0 ? -1 : due.find(pid, offset);
-    if (row < 0) return 0;
-    this.#showsDue = true;
-    if (due.isCancelled(row)) return -1;
-    return due.isWaiting(row, lastStampUs) ? due.dueUsOf(row) : 0;
+    const dueUs = due.shownUs(pid, offset, lastStampUs);
+    this.#showsDue ||= due.size > 0 && due.find(pid, offset) >= 0;
+    return dueUs;
   }
 
   #goesOn(target: Target): boolean {

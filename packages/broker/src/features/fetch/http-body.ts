@@ -19,7 +19,7 @@ function entriesOf<const Fields extends Record<string, v.GenericSchema>>(fields:
   return field.list(entry, limits.readEntriesMax, () => 'too many entries');
 }
 
-function clamped(missing: number, min: number, max = Number.POSITIVE_INFINITY) {
+export function clamped(missing: number, min: number, max = Number.POSITIVE_INFINITY) {
   const clamp = v.transform((value: number) => Math.min(Math.max(value, min), max));
   return v.nullish(v.pipe(integer, clamp), missing);
 }

@@ -22,6 +22,7 @@ import { KnownSenders, type SenderSource } from './known-senders.ts';
 
 /** Reads that are daily work, too, by the beginnings of their paths. */
 const dailyReads = [
+  '/api/v1/feed',
   '/api/v1/fetch',
   '/api/v1/partitions/changed',
   '/api/v1/kv/',

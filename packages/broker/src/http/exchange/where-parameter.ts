@@ -8,9 +8,9 @@ export function readWhere(parameters: QueryParameters): { readonly where?: reado
   return parseWhere(parameters.text('where'));
 }
 
-export function parseWhere(text: string | null): { readonly where?: readonly FilterCondition[] } {
+export function parseWhere(filter: unknown): { readonly where?: readonly FilterCondition[] } {
   try {
-    return text === null ? {} : { where: readConditions(text) };
+    return filter == null ? {} : { where: readConditions(filter) };
   } catch (error) {
     throw error instanceof FilterError ? new BadParameter(error.message, { code: 'bad_where' }) : error;
   }

@@ -31,6 +31,6 @@ export {
   ObjectStoreError,
   type ObjectStoreFault,
 } from './object-store.ts';
-export type { BlockLocation, FoundId, FoundRecord, RecordIndex } from './record-index.ts';
+export type { BlockLocation, BlockScan, FoundId, FoundRecord, RecordIndex } from './record-index.ts';
 export type { SeriesFile } from './series-file.ts';
 export { frameBytesMax, type SharedLog, type SharedLogEnds } from './shared-log.ts';

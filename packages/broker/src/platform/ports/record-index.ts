@@ -11,6 +11,17 @@ export interface BlockLocation {
   count: number;
 }
 
+/** Looks for the blocks that follow a stamp. It may also be given earlier ones, and those of other queues. */
+export interface BlockScan {
+  readonly fromUs: number;
+  /** Queue numbers, ascending. */
+  readonly queues: readonly number[];
+  /** False if `take` would ignore the block, and the earlier ones of its partition. */
+  wants(pid: number, block: BlockLocation): boolean;
+  /** `block` is reused. False: this block is too new, and so is every one that was written after it. */
+  take(pid: number, block: BlockLocation): boolean;
+}
+
 export interface FoundId {
   offset: number;
   stampUs: number;
@@ -52,6 +63,11 @@ export interface RecordIndex {
   loadByTime(slot: number, pid: number, stampUs: number): Promise<BlockLocation | undefined>;
   /** The result of `loadByTime`, if sidecar pages in memory tell it; else `unread`. The result is reused by the next call. */
   peekByTime(slot: number, pid: number, stampUs: number): BlockLocation | undefined | 'unread';
+  /**
+   * Scans the oldest segment or pack that has a stamp from `scan.fromUs` on, in any order, and resolves with the stamp at which
+   * the next one may begin. Undefined: it was replaced meanwhile, and the scan is incomplete.
+   */
+  scan(scan: BlockScan, pause: () => Promise<void>): Promise<number | undefined>;
 
   /**
    * Newest record with this id and a stamp ≥ sinceUs, if memory alone tells it. The result is reused by the next call.

@@ -5,11 +5,15 @@
 import { limits } from '@lanemq/protocol';
 import { type BrokerState, exceedsShare, type Queue, type Refusal, TenantNames } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
-import type { ParkedCount } from '../tenants/tenant-pace.ts';
+import type { TenantPace } from '../tenants/tenant-pace.ts';
+
+type Pace = Pick<TenantPace, 'countParked' | 'parkRefusal'>;
 
 export interface FetchWaiter {
   readonly caller: Caller;
   readonly watched: readonly { readonly queue: string; readonly partition: string }[];
+  /** Of a read of the feed, which watches whole queues. It stops waiting at the first append. */
+  selects?(queue: Queue): boolean;
   /** A watched partition has grown by `bytes`. */
   appended(bytes: number): void;
   /** A watched partition, or its queue, was deleted. */
@@ -21,15 +25,17 @@ export interface FetchWaiter {
 
 export class FetchWaiters {
   readonly #state: BrokerState;
-  readonly #pace: ParkedCount;
+  readonly #pace: Pace;
   /** By queue name and partition name. */
   readonly #byQueue = new TenantNames<Map<string, Set<FetchWaiter>>>();
   readonly #all = new Set<FetchWaiter>();
+  /** Reads of the feed by tenant, and the queues that none of them selects. */
+  readonly #feeds = new Map<number, { readonly waiters: Set<FetchWaiter>; readonly ignored: Set<number> }>();
   /** Number of watched partitions over all fetches; one watched by two counts twice. */
   watchedCount = 0;
   readonly #byTenant = new Map<number, { readonly count: number; readonly watched: number }>();
 
-  constructor(state: BrokerState, pace: ParkedCount) {
+  constructor(state: BrokerState, pace: Pace) {
     this.#state = state;
     this.#pace = pace;
   }
@@ -42,14 +48,16 @@ export class FetchWaiters {
     return this.#all.has(waiter);
   }
 
-  /** False if the tenant has its share of the waiting fetches, or of the partitions that they watch. */
-  hasCapacity(tenant: number): boolean {
+  /** Refuses if the tenant has its share of the waiting fetches, or of the partitions that they watch. */
+  refusalFor(tenant: number): Refusal | null {
     const { count = 0, watched = 0 } = this.#byTenant.get(tenant) ?? {};
     const { tenants } = this.#state;
-    return (
-      !exceedsShare(tenants, limits.parkedFetchesMax, this.count, count) &&
-      !exceedsShare(tenants, limits.parkedFetchEntriesMax, this.watchedCount, watched)
-    );
+    const isFull =
+      exceedsShare(tenants, limits.parkedFetchesMax, this.count, count) ||
+      exceedsShare(tenants, limits.parkedFetchEntriesMax, this.watchedCount, watched);
+    if (!isFull) return this.#pace.parkRefusal(tenant);
+    const message = `${this.count} fetches of ${this.watchedCount} entries are waiting, which is the limit for this tenant`;
+    return { ok: false, code: 'retry', message, retryAfterSeconds: 1 };
   }
 
   #count({ caller: { tenant }, watched: { length } }: FetchWaiter, change: 1 | -1): void {
@@ -63,6 +71,11 @@ export class FetchWaiters {
   add(waiter: FetchWaiter): void {
     this.#all.add(waiter);
     this.#count(waiter, 1);
+    if (waiter.selects !== undefined) {
+      const feeds = this.#feeds.getOrInsert(waiter.caller.tenant, { waiters: new Set(), ignored: new Set() });
+      feeds.waiters.add(waiter);
+      feeds.ignored.clear();
+    }
     for (const { queue, partition } of waiter.watched) {
       let byPartition = this.#byQueue.get(waiter.caller.tenant, queue);
       if (byPartition === undefined) {
@@ -79,6 +92,8 @@ export class FetchWaiters {
   remove(waiter: FetchWaiter): void {
     if (!this.#all.delete(waiter)) return;
     this.#count(waiter, -1);
+    const feeds = this.#feeds.get(waiter.caller.tenant)?.waiters;
+    if (feeds?.delete(waiter) && feeds.size === 0) this.#feeds.delete(waiter.caller.tenant);
     for (const { queue, partition } of waiter.watched) {
       const byPartition = this.#byQueue.get(waiter.caller.tenant, queue);
       const waiters = byPartition?.get(partition);
@@ -105,6 +120,11 @@ export class FetchWaiters {
 
   slotAppended(queue: Queue, slot: number, bytes: number): void {
     if (this.#all.size === 0) return;
+    const feeds = this.#feeds.get(queue.tenant);
+    if (feeds !== undefined && !feeds.ignored.has(queue.number)) {
+      feeds.ignored.add(queue.number);
+      for (const waiter of feeds.waiters) if (waiter.selects?.(queue)) waiter.appended(bytes);
+    }
     const byPartition = this.#byQueue.get(queue.tenant, queue.name);
     if (byPartition === undefined) return;
     const { partitions } = this.#state;

@@ -113,6 +113,11 @@ export class WaveMemory {
 
 const noBytes = new Uint8Array(0);
 
+/** Dense ranges also need room for the bytes between their blocks. */
+function roomFor(blocks: readonly WaveBlock[]): number {
+  return Math.ceil(blocks.reduce((sum, { length }) => sum + length, 0) / waveLimits.denseShare);
+}
+
 export class BlockWaves {
   /** Holds the blocks of the current wave. */
   bytes: Uint8Array = noBytes;
@@ -146,10 +151,7 @@ export class BlockWaves {
   async read(targets: readonly WaveTarget[], from: number, bytesWanted: number, payloadShare: number): Promise<void> {
     this.release();
     const blocks = await this.#plan(targets, from, bytesWanted / payloadShare, payloadShare);
-    let bytes = 0;
-    for (const block of blocks) bytes += block.length;
-    // Dense ranges also need room for the bytes between their blocks.
-    bytes = Math.ceil(bytes / waveLimits.denseShare);
+    const bytes = roomFor(blocks);
     if (this.#takesShare) {
       await this.#memory.room.take(bytes);
       this.#taken = bytes;
@@ -160,6 +162,20 @@ export class BlockWaves {
       this.view = new DataView(this.bytes.buffer);
     }
     await this.#load(blocks);
+  }
+
+  /** Reads blocks whose places are known into new memory, which then belongs to the caller. */
+  async readAll(blocks: readonly WaveBlock[]): Promise<Uint8Array> {
+    const bytes = roomFor(blocks);
+    await this.#memory.room.take(bytes);
+    try {
+      this.bytes = new Uint8Array(bytes);
+      this.view = new DataView(this.bytes.buffer);
+      await this.#load(blocks);
+      return this.bytes;
+    } finally {
+      this.#memory.room.give(bytes);
+    }
   }
 
   /** True while the wave holds unused blocks of targets behind `index`. */

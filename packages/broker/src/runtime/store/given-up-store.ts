@@ -13,6 +13,7 @@ const noIndex: RecordIndex = {
   load: closed,
   loadByTime: closed,
   peekByTime: closed,
+  scan: closed,
   findId: closed,
   mayHoldId: closed,
   loadId: closed,

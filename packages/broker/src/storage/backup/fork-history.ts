@@ -5,7 +5,7 @@
  */
 
 import { createHasher } from '../../codec/mod.ts';
-import type { BrokerState } from '../../core/mod.ts';
+import { type BrokerState, raiseFormat } from '../../core/mod.ts';
 import type { Disk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
@@ -27,7 +27,8 @@ const skippedPids = 2 ** 24;
  */
 export async function forkHistory(disk: Disk, takesOver = false): Promise<void> {
   const fork = (write: DraftJournal['write'], state: BrokerState): void => {
-    write.forked(countersAfterFork(state));
+    raiseFormat({ state, journal: write });
+    write.forked({ ...countersAfterFork(state), history: new SystemRandom().integer(2 ** 32) });
     if (!takesOver || !state.tier.isUsed) return;
     write.tierClaimed({ history: drawName(new SystemRandom()), tokens: [], takesOver, stampUs: state.lastStampUs });
   };

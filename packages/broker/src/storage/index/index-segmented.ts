@@ -21,6 +21,7 @@ import { visitMessageKeys } from '../../codec/block-reader.ts';
 import { block, readU64 } from '../../codec/format.ts';
 import type {
   BlockLocation,
+  BlockScan,
   Disk,
   FoundId,
   FoundRecord,
@@ -86,6 +87,8 @@ const optionTable = {
 /** Most sealed segments whose rows are kept, because some look-ups check each of them. */
 const keptSegmentsMax = 8;
 
+const rowsPerMark = 64;
+
 /** Most entries of `hints`; when there are more, all are dropped. */
 const hintsMax = 4096;
 
@@ -135,6 +138,8 @@ class MemorySegment implements RecordPids {
   /** Number of the row behind the segment's last block. */
   endRow: number;
   maxStampUs = Number.NEGATIVE_INFINITY;
+  /** `maxStampUs` before each `rowsPerMark` rows. The rows' own stamps cannot be searched, because those of a backfill are old. */
+  readonly marks: number[] = [];
   /** Bytes of the segment's blocks. */
   blockBytes = 0;
   /** True when all blocks of the segment have rows, even those of partitions that were deleted since. */
@@ -255,7 +260,7 @@ export class SegmentedIndex implements RecordIndex {
     const length = view.getUint32(at, true);
     const ordinal = (this.rows.ordinal - segment.firstOrdinal) >>> 0;
     this.rows.add(slot, pid, readU64(view, at + block.firstOffsetAt), stampUs, address, length, count);
-    segment.endRow++;
+    if ((segment.endRow++ - segment.firstRow) % rowsPerMark === 0) segment.marks.push(segment.maxStampUs);
     segment.blockBytes += length;
     if (stampUs > segment.maxStampUs) segment.maxStampUs = stampUs;
 
@@ -337,6 +342,30 @@ export class SegmentedIndex implements RecordIndex {
       if (generation !== this.generation) continue;
       return firstOf(inSidecars, inMemory);
     }
+  }
+
+  async scan(scan: BlockScan, pause: () => Promise<void>): Promise<number | undefined> {
+    const isRecent = ({ maxStampUs }: BlockSource | MemorySegment): boolean => maxStampUs >= scan.fromUs;
+    const onDisk = (): BlockSource[] => [
+      ...this.packs,
+      ...[...this.sidecars.values()].filter(({ blocks }) => blocks).map(({ sidecar }) => sidecar),
+    ];
+    const [source] = [...this.memory, ...onDisk()].filter(isRecent).sort((a, b) => a.base - b.base);
+    if (source === undefined) return Number.POSITIVE_INFINITY;
+    if (source instanceof MemorySegment) {
+      const mark = source.marks.findLastIndex((stampUs) => stampUs < scan.fromUs);
+      const end = this.rows.indexOf(source.endRow);
+      let row = this.rows.indexOf(source.firstRow) + mark * rowsPerMark;
+      while (row < end && scan.take(this.rows.pidAt(row), this.fillFound(row))) row++;
+      return source === this.memory.at(-1) ? Number.POSITIVE_INFINITY : source.maxStampUs + 1;
+    }
+    const take = (listed: ListedBlock): boolean => scan.take(listed.pid, listed);
+    let tries = 0;
+    // A second try would pass blocks twice, so that is left to the caller.
+    await this.repaired(async () => {
+      if (++tries === 1) await (source instanceof Sidecar ? source.visitBlocks(take, pause) : source.scan(scan, pause));
+    });
+    return tries === 1 && onDisk().includes(source) ? source.maxStampUs + 1 : undefined;
   }
 
   peekByTime(slot: number, pid: number, stampUs: number): BlockLocation | undefined | 'unread' {

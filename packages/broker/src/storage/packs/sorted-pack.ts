@@ -3,7 +3,7 @@
  * memory. A block's address is `address` plus its position in the sorted data.
  */
 import { block, readU64 } from '../../codec/format.ts';
-import { type BlockLocation, type LogAddress, packRow } from '../../platform/ports/mod.ts';
+import { type BlockLocation, type BlockScan, type LogAddress, packRow } from '../../platform/ports/mod.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { type PackFacts, packPath, type SortedFacts } from '../segments/pack-format.ts';
 import { type BlockSink, followersMax, type ListedBlock, type OffsetPlace } from '../sidecars/sidecar-reader.ts';
@@ -31,7 +31,7 @@ export interface SortedPackHost extends FrameCodec {
 /** What the index needs of a pack. */
 export type IndexedPack = Pick<
   SortedPack,
-  'base' | 'maxStampUs' | 'retire' | 'mayHold' | 'findBlock' | 'findByTime' | 'peekByTime' | 'visitBlocks'
+  'base' | 'maxStampUs' | 'retire' | 'mayHold' | 'findBlock' | 'findByTime' | 'peekByTime' | 'visitBlocks' | 'scan'
 >;
 
 /** Stands for the bytes of a damaged chunk. Zeros would pass for a message without an ID. */
@@ -125,11 +125,24 @@ export class SortedPack {
     return this.#fillByTime(directory, page, cells, pid, stampUs, into) ? 'here' : 'absent';
   }
 
-  /** Visits all blocks in the order of the file. The visited object is reused. */
-  async visitBlocks(visit: (listed: ListedBlock) => void, pause: () => Promise<void>): Promise<void> {
+  /**
+   * Visits all blocks in the order of the file. The visited object is reused.
+   *
+   * @param queues ascending numbers; with them, only the pages that may have these queues are read
+   */
+  async visitBlocks(
+    visit: (listed: ListedBlock) => void,
+    pause: () => Promise<void>,
+    queues?: readonly number[],
+  ): Promise<void> {
     const listed = { pid: 0, address: 0, length: 0, firstOffset: 0, stampUs: 0, count: 0 };
-    for (let page = 0; page < this.pages; page++) {
-      if (page % pagesPerVisit === pagesPerVisit - 1) await pause();
+    const [, fences] = await this.#directory();
+    const firstQueueOn = (page: number): number =>
+      fences[page * fenceRow.columns + packRow.queue] ?? Number.POSITIVE_INFINITY;
+    for (let page = 0, read = 0, next = 0; page < this.pages; page++) {
+      while (queues !== undefined && queues[next] < firstQueueOn(page)) next++;
+      if (queues !== undefined && !(queues[next] <= firstQueueOn(page + 1))) continue;
+      if (++read % pagesPerVisit === 0) await pause();
       const cells = await this.rowsOn(page);
       for (let at = 0; at < cells.length; at += packRow.columns) {
         listed.pid = cells[at + packRow.pid];
@@ -137,6 +150,10 @@ export class SortedPack {
         visit(listed);
       }
     }
+  }
+
+  scan(scan: BlockScan, pause: () => Promise<void>): Promise<void> {
+    return this.visitBlocks((listed) => scan.take(listed.pid, listed), pause, scan.queues);
   }
 
   /** The rows of an index page, for scans: they bypass the cache. */

@@ -1,5 +1,5 @@
 /** Finds the blocks of an object. The bucket is asked only when the local run index says that the object has the block. */
-import type { BlockLocation, LogAddress } from '../../platform/ports/mod.ts';
+import type { BlockLocation, BlockScan, LogAddress } from '../../platform/ports/mod.ts';
 import type { IndexedPack, SortedPack } from '../packs/sorted-pack.ts';
 import type { BlockSink, ListedBlock, OffsetPlace } from '../sidecars/sidecar-reader.ts';
 
@@ -40,6 +40,15 @@ export class TieredPack implements IndexedPack {
   peekByTime(pid: number, stampUs: number, into: BlockLocation): 'here' | 'absent' | 'unread' {
     const place = this.#runs.peekByTime(pid, stampUs, unused);
     return place === 'here' ? this.#blocks.peekByTime(pid, stampUs, into) : place;
+  }
+
+  async scan(scan: BlockScan, pause: () => Promise<void>): Promise<void> {
+    let isWanted = false;
+    const check = (run: ListedBlock): void => {
+      isWanted ||= scan.wants(run.pid, run);
+    };
+    await this.#runs.visitBlocks(check, pause, scan.queues);
+    if (isWanted) await this.#blocks.scan(scan, pause);
   }
 
   /** Visits each run as if it were one block. */

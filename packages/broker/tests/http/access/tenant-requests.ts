@@ -78,6 +78,7 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
   'POST /api/v1/consumer-groups/*/queues/*/partitions/*/give-up': () => ({ offset: 1, reason: 'no' }),
   'POST /api/v1/timers': () => ({ operations: [{ ...timer, timerKey: 'new', payload: 'MQ==' }] }),
   'POST /api/v1/system/kv-timers': () => ({ timersFire: true }),
+  'POST /api/v1/feed': () => ({ from: 'earliest', queues: ['orders'] }),
   'POST /api/v1/fetch': () => ({ entries: [{ ...entry, offset: 0 }] }),
   'POST /api/v1/fetch/offsets': () => ({ entries: [{ ...entry, timestamp: 0 }] }),
   'POST /api/v1/partitions/changed': () => ({ entries: [{ queue: 'orders' }] }),

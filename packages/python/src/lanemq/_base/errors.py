@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal, NamedTuple
 
@@ -16,10 +16,24 @@ NOT_APPLIED = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
+class Position:
+    """Where a commit is in the feed. `number` rises with each commit in a shard."""
+
+    number: int
+    shard: int
+
+
+def position_in(row: dict[str, Any]) -> Position | None:
+    return Position(row["position"], row.get("shard", 0)) if "position" in row else None
+
+
+@dataclass(frozen=True, slots=True)
 class Pushed:
     key: str
     offset: int
     is_duplicate: bool
+    position: Position | None = field(default=None, repr=False, compare=False)
+    """For `has_passed`."""
 
 
 class LaneError(Exception):

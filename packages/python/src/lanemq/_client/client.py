@@ -25,6 +25,7 @@ from .._values.encoding import check_names, check_options, path, result_seconds,
 from . import reads
 from .batches import BatchHandler
 from .consumer import Consumer
+from .feed import Feed
 from .fetcher import BATCH_MAX
 from .message import DEFAULT_GROUP, Handler, Hook, Message
 from .push import Push, SendSpan, push_all
@@ -287,6 +288,41 @@ class Client:
         At a gap it raises LaneError, or calls `on_missed` with "removed" or "restarted" and goes on.
         """
         return reads.Follower(self._transport, queue, partition, start, on_missed)
+
+    def feed(
+        self,
+        queues: str | Iterable[str] | None = None,
+        *,
+        start: str | None = None,
+        since: datetime | None = None,
+        partitions: str | Iterable[str] | None = None,
+        where: str | None = None,
+        shard: tuple[int, int] | None = None,
+        max_records: int | None = None,
+        follow: bool = True,
+        on_missed: Callable[[list[str]], object] | None = None,
+    ) -> Feed:
+        """Yields pages with every message of many queues once, in the order of their commits, to `for` or `async for`.
+
+        `queues` are names, or patterns with `*` and `?`. `start` is the `cursor` of the last page that was handled, or
+        "now"; by default it begins with the oldest message. With `shard=(index, count)`, readers share the partitions.
+        With `follow`, it waits for new messages and through outages. Otherwise it ends when it has caught up.
+
+        If retention has removed unread messages, it raises LaneError, or calls `on_missed` with their queues and goes
+        on. If a restore has replaced the log of the cursor, the error has the code `feed_gone`.
+        """
+        selection: dict[str, Any] = {"where": where, "maxRecords": max_records}
+        for field, given in (("queues", queues), ("partitions", partitions)):
+            if given is not None:
+                selection[field] = list(reads.names_in(given))
+                if not selection[field]:
+                    raise ValueError(f"{field} is empty. Omit it to read all")
+                check_names(*selection[field])
+        if since is not None:
+            selection["since"] = reads.iso_time(since)
+        if shard is not None:
+            selection["shard"] = dict(zip(("index", "count"), shard, strict=True))
+        return Feed(self._transport, selection, "earliest" if start is None else start, follow, on_missed)
 
     async def atruncate(self, queue: str, partition: str, *, before: int, force: bool = False) -> int:
         """Erases the records before an offset, and returns their number. `force` does not wait for groups."""

@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Any
 
 from .._base.durations import Duration, timing
-from .._base.errors import LaneError, Pushed
+from .._base.errors import LaneError, Pushed, position_in
 from .._transport.resend import in_parts
 from .._transport.transport import Request, Transport, is_stored_in_part
 from .._values.encoding import check_names, to_json
@@ -183,7 +183,7 @@ async def _push_items(
                 # Without an idempotency key, the broker takes a retry for a duplicate. An append is one as a whole.
                 is_retry = has_lost_response and is_new[0 if options.endswith(b'"appends"') else index]
                 is_duplicate = row["status"] == "duplicate" and not is_retry
-                stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
+                stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate, position_in(row))
                 pushes[index]._id = row.get("message_id")
         if all(stored[index] is None for index in indexes):
             reason = rows[0].get("error", "they exceed its --max-entry-bytes")

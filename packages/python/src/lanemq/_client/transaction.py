@@ -7,7 +7,7 @@ from typing import Any, Protocol, Self
 
 from .._base.drivers import blocking, driver
 from .._base.durations import Duration, whole_seconds
-from .._base.errors import LaneError
+from .._base.errors import LaneError, Position, position_in
 from .._transport.transport import Request, Transport
 from .._values.encoding import result_seconds, to_json
 from .._values.logged_hint import WithHint
@@ -90,8 +90,10 @@ class Transaction:
         self._keys.append(to_json({**operation, "required": True} if "expect" in operation else operation))
         return self
 
-    async def acommit(self) -> None:
-        """After a rollback it raises LaneError with the code `rolled_back`; `body["reason"]` says why.
+    async def acommit(self) -> Position | None:
+        """Returns the position of its pushes in the feed, if it has some.
+
+        After a rollback it raises LaneError with the code `rolled_back`; `body["reason"]` says why.
 
         If a partition is not at a push's `expected_offset`, the code is `offset_conflict`.
         """
@@ -108,9 +110,9 @@ class Transaction:
                 operations.append(b'{"type":"%s","items":[%s]}' % (kind, items))
             send = self._send(b'{"operations":[%s],"kv":[%s]}' % (b",".join(operations), b",".join(self._keys)))
             # An ack changes the state of the message's worker.
-            await (driver().on_io_thread(send) if self._messages else send)
+            return await (driver().on_io_thread(send) if self._messages else send)
 
-    async def _send(self, body: bytes) -> None:
+    async def _send(self, body: bytes) -> Position | None:
         is_applied = False
         try:
             for message in self._messages:
@@ -124,6 +126,7 @@ class Transaction:
                 code = "offset_conflict" if response.get("reason") == "offset_conflict" else "rolled_back"
                 raise LaneError(f"the transaction was rolled back: {response.get('error')}", code, body=response)
             is_applied = True
+            return position_in(response)
         finally:
             for message in self._messages:
                 message._after_own_ack(is_applied)
