@@ -57,7 +57,6 @@ it('goes on from a cursor that the backup covers, and refuses those of every oth
   await assert.rejects(read(second.client, beside), { code: 'feed_gone' });
   const own = await read(second.client, early);
   assert.deepEqual(own.payloads, ['b', 'd', 'f']);
-  await brokers[2].stop();
   await brokers[2].restart();
   await using again = new LaneClient({ url: brokers[2].url, handleSignals: false });
   assert.deepEqual((await read(again, own)).payloads, []);

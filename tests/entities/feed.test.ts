@@ -158,3 +158,13 @@ it('ends a loop when its client is closed in it', async () => {
   for await (const _ of own.feed({ from: 'now' })) if (++pages === 1) await own.close();
   assert.equal(pages, 1);
 });
+
+it('throws when a read to the end is interrupted', async () => {
+  const queue = client.queue(freshName('long'));
+  for (const n of [1, 2, 3, 4]) await queue.push(n);
+  const stop = new AbortController();
+  const pages = client.feed({ queues: [queue.name], follow: false, maxRecords: 1, signal: stop.signal });
+  await pages.next();
+  stop.abort();
+  await assert.rejects(Array.fromAsync(pages), { code: 'aborted' });
+});

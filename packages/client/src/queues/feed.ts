@@ -25,7 +25,7 @@ export interface FeedOptions extends Omit<FeedSelection, 'since'> {
   readonly follow?: boolean;
   /** Called when retention has removed unread messages of these queues. Without it, the loop throws. */
   readonly onMissed?: (queues: readonly string[]) => unknown;
-  /** Ends the loop. */
+  /** Ends the loop; without `follow`, it then throws `aborted`. */
   readonly signal?: AbortSignal;
 }
 
@@ -91,10 +91,12 @@ export async function* feedPages<T>(
     return page;
   };
   // The program may close the client in the body of its loop, so `close` does not wait for the loop.
-  const untrack = track(() => {
+  const end = (): void => {
     stop.abort();
-    queueMicrotask(() => untrack());
-  });
+    queueMicrotask(() => untrack?.());
+  };
+  // Without `follow`, only the end of the log ends the loop quietly, because the program takes it for having read everything.
+  const untrack = follow ? track(end) : undefined;
   try {
     let last: string | null = null;
     for (let next = request(from ?? 'earliest', 0); ;) {
@@ -104,15 +106,14 @@ export async function* feedPages<T>(
       const ahead = caughtUp ? null : request(cursor, 0);
       ahead?.catch(() => undefined);
       if (cursor !== last || caughtUp !== follow) yield { entries, cursor, caughtUp };
-      if (stopped.aborted || (caughtUp && !follow)) return;
+      if (follow ? stopped.aborted : caughtUp) return;
       last = caughtUp ? cursor : null;
       next = ahead ?? request(cursor, waitMillis);
     }
   } catch (error) {
-    if (!(stopped.aborted && (isLaneError(error, 'aborted') || isLaneError(error, 'closed')))) throw error;
+    if (!(follow && stopped.aborted && (isLaneError(error, 'aborted') || isLaneError(error, 'closed')))) throw error;
   } finally {
-    stop.abort();
-    untrack();
+    end();
   }
 }
 

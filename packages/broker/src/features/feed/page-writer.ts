@@ -8,8 +8,9 @@ import { recordFilter } from '../../runtime/reads/record-filter.ts';
 import { headersOf, messageIdOf } from '../../runtime/reads/record-view.ts';
 import { writeFetchedRecord } from '../fetch/fetch-json.ts';
 import { offsetReads } from '../fetch/offset-reads.ts';
+import { countBefore } from './earliest-blocks.ts';
 import type { FeedRequest } from './views.ts';
-import { countBefore, type Window } from './windows.ts';
+import type { Window } from './windows.ts';
 
 const idIs = literal(',"id":"');
 const positionIs = literal('","kind":"push","position":');
@@ -56,17 +57,18 @@ export class PageWriter {
   async add({ bytes, view, stamps, starts }: Window, fromUs: number, endUs: number): Promise<number> {
     const { maxRecords, maxBytes } = this.#request;
     const block = this.#block;
+    const pidAt = (start: number): number => (start < 0 ? 0 : block.open(bytes, view, start).pid);
     for (let next = countBefore(stamps, fromUs); next < stamps.length && stamps[next] < endUs;) {
       const stampUs = stamps[next];
       if (this.isFull) return stampUs;
       const first = next;
       while (stamps[next] === stampUs) next++;
       // Segments and packs order the blocks of a position differently.
-      if (next - first > 1)
-        starts.subarray(first, next).sort((a, b) => block.open(bytes, view, a).pid - block.open(bytes, view, b).pid);
+      if (next - first > 1) starts.subarray(first, next).sort((a, b) => pidAt(a) - pidAt(b));
       const count = this.#count;
       const { length } = this.#writer;
       for (let row = first; row < next; row++) {
+        if (starts[row] < 0) continue;
         block.open(bytes, view, starts[row]);
         if (block.hasLinks) await this.#writeLinks(block);
         else this.#writeBlock(block, 0, block.count);

@@ -113,11 +113,6 @@ export class WaveMemory {
 
 const noBytes = new Uint8Array(0);
 
-/** Dense ranges also need room for the bytes between their blocks. */
-function roomFor(blocks: readonly WaveBlock[]): number {
-  return Math.ceil(blocks.reduce((sum, { length }) => sum + length, 0) / waveLimits.denseShare);
-}
-
 export class BlockWaves {
   /** Holds the blocks of the current wave. */
   bytes: Uint8Array = noBytes;
@@ -151,7 +146,10 @@ export class BlockWaves {
   async read(targets: readonly WaveTarget[], from: number, bytesWanted: number, payloadShare: number): Promise<void> {
     this.release();
     const blocks = await this.#plan(targets, from, bytesWanted / payloadShare, payloadShare);
-    const bytes = roomFor(blocks);
+    let bytes = 0;
+    for (const block of blocks) bytes += block.length;
+    // Dense ranges also need room for the bytes between their blocks.
+    bytes = Math.ceil(bytes / waveLimits.denseShare);
     if (this.#takesShare) {
       await this.#memory.room.take(bytes);
       this.#taken = bytes;
@@ -164,18 +162,12 @@ export class BlockWaves {
     await this.#load(blocks);
   }
 
-  /** Reads blocks whose places are known into new memory, which then belongs to the caller. */
-  async readAll(blocks: readonly WaveBlock[]): Promise<Uint8Array> {
-    const bytes = roomFor(blocks);
-    await this.#memory.room.take(bytes);
-    try {
-      this.bytes = new Uint8Array(bytes);
-      this.view = new DataView(this.bytes.buffer);
-      await this.#load(blocks);
-      return this.bytes;
-    } finally {
-      this.#memory.room.give(bytes);
-    }
+  /** Reads blocks whose places are known into the caller's memory, and resolves with the bytes that they take. */
+  async readInto(target: Uint8Array, blocks: readonly WaveBlock[]): Promise<number> {
+    this.bytes = target;
+    this.view = new DataView(target.buffer, target.byteOffset);
+    await this.#load(blocks);
+    return blocks.reduce((end, { at, length, state }) => (state === 'gone' ? end : Math.max(end, at + length)), 0);
   }
 
   /** True while the wave holds unused blocks of targets behind `index`. */
