@@ -30,7 +30,10 @@ export const pendingTimers: BenchCase = {
     const firing = Math.ceil(count / 5);
     const connections = options.connections ?? 4;
     const payload = Buffer.from(JSON.stringify('x'.repeat(options.payloadBytes - 2))).toString('base64');
-    const broker = await BenchBroker.start(options);
+    const broker = await BenchBroker.start({
+      ...options,
+      brokerArgs: ['--tail-bytes', '32MiB', ...options.brokerArgs],
+    });
     const schedule = async (name: string, timers: number, dueAt: number): Promise<void> => {
       let next = 0;
       const sender = async (): Promise<void> => {

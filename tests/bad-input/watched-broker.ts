@@ -59,7 +59,9 @@ export async function underWatch(
   const nodeArgs = [...(settings.nodeArgs ?? []), '--max-semi-space-size=16'];
   // Packing takes memory of its own, and would begin within the measurement only on a slow machine.
   using background = new BackgroundWork('packing');
-  await serving(slow ? { ...settings, nodeArgs, background } : { ...settings, isPooled: true }, async (broker) => {
+  // So does the broker with its cache of new messages.
+  const env = { LANEMQ_TAIL_BYTES: '32MiB', ...settings.env };
+  await serving(slow ? { ...settings, nodeArgs, env, background } : { ...settings, isPooled: true }, async (broker) => {
     using good = new GoodClient(broker);
     for (let i = 0; i < warmUpRounds; i++) await good.round();
     const beforeBytes = await broker.residentBytes();

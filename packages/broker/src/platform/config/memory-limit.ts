@@ -65,7 +65,10 @@ export function detectMemoryLimit(): number {
   return Math.min(totalmem(), process.constrainedMemory() || totalmem(), ofData);
 }
 
-/** Defaults of the buffer options under a memory limit. None is above the default in the option table. */
+/** A machine with more memory has it for the page cache as well. */
+const tailBytesMax = 1024 * miB;
+
+/** Defaults of the buffer options under a memory limit. None is above the default in the option table, except for the cache of new messages. */
 export function bufferDefaults(limitBytes: number, shards: number): readonly (readonly [OptionName, number])[] {
   const divisors = [
     ['maxBodyBytes', 8],
@@ -77,7 +80,10 @@ export function bufferDefaults(limitBytes: number, shards: number): readonly (re
   ] as const;
   return divisors.map(([name, divisor]) => [
     name,
-    Math.min(optionTable[name].default, Math.max(1, Math.floor(limitBytes / divisor / miB)) * miB),
+    Math.min(
+      name === 'tailBytes' && Number.isFinite(limitBytes) ? tailBytesMax : optionTable[name].default,
+      Math.max(1, Math.floor(limitBytes / divisor / miB)) * miB,
+    ),
   ]);
 }
 

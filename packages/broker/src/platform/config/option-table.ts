@@ -634,7 +634,7 @@ export const optionTable = {
     meaning:
       'Memory budget; 0 = the limit of the container or machine. Growth that would not fit is refused with ' +
       'memory_pressure. A low limit also lowers the defaults of --max-body-bytes, --admission-bytes, ' +
-      '--answer-bytes, --ephemeral-bytes, --tail-bytes and --cold-bytes.',
+      '--answer-bytes, --ephemeral-bytes and --cold-bytes. That of --tail-bytes follows it.',
   },
   maxBodyBytes: {
     kind: 'bytes',
@@ -998,7 +998,9 @@ export const optionTable = {
     default: 32 * miB,
     min: miB,
     max: 64 * giB,
-    meaning: 'Cache for the newest messages, which serves caught-up consumers without disk reads.',
+    meaning:
+      'Cache for the newest messages, which serves consumers and entities without disk reads. Unless set, 1/32 of ' +
+      'the memory limit, divided among shards, and at most 1 GiB.',
   },
   coldBytes: {
     kind: 'bytes',

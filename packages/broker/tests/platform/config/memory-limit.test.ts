@@ -11,10 +11,12 @@ function budgets(detectedMiB: number, ...args: string[]): number[] {
   return [admissionBytes, answerBytes, tailBytes].map((bytes) => bytes / miB);
 }
 
-it('lowers default budgets under a low memory limit, and never raises them', () => {
+it('lowers default budgets under a low memory limit, and raises only the cache of new messages', () => {
   assert.deepEqual(budgets(512), [32, 32, 16]);
   assert.deepEqual(budgets(512, '--shards', '4'), [32, 32, 4]);
-  assert.deepEqual(budgets(65_536), [256, 256, 32]);
+  assert.deepEqual(budgets(16_384), [256, 256, 512]);
+  assert.deepEqual(budgets(16_384, '--shards', '4'), [256, 256, 128]);
+  assert.deepEqual(budgets(65_536), [256, 256, 1024]);
 });
 
 it('prefers options to what it detects', () => {
