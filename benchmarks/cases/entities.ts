@@ -1,4 +1,4 @@
-/** Event sourcing: a command reads its entity, and appends one event at the expected offset. The systems take turns. */
+/** Event sourcing: a command has its entity's state in a cache or reads it, and appends one event at the expected offset. The systems take turns. */
 import { LaneClient } from '@lanemq/client';
 import { type BenchOptions, chosen } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
@@ -41,19 +41,20 @@ class Workload {
 
   /** The events of an entity are written at different times, as in a real history. */
   async fill(): Promise<void> {
-    const versions: number[] = [];
-    const append = async (index: number): Promise<void> => {
-      versions[index] = await this.store.append(`order-${index}`, versions[index] ?? 0, this.#event(index));
-    };
-    for (let event = 0; event < eventsPerEntity; event++) await rateOf(this.#entities, 256, append);
+    for (let event = 0; event < eventsPerEntity; event++)
+      await rateOf(this.#entities, 256, (index) =>
+        this.store.execute(`order-${index}`, this.#event(index), event, true),
+      );
   }
 
-  run(commands: number, inFlight: number): Promise<number> {
-    return rateOf(commands, inFlight, async (index) => {
+  async loadAll(): Promise<void> {
+    await rateOf(this.#entities, 64, (index) => this.store.load(`order-${index}`));
+  }
+
+  run(commands: number, inFlight: number, isCached = false): Promise<number> {
+    return rateOf(commands, inFlight, (index) => {
       const entity = `order-${(this.#commands++ * 7919) % this.#entities}`;
-      const { events, version } = await this.store.read(entity);
-      if (events.length < eventsPerEntity) throw new Error(`${entity} has only ${events.length} events`);
-      await this.store.append(entity, version, this.#event(index));
+      return this.store.execute(entity, this.#event(index), eventsPerEntity, isCached);
     });
   }
 
@@ -70,17 +71,26 @@ async function commands(options: BenchOptions): Promise<Row[]> {
       workloads.set(name, new Workload(await eventStores[name](options), options));
       await workloads.get(name)?.fill();
     }
-    for (const [inFlight, count] of [
-      [64, options.messages ?? 8000],
-      [1, (options.messages ?? 8000) / 4],
-    ]) {
+    for (const [isCached, inFlight] of [
+      [false, 64],
+      [false, 1],
+      [true, 64],
+      [true, 1],
+    ] as const) {
+      const count = (options.messages ?? 8000) / (inFlight === 1 ? 4 : 1);
+      if (isCached) for (const workload of workloads.values()) await workload.loadAll();
       const rates = new Map(Array.from(workloads.keys(), (name) => [name, [] as number[]]));
       // The first round warms up.
       for (let round = 0; round <= rounds; round++)
-        for (const [name, workload] of workloads) rates.get(name)?.push(await workload.run(count, inFlight));
+        for (const [name, workload] of workloads) rates.get(name)?.push(await workload.run(count, inFlight, isCached));
       const medians = Object.fromEntries(Array.from(rates, ([name, each]) => [name, median(each.slice(1))]));
       const { LaneMQ, ...peers } = medians;
-      table.push({ 'in flight': inFlight, ...medians, '× faster peer': LaneMQ / Math.max(...Object.values(peers)) });
+      table.push({
+        entity: isCached ? 'cached' : 'read',
+        'in flight': inFlight,
+        ...medians,
+        '× faster peer': LaneMQ / Math.max(...Object.values(peers)),
+      });
     }
   } finally {
     for (const { store } of workloads.values()) await store.end();
@@ -94,6 +104,7 @@ async function reads(options: BenchOptions): Promise<Record<string, number>> {
   const connect = (): LaneClient => new LaneClient({ url: broker.url });
   try {
     let client = connect();
+    await client.queue('orders').configure({ kind: 'history' });
     const fresh = new Workload(laneMqStore(client), options);
     await fresh.fill();
     const batch = Array.from({ length: 1000 }, () => ({ value: JSON.parse(orderText(options.payloadBytes)) }));
@@ -129,7 +140,7 @@ export const entities: BenchCase = {
   async run(options) {
     return {
       name: 'entities',
-      question: 'commands per second that read an entity and append at the expected offset (medians)',
+      question: 'commands per second that append to a cached or a read entity at the expected offset (medians)',
       shape: {
         entities: options.partitions ?? 20_000,
         events: eventsPerEntity,

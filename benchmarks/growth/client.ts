@@ -139,6 +139,16 @@ export const clientWorkloads: readonly Workload[] = [
     }),
   ),
   linear(
+    'Entities.load Entities.execute',
+    'one entity of n events, and n commands',
+    200,
+    stored('deep', async ({ queue, n }) => {
+      const entities = queue.entities({ initial: 0, evolve: (count) => count + 1 });
+      await entities.load('p');
+      await Promise.all(Array.from({ length: n }, (_, i) => entities.execute(`e${i}`, () => [i])));
+    }),
+  ),
+  linear(
     'QueueCalls.follow',
     'one partition',
     2000,

@@ -264,6 +264,16 @@ async def _reads(data: Data) -> Steps:
     yield
 
 
+@workload("Client.entities Entities.load Entities.execute", "one entity of n events, and n commands", 100)
+async def _entities(data: Data) -> Steps:
+    await data.messages("deep")
+    yield
+    entities = data.client.entities(data.name, initial=0, evolve=lambda count, _: count + 1)
+    await entities.aload("deep")
+    await asyncio.gather(*(entities.aexecute(f"e{n}", lambda _: [1]) for n in data.all))
+    yield
+
+
 @workload("Client.push Client.put Client.get Client.incr Client.delete", "n at once", 100)
 async def _keys(data: Data) -> Steps:
     async def use(key: str) -> None:

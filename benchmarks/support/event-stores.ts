@@ -1,4 +1,4 @@
-/** Three event stores with the same two calls. Each syncs every write, and returns parsed events. */
+/** Three event stores with the same calls. Each syncs every write, and returns parsed events. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LaneClient } from '@lanemq/client';
@@ -11,6 +11,45 @@ import { BenchBroker } from './bench-broker.ts';
 import { NatsServers } from './nats-servers.ts';
 
 export interface EventStore {
+  /** Appends an event to an entity that has at least `eventsMin`. Without `isCached`, it reads all of those first. */
+  execute(entity: string, event: object, eventsMin: number, isCached: boolean): Promise<unknown>;
+  /** Brings the entity's cached state up to date. */
+  load(entity: string): Promise<unknown>;
+  end(): Promise<void>;
+}
+
+interface Order {
+  readonly events: number;
+}
+
+const initial: Order = { events: 0 };
+const evolve = ({ events }: Order, _event: unknown): Order => ({ events: events + 1 });
+
+function decide({ events }: Order, event: object, eventsMin: number): object[] {
+  if (events < eventsMin) throw new Error(`an entity has only ${events} events`);
+  return [event];
+}
+
+export function laneMqStore(client: LaneClient, end = async (): Promise<void> => {}): EventStore {
+  const [cached, uncached] = [Number.MAX_SAFE_INTEGER, 0].map((cacheSize) =>
+    client.queue('orders').entities({ initial, evolve, cacheSize }),
+  );
+  return {
+    execute: (entity, event, eventsMin, isCached) =>
+      (isCached ? cached : uncached).execute(entity, (order) => decide(order, event, eventsMin)),
+    load: (entity) => cached.load(entity),
+    end: () => client.close().then(end),
+  };
+}
+
+async function laneMq(options: BenchOptions): Promise<EventStore> {
+  const broker = await BenchBroker.start(options);
+  const client = new LaneClient({ url: broker.url });
+  await client.queue('orders').configure({ kind: 'history' });
+  return laneMqStore(client, () => broker.end());
+}
+
+interface Streams {
   /** `version` is what the next append must expect. */
   read(entity: string): Promise<{ readonly events: readonly unknown[]; readonly version: number }>;
   /** Returns the new version. Throws if the entity has another one than `version`. */
@@ -18,32 +57,31 @@ export interface EventStore {
   end(): Promise<void>;
 }
 
-export function laneMqStore(client: LaneClient, end = async (): Promise<void> => {}): EventStore {
-  const orders = client.queue('orders');
+/** Gives a peer the cache that `entities` has: a command on a cached state is one conditional append. */
+function withStates({ read, append, end }: Streams): EventStore {
+  const cache = new Map<string, { readonly state: Order; readonly version: number }>();
+  const rebuild = async (entity: string) => {
+    const { events, version } = await read(entity);
+    return { state: events.reduce(evolve, initial), version };
+  };
   return {
-    async read(entity) {
-      const { records = [], nextOffset = 0 } = (await orders.fetch(entity)).get(entity) ?? {};
-      return { events: records, version: nextOffset };
+    async execute(entity, event, eventsMin, isCached) {
+      const known = eventsMin === 0 ? { state: initial, version: 0 } : isCached && cache.get(entity);
+      const { state, version } = known || (await rebuild(entity));
+      const next = await append(entity, version, decide(state, event, eventsMin)[0]);
+      if (isCached) cache.set(entity, { state: evolve(state, event), version: next });
     },
-    async append(partition, expectedOffset, event) {
-      await orders.push(event, { partition, expectedOffset });
-      return expectedOffset + 1;
-    },
-    end: () => client.close().then(end),
+    load: async (entity) => cache.set(entity, await rebuild(entity)),
+    end,
   };
 }
 
-async function laneMq(options: BenchOptions): Promise<EventStore> {
-  const broker = await BenchBroker.start(options);
-  return laneMqStore(new LaneClient({ url: broker.url }), () => broker.end());
-}
-
 async function postgres({ connections }: BenchOptions): Promise<EventStore> {
-  const server = await Postgres.start();
+  const server = await Postgres.start(['fsync=on', 'synchronous_commit=on']);
   const pool = new pg.Pool({ connectionString: server.url(), max: connections ?? 32, idleTimeoutMillis: 0 });
   await pool.query('create table events (stream text, version int, data json not null, primary key (stream, version))');
   const select = 'select version, data from events where stream = $1 order by version';
-  return {
+  return withStates({
     async read(entity) {
       const { rows } = await pool.query({ name: 'read', text: select, values: [entity] });
       return { events: rows, version: rows.length };
@@ -57,7 +95,7 @@ async function postgres({ connections }: BenchOptions): Promise<EventStore> {
       return version + 1;
     },
     end: () => pool.end().then(() => server.dispose()),
-  };
+  });
 }
 
 /** One replica and a subject per entity. A batched direct get reads a subject with one request, and needs no consumer. */
@@ -68,7 +106,7 @@ async function jetStream({ folder }: BenchOptions): Promise<EventStore> {
   const manager = await jetstreamManager(connection);
   await manager.streams.add({ name: 'orders', subjects: ['orders.*'], allow_direct: true });
   const client = jetstream(connection);
-  return {
+  return withStates({
     async read(entity) {
       const events: unknown[] = [];
       let version = 0;
@@ -92,7 +130,7 @@ async function jetStream({ folder }: BenchOptions): Promise<EventStore> {
       await server.end();
       await rm(own, { recursive: true });
     },
-  };
+  });
 }
 
 export const eventStores: Readonly<Record<string, (options: BenchOptions) => Promise<EventStore>>> = {

@@ -1,7 +1,7 @@
 /** The wallets on the command line. `balances` needs `DATABASE_URL`. */
 import pg from 'pg';
 import { catchUp, schema } from './projection.ts';
-import { book, client, erase, load, open } from './wallets.ts';
+import { book, client, erase, load, open, wallets } from './wallets.ts';
 
 async function printBalances(): Promise<void> {
   const db = new pg.Client(process.env['DATABASE_URL']);
@@ -18,9 +18,9 @@ async function printBalances(): Promise<void> {
 
 const [command, id, ...values] = process.argv.slice(2);
 try {
+  await wallets.configure({ kind: 'history' });
   if (command === 'open' && values.length === 1) await open(id, values[0]);
   else if (command === 'book' && values.every((cents) => /^-?\d{1,15}$/.test(cents))) {
-    // All amounts are booked at once, so their commands conflict.
     const outcomes = await Promise.allSettled(values.map((cents) => book(id, Number(cents))));
     for (const outcome of outcomes) if (outcome.status === 'rejected') console.log(outcome.reason.message);
     console.log(`${id} has ${(await load(id)).wallet?.cents ?? 0} cents`);

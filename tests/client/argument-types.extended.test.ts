@@ -44,6 +44,7 @@ const receivers = {
   CallbackOperation: (lane) => lane.queue('q').create().onError(String),
   ConsumeOperation: (lane) => lane.queue('q').limit(0).consume(String),
   DeadLetterQueue: (lane) => lane.queue('q').dlq(),
+  Entities: (lane) => lane.queue('q').entities({ initial: 0, evolve: String }),
   Ephemeral: (lane) => lane.ephemeral,
   JobCalls: (lane) => lane.jobs,
   KeyValue: (lane) => lane.kv,
@@ -239,7 +240,7 @@ test('every option changes the request, or is refused or warned of', async () =>
   );
   const expected = [
     // These take effect in a later request than the first, which is refused here.
-    /\.(buffer|keepResults):|^QueueV1\.(ensure|consume):|^Stream\.run:|fetch: options\.once/,
+    /\.(buffer|keepResults):|^QueueV1\.(ensure|consume):|^Stream\.run:|fetch: options\.once|^Entities\.execute:/,
     // The samples name another partition than the one that is fetched.
     /fetch: options\.(offsets|after)/,
     // Only a retry has a delivery to count.

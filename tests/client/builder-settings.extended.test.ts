@@ -89,6 +89,7 @@ const calls = {
   // These two name their partition themselves, and need no group.
   fetch: [(q) => q.fetch('p'), [...notScope, 'partition', 'group']],
   follow: [(q) => q.follow('p').next(), [...notScope, 'partition', 'group']],
+  entities: [(q) => q.entities({ initial: 0, evolve: Math.max }).load('p'), [...but(notScope, 'buffer'), 'group']],
   fetchOffsets: [(q) => q.fetchOffsets([{ timestamp: 0 }]), [...notScope, 'group']],
   changedSince: [(q) => q.changedSince(), [...notScope, 'group']],
   dlq: [(q) => q.dlq().get(), but(notScope, 'limit')],

@@ -1,6 +1,7 @@
 /** A cluster keeps the data format of the latest release until all members are upgraded. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { LaneClient } from '@lanemq/client';
 import { brokerMain } from '../support/broker-process.ts';
 import { eventually } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
@@ -44,12 +45,16 @@ test('a member of the release follows what would raise the format', { skip: with
   const filterExactly = () => client.request('POST', '/api/v1/configure', { json });
   const { status, bytes } = await filterExactly();
   assert.match(`${status} ${bytes}`, /^503 .*once all brokers are upgraded/);
+  const history = await client.request('POST', '/api/v1/configure', { json: { queue: 'h', kind: 'history' } });
+  assert.equal(history.status, 503);
 
   await cluster.handOver(upgraded);
   await cluster.owner([old]);
   assert.equal((await old.operator.pop('q', { group: 'g', partitions: 1 })).length, 1);
   assert.match(await send(old.operator, 'GET resources/queues/q'), /"partitionsTotal":2\b/);
   assert.match(await send(old.operator, 'GET dlq?queue=reader'), /lanemq:encrypted:x/);
+  await using sdk = new LaneClient({ url: upgraded.url, logger: null });
+  await assert.rejects(sdk.queue('h').configure({ kind: 'history' }), /all brokers to be upgraded/);
 
   old.main = brokerMain;
   await old.restart();
@@ -62,6 +67,17 @@ test('a member of the release follows what would raise the format', { skip: with
   assert.ok(await isTraced('erased'));
   assert.equal((await erase('/partitions/erased')).status, 200);
   assert.deepEqual([await isTraced('erased'), await isTraced('p')], [false, true]);
+
+  // One of the two members forwards the conditions of a cached state.
+  for (const { url } of [old, upgraded]) {
+    await using own = new LaneClient({ url, logger: null });
+    const queue = own.queue<number>('h');
+    await queue.configure({ kind: 'history' });
+    const sums = queue.entities({ initial: 0, evolve: (sum, n) => sum + n });
+    const { nextOffset } = await sums.execute('a', () => [5]);
+    await queue.partition('a').truncate({ before: nextOffset });
+    assert.equal((await sums.execute('a', () => [1])).state, 1);
+  }
 });
 
 test('a leader of the release honours what an upgraded one has accepted', { skip: withoutNats }, async (t) => {

@@ -31,7 +31,6 @@ it('prints what the guide shows, and its projection stays right after a restore'
   const [script, shown] = ['sh', 'text'].map((kind) => new RegExp(`^\`\`\`${kind}\n(.*?)^\`\`\``, 'ms').exec(guide)[1]);
   assert.equal((await exec('sh', ['-eu', '-c', script], options())).stdout, shown);
 
-  // These pass a snapshot.
   assert.equal(await wallets('book', 'w2', ...Array(55).fill('2')), 'w2 has 110 cents\n');
   await lanemq('backup', '--data', broker.dataFolder, '--to', join(folder, 'backup'));
   await wallets('book', 'w2', '1000');

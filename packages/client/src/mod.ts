@@ -242,6 +242,14 @@ export type { ConsumeV1Options, MessageV1, MessageV1Handler } from './queue-v1/q
 export type { EnqueueItem } from './queue-v1/queue-v1-enqueue.ts';
 export { AccountCalls } from './queues/account-calls.ts';
 export {
+  type Decide,
+  Entities,
+  type EntitiesOptions,
+  type ExecutedCommand,
+  type ExecuteOptions,
+  type LoadedEntity,
+} from './queues/entities.ts';
+export {
   Ephemeral,
   type EphemeralAckable,
   type EphemeralAckOptions,

@@ -23,6 +23,8 @@ export interface PartitionTruncationBody {
   readonly before: number;
   /** Truncates even if a group has not passed those records, or other queues read this one or link to it. */
   readonly force?: boolean;
+  /** Erases nothing, but creates the partition with `before` as its first offset. One that exists stays as it is. */
+  readonly create?: boolean;
 }
 
 /** What a truncation removed. */

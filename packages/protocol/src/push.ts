@@ -35,6 +35,10 @@ export interface PushBody {
 export interface ConditionalMessage extends NewMessage {
   /** The offset that the message must get: 0 in a new partition. Otherwise nothing is stored. */
   readonly expectedOffset?: number | null;
+  /** With `expectedOffset`: the partition's oldest retained offset must be this, so that a truncation is a conflict. */
+  readonly expectedLogStartOffset?: number | null;
+  /** With `expectedOffset`: the partition's last record must have this `ts`, so that a restore or a deletion is a conflict. */
+  readonly expectedTs?: string | null;
 }
 
 /** The body of a push with conditions. Its list has another name, so that a broker which would ignore them refuses it. */
@@ -65,6 +69,8 @@ export interface PushResult {
   readonly nextOffset?: number;
   /** Absent when the item was not stored. */
   readonly offset?: number;
+  /** For an item with `expectedLogStartOffset`: the `ts` of its record. */
+  readonly ts?: string;
   /** ISO delivery time of a newly stored, delayed message; otherwise absent. */
   readonly dueAt?: string;
 }

@@ -260,6 +260,14 @@ export const queueOptionTable = {
     max: Number.MAX_SAFE_INTEGER,
     meaning: 'Maximum backlog per account in messages; 0 = no limit.',
   },
+  kind: {
+    type: 'text',
+    default: 'queue',
+    choices: ['queue', 'history'],
+    meaning:
+      'A history is a system of record. It refuses retention, expiry, delays, timers, cancelling, tasks, links and ' +
+      'the deletion of partitions, and stays a history until it is deleted.',
+  },
 } as const satisfies Record<string, QueueOptionFacts>;
 
 /** Options that need `accountSeparator`. The settings of an account override them. */
@@ -281,6 +289,7 @@ export const sparseQueueOptions = [
   'forgetAfterSeconds',
   'accountSeparator',
   ...accountLimitOptions,
+  'kind',
 ] as const;
 
 export type QueueOptionName = keyof typeof queueOptionTable;

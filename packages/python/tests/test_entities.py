@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from servers import ROOT, Broker, beside, until
 
-from lanemq import Client, DeadLetter, LaneError, Namespace, Push
+from lanemq import Client, DeadLetter, Entity, LaneError, Namespace, Push
 from lanemq._client.leases import Lease
 
 SCENARIOS = json.loads((ROOT / "tests/entities/scenarios.json").read_text())
@@ -280,3 +280,74 @@ def test_a_condition_is_refused_where_it_could_not_hold(lanemq):
         with pytest.raises(ValueError, match="non-negative integer"):
             client.push("q", 1, expected_offset=offset)
     assert client.changed_since("q").partitions == []
+
+
+def event_lists(client, **options):
+    """Its `evolve` changes the state that it gets."""
+    return client.entities("q", initial=[], evolve=lambda events, event: events.append(event) or events, **options)
+
+
+def test_a_cached_command_takes_one_request_and_a_stale_one_decides_again(lanemq, monkeypatch):
+    client = Client()
+    client.configure("q", kind="history")
+    mine, other = event_lists(client, cache_size=1), event_lists(Client())
+    mine.execute("a", lambda _: [0]).state.append("changed by the caller")
+    paths, send = [], client._transport.send
+    monkeypatch.setattr(client._transport, "send", lambda request: paths.append(request.path) or send(request))
+    assert mine.execute("a", lambda events: [len(events), (2,)]) == Entity([0, 1, [2]], 3)
+    assert paths == ["/api/v1/push"]
+    other.execute("a", lambda _: [3])
+    assert asyncio.run(mine.aexecute("a", lambda events: [len(events)])).state == [0, 1, [2], 3, 4]
+    mine.load("b")
+    assert list(mine._cache) == ["b"]
+    with pytest.raises(LaneError, match="is a history"):
+        client.push("q", 1, delay=60)
+
+
+def test_a_refusal_is_checked_against_the_stored_events(lanemq):
+    mine, other = event_lists(Client()), event_lists(Client())
+    mine.load("a")
+    other.execute("a", lambda _: ["opened"])
+    assert mine.execute("a", lambda events: [events[0]]).next_offset == 2
+    other.execute("a", lambda _: ["closed"])
+    assert mine.execute("a", lambda events: ["seen"] if "closed" in events else None).next_offset == 4
+    with pytest.raises(IndexError):
+        mine.execute("a", lambda events: [events[9]], key="new")
+    with pytest.raises(TypeError, match="a list of events"):
+        mine.execute("a", lambda _: {"type": "opened"})
+
+
+def test_a_repeated_command_is_a_duplicate_whatever_it_decides(lanemq):
+    entities = event_lists(Client())
+    assert entities.execute("a", lambda _: [1, 2], key="command") == Entity([1, 2], 2)
+    for decide in (lambda _: [3, 4], lambda _: [], lambda events: [events[9]]):
+        assert entities.execute("a", decide, key="command") == Entity([1, 2], 2, is_duplicate=True)
+
+
+@pytest.mark.parametrize("is_command", [True, False])
+def test_no_state_outlives_a_truncation_or_a_deletion(lanemq, is_command):
+    client = Client()
+    entities = event_lists(client)
+
+    def current():
+        if is_command:
+            return entities.execute("a", lambda events: [len(events)]).state[:-1]
+        return entities.load("a").state
+
+    entities.execute("a", lambda _: ["old", "kept"])
+    client.truncate("q", "a", before=1)
+    assert current() == ["kept"]
+    count = entities.load("a").next_offset
+    client.request("DELETE", "/api/v1/resources/queues/q")
+    client.push_many([Push("q", "new", partition="a") for _ in range(count)])
+    client.truncate("q", "a", before=1)
+    assert current() == ["new"] * (count - 1)
+
+
+def test_a_state_that_a_copy_would_change_is_not_cached(lanemq):
+    missing, closed = object(), object()
+    with pytest.raises(TypeError, match="pass a function"):
+        Client().entities("q", initial=missing, evolve=max)
+    entities = Client().entities("q", initial=lambda: missing, evolve=lambda *_: closed)
+    entities.execute("a", lambda state: ["closed"] if state is missing else [])
+    assert entities.load("a").state is closed

@@ -96,7 +96,7 @@ USES = {
     Queue.configure_account: lambda app, call: call(app.queue("x")),
     Task.using: lambda app, call: call(app.queue("x").task(lambda: None)).enqueue(),
 }
-del USES[Client.consume], USES[Client.follow], USES[Transaction.ack]
+del USES[Client.consume], USES[Client.entities], USES[Client.follow], USES[Transaction.ack]
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ def test_each_option_that_acts_in_the_process_is_used_by_a_test():
     used |= {
         key.value for node in nodes if isinstance(node, ast.Dict) for key in node.keys if isinstance(key, ast.Constant)
     }
-    functions = [Worker, TLS, Client.consume, Client.follow, Transaction.ack, LaneMQ.drain]
+    functions = [Worker, TLS, Client.consume, Client.entities, Client.follow, Transaction.ack, LaneMQ.drain]
     options = {name for each in functions for name in parameters(each, optional=True)}
     assert {*options, *ClientOptions.__annotations__, *TaskOptions.__annotations__} - used == set()
 

@@ -27,6 +27,7 @@ const comma = 44;
 const queuedAt = literal(',"status":"queued","offset":');
 const duplicateOf = literal(',"status":"duplicate","offset":');
 const dueAtIs = asciiBytes(',"dueAt":"');
+const tsIs = asciiBytes(',"ts":"');
 const conflictAt = literal(',"status":"conflict","nextOffset":');
 const failed = asciiBytes(',"status":"error"');
 const notPushable = asciiBytes(
@@ -112,6 +113,11 @@ export function writePushAnswer(
         status === itemStatus.queued ? queuedAt : status === itemStatus.duplicate ? duplicateOf : conflictAt,
       );
       writer.integer(offsets[i]);
+      if (status !== itemStatus.conflict && (items.expectedLogStarts?.[i] ?? -1) >= 0) {
+        writer.raw(tsIs);
+        writer.text(times.text(outcome.stamps[i]));
+        writer.byte(quote);
+      }
       if (dues !== null && dues[i] > 0) {
         writer.raw(dueAtIs);
         writer.text(times.text(dues[i]));

@@ -49,6 +49,8 @@ const pushFields = [
   'dueAt',
   'headers',
   'expectedOffset',
+  'expectedLogStartOffset',
+  'expectedTs',
 ] as const satisfies readonly (keyof ConditionalMessage)[];
 /** Queen MQ's clients may send these. A transaction keeps `traceId`, and the broker sets `producerSub` itself. */
 const extras = ['traceId', 'producerSub'];
@@ -65,6 +67,8 @@ const property = {
   dueAt: 5,
   headers: 6,
   expectedOffset: 7,
+  expectedLogStartOffset: 8,
+  expectedTs: 9,
 } as const;
 
 /** The values in which the items of a batch usually differ. */
@@ -97,6 +101,8 @@ export class PushScan {
   private due: Float64Array | null = null;
   /** As in PushItems; null until an item has one. */
   private expectedOffsets: Float64Array | null = null;
+  private expectedLogStarts: Float64Array | null = null;
+  private expectedTimes: Float64Array | null = null;
   /** The items that are read next may have an `expectedOffset`. */
   allowsConditions = false;
   /** Only the items of a transaction keep their traceId. */
@@ -138,6 +144,8 @@ export class PushScan {
     this.checker = null;
     this.due = null;
     this.expectedOffsets = null;
+    this.expectedLogStarts = null;
+    this.expectedTimes = null;
     this.keepsTraceIds = false;
     this.traceIds = null;
     this.ignoresMaxSize = false;
@@ -179,6 +187,8 @@ export class PushScan {
       hashes: new Uint32Array(count * pushHash.stride),
       due: this.due && withRoom(this.due, count),
       ...(this.expectedOffsets && { expectedOffsets: withRoom(this.expectedOffsets, count) }),
+      ...(this.expectedLogStarts && { expectedLogStarts: withRoom(this.expectedLogStarts, count) }),
+      ...(this.expectedTimes && { expectedTimes: withRoom(this.expectedTimes, count) }),
       ...(this.expectedOffsets && this.isRequired && { isAtomic: true }),
       subject: null,
       isOwnPush: true,
@@ -358,7 +368,9 @@ export class PushScan {
           headersEnd = p;
           break;
         case property.expectedOffset:
-          p = this.expectedOffset(at, p);
+        case property.expectedLogStartOffset:
+        case property.expectedTs:
+          p = this.condition(at, pushFields[name], p);
           break;
         default:
           names.admit(scanner, nameAt, p);
@@ -387,6 +399,11 @@ export class PushScan {
     } else if (idEnd - idStart > limits.transactionIdBytesMax) {
       this.refuse(at, `has a "transactionId" of more than ${limits.transactionIdBytesMax} bytes`);
     }
+    if (
+      (this.isNoted(this.expectedLogStarts) || this.isNoted(this.expectedTimes)) &&
+      !this.isNoted(this.expectedOffsets)
+    )
+      this.refuse(at, 'has a condition that needs an "expectedOffset"');
     if (delayAt >= 0 && dueAt >= 0) this.refuse(at, 'has both "delayMs" and "dueAt": send one of them');
     else if (delayAt >= 0) this.noteDue(this.delayOf(at, textOf(bytes, delayAt, delayEnd)));
     else if (dueAt >= 0) this.noteDue(this.timeOf(at, textOf(bytes, dueAt, dueEnd)));
@@ -410,7 +427,7 @@ export class PushScan {
   }
 
   /** Reads the value at `valueAt`, for the item at `at`. Returns the position after it. */
-  private expectedOffset(at: number, valueAt: number): number {
+  private condition(at: number, name: string, valueAt: number): number {
     const after = this.scanner.value(valueAt, itemDepth);
     const text = textOf(this.scanner.bytes, valueAt, after);
     if (text === 'null') return after;
@@ -419,10 +436,15 @@ export class PushScan {
       const place = this.keepsTraceIds
         ? 'an operation of the type "append"'
         : 'the list "appends", in place of "items"';
-      this.refuse(at, `has an "expectedOffset": put it into ${place}`);
-    } else if (Number.isSafeInteger(offset) && offset >= 0)
-      this.expectedOffsets = this.noted(this.expectedOffsets, offset);
-    else this.refuse(at, `has an "expectedOffset" that is not a non-negative integer: ${shown(text)}`);
+      this.refuse(at, `has an "${name}": put it into ${place}`);
+    } else if (name === 'expectedTs') {
+      const time = text.startsWith('"') ? this.readTime(JSON.parse(text) as string) : undefined;
+      if (time === undefined) this.refuse(at, `has an "${name}" that is not an ISO-8601 time: ${shown(text)}`);
+      else this.expectedTimes = this.noted(this.expectedTimes, time);
+    } else if (!Number.isSafeInteger(offset) || offset < 0)
+      this.refuse(at, `has an "${name}" that is not a non-negative integer: ${shown(text)}`);
+    else if (name === 'expectedOffset') this.expectedOffsets = this.noted(this.expectedOffsets, offset);
+    else this.expectedLogStarts = this.noted(this.expectedLogStarts, offset);
     return after;
   }
 
@@ -474,6 +496,10 @@ export class PushScan {
     const values = list !== null && this.count < list.length ? list : withRoom(list, Math.max(16, this.count * 2));
     values[this.count] = value;
     return values;
+  }
+
+  private isNoted(list: Float64Array | null): boolean {
+    return list !== null && this.count < list.length && !Number.isNaN(list[this.count]);
   }
 
   /** A delay as stored in PushItems; NaN when it is refused. */

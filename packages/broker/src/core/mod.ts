@@ -25,6 +25,7 @@ export {
   type Blocks,
   type BlockView,
   type DecisionContext,
+  ensureQueue,
   findPartition,
   findQueue,
   type Ids,
@@ -80,6 +81,7 @@ export {
   positionOf,
   type SeekTarget,
 } from './decisions/groups.ts';
+export { historyRefusal } from './decisions/history.ts';
 export {
   decideKv,
   emitKv,
@@ -219,7 +221,14 @@ export {
 } from './decisions/retention.ts';
 export { configuredWaitMs, isGivenUpText, retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';
 export { exceedsShare, freeMultiple } from './decisions/shared-bounds.ts';
-export { atomicRule, otherShard, unequalSeparators, unequalWidths, widthOf } from './decisions/spread.ts';
+export {
+  atomicRule,
+  otherShard,
+  partitionElsewhere,
+  unequalSeparators,
+  unequalWidths,
+  widthOf,
+} from './decisions/spread.ts';
 export { cycleItemsRefusal, streamQueueRefusal, streamShardRefusal } from './decisions/spread-streams.ts';
 export {
   decideStreamClaims,
@@ -432,6 +441,7 @@ export {
   type GroupFilter,
   hasReadersRefusal,
   type ReadingChange,
+  readingQueueRefusal,
 } from './links/routes.ts';
 export {
   fillMessageKey,

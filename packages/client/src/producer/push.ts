@@ -217,9 +217,21 @@ export function validateOutgoing(
 
 /** An item as it travels. */
 export function itemText({ item, payloadText }: OutgoingItem, traceHeaders: MessageHeaders | null): string {
-  const { queue, partition, transactionId, traceId, delayMs, dueAt, expectedOffset } = item;
+  const { queue, partition, transactionId, traceId, delayMs, dueAt } = item;
+  const { expectedOffset, expectedLogStartOffset, expectedTs } = item;
   const headers = traceHeaders === null ? item.headers : { ...traceHeaders, ...item.headers };
-  const text = JSON.stringify({ queue, partition, transactionId, traceId, headers, delayMs, dueAt, expectedOffset });
+  const text = JSON.stringify({
+    queue,
+    partition,
+    transactionId,
+    traceId,
+    headers,
+    delayMs,
+    dueAt,
+    expectedOffset,
+    expectedLogStartOffset,
+    expectedTs,
+  });
   return `${text.slice(0, -1)},"payload":${payloadText}}`;
 }
 

@@ -63,8 +63,8 @@ export class PartitionCalls {
     return this.#change({ method: 'DELETE', path: this.#path + query });
   }
 
-  truncate({ before, force = false }: PartitionTruncationBody): Promise<PartitionTruncation> {
-    return this.#change({ method: 'POST', path: `${this.#path}/truncate`, body: { before, force } });
+  truncate({ before, force = false, create }: PartitionTruncationBody): Promise<PartitionTruncation> {
+    return this.#change({ method: 'POST', path: `${this.#path}/truncate`, body: { before, force, create } });
   }
 
   cancel(id: string): Promise<MessageCancellation> {

@@ -19,6 +19,8 @@ import {
 import { transactionIdSeries } from '../producer/transaction-id.ts';
 import { badArgument } from '../transport/answers.ts';
 import { checkGroupFilter, refuseWidening } from './builder-scope.ts';
+import { Entities, type EntitiesOptions } from './entities.ts';
+import { PartitionCalls } from './partition-calls.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from './queue-calls.ts';
 import { fetchPartitions } from './reads.ts';
 import type { StandardSchema } from './schema.ts';
@@ -124,6 +126,33 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
         return { ...outgoing, item: { ...outgoing.item, payload }, payloadText: value };
       });
     return this.#pushedMany(make, options, signal);
+  }
+
+  /**
+   * Treats each partition as an event-sourced entity, whose state is made of all its records. Give the queue the
+   * `kind` `history`, so that none of them can expire or be cancelled.
+   *
+   * @throws LaneError `bad_argument` after `partition()`, `where()` or `buffer()`.
+   *
+   * @example
+   * const counters = client.queue<number>('counters').entities({ initial: 0, evolve: (sum, n) => sum + n });
+   * await counters.execute('visits', () => [1]);
+   */
+  entities<State>(options: EntitiesOptions<State, In>): Entities<State, In> {
+    this.checkScope({ call: 'entities()', ignores: ['partition', 'where'], effect: 'each call reads a whole entity' });
+    if (this.settings.buffer !== null) throw badArgument('a buffered push cannot report a conflict: omit buffer()');
+    const { context, name, schema } = this;
+    const push = (items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> =>
+      this.pushed(
+        () => items,
+        signal,
+        (results) => results,
+      );
+    const has = async (id: string, transactionId: string, signal: AbortSignal | undefined): Promise<boolean> => {
+      const status = await new PartitionCalls(context, name, id).status(transactionId, null, signal ? { signal } : {});
+      return status.state !== 'unknown';
+    };
+    return new Entities(context, { name, schema, push, has }, options);
   }
 
   /**

@@ -1190,6 +1190,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const headers = this.context.conventions.isOutspoken ? { prefer: 'handling=strict' } : {};
     const answer = await this.context.transport.send({ method: 'POST', path: '/api/v1/configure', body, headers });
     const made: QueueConfiguration = objectIn(answer);
+    // During a rolling upgrade, a leader of the previous release ignores the option.
+    if (options.kind === 'history' && made.options.kind !== 'history')
+      throw new LaneError({ code: 'retry', status: 503, message: 'a history needs all brokers to be upgraded' });
     for (const warning of made.warnings ?? []) {
       const text = `the options of ${this.name} were applied, but: ${warning}`;
       this.context.log.warn('queue.options', text, { queue: this.name, warning });

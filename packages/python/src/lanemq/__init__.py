@@ -4,6 +4,7 @@ from ._base.durations import Duration
 from ._base.errors import DeadLetter, EventTimeout, LaneError, Pushed, Retry, RetryLater, Suspended
 from ._client.client import Client, ClientOptions, Entry
 from ._client.consumer import Consumer
+from ._client.entities import Entities, Entity
 from ._client.message import Message
 from ._client.push import Push
 from ._client.reads import Changes, FetchedPartition, Record
@@ -38,6 +39,8 @@ __all__ = [
     "Debounce",
     "Duration",
     "Enqueuer",
+    "Entities",
+    "Entity",
     "Entry",
     "EventTimeout",
     "Every",

@@ -58,6 +58,9 @@ export interface PushItems {
   readonly due?: Float64Array | null;
   /** The offset that each item must get; NaN = any. Absent or null = no item has a condition. */
   readonly expectedOffsets?: Float64Array | null;
+  /** Further conditions of items with an expected offset: the partition's first offset, and the time of its last record. NaN = any. */
+  readonly expectedLogStarts?: Float64Array;
+  readonly expectedTimes?: Float64Array;
   /** True: a conflict in one partition keeps all items from being stored, so the push must not be divided. */
   readonly isAtomic?: boolean;
   /** UTF-8 of the producer's name, stored with every item; absent or null = not known. Set after the body was parsed. */

@@ -10,12 +10,14 @@ import {
   readQueueOption,
   sparseQueueOptions,
 } from '@lanemq/protocol';
+import { raiseFormat } from '../kinds/data-format.ts';
 import { planRoute, type ReadingChange } from '../links/routes.ts';
 import { labelKey } from '../readiness/labels.ts';
 import { defaultOptions, type Queue } from '../state/queue.ts';
 import { accountOptionsRefusal, accountRecord } from './accounts.ts';
 import { type DecisionContext, findQueue, nameRefusal, passTime } from './decision.ts';
 import { formerFilters, keepFilters } from './deleted-filters.ts';
+import { historyOptionsRefusal } from './history.ts';
 import { inertFault, optionFaults, sinkHoldRefusal } from './option-faults.ts';
 import type { Refusal } from './outcomes.ts';
 import { joinPools, keepPools } from './pools.ts';
@@ -69,7 +71,7 @@ export function decideConfigure(
   faults: string[] = [],
 ): Queue | Refusal {
   const before = findQueue(context, sent.queue);
-  const command = withAccountDefaults(withImpliedOptions(sent, before), before);
+  const command = withKind(withAccountDefaults(withImpliedOptions(sent, before), before), before);
   if (command.queue === '') return { ok: false, code: 'bad_request', message: 'queue is required' };
   const tooLong = nameRefusal(command.queueBytes, 0, 'partition');
   if (tooLong !== null) return tooLong;
@@ -129,8 +131,9 @@ export function decideConfigure(
   const unfit = accountOptionsRefusal(existing, options as unknown as QueueOptions, isReading);
   if (unfit !== null) return unfit;
   const planned = { name: command.queue, options: options as unknown as QueueOptions, setOptions, asked };
-  const unheld = command.isLiteral ? sinkHoldRefusal(planned) : null;
-  if (unheld !== null) return unheld;
+  const lossy =
+    historyOptionsRefusal(context, planned, named, isReading) ?? (command.isLiteral ? sinkHoldRefusal(planned) : null);
+  if (lossy !== null) return lossy;
   faults.push(...optionFaults(context, planned, existing, command.reading));
   if (isSentBack && asked.includes('ttl') && options['ttl'] === defaults.ttl)
     faults.push(`ttl ${defaults.ttl} is also shown for a queue without one: send ttl: null for none, or ttl by itself`);
@@ -139,6 +142,8 @@ export function decideConfigure(
   const isFirstSeparator = options['accountSeparator'] !== undefined && !existing?.accountSeparator;
   const groups = isMadeAnew ? portableGroups(context, named) : [];
   if (!Array.isArray(groups)) return groups;
+  // Release 0.10 would take a history for an ordinary queue.
+  if (options['kind'] === 'history') raiseFormat(context);
   if (isMadeAnew) {
     keepFilters(context, named);
     journal.queueDeleted({ number: named.number });
@@ -197,6 +202,12 @@ function withAccountDefaults(command: ConfigureCommand, queue: Queue | undefined
   const { accountSeparator = queue.accountSeparator } = command.options;
   const removed = accountSeparator ? {} : Object.fromEntries(accountLimitOptions.map((name) => [name, null]));
   return { ...command, options: { ...removed, ...command.options, accountSeparator } };
+}
+
+/** A history stays one in the mode `replace`. */
+function withKind(command: ConfigureCommand, queue: Queue | undefined): ConfigureCommand {
+  if (!queue?.isHistory || command.options.kind !== undefined) return command;
+  return { ...command, options: { ...command.options, kind: 'history' } };
 }
 
 /** Gives an empty spread queue the groups that it had before it was spread. */

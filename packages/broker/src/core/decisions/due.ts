@@ -16,6 +16,7 @@ import type { DueChangedRecord } from '../record-kinds.ts';
 import { type Queue, usPerMs, usPerSecond } from '../state/queue.ts';
 import type { PushItems } from './commands.ts';
 import { type DecisionContext, findPartition, idLookup, type NeedsLoad, needsLoad } from './decision.ts';
+import { historyRefusal } from './history.ts';
 import { type Refusal, refusal } from './outcomes.ts';
 import { offsetOfId, offsetOfMessageId, offsetOfStoredId } from './record-lookup.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
@@ -163,8 +164,9 @@ export function decideReschedule(context: DecisionContext, job: JobPlace, change
   if (moved.dueUs - nowUs > delayUsMax) return tooDistant(change);
   const [expiresUs = 0] = deadlinesWithin(context, pid, offset, offset + 1)?.values() ?? [];
   if (expiresUs > 0 && expiresUs <= moved.dueUs) return refusal('bad_request', 'the job expires before that time');
-  const outlived = outlivedRefusal(state.queueOfSlot(state.slotOf(pid)), moved.dueUs - stampUs);
-  if (outlived !== null) return outlived;
+  const queue = state.queueOfSlot(state.slotOf(pid));
+  const refused = historyRefusal(queue, 'delays') ?? outlivedRefusal(queue, moved.dueUs - stampUs);
+  if (refused !== null) return refused;
   const row = state.due.find(pid, offset);
   if (row >= 0 && state.due.isWaiting(row, nowUs)) changeDue(context, moved);
   else if (moved.dueUs > nowUs) {

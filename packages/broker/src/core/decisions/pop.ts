@@ -13,6 +13,7 @@ import { type DecisionContext, findQueue, followsQueen, nameRefusal } from './de
 import { deletedFilterRefusal } from './deleted-filters.ts';
 import { failingQueueRefusal } from './file-dead-letter.ts';
 import { decideSeek, type SeekTarget } from './groups.ts';
+import { historyRefusal } from './history.ts';
 import type { PopOutcome, Refusal } from './outcomes.ts';
 import { notePool } from './pools.ts';
 import type { PopCommand, PopDecision, PopTarget } from './pop-command.ts';
@@ -85,6 +86,8 @@ class Pop {
 
   fromQueue(name: string): PopDecision | Refusal {
     const queue = findQueue(this.#context, name)?.forGroup(this.#command.group);
+    const isForTasks = this.#command.confirms ? historyRefusal(queue, 'task workers') : null;
+    if (isForTasks !== null) return isForTasks;
     this.#noteExpired(queue);
     const subscription = register(this.#context, name, queue, this.#command);
     if ('ok' in subscription) return subscription;

@@ -9,6 +9,7 @@
 import { accountEnd, counted, followsHeader, jobIdHeader, limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { type IdParts, idIndexMax, idText, parseId, resemblesId } from '../ids.ts';
+import { readOptions } from '../job-options/option-headers.ts';
 import { PushOptions, readPushOptions } from '../job-options/push-options.ts';
 import { offsetOfJob, uniqueKeyIn } from '../job-options/unique-jobs.ts';
 import { type Declarations, declareTaskQueue, takeDeclarations } from '../jobs/task-queues.ts';
@@ -43,6 +44,7 @@ import {
   needsLoad,
 } from './decision.ts';
 import { dueUsOf, outlivedRefusal, tooDistantRefusal, tooManyDueRefusal } from './due.ts';
+import { historyRefusal } from './history.ts';
 import { timeOfId, timeOfMessageId } from './newest-ids.ts';
 import { itemStatus, type PushOutcome, type Refusal, readingQueueOffset } from './outcomes.ts';
 import type { Overlay } from './overlay.ts';
@@ -87,6 +89,7 @@ export class PushDecider {
   #hasReaders = false;
   #hasEncryptedQueue = false;
   #hasReadingQueue = false;
+  #hasHistory = false;
   /** True: for Queen MQ's clients, an item for a reading queue fails without the rest of the push. */
   failsItemsAlone = false;
   /** Set during `planRetry`. */
@@ -151,6 +154,7 @@ export class PushDecider {
     this.#hasReaders = false;
     this.#hasEncryptedQueue = false;
     this.#hasReadingQueue = false;
+    this.#hasHistory = false;
     this.#hasAccountLimits = false;
     this.#links = null;
     this.#options = null;
@@ -167,6 +171,8 @@ export class PushDecider {
     if (typeof grouped !== 'number') return grouped;
     const lacksKey = this.#hasEncryptedQueue ? this.#refuseClear(context, items, grouped) : null;
     if (lacksKey !== null) return lacksKey;
+    const unfit = this.#hasHistory ? this.#refuseInHistory(context, items, grouped) : null;
+    if (unfit !== null) return unfit;
     const complete = this.#findDuplicates(context, items, grouped, overlay);
     if (!complete) return needsLoad;
     if (this.#hasReadingQueue) this.#failReadingQueues(context, grouped);
@@ -221,7 +227,7 @@ export class PushDecider {
       if (Number.isNaN(expected)) continue;
       const slot = this.#groupSlot[group];
       const nextOffset = slot < 0 ? 0 : context.state.partitions.nextOffset[slot];
-      if (expected === nextOffset) {
+      if (expected === nextOffset && members.every((item) => hasExpectedRecords(context, items, item, slot))) {
         const refusal = this.#answerKnownCommand(group, members, expectedOffsets);
         if (refusal !== null) return refusal;
         continue;
@@ -447,6 +453,23 @@ export class PushDecider {
     return null;
   }
 
+  /** A history takes only messages that are delivered at once, and that nothing can take back. */
+  #refuseInHistory(context: DecisionContext, items: PushItems, groups: number): Refusal | null {
+    const { bytes, slices, due, links } = items;
+    for (let group = 0; group < groups; group++) {
+      const queue = this.#groupQueue[group];
+      for (let item = this.#groupHead[group]; queue?.isHistory && item >= 0; item = this.#nextOfGroup[item]) {
+        const s = item * pushSlice.stride;
+        if (due && dueUsOf(context, due, item) > 0) return historyRefusal(queue, 'delays');
+        if (links?.origins[item] !== undefined) return historyRefusal(queue, 'links: push the payload');
+        const options = readOptions(bytes, slices[s + pushSlice.headersStart], slices[s + pushSlice.headersEnd]);
+        if (options !== null || this.#declarations?.declares[item] === 1)
+          return historyRefusal(queue, 'jobs, and the headers of job options');
+      }
+    }
+    return null;
+  }
+
   /** Refuses the push when its new waiting items would expire first, or exceed the limit. */
   #refuseDue(context: DecisionContext, groups: number, due: Float64Array, outcome: PushOutcome): Refusal | null {
     let waiting = 0;
@@ -514,6 +537,7 @@ export class PushDecider {
         }
         if (queue !== undefined && queue.readers.length > 0) this.#hasReaders = true;
         if (queue?.options.encryptionEnabled) this.#hasEncryptedQueue = true;
+        if (queue?.isHistory) this.#hasHistory = true;
         if (queue?.hasPriorities) this.#hasPriorities = true;
         if (queue?.accountSeparator && this.checksAccountSize) {
           this.#hasAccountLimits ||=
@@ -988,6 +1012,14 @@ function wholeConflict({ bytes, slices }: PushItems, { statuses, offsets }: Push
     .join('/');
   const message = `the next offset of ${place} is ${nextOffset}, which is not the expected one: nothing was stored`;
   return { ok: false, code: 'offset_conflict', message, facts: { nextOffset } };
+}
+
+/** Offsets repeat after a restore or a deletion, and times do not. A truncation changes neither, but moves the start. */
+function hasExpectedRecords({ state }: DecisionContext, items: PushItems, item: number, slot: number): boolean {
+  const { partitions, timeline } = state;
+  const [logStart, time] = [items.expectedLogStarts?.[item] ?? Number.NaN, items.expectedTimes?.[item] ?? Number.NaN];
+  if (!Number.isNaN(logStart) && logStart !== (slot < 0 ? 0 : partitions.logStart[slot])) return false;
+  return Number.isNaN(time) || (slot >= 0 && time === timeline.timeOf(partitions.lastStampUs[slot]));
 }
 
 /** In a transaction, only links bring their message IDs. */

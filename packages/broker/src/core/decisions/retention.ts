@@ -312,7 +312,7 @@ export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idl
   const sinceUs = state.timeline.expiredBefore(idleUs, nowUs);
   // A partition that was made for a position has no record yet.
   const usedUs = Math.max(partitions.lastStampUs[slot], partitions.createdAtUs[slot]);
-  if (!partitions.isEmpty(slot) || usedUs > sinceUs) return false;
+  if (!partitions.isEmpty(slot) || usedUs > sinceUs || state.queueOfSlot(slot).isHistory) return false;
   if (state.deadLetters.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.revisits.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.links.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;

@@ -18,6 +18,7 @@ import { timerRowBytes } from '../state/timer-table.ts';
 import type { NewTimer, SwitchesRecord, TimerRepeat, TimerTexts } from '../timer-records.ts';
 import { type DecisionContext, findQueue, followsQueen, nameRefusal } from './decision.ts';
 import { stampOfDue } from './due.ts';
+import { historyRefusal } from './history.ts';
 import type { Refusal } from './outcomes.ts';
 import { kindQuotaRefusal, queueElsewhere } from './quota.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
@@ -166,7 +167,10 @@ export function planTimers(
     const txn = operation.txn ?? messageId;
     const { partition, payload, isOwnPush } = operation;
     const texts = writer.write(queue, stored, partition, txn);
-    const refusal = missingKeyRefusal(state, target) ?? scheduleRefusal(context, operation, texts, index, horizonMs);
+    const refusal =
+      historyRefusal(target, 'timers') ??
+      missingKeyRefusal(state, target) ??
+      scheduleRefusal(context, operation, texts, index, horizonMs);
     if (refusal !== null) return refusal;
     const row = state.timers.findSame(tenant, queue, texts);
     const isNew = row < 0;

@@ -15,7 +15,7 @@ export function declareTaskQueue(context: DecisionContext, name: string): void {
   const known = findQueue(context, name);
   if (known === undefined && tooManyRefusal(context.state.tenants, context.tenant, oneQueue) !== null) return;
   const queue = known ?? ensureQueue(context, name);
-  if (!queue.isTaskQueue) context.journal.queue({ ...queue.record(), isAnnounced: true });
+  if (!queue.isTaskQueue && !queue.isHistory) context.journal.queue({ ...queue.record(), isAnnounced: true });
 }
 
 const encoder = new TextEncoder();

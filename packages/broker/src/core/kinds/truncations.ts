@@ -17,6 +17,11 @@ export const truncations: StateKind<'truncated'> = {
     truncated(state, { pid, before }) {
       const { jobs, partitions, truncatedBefore } = state;
       const slot = state.slotOf(pid);
+      // A partition without any record yet begins there.
+      if (slot >= 0 && partitions.nextOffset[slot] === 0) {
+        partitions.nextOffset[slot] = before;
+        partitions.logStart[slot] = before;
+      }
       assert(slot >= 0 && before <= partitions.nextOffset[slot], 'a truncation ends within a known partition');
       assert(before > (truncatedBefore.get(pid) ?? 0), 'a truncation removes something');
       assert(!state.deadLetters.refersTo(pid, 0, before), 'dead letters go before their records');

@@ -267,6 +267,11 @@ export class Queue {
     return this.base.#isAnnounced === true;
   }
 
+  /** See core/decisions/history.ts. */
+  get isHistory(): boolean {
+    return this.options.kind === 'history';
+  }
+
   /** False for a queue of an earlier release that the upgrade has yet to mark. */
   get isKindStored(): boolean {
     return this.#isAnnounced !== undefined;
@@ -316,6 +321,7 @@ export class Queue {
 
   /** How long an empty partition stays after its last use; 0 = for ever. `cleanupUs`: the broker's default. */
   keptEmptyUs(cleanupUs: number): number {
+    if (this.isHistory) return 0;
     const idleUs = this.idleUs || this.forgetUs || this.unconsumedForgetUs;
     if (idleUs > 0) return Math.max(idleUs, this.dedupUs);
     return cleanupUs > 0 && this.isSet('dedupWindowSeconds') ? Math.max(cleanupUs, this.dedupUs) : cleanupUs;

@@ -9,6 +9,7 @@ import {
   dependentsOf,
   findQueue,
   hasReadersRefusal,
+  historyRefusal,
   linkTracesRefusal,
   type NeedsLoad,
   namesakeIn,
@@ -57,7 +58,8 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
     const { queue: name, account, dryRun, force } = this.#request;
     const queue = findQueue(context, name);
     if (queue !== undefined) {
-      const refusal = accountRefusal(queue, account);
+      const refusal =
+        accountRefusal(queue, account) ?? historyRefusal(queue, 'the deletion of an account: truncate its partitions');
       if (refusal !== null) return refusal;
       if (this.#readers === null) {
         const table = context.schedule.accounts.tableOf(queue);

@@ -7,6 +7,7 @@ import {
   type CancelledGroup,
   cancelAt,
   type DecisionContext,
+  historyRefusal,
   isBeforeStart,
   isLive,
   linksInProgress,
@@ -43,6 +44,8 @@ export function decideCancel(
   if (state.queueOfSlot(slot).route !== null) {
     return { ok: false, code: 'reading_queue', message: 'cancel the message in the queue it was pushed to' };
   }
+  const inHistory = historyRefusal(state.queueOfSlot(slot), 'cancelling: append an event that reverses it');
+  if (inHistory !== null) return inHistory;
   const origin = originOf(context, message);
   const copies = origin && withLinks(session, message, origin);
   if (copies === undefined) return needsLoad;

@@ -8,6 +8,7 @@ import {
   dependentsOf,
   findQueue,
   hasReadersRefusal,
+  historyRefusal,
   linkTracesRefusal,
   type NeedsLoad,
   needsLoad,
@@ -39,6 +40,8 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
     turns.startWindow.follow();
     const { queue: name, partition, dryRun, force } = this.#request;
     const queue = findQueue(context, name);
+    const inHistory = historyRefusal(queue, 'the deletion of a partition: truncate it');
+    if (inHistory !== null) return inHistory;
     const slot = queue === undefined ? -1 : slotOfName(session, queue, partition);
     const hidden = queue?.filtered.map((each) => slotOfName(session, each, partition)) ?? [];
     const pids = [...hidden, slot].filter((each) => each >= 0).map((each) => state.partitions.pid[each]);

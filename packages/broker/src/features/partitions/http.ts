@@ -51,6 +51,7 @@ const truncationBody = field.object(
   {
     before: field.range('{name} must be an offset: a whole number from 0', 0),
     force: v.optional(field.boolean, false),
+    create: v.optional(field.boolean, false),
   } satisfies field.Entries<PartitionTruncationBody>,
   { message: 'the body must be a JSON object with before', unknown: (name) => `a truncation has no field ${name}` },
 );

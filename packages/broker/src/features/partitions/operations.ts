@@ -15,6 +15,7 @@ import { Deletion } from './deletion.ts';
 import { currentPlace, withMessage } from './located-message.ts';
 import { decideProgress } from './progress.ts';
 import { decideRate } from './rate.ts';
+import { decideStart } from './start.ts';
 import { readStatus, readStatuses, withinBytes } from './statuses.ts';
 import { Truncation } from './truncation.ts';
 import type {
@@ -37,7 +38,10 @@ export const deletePartition: Operation<DeletionRequest, PartitionDeletion> = {
 
 /** Safe to repeat. */
 export const truncatePartition: Operation<TruncationRequest, PartitionTruncation> = {
-  run: (session, request, reply) => session.submit(new Truncation(session, request, reply)),
+  run: (session, request, reply) =>
+    request.create
+      ? session.decide(() => decideStart(session, request), reply)
+      : session.submit(new Truncation(session, request, reply)),
 };
 
 export const setRate: Operation<RateRequest, PartitionRate> = {

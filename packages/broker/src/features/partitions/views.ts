@@ -14,6 +14,7 @@ export interface DeletionRequest extends PartitionName {
 export interface TruncationRequest extends PartitionName {
   readonly before: number;
   readonly force: boolean;
+  readonly create?: boolean;
 }
 
 export interface RateRequest extends PartitionName {

@@ -30,7 +30,7 @@ import type { ShardHost } from '../loop/shard-host.ts';
 import { matchesFilter } from '../reads/letter-filter.ts';
 import { FetchedFacts } from '../store/store-access.ts';
 import { DeferredLetters } from './deferred-letters.ts';
-import { allGroupsRefusal, decideReplay, gone } from './replay.ts';
+import { allGroupsRefusal, copyRefusal, decideReplay, gone } from './replay.ts';
 
 /** Dead letters examined in one turn. */
 const walkedMax = 10_000;
@@ -281,6 +281,8 @@ export class RedriveJobs {
     const { target } = request;
     const destination = target.toAllGroups ? findQueue(session.context, target.queue ?? request.queue) : undefined;
     if (destination?.route && destination.name === request.queue) return allGroupsRefusal(destination);
+    const copied = destination?.name === request.queue ? copyRefusal(destination) : null;
+    if (copied !== null) return copied;
     const jobs = [...this.#jobs.values()].filter((each) => each.caller.tenant === caller.tenant);
     const running = jobs.filter((job) => job.isRunning).length;
     if (running >= limits.redrivesRunningMax) {

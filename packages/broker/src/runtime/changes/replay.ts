@@ -18,6 +18,7 @@ import {
   discardLetter,
   findQueue,
   headersOfCopy,
+  historyRefusal,
   idText,
   isCancelled,
   isGone,
@@ -59,6 +60,11 @@ export function allGroupsRefusal({ name }: Queue): Refusal {
   return { ok: false, code: 'reading_queue', message };
 }
 
+/** Refuses to push a dead letter into the history that has its message. */
+export function copyRefusal(source: Queue | undefined): Refusal | null {
+  return historyRefusal(source, 'a second copy of an event: omit toAllGroups, or name another queue');
+}
+
 export function decideReplay(session: Session, row: DeadLetterRecord, asked: ReplayTarget): ReplayOutcome | NeedsLoad {
   const target = row.group === timerGroup && !asked.toAllGroups ? timerTarget : asked;
   const { context } = session;
@@ -71,6 +77,11 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
   if (source.route !== null && (target.queue ?? target.partition) === null) {
     if (target.isDefault) return decideToGroup(session, row, source, slot);
     return { result: 'refused', refusal: allGroupsRefusal(source) };
+  }
+  const copied = copyRefusal(source);
+  if (copied !== null && (target.queue ?? source.name) === source.name) {
+    const isOwnPlace = target.isDefault && (target.queue ?? target.partition) === null;
+    return isOwnPlace ? decideToGroup(session, row, source, slot) : { result: 'refused', refusal: copied };
   }
   if (session.host.isDiskFull())
     return refused('storage_full', 'storage is full: nothing is pushed until space is free again');

@@ -25,6 +25,7 @@ from .._values.encoding import check_names, check_options, path, result_seconds,
 from . import reads
 from .batches import BatchHandler
 from .consumer import Consumer
+from .entities import Entities
 from .fetcher import BATCH_MAX
 from .message import DEFAULT_GROUP, Handler, Hook, Message
 from .push import Push, SendSpan, push_all
@@ -243,6 +244,17 @@ class Client:
 
     # Histories
 
+    def entities[S](
+        self, queue: str, *, initial: S | Callable[[], S], evolve: Callable[[S, Any], S], cache_size: int = 10_000
+    ) -> Entities[S]:
+        """Treats each partition as an event-sourced entity. Configure the queue with `kind="history"`.
+
+        `initial` is the state of an entity without events, or a function that creates it. `evolve` gets a state and an
+        event as JSON data, and returns the next state. It must depend only on those, and may change the state.
+        Up to `cache_size` states are kept in memory, if they equal their `deepcopy`, as dicts and dataclasses do.
+        """
+        return Entities(self, queue, initial, evolve, cache_size)
+
     async def afetch(
         self,
         queue: str,
@@ -319,6 +331,9 @@ class Client:
         body = to_json({"queue": queue, "mode": "merge", "options": options})
         request = Request("POST", "/api/v1/configure", body, headers=STRICT_HEADERS)
         response: dict[str, Any] = await self._transport.send(request)
+        # During a rolling upgrade, a leader of the previous release ignores the option.
+        if options.get("kind") == "history" and response["options"].get("kind") != "history":
+            raise LaneError("a history needs all brokers to be upgraded", "retry", 503)
         for warning in response.get("warnings") or ():
             log.warning("queue %r: %s", queue, warning)
         return response

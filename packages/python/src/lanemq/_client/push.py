@@ -55,6 +55,10 @@ class Push:
     _task_name: str | None = None
     _id: str | None = None
     """The message ID, once it is stored."""
+    _conditions: Mapping[str, object] | None = None
+    """Further fields of a conditional append."""
+    _time: str | None = None
+    """With `_conditions`: the time of its record, once it is stored."""
 
     def __init__(
         self,
@@ -92,6 +96,8 @@ class Push:
             fields += f',"headers":{json.dumps({**trace_headers, **self.headers})}'
         if (offset := self.expected_offset if expected_offset is None else expected_offset) is not None:
             fields += f',"expectedOffset":{offset}'
+        if self._conditions:
+            fields += f",{json.dumps(self._conditions)[1:-1]}"
         for name, milliseconds in self._timing.items():
             fields += f',"{name}":{milliseconds}'
         return b'{%s,"payload":%s}' % (fields.encode(), self._payload)
@@ -185,6 +191,7 @@ async def _push_items(
                 is_duplicate = row["status"] == "duplicate" and not is_retry
                 stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
                 pushes[index]._id = row.get("message_id")
+                pushes[index]._time = row.get("ts")
         if all(stored[index] is None for index in indexes):
             reason = rows[0].get("error", "they exceed its --max-entry-bytes")
             raise LaneError(f"the broker refused the messages: {reason}", "items_refused")

@@ -10,6 +10,7 @@ QUEUE_OPTIONS: tuple[str, ...] = (
     "encryptionEnabled",
     "forgetAfterSeconds",
     "from",
+    "kind",
     "leaseTime",
     "maxDeliveries",
     "maxLeaseSeconds",

@@ -116,6 +116,16 @@ async def fetch(
     return read
 
 
+async def page(transport: Transport, queue: str, partition: str, offset: int) -> dict[str, Any]:
+    """One entry of a fetch, as it was sent. It has a record, unless the offset is outside the partition."""
+    asked = {"queue": queue, "partition": partition, "offset": offset, "maxBytes": _REQUEST_BYTES}
+    entry: dict[str, Any] = (await _read(transport, "fetch", {"entries": [asked]}))["entries"][0]
+    if not entry["records"] and entry["logStartOffset"] <= offset < entry["highWatermark"]:
+        fault = entry.get("error", "no record came")
+        raise LaneError(f"{queue}/{partition} cannot be read at offset {offset}: {fault}", "data_corrupt", 409)
+    return entry
+
+
 def _take(entry: dict[str, Any], into: FetchedPartition, first: int, is_positioned: bool) -> None:
     if entry.get("error") not in (None, "UNKNOWN_TOPIC_OR_PARTITION", "OFFSET_OUT_OF_RANGE"):
         raise LaneError(f"{entry['queue']}/{entry['partition']}: {entry['error']}", "data_corrupt", 409)
