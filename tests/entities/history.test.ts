@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, before, it } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { LaneClient } from '@lanemq/client';
 import { freshName } from '../support/broker-client.ts';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
@@ -26,8 +27,9 @@ after(async () => {
   await rm(folder, { recursive: true });
 });
 
-async function lanemq(args, url = broker.url) {
+async function lanemq(args, url = broker.url, input: string | Buffer = '') {
   const child = spawn(process.execPath, [brokerMain, ...args, '--url', url], { env: { HOME: folder } });
+  child.stdin.end(input);
   const [[code], out, err] = await Promise.all([once(child, 'close'), text(child.stdout), text(child.stderr)]);
   return { code, out, err };
 }
@@ -79,7 +81,7 @@ it('stores nothing twice after an interruption, without deduplication and beside
   const { stored } = JSON.parse((await importFile(queue, file, flags)).out);
   assert.ok(stored > 0 && stored < 9000);
   assert.deepEqual(await payloadsOf(queue, 'p0'), ['earlier', 0, 1500, 3000, 4500, 6000, 7500]);
-  assert.deepEqual(await payloadsOf(queue, 'p1'), [1, 1501, 3001, 'between', 4501, 6001, 7501]);
+  assert.deepEqual(await payloadsOf(queue, 'p1'), [1, 'between', 1501, 3001, 4501, 6001, 7501]);
   assert.equal((await lanemq(['export', queue])).out.split('\n').length, 9003);
 });
 
@@ -198,4 +200,130 @@ it('stores nothing of a file with a name that the broker would refuse in a later
   const { err } = await importFile(queue, `${good}{"partition":"\\ud800","payload":1}`);
   assert.match(err, /line 4002: .*unpaired surrogate/);
   assert.deepEqual(await recordsOf(queue, 'a'), []);
+});
+
+const jsonLines = (...records) => records.map((record) => JSON.stringify(record)).join('\n');
+
+it('stores records in the order of the file, across partitions and around a repeated key', async () => {
+  const queue = freshName('orders');
+  const records = [...'abacbbaca'].map((partition, payload) => ({
+    partition,
+    payload,
+    transactionId: `${payload % 6}`,
+  }));
+  assert.equal(JSON.parse((await importFile(queue, jsonLines(...records))).out).rekeyed, 2);
+  const stored = [...(await client.queue(queue).fetch([...'abc'])).values()].flatMap(({ records }) => records);
+  const times = stored.sort((a, b) => a.payload - b.payload).map(({ ts }) => ts);
+  assert.deepEqual([times.length, times], [9, times.toSorted()]);
+  // Records with the same time are in one push, which stores each partition's together.
+  for (const push of Map.groupBy(stored, ({ ts }) => ts).values())
+    assert.doesNotMatch(push.map(({ payload }) => records[payload].partition).join(''), /(.)(?!\1).+\1/);
+});
+
+it('keeps the offsets of truncated partitions, and refuses a lane that goes on elsewhere', async () => {
+  const queue = client.queue(freshName('orders'));
+  await queue.configure({ spread: true, kind: 'history' });
+  const file = jsonLines(
+    { partition: 'erased', logStartOffset: 7 },
+    { partition: 'a', offset: 5, payload: 5 },
+    { partition: 'b', offset: 0, payload: 0 },
+    { partition: 'a', offset: 6, payload: 6 },
+  );
+  for (const stored of [3, 0]) assert.equal(JSON.parse((await importFile(queue.name, file)).out).stored, stored);
+  const read = [...(await queue.fetch(['erased', 'a', 'b'])).values()];
+  assert.deepEqual(
+    read.map(({ logStartOffset, records, nextOffset }) => [
+      logStartOffset,
+      records.map(({ offset }) => offset),
+      nextOffset,
+    ]),
+    [
+      [7, [], 7],
+      [5, [5, 6], 7],
+      [0, [0], 1],
+    ],
+  );
+  const used = client.queue(freshName('orders'));
+  await used.partition('a').push('earlier');
+  assert.match((await importFile(used.name, file)).err, /lane a goes on at offset 1, and the file at 5.*--renumber/);
+  assert.deepEqual(await recordsOf(used.name, 'b'), []);
+  await importFile(used.name, file, ['--renumber']);
+  assert.deepEqual(await payloadsOf(used.name, 'a'), ['earlier', 5, 6]);
+});
+
+it('refuses offsets with a gap or a repeat, unless it is to renumber', async () => {
+  const queue = freshName('orders');
+  const fileOf = (...offsets) => jsonLines(...offsets.map((offset) => ({ partition: 'a', offset, payload: offset })));
+  assert.match((await importFile(queue, fileOf(0, 2))).err, /line 2: lane a has a gap.*--renumber/);
+  assert.match((await importFile(queue, fileOf(0, 1, 1))).err, /line 3: lane a repeats an offset/);
+  await importFile(queue, fileOf(3, 5, 5), ['--renumber']);
+  assert.deepEqual(
+    (await recordsOf(queue, 'a')).map(({ offset, payload }) => [offset, payload]),
+    [
+      [0, 3],
+      [1, 5],
+      [2, 5],
+    ],
+  );
+});
+
+it('reads a pipe, and names a format that it does not read', async () => {
+  const queue = freshName('orders');
+  const piped = (input, ...flags) => lanemq(['import', queue, ...flags], broker.url, input);
+  const file = jsonLines({ partition: 'a', payload: 1 });
+  for (const [input, flags, expected] of [
+    [gzipSync(file), [], /gzip format: pipe it through zcat/],
+    [`\n[\n${file}\n]`, ['--partition-by', 'partition'], /a JSON array/],
+    ['id,type\n1,paid\n', [], /line 1: .*CSV/],
+    ['CreateTime:1700000000000\ta\t{}', [], /pass --key-separator/],
+  ] as const)
+    assert.match((await piped(input, ...flags)).err, expected);
+  assert.equal((await piped(file, '-')).code, 0);
+  assert.deepEqual(await payloadsOf(queue, 'a'), [1]);
+});
+
+const time = '2023-11-14T22:13:20.000Z';
+const shownOf = async (queue, lane) =>
+  (await recordsOf(queue, lane)).map(({ payload, headers: { 'lanemq-import': _, ...headers } }) => [payload, headers]);
+
+it('reads the envelopes of kcat -J', async () => {
+  const [queue, byField] = [freshName('orders'), freshName('orders')];
+  const envelope = {
+    topic: 'orders',
+    partition: 3,
+    offset: 9,
+    tstype: 'create',
+    ts: 1_700_000_000_000,
+    broker: 1,
+    key: 'a',
+  };
+  const first = { ...envelope, headers: ['h', '1', 'h', '2', 'none', null], payload: '{"id":\n"x"}' };
+  const avro = { ...envelope, ts: -1, payload: { id: 'y' }, value_schema_id: 4 };
+  await importFile(queue, jsonLines(first, { ...envelope, payload: null }, avro));
+  const stored = [{ id: 'x' }, { 'lanemq-original-time': time, h: '1, 2', none: '' }];
+  assert.deepEqual(await shownOf(queue, 'a'), [stored, [null, { 'lanemq-original-time': time }], [{ id: 'y' }, {}]]);
+  await importFile(byField, jsonLines({ ...first, key: null }), ['--partition-by', 'id']);
+  assert.deepEqual(await shownOf(byField, 'x'), [stored]);
+  const undecoded = jsonLines({ ...envelope, payload: null, payload_error: 'no schema' });
+  assert.match((await importFile(queue, undecoded)).err, /line 1: kcat could not decode the record: no schema/);
+});
+
+it("reads the console consumer's print options", async () => {
+  const [queue, flags] = [freshName('orders'), ['--key-separator', '\\t']];
+  const lines = [
+    'CreateTime:1700000000000\tPartition:0\tOffset:7\tDelivery:NOT_PRESENT\tEpoch:2\th:1,j:{"a":1,"b":2}\torder:1\t1',
+    'NO_TIMESTAMP\tNO_HEADERS\torder:1\tnull',
+    'Offset:9\torder:1\t[1,\t2]',
+  ];
+  await importFile(queue, lines.join('\n'), flags);
+  const headers = { 'lanemq-original-time': time, h: '1', j: '{"a":1,"b":2}' };
+  assert.deepEqual(await shownOf(queue, 'order:1'), [
+    [1, headers],
+    [null, {}],
+    [[1, 2], {}],
+  ]);
+  const keyless = 'LogAppendTime:1700000000000\t{"id":"x"}';
+  assert.match((await importFile(queue, keyless, flags)).err, /line 1: the record has no key/);
+  await importFile(queue, keyless, ['--partition-by', 'id']);
+  assert.deepEqual(await shownOf(queue, 'x'), [[{ id: 'x' }, { 'lanemq-original-time': time }]]);
 });

@@ -3,14 +3,26 @@
  *
  * The deduplication window is too short for that, and a checkpoint could not be written together with the records. So each record
  * has a header with the hash of the file and its index there. The last such header of a partition says where to go on, and an
- * expected offset on every item makes sure that nothing has been appended since it was read. Memory does not grow with the file.
+ * expected offset on every item makes sure that nothing has been appended since it was read.
+ *
+ * Requests go one at a time, and the broker stores the partitions of each in their order, so the log has the order of the file.
  */
-import { type FetchedRecord, LaneError, type PushResult, type QueueBuilder } from '@lanemq/client';
+import { type FetchedRecord, LaneError, type QueueBuilder } from '@lanemq/client';
 import type { ExactClient } from './exact-client.ts';
 import { type HistoryRecord, importHeader } from './history-file.ts';
 
 export interface IndexedRecord extends HistoryRecord {
   readonly index: number;
+  /** An earlier record of its partition may have the same transactionId. */
+  readonly mayRepeatKey: boolean;
+}
+
+/** What a first pass has found in a file. */
+export interface Survey {
+  /** Of its records, whatever its encoding. */
+  readonly hash: string;
+  /** The first offset of each partition whose offsets are kept. */
+  readonly starts: ReadonlyMap<string, number>;
 }
 
 /** Where a partition ends, and the index of its last record from this file; −1 = it has none. */
@@ -28,6 +40,34 @@ function refuse(partition: string, reason: string): never {
   });
 }
 
+function refuseOffset(partition: string, nextOffset: number, offset: number): never {
+  const message = `lane ${partition} goes on at offset ${nextOffset}, and the file at ${offset}: import into another queue, or pass --renumber`;
+  throw new LaneError({ code: 'conflict', status: 409, message });
+}
+
+/**
+ * Divides records into pushes that keep their order. A push stores the items of each partition together, so a partition that
+ * comes again begins another. A duplicate would be overtaken by the rest of its push, so it goes alone.
+ */
+function* pushesOf(records: readonly IndexedRecord[]): Generator<IndexedRecord[]> {
+  let push: IndexedRecord[] = [];
+  const partitions = new Set<string>();
+  for (const record of records) {
+    const last = push.at(-1);
+    const comesAgain = record.partition !== last?.partition && partitions.has(record.partition);
+    if (last !== undefined && (comesAgain || record.mayRepeatKey || last.mayRepeatKey)) {
+      yield push;
+      push = [];
+      partitions.clear();
+    }
+    push.push(record);
+    partitions.add(record.partition);
+  }
+  if (push.length > 0) yield push;
+}
+
+const startsAtOnce = 64;
+
 export class HistoryImport {
   stored = 0;
   /** Records that were stored without their transactionId, because an earlier one in the partition has the same. */
@@ -35,15 +75,17 @@ export class HistoryImport {
   readonly #client: ExactClient;
   readonly #queue: QueueBuilder;
   readonly #file: string;
+  readonly #starts: Survey['starts'];
   /** The partitions that end with other records, and had to be searched. */
   readonly #searched = new Map<string, End>();
   /** By partition, the keys of those other records. The deduplication window may have passed. */
   readonly #foreignKeys = new Map<string, Set<string | undefined>>();
 
-  constructor(client: ExactClient, queue: string, fileHash: string) {
+  constructor(client: ExactClient, queue: string, { hash, starts }: Survey) {
     this.#client = client;
     this.#queue = client.queue(queue);
-    this.#file = `${fileHash}:`;
+    this.#file = `${hash}:`;
+    this.#starts = starts;
   }
 
   /** False for a queue without partitions, which saves a pass over the file. */
@@ -59,53 +101,56 @@ export class HistoryImport {
   }
 
   /** Throws if a partition cannot take its records. A repeat cannot cure that, so call it for every batch before storing any. */
-  async check(batch: ReadonlyMap<string, IndexedRecord[]>): Promise<void> {
-    await this.#ends(batch);
+  async check(batch: readonly IndexedRecord[]): Promise<void> {
+    for (const [partition, end] of await this.#ends(batch)) {
+      const start = this.#starts.get(partition);
+      if (end.index >= 0 || end.nextOffset === 0 || end.nextOffset === start) continue;
+      if (end.logStartOffset > 0)
+        refuse(partition, 'has lost records to truncation or retention, which may be those of this file');
+      if (start !== undefined) refuseOffset(partition, end.nextOffset, start);
+    }
+  }
+
+  /** Creates the partitions that were truncated before they were exported. */
+  async createTruncated(): Promise<void> {
+    const pending = this.#starts.entries().filter(([, start]) => start > 0);
+    const create = async (): Promise<void> => {
+      for (const [partition, before] of pending) {
+        const { logStartOffset } = await this.#queue.partition(partition).truncate({ before, create: true });
+        if (logStartOffset < before) refuse(partition, `has offsets before ${before}, where the file has it begin`);
+      }
+    };
+    await Promise.all(Array.from({ length: startsAtOnce }, create));
   }
 
   /** Stores those of the records that are missing. */
-  async store(batch: ReadonlyMap<string, IndexedRecord[]>): Promise<void> {
-    const pending = new Map(batch);
-    // Batches are stored in order, so no earlier run has got beyond one in which this run has stored something.
-    const mayBeRepeat = this.stored === 0;
-    // A duplicate among the items has their append refused. Halving them finds it. They then grow by doubling, since more may follow.
-    for (let itemsMax = Number.POSITIVE_INFINITY; pending.size > 0;) {
-      const ends = await this.#ends(pending);
-      const sent: (readonly [IndexedRecord, number])[] = [];
-      for (const [partition, { index, nextOffset, logStartOffset }] of ends) {
-        if (mayBeRepeat && index < 0 && logStartOffset > 0)
-          refuse(partition, 'has lost records to truncation or retention, which may be those of this file');
-        const missing = (pending.get(partition) ?? []).filter((record) => record.index > index);
-        if (missing.length === 0) pending.delete(partition);
-        else pending.set(partition, missing);
-        for (const [i, record] of missing.slice(0, itemsMax).entries()) sent.push([record, nextOffset + i]);
+  async store(batch: readonly IndexedRecord[]): Promise<void> {
+    const ends = await this.#ends(batch);
+    const isMissing = ({ partition, index }: IndexedRecord): boolean => index > (ends.get(partition) as End).index;
+    for (let pending of pushesOf(batch.filter(isMissing))) {
+      while (pending.length > 0) {
+        pending = await this.#append(pending, ends);
+        if (pending.length > 0) for (const [partition, end] of await this.#ends(pending)) ends.set(partition, end);
+        pending = pending.filter(isMissing);
       }
-      const results = sent.length === 0 ? [] : await this.#append(sent, itemsMax > 1);
-      const stopped = new Set<string>();
-      for (const [i, [record]] of sent.entries()) {
-        const { partition } = record;
-        const { status, offset = 0 } = results[i] ?? {};
-        const records = pending.get(partition) ?? [];
-        if (status === 'queued') {
-          this.stored++;
-          if (record === records.at(-1)) pending.delete(partition);
-        } else if (status === 'duplicate' && !stopped.has(partition)) {
-          records[records.indexOf(record)] = await this.#withoutRepeatedKey(record, offset);
-        } else stopped.add(partition);
-      }
-      const longest = Math.max(0, ...Array.from(pending.values(), ({ length }) => length));
-      itemsMax = stopped.size === 0 ? itemsMax * 2 : Math.ceil(Math.min(itemsMax, longest) / 2);
     }
   }
 
-  /** If the append of several records is refused, they have no results, or those with the status `error`. */
-  async #append(sent: readonly (readonly [IndexedRecord, number])[], canHalve: boolean): Promise<PushResult[]> {
-    try {
-      return await this.#client.append(sent.map((each) => this.#item(...each)));
-    } catch (error) {
-      if (!(canHalve && error instanceof LaneError && error.code === 'conflict')) throw error;
-      return (error.body['results'] ?? []) as PushResult[];
+  /** Moves `ends` past the records, and returns those that the push has not stored. */
+  async #append(records: readonly IndexedRecord[], ends: Map<string, End>): Promise<IndexedRecord[]> {
+    const items = records.map((record) => {
+      const { partition, offset, index } = record;
+      const { nextOffset, logStartOffset } = ends.get(partition) as End;
+      if (offset !== undefined && offset !== nextOffset) refuseOffset(partition, nextOffset, offset);
+      ends.set(partition, { logStartOffset, nextOffset: nextOffset + 1, index });
+      return this.#item(record, nextOffset);
+    });
+    const left: IndexedRecord[] = [];
+    for (const [i, { status, offset = 0 }] of (await this.#client.append(items)).entries()) {
+      if (status === 'queued') this.stored++;
+      else left.push(status === 'duplicate' ? await this.#withoutRepeatedKey(records[i], offset) : records[i]);
     }
+    return left;
   }
 
   #item({ partition, transactionId, headers, dueAt, payload, index }: IndexedRecord, expectedOffset: number): string {
@@ -119,7 +164,8 @@ export class HistoryImport {
     return mark?.startsWith(this.#file) ? Number(mark.slice(this.#file.length)) : -1;
   }
 
-  async #ends(batch: ReadonlyMap<string, IndexedRecord[]>): Promise<Map<string, End>> {
+  async #ends(unsorted: readonly IndexedRecord[]): Promise<Map<string, End>> {
+    const batch = Map.groupBy(unsorted, ({ partition }) => partition);
     const ends = new Map<string, End>();
     const offsets = new Map<string, number>();
     for (const { partition, records, logStartOffset, nextOffset } of (

@@ -1,12 +1,15 @@
 /** `lanemq export` and `lanemq import`: a queue's records as JSON Lines. */
 import { createHash } from 'node:crypto';
-import { stat } from 'node:fs/promises';
+import type { FileHandle } from 'node:fs/promises';
 import { limits } from '@lanemq/protocol';
 import { terminalJson } from '../../platform/config/mod.ts';
 import { type Call, callCommand, queueOperand } from '../call.ts';
 import { type HistoryFormat, importHeader, originalTimeHeader, readHistory } from '../history-file.ts';
 import { HistoryImport, type IndexedRecord } from '../history-import.ts';
+import { openInput } from '../history-input.ts';
+import { OffsetCheck } from '../history-offsets.ts';
 import { count } from '../printer.ts';
+import { SeenKeys } from '../seen-keys.ts';
 import { UsageError } from '../values.ts';
 
 const batchRecordsMax = 4000;
@@ -45,64 +48,75 @@ async function exportQueue({ client, given, terminal }: Call): Promise<undefined
   terminal.progress?.(null);
 }
 
-/** Reads the whole file, so that a bad line stores nothing. The hash is that of its records, whatever its encoding. */
-async function survey({ terminal }: Call, queue: string, path: string, format: HistoryFormat) {
-  const file = await stat(path).catch((error: Error) => Promise.reject(new UsageError(error.message)));
-  if (!file.isFile()) throw new UsageError(`${path} must be a regular file, because it is read more than once`);
+/** Reads the whole file, so that a bad line stores nothing. */
+async function survey({ terminal }: Call, queue: string, file: FileHandle, format: HistoryFormat) {
   const nameBytesMax = limits.nameBudgetBytes - limits.tenantBytes - Buffer.byteLength(queue);
   const headersBytesMax = limits.headersBytesMax - 64;
   const hash = createHash('sha256');
+  const offsets = new OffsetCheck();
   let total = 0;
-  for await (const { line, payload, ...record } of readHistory(path, format)) {
-    if (record.partition === '' || Buffer.byteLength(record.partition) > nameBytesMax)
+  for await (const entry of readHistory(file, format)) {
+    const { line, partition } = entry;
+    if (partition === '' || Buffer.byteLength(partition) > nameBytesMax)
       throw new UsageError(`line ${line}: the name of the lane must have 1 to ${nameBytesMax} bytes`);
-    if (/\p{Surrogate}/u.test(`${record.partition} ${record.transactionId}`))
+    if (/\p{Surrogate}/u.test(`${partition} ${'payload' in entry && entry.transactionId}`))
       throw new UsageError(`line ${line}: the lane or the key has an unpaired surrogate`);
+    if (!('payload' in entry)) {
+      offsets.start(entry, line);
+      continue;
+    }
+    const { line: _, payload, offset, ...record } = entry;
     if (Buffer.byteLength(JSON.stringify(record.headers ?? {})) > headersBytesMax)
       throw new UsageError(`line ${line}: the headers have more than ${headersBytesMax} bytes`);
+    offsets.record(partition, offset, line);
     hash.update(`${JSON.stringify(record)}${payload}\n`);
     if (++total % batchRecordsMax === 0) terminal.progress?.(`${count(total, 'record')} checked`);
   }
-  return { total, hash: hash.digest('base64url').slice(0, 16) };
+  return { total, hash: hash.digest('base64url').slice(0, 16), starts: offsets.starts };
 }
 
-/** The records of one request by partition, and the number of records so far. */
+/** The records that are in memory at a time. */
 async function* batchesOf(
   queue: string,
-  path: string,
+  file: FileHandle,
   format: HistoryFormat,
-): AsyncGenerator<[batch: Map<string, IndexedRecord[]>, end: number]> {
-  let batch = new Map<string, IndexedRecord[]>();
-  let [index, records, bytes] = [0, 0, 0];
-  for await (const record of readHistory(path, format)) {
+  keys?: SeenKeys,
+): AsyncGenerator<IndexedRecord[]> {
+  let batch: IndexedRecord[] = [];
+  let [index, bytes] = [0, 0];
+  for await (const record of readHistory(file, format)) {
+    if (!('payload' in record)) continue;
     const { partition, payload, transactionId = '', headers = {} } = record;
     const size = itemBytes + Buffer.byteLength(queue + partition + transactionId + payload + JSON.stringify(headers));
-    if (records === batchRecordsMax || (records > 0 && bytes + size > batchBytesMax)) {
-      yield [batch, index];
-      [batch, records, bytes] = [new Map(), 0, 0];
+    if (batch.length === batchRecordsMax || (batch.length > 0 && bytes + size > batchBytesMax)) {
+      yield batch;
+      [batch, bytes] = [[], 0];
     }
-    if (!batch.has(partition)) batch.set(partition, []);
-    batch.get(partition)?.push({ ...record, index: index++ });
-    records++;
+    const mayRepeatKey = transactionId !== '' && keys?.mayRepeat(`${partition}\n${transactionId}`) === true;
+    batch.push({ ...record, index: index++, mayRepeatKey });
     bytes += size;
   }
-  if (records > 0) yield [batch, index];
+  if (batch.length > 0) yield batch;
 }
 
 async function importFile(call: Call): Promise<undefined> {
   const { client, given, printer, terminal } = call;
-  const [queue, path] = [given.required('queue'), given.required('file')];
+  const [queue, path = '-'] = [given.required('queue'), given.text('file')];
   const keySeparator = given.text('--key-separator')?.replaceAll('\\t', '\t');
-  const format = { keySeparator, partitionField: given.text('--partition-by') };
+  const format = { keySeparator, partitionField: given.text('--partition-by'), renumbers: given.has('--renumber') };
   if (keySeparator !== undefined && format.partitionField !== undefined)
     throw new UsageError('pass either --key-separator or --partition-by');
-  const { total, hash } = await survey(call, queue, path, format);
-  const history = new HistoryImport(client, queue, hash);
+  if (path === '-' && terminal.lines === null) throw new UsageError('name a file, or pipe the records in');
+  await using file = await openInput(path);
+  const { total, ...found } = await survey(call, queue, file, format);
+  const history = new HistoryImport(client, queue, found);
   try {
     if (await history.needsCheck())
-      for await (const [batch] of batchesOf(queue, path, format)) await history.check(batch);
-    for await (const [batch, end] of batchesOf(queue, path, format)) {
+      for await (const batch of batchesOf(queue, file, format)) await history.check(batch);
+    await history.createTruncated();
+    for await (const batch of batchesOf(queue, file, format, new SeenKeys(total))) {
       await history.store(batch);
+      const end = batch[0].index + batch.length;
       if (end < total) terminal.progress?.(`${end.toLocaleString('en-US')} of ${count(total, 'record')} imported`);
     }
   } catch (error) {
@@ -136,20 +150,30 @@ export const importCommand = callCommand({
   summary: 'Append the records of a file to a queue: an export, or a Kafka topic.',
   details:
     'Repeating the command with the same file stores nothing twice. A bad line stores nothing.\n' +
-    'A lane takes the records of only one file, and numbers them from its next offset.\n' +
-    `An exported record keeps its time in the header ${originalTimeHeader}.`,
-  operands: [queueOperand, { name: 'file', required: true, meaning: 'JSON Lines, in UTF-8 or UTF-16.' }],
+    'Records are stored in the order of the file. A lane takes the records of only one file.\n' +
+    'An export keeps its offsets, and is refused if they have a gap or a repeat.\n' +
+    'A pipe is copied into a temporary file first.\n' +
+    `A record keeps its time in the header ${originalTimeHeader}.`,
+  operands: [
+    queueOperand,
+    {
+      name: 'file',
+      meaning: 'JSON Lines in UTF-8 or UTF-16, such as an export or the output of kcat -J. Default: standard input.',
+    },
+  ],
   flags: [
     {
       flag: '--key-separator',
       value: 'text',
-      meaning: "Each line is a key, this text and a JSON value, as kcat -K prints them. Use '\\t' for a tab.",
+      meaning:
+        "Each line is a key, this text and a JSON value, as kcat -K and Kafka's console consumer print them. Use '\\t' for a tab.",
     },
     {
       flag: '--partition-by',
       value: 'field',
       meaning: 'Each line is a payload, and this field names its lane, such as order.id.',
     },
+    { flag: '--renumber', meaning: "Give the records of an export their lane's next offsets, in place of their own." },
   ],
   run: importFile,
 });
