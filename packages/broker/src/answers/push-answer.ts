@@ -30,6 +30,7 @@ const comma = 44;
 const queuedAt = literal(',"status":"queued","offset":');
 const duplicateOf = literal(',"status":"duplicate","offset":');
 const dueAtIs = asciiBytes(',"dueAt":"');
+const tsIs = asciiBytes(',"ts":"');
 const conflictAt = literal(',"status":"conflict","nextOffset":');
 const failed = asciiBytes(',"status":"error"');
 const notPushable = asciiBytes(
@@ -125,6 +126,11 @@ export function writePushAnswer(
       );
       writer.integer(offsets[i]);
       if (status !== itemStatus.conflict) writePosition(writer, outcome, i);
+      if (status !== itemStatus.conflict && (items.expectedLogStarts?.[i] ?? -1) >= 0) {
+        writer.raw(tsIs);
+        writer.text(times.text(outcome.stamps[i]));
+        writer.byte(quote);
+      }
       if (dues !== null && dues[i] > 0) {
         writer.raw(dueAtIs);
         writer.text(times.text(dues[i]));
