@@ -1,14 +1,14 @@
 /** The wallets on the command line. `balances` needs `DATABASE_URL`. */
 import pg from 'pg';
-import { catchUp, schema } from './projection.ts';
-import { book, client, erase, load, open, wallets } from './wallets.ts';
+import { project, schema } from './projection.ts';
+import { book, client, entities, erase, open, wallets } from './wallets.ts';
 
 async function printBalances(): Promise<void> {
   const db = new pg.Client(process.env['DATABASE_URL']);
   await db.connect();
   try {
     await db.query(schema);
-    await catchUp(db);
+    await project(db, false);
     const { rows } = await db.query('select * from balances order by id');
     for (const { id, owner, cents } of rows) console.log(`${id} ${owner} ${cents}`);
   } finally {
@@ -23,7 +23,7 @@ try {
   else if (command === 'book' && values.every((cents) => /^-?\d{1,15}$/.test(cents))) {
     const outcomes = await Promise.allSettled(values.map((cents) => book(id, Number(cents))));
     for (const outcome of outcomes) if (outcome.status === 'rejected') console.log(outcome.reason.message);
-    console.log(`${id} has ${(await load(id)).wallet?.cents ?? 0} cents`);
+    console.log(`${id} has ${(await entities.load(id)).state?.cents ?? 0} cents`);
   } else if (command === 'erase' && id !== undefined) await erase(id);
   else if (command === 'balances') await printBalances();
   else {

@@ -1,37 +1,44 @@
 /** Keeps a PostgreSQL table equal to the wallets. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type FeedEntry, type FeedPosition, hasPassed, LaneError } from 'lanemq/client';
 import type { ClientBase } from 'pg';
-import { load, wallets } from './wallets.ts';
+import { client, type WalletEvent } from './wallets.ts';
 
 export const schema = `
   create table if not exists balances (id text primary key, owner text not null, cents bigint not null);
-  create table if not exists checkpoint (id int primary key, since text);
+  create table if not exists checkpoint (id int primary key, cursor text);
   insert into checkpoint values (1, null) on conflict do nothing`;
 
-const loadsAtOnce = 500;
+const cursorIn = async (db: ClientBase): Promise<string | null> =>
+  (await db.query('select cursor from checkpoint')).rows[0].cursor;
 
-/** Brings the table up to date, in one transaction with its checkpoint. The lock lets several processes call it. */
-export async function catchUp(db: ClientBase): Promise<void> {
-  await db.query('begin');
+function apply(db: ClientBase, { partition: id, payload: event }: FeedEntry<WalletEvent>): Promise<unknown> {
+  if (event.type === 'opened') return db.query('insert into balances values ($1, $2, 0)', [id, event.owner]);
+  if (event.type === 'erased') return db.query('delete from balances where id = $1', [id]);
+  return db.query('update balances set cents = cents + $2 where id = $1', [id, event.cents]);
+}
+
+/** Stores each page in one transaction with its cursor. Of several processes, one runs and the others wait. */
+export async function project(db: ClientBase, follow = true): Promise<void> {
+  await db.query("select pg_advisory_lock(hashtext('balances'))");
   try {
-    const { rows } = await db.query('select since from checkpoint for update');
-    let changed = await wallets.changedSince(rows[0].since);
-    if (changed.reset) {
-      await db.query('delete from balances');
-      changed = await wallets.changedSince();
+    for await (const page of client.feed<WalletEvent>({ queues: ['wallets'], from: await cursorIn(db), follow })) {
+      await db.query('begin');
+      for (const entry of page.entries) await apply(db, entry);
+      await db.query('update checkpoint set cursor = $1', [page.cursor]);
+      await db.query('commit');
     }
-    for (let at = 0; at < changed.partitions.length; at += loadsAtOnce) {
-      const ids = changed.partitions.slice(at, at + loadsAtOnce).map(({ name }) => name);
-      const loaded = await Promise.all(ids.map((id) => load(id)));
-      const current = loaded.flatMap(({ wallet }, i) => (wallet === null ? [] : [{ id: ids[i], ...wallet }]));
-      await db.query('delete from balances where id = any($1)', [ids]);
-      await db.query('insert into balances select * from json_populate_recordset(null::balances, $1)', [
-        JSON.stringify(current),
-      ]);
-    }
-    await db.query('update checkpoint set since = $1', [changed.safeTime]);
-    await db.query('commit');
   } catch (error) {
     await db.query('rollback');
-    throw error;
+    if (!(error instanceof LaneError && error.code === 'feed_gone')) throw error;
+    await db.query('delete from balances; update checkpoint set cursor = null');
+    await project(db, follow);
+  } finally {
+    await db.query("select pg_advisory_unlock(hashtext('balances'))");
   }
+}
+
+/** Lets a request read its own write from the table. */
+export async function waitFor(db: ClientBase, written: Partial<FeedPosition>): Promise<void> {
+  while (!hasPassed(await cursorIn(db), written)) await sleep(10);
 }

@@ -1,12 +1,12 @@
 /** An event-sourced wallet for each customer. Its partition is its whole history. */
-import { LaneClient } from 'lanemq/client';
+import { type FeedPosition, LaneClient } from 'lanemq/client';
 
 export interface Wallet {
   readonly owner: string;
   readonly cents: number;
 }
 
-type WalletEvent =
+export type WalletEvent =
   | { readonly type: 'opened'; readonly owner: string }
   | { readonly type: 'booked'; readonly cents: number }
   | { readonly type: 'erased' };
@@ -19,11 +19,7 @@ function apply(wallet: Wallet | null, event: WalletEvent): Wallet | null {
 
 export const client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
 export const wallets = client.queue<WalletEvent>('wallets');
-const entities = wallets.entities({ initial: null, evolve: apply });
-
-export async function load(id: string): Promise<{ wallet: Wallet | null }> {
-  return { wallet: (await entities.load(id)).state };
-}
+export const entities = wallets.entities({ initial: null, evolve: apply });
 
 export async function open(id: string, owner: string): Promise<void> {
   await entities.execute(id, (wallet) => {
@@ -33,8 +29,8 @@ export async function open(id: string, owner: string): Promise<void> {
 }
 
 /** Deposits, or withdraws a negative amount. */
-export async function book(id: string, cents: number): Promise<void> {
-  await entities.execute(id, (wallet) => {
+export function book(id: string, cents: number): Promise<Partial<FeedPosition>> {
+  return entities.execute(id, (wallet) => {
     if (wallet === null || wallet.cents + cents < 0) throw new Error(`wallet ${id} cannot pay ${-cents} cents`);
     return [{ type: 'booked', cents }];
   });

@@ -42,4 +42,20 @@ it('prints what the guide shows, and its projection stays right after a restore'
   assert.equal(await wallets('balances'), 'w2 Ben 110\n');
   await wallets('book', 'w2', '7');
   assert.equal(await wallets('balances'), 'w2 Ben 117\n');
+
+  const readsOwnWrite = `
+    import pg from 'pg';
+    import { project, waitFor } from './dist/examples/event-sourcing/projection.js';
+    import { book, client } from './dist/examples/event-sourcing/wallets.js';
+    const [writer, reader] = [0, 1].map(() => new pg.Client(process.env.DATABASE_URL));
+    await Promise.all([writer.connect(), reader.connect()]);
+    const projecting = project(writer);
+    for (const cents of [1, 2]) {
+      await waitFor(reader, await book('w2', cents));
+      console.log((await reader.query('select cents from balances')).rows[0].cents);
+    }
+    await Promise.all([client.close(), projecting]);
+    await Promise.all([writer.end(), reader.end()]);`;
+  const { stdout } = await exec(process.execPath, ['--input-type=module', '--eval', readsOwnWrite], options());
+  assert.equal(stdout, '118\n120\n');
 });

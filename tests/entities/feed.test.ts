@@ -98,7 +98,11 @@ for (const spread of [false, true]) {
       await queue.partition('a').push('unread');
       const caughtUp = (await pagesOf({ queues })).at(-1).cursor;
       await clock.jump(601_000);
-      await clock.advanceUntil(5000, async () => (await payloadsOf({ queues, onMissed: () => {} })).length === 0, 'retention');
+      await clock.advanceUntil(
+        5000,
+        async () => (await payloadsOf({ queues, onMissed: () => {} })).length === 0,
+        'retention',
+      );
       await queue.partition('a').push('kept');
       await assert.rejects(pagesOf({ queues, from }), { code: 'messages_missed' });
       const missed = [];

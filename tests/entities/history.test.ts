@@ -212,12 +212,11 @@ it('stores records in the order of the file, across partitions and around a repe
     transactionId: `${payload % 6}`,
   }));
   assert.equal(JSON.parse((await importFile(queue, jsonLines(...records))).out).rekeyed, 2);
-  const stored = [...(await client.queue(queue).fetch([...'abc'])).values()].flatMap(({ records }) => records);
-  const times = stored.sort((a, b) => a.payload - b.payload).map(({ ts }) => ts);
-  assert.deepEqual([times.length, times], [9, times.toSorted()]);
-  // Records with the same time are in one push, which stores each partition's together.
-  for (const push of Map.groupBy(stored, ({ ts }) => ts).values())
-    assert.doesNotMatch(push.map(({ payload }) => records[payload].partition).join(''), /(.)(?!\1).+\1/);
+  const exported = (await lanemq(['export', queue])).out.split('\n').filter(Boolean);
+  assert.deepEqual(
+    exported.map((line) => JSON.parse(line).payload),
+    records.map(({ payload }) => payload),
+  );
 });
 
 it('keeps the offsets of truncated partitions, and refuses a lane that goes on elsewhere', async () => {
@@ -243,6 +242,7 @@ it('keeps the offsets of truncated partitions, and refuses a lane that goes on e
       [0, [0], 1],
     ],
   );
+  assert.match((await lanemq(['export', queue.name])).out, /^{"partition":"erased","logStartOffset":7}$/m);
   const used = client.queue(freshName('orders'));
   await used.partition('a').push('earlier');
   assert.match((await importFile(used.name, file)).err, /lane a goes on at offset 1, and the file at 5.*--renumber/);

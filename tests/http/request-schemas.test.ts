@@ -28,6 +28,7 @@ const cases: readonly (readonly [string, unknown, string])[] = [
   ['consumer-groups/positions', { consumerGroup: 'g', entries: [{ queue }, {}] }, '400 bad_request entries[1].queue'],
   ['fetch', '{"entries":[{"partition":7,"maxBytes":-1}],"maxBytes":1e999}', '200'],
   ['fetch', { entries: Array(20_000).fill(0) }, '400 bad_request too many entries'],
+  ['push', { appends: [{ queue, payload: 1 }], ordered: true }, '400 bad_body bad push body: each item of an ordered'],
   ['fetch/offsets', { entries: [{ queue }] }, '400 bad_request timestamp must be'],
   ['partitions/changed', { entries: [[]] }, '400 bad_request an entry must be an object'],
   ['dlq/x/replay', { queue: ' ' }, '400 bad_request queue must not be empty'],

@@ -47,6 +47,11 @@ export interface AppendBody {
   readonly appends: readonly ConditionalMessage[];
   /** False: a failed condition keeps only the items of its own partition from being stored. */
   readonly required?: boolean;
+  /**
+   * True: each run of items for one partition is a commit of its own, so the feed has the order of the list. Every item needs an
+   * `expectedOffset`, and a failed condition concerns only its run.
+   */
+  readonly ordered?: boolean;
 }
 
 /**

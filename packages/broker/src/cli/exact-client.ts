@@ -45,11 +45,11 @@ export class ExactClient extends LaneClient {
     return unlessRefused(await this.#post<PushResult>('/api/v1/push', stringifyExactly({ items }), items.length));
   }
 
-  /** Pushes the JSON texts of conditional items. A conflict is a result, and concerns only its partition. */
+  /** Pushes the JSON texts of conditional items, in their order. A conflict is a result, and concerns only its partition. */
   async append(items: readonly string[]): Promise<PushResult[]> {
     const results = await this.#post<PushResult>(
       '/api/v1/push',
-      `{"appends":[${items.join()}],"required":false}`,
+      `{"appends":[${items.join()}],"ordered":true}`,
       items.length,
     ).catch((error: LaneError) => (error.code === 'offset_conflict' ? error.body['results'] : Promise.reject(error)));
     return unlessRefused(results as PushResult[]);

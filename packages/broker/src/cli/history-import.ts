@@ -5,7 +5,7 @@
  * has a header with the hash of the file and its index there. The last such header of a partition says where to go on, and an
  * expected offset on every item makes sure that nothing has been appended since it was read.
  *
- * Requests go one at a time, and the broker stores the partitions of each in their order, so the log has the order of the file.
+ * Requests go one at a time, and the broker stores the items of each in their order, so the log has the order of the file.
  */
 import { type FetchedRecord, LaneError, type QueueBuilder } from '@lanemq/client';
 import type { ExactClient } from './exact-client.ts';
@@ -45,25 +45,14 @@ function refuseOffset(partition: string, nextOffset: number, offset: number): ne
   throw new LaneError({ code: 'conflict', status: 409, message });
 }
 
-/**
- * Divides records into pushes that keep their order. A push stores the items of each partition together, so a partition that
- * comes again begins another. A duplicate would be overtaken by the rest of its push, so it goes alone.
- */
+/** Divides records into pushes that keep their order. A duplicate would be overtaken by the rest of its push, so it goes alone. */
 function* pushesOf(records: readonly IndexedRecord[]): Generator<IndexedRecord[]> {
-  let push: IndexedRecord[] = [];
-  const partitions = new Set<string>();
-  for (const record of records) {
-    const last = push.at(-1);
-    const comesAgain = record.partition !== last?.partition && partitions.has(record.partition);
-    if (last !== undefined && (comesAgain || record.mayRepeatKey || last.mayRepeatKey)) {
-      yield push;
-      push = [];
-      partitions.clear();
-    }
-    push.push(record);
-    partitions.add(record.partition);
+  let start = 0;
+  for (let end = 1; end <= records.length; end++) {
+    if (end < records.length && !records[end].mayRepeatKey && !records[end - 1].mayRepeatKey) continue;
+    yield records.slice(start, end);
+    start = end;
   }
-  if (push.length > 0) yield push;
 }
 
 const startsAtOnce = 64;

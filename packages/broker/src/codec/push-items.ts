@@ -35,8 +35,9 @@ const bodyNames = new DeclaredFields('a push', [
   'ignoreMaxSize',
   'appends',
   'required',
+  'ordered',
 ] satisfies (keyof (PushBody & AppendBody))[]);
-const bodyProperty = { items: 0, ignoreMaxSize: 1, appends: 2, required: 3 } as const;
+const bodyProperty = { items: 0, ignoreMaxSize: 1, appends: 2, required: 3, ordered: 4 } as const;
 /** True for the first byte of `true`, `false` or `null`. */
 const startsFlag = (byte: number): boolean => byte === ascii.lowerT || byte === ascii.lowerF || byte === ascii.lowerN;
 /** Fields of an item that are read. */
@@ -111,6 +112,7 @@ export class PushScan {
   private ignoresMaxSize = false;
   /** The conditions of the push hold for all its partitions together. */
   private isRequired = false;
+  private isOrdered = false;
   private readTime: TimeReader = noTimes;
 
   constructor(bodyName = 'push body') {
@@ -150,6 +152,7 @@ export class PushScan {
     this.traceIds = null;
     this.ignoresMaxSize = false;
     this.isRequired = false;
+    this.isOrdered = false;
     this.count = 0;
     this.pattern.begin(0);
     this.field.appended.reset();
@@ -189,7 +192,7 @@ export class PushScan {
       ...(this.expectedOffsets && { expectedOffsets: withRoom(this.expectedOffsets, count) }),
       ...(this.expectedLogStarts && { expectedLogStarts: withRoom(this.expectedLogStarts, count) }),
       ...(this.expectedTimes && { expectedTimes: withRoom(this.expectedTimes, count) }),
-      ...(this.expectedOffsets && this.isRequired && { isAtomic: true }),
+      ...(this.isOrdered ? { isOrdered: true } : this.expectedOffsets && this.isRequired && { isAtomic: true }),
       subject: null,
       isOwnPush: true,
       traceIds: this.traceIds,
@@ -221,6 +224,9 @@ export class PushScan {
       } else if (name === bodyProperty.required) {
         this.isRequired = bytes[p] !== ascii.lowerF;
         if (!startsFlag(bytes[p])) badFlag = 'required';
+      } else if (name === bodyProperty.ordered) {
+        this.isOrdered = bytes[p] === ascii.lowerT;
+        if (!startsFlag(bytes[p])) badFlag = 'ordered';
       }
       if (name === bodyProperty.items || name === bodyProperty.appends) {
         this.refusal = ++lists === 1 ? null : 'it has both "items" and "appends": send one of them';

@@ -4,7 +4,7 @@
  * A cached state is only a guess. The broker checks it with the append, by the partition's bounds and the time of its last
  * record. Where nothing is appended, a fetch checks the same. The application gets only copies of cached states.
  */
-import type { FetchedEntry, PushResult } from '@lanemq/protocol';
+import type { FeedPosition, FetchedEntry, PushResult } from '@lanemq/protocol';
 import { checkMethods } from '../arguments/check-methods.ts';
 import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
@@ -41,8 +41,8 @@ export interface LoadedEntity<State> {
   readonly nextOffset: number;
 }
 
-/** An entity after a command. */
-export interface ExecutedCommand<State> extends LoadedEntity<State> {
+/** An entity after a command. It has a position if the command has appended events. */
+export interface ExecutedCommand<State> extends LoadedEntity<State>, Partial<FeedPosition> {
   /** True if a command with this `transactionId` had been stored before. */
   readonly duplicate: boolean;
 }
@@ -146,6 +146,7 @@ export class Entities<State, Event> {
 
   async #execute(id: string, decide: Decide<State, Event>, options: ExecuteOptions): Promise<ExecutedCommand<State>> {
     const { transactionId, signal } = options;
+    let written: Partial<FeedPosition> = {};
     for (let cached = this.#cached(id); ; cached = undefined) {
       const version = cached ?? (await this.#read(id, signal));
       const { items, state, failure } = await this.#decide(id, version, decide, transactionId);
@@ -154,11 +155,12 @@ export class Entities<State, Event> {
           if (!isLaneError(error, 'offset_conflict')) throw error;
         });
         if (results === undefined) continue;
-        const [{ status, ts }] = results;
+        const [{ status, ts, position, shard }] = results;
+        written = { ...(position && { position }), ...(shard && { shard }) };
         if (status === 'duplicate') break;
         const nextOffset = version.nextOffset + results.length;
         if (ts !== undefined) this.#remember(id, { state, nextOffset, logStartOffset: version.logStartOffset, ts });
-        return { state, nextOffset, duplicate: false };
+        return { state, nextOffset, duplicate: false, ...written };
       }
       if (cached !== undefined) continue;
       // A repeated command decides on a state that has its own events, and may be refused for that.
@@ -167,7 +169,7 @@ export class Entities<State, Event> {
       return { state, nextOffset: version.nextOffset, duplicate: false };
     }
     const { state, nextOffset } = await this.#read(id, signal);
-    return { state, nextOffset, duplicate: true };
+    return { state, nextOffset, duplicate: true, ...written };
   }
 
   /** The append of a command, and the state after it. An event that `evolve` refuses is not stored, since nobody could load it. */

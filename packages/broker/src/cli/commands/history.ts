@@ -31,8 +31,13 @@ async function exportQueue({ client, given, terminal }: Call): Promise<undefined
     if (terminal.columns === null) terminal.progress?.(`${count(total, 'record')} exported`);
     return (await terminal.flush?.()) ?? true;
   };
-  // The feed takes a missing queue for an empty one.
-  await client.partitionPages(queue).next();
+  // A partition that was truncated to nothing has no record that would carry its offset.
+  for await (const partitions of client.partitionPages(queue)) {
+    for (const { name, logStart, lastOffset } of partitions)
+      if (logStart > 0 && logStart > lastOffset)
+        lines.push(JSON.stringify({ partition: name, logStartOffset: logStart }));
+    if (!(await write())) return;
+  }
   const onMissed = (): void => terminal.err('lanemq export: retention has removed records before they were exported');
   for await (const { entries } of client.feedExactly({ queues: [queue], follow: false, onMissed })) {
     for (const { partition, offset, transactionId, ts, dueAt, headers, payload, ...entry } of entries) {
@@ -45,7 +50,7 @@ async function exportQueue({ client, given, terminal }: Call): Promise<undefined
       lines.push(`${fields.slice(0, -1)},"payload":${payload.replace(/[\r\n]/g, ' ')}}`);
       total++;
       characters += payload.length;
-      if ((lines.length === linesPerWrite || characters > batchBytesMax) && !(await write())) return;
+      if ((lines.length >= linesPerWrite || characters > batchBytesMax) && !(await write())) return;
     }
   }
   await write();

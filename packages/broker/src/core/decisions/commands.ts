@@ -63,6 +63,8 @@ export interface PushItems {
   readonly expectedTimes?: Float64Array;
   /** True: a conflict in one partition keeps all items from being stored, so the push must not be divided. */
   readonly isAtomic?: boolean;
+  /** See `AppendBody.ordered`. */
+  readonly isOrdered?: boolean;
   /** UTF-8 of the producer's name, stored with every item; absent or null = not known. Set after the body was parsed. */
   subject?: Uint8Array | null;
   /** No `maxSize` of a queue or an account applies. */

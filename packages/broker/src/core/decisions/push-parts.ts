@@ -73,6 +73,7 @@ export function somePushed(items: PushItems, places: ArrayLike<number>, isCopy: 
     ...(expectedLogStarts && { expectedLogStarts: Float64Array.from(places, (item) => expectedLogStarts[item]) }),
     ...(expectedTimes && { expectedTimes: Float64Array.from(places, (item) => expectedTimes[item]) }),
     ...(items.isAtomic && { isAtomic: true }),
+    ...(items.isOrdered && { isOrdered: true }),
     ...(items.ignoresMaxSize && { ignoresMaxSize: true }),
     traceIds: items.traceIds ? Array.from(places, (item) => items.traceIds?.[item]) : null,
   };

@@ -6,6 +6,9 @@
  * nothing. Partitions are independent of each other, as the contract allows. Reasons to refuse the whole push are
  * checked before the first part; only a queue that becomes full, or a failure, can end the push later. The
  * refusal then has the outcome of each item.
+ *
+ * In an ordered push, each run of items for one partition is a part. It so gets a stamp of its own, which is the only order that a
+ * pack keeps between partitions.
  */
 import { limits } from '@lanemq/protocol';
 import { type Hasher, hashPushItems, sameBytes } from '../../codec/mod.ts';
@@ -38,7 +41,7 @@ const { stride } = pushSlice;
 
 /** True for a push that is too long for one turn. */
 export function isLargePush(items: PushItems): boolean {
-  if (items.count > largePushItems) return true;
+  if (items.count > largePushItems || items.isOrdered) return true;
   if (items.count * queueItems <= largePushItems) return false;
   let queues = 0;
   for (let item = 0; item < items.count; item++) if (!hasQueueOfLast(items, item)) queues++;
@@ -95,7 +98,10 @@ export class LargePush extends SlicedOperation<PushOutcome> {
       const refusal = this.#host.refuseWhole(this.#items, this.caller);
       if (refusal !== null) return refusal;
       if (this.#items.isAtomic && this.#places.some((place) => place !== this.#places[0])) return notAtomic;
-      this.#divide();
+      const { isOrdered, expectedOffsets, count } = this.#items;
+      if (isOrdered && (expectedOffsets?.subarray(0, count).some(Number.isNaN) ?? true)) return notRepeatable;
+      if (isOrdered) this.#divideInOrder();
+      else this.#divide();
       if (this.#hasFullPartition()) return tooManyItems;
     }
     const numbers = this.#numbers.subarray(this.#starts[this.#part], this.#starts[this.#part + 1]);
@@ -158,6 +164,13 @@ export class LargePush extends SlicedOperation<PushOutcome> {
     for (let item = 0; item < count; item++) this.#numbers[next[partOf(item)]++] = item;
   }
 
+  #divideInOrder(): void {
+    const places = this.#places;
+    this.#numbers = Int32Array.from(places.keys());
+    const starts = this.#numbers.filter((item) => places[item] !== places[item - 1]);
+    this.#starts = Int32Array.from([...starts, places.length]);
+  }
+
   /** True when one partition has more items than a push may have for it. */
   #hasFullPartition(): boolean {
     for (let part = 0; part < this.#starts.length - 1; part++) {
@@ -194,6 +207,12 @@ const notAtomic: Refusal = {
   message:
     'bad push body: it has a condition, and is too large to be stored in several partitions at once: send a transaction, ' +
     'or set required to false if each condition concerns only its own partition',
+};
+
+const notRepeatable: Refusal = {
+  ok: false,
+  code: 'bad_body',
+  message: 'bad push body: each item of an ordered push needs an expectedOffset',
 };
 
 const inPart =

@@ -69,7 +69,9 @@ export class MessageOperations implements LargePushHost {
       return;
     }
     const note = reply.caller.request;
-    if (note !== undefined) {
+    // Its conditions keep it from being stored twice, and the key would be recorded again with each of its many parts.
+    if (items.isOrdered) note?.ignore();
+    else if (note !== undefined) {
       note.isPush = true;
       note.needsResponse = note.id.sequence === 0;
     }

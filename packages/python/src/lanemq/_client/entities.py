@@ -12,11 +12,11 @@ import functools
 import json
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Protocol
 
 from .._base.drivers import blocking
-from .._base.errors import LaneError, Pushed
+from .._base.errors import LaneError, Position, Pushed
 from .._transport.transport import Transport
 from .._values.encoding import check_names
 from . import reads
@@ -40,6 +40,8 @@ class Entity[S]:
     """The offset of its next event, which is its version."""
     is_duplicate: bool = False
     """After `execute`: a command with this `key` had been stored before."""
+    position: Position | None = field(default=None, repr=False, compare=False)
+    """After `execute`: where its events are in the feed, for `has_passed`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,11 +121,11 @@ class Entities[S]:
                     continue
                 raise
             if pushed[0].is_duplicate:
-                break
+                return replace(await self.aload(entity), is_duplicate=True, position=pushed[0].position)
             next_offset = version.next_offset + len(pushes)
             if (time := pushes[0]._time) is not None:
                 self._remember(entity, _Version(state, next_offset, version.log_start_offset, time))
-            return Entity(state, next_offset)
+            return Entity(state, next_offset, position=pushed[0].position)
         return replace(await self.aload(entity), is_duplicate=True)
 
     def _decide(
