@@ -76,7 +76,16 @@ const toAscii = (code) =>
 
 const realTime = fileURLToPath(new URL('../packages/client/dist/real-time.js', import.meta.url));
 
-await buildKernel();
+/** Writes the module that `worker/lease-thread-code.d.ts` of the tasks package declares. */
+async function buildLeaseThread() {
+  const folder = fileURLToPath(new URL('../packages/tasks/dist/worker', import.meta.url));
+  const entryPoints = [join(folder, 'lease-thread-program.js')];
+  const { outputFiles } = await build({ entryPoints, bundle: true, platform: 'node', write: false });
+  const code = JSON.stringify(outputFiles[0].text);
+  writeFileSync(join(folder, 'lease-thread-code.js'), `export const leaseThreadCode = ${code};\n`);
+}
+
+await Promise.all([buildKernel(), buildLeaseThread()]);
 
 for (const [name, entryPoints] of Object.entries(entries)) {
   const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));

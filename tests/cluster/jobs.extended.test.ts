@@ -1,5 +1,6 @@
 /** Outcomes, logs and suspension through failovers. */
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { limits } from '@lanemq/protocol';
 import { until } from '../support/clock.ts';
@@ -42,6 +43,30 @@ test('jobs survive a failover', settings, async (t) => {
   assert.deepEqual(await moved.values(), [1, 2]);
 });
 
+test('a pop is repeated and cancelled at another broker, after a failover', settings, async (t) => {
+  const cluster = await BrokerCluster.start({ brokers: 2, shards: 2 });
+  t.after(() => cluster.dispose());
+  const [survivor, lost] = cluster.brokers;
+  await cluster.arrange([1, 0], {});
+  await new JobCalls(lost, 'q').call('POST', 'configure', { queue: 'q', options: { spread: true, leaseTime: 3600 } });
+  await lost.client.push([...'abcdefgh'].map((partition) => ({ queue: 'q', partition, payload: 1 })));
+  const pop = async ({ client }, id: string) =>
+    (await client.request('GET', '/api/v1/pop/queue/q', { headers: { 'LaneMQ-Pop-Id': id } })).body?.messages ?? [];
+  // The shards take turns, so each gives a lease.
+  const ids = [randomUUID(), randomUUID()];
+  const first = [await pop(lost, ids[0]), await pop(lost, ids[1])];
+  assert.deepEqual([await pop(survivor, ids[0]), await pop(survivor, ids[1])], first);
+
+  await lost.kill();
+  for (const shard of [0, 1]) await cluster.owner([survivor], shard);
+  assert.deepEqual([await pop(survivor, ids[0]), await pop(survivor, ids[1])], first);
+  for (const [index, id] of ids.entries()) {
+    await new JobCalls(survivor, 'q').call('POST', `pops/${id}/cancel`);
+    const [again] = await survivor.client.pop('q', { partition: first[index][0].partition });
+    assert.equal(again.deliveryAttempt, 1);
+  }
+});
+
 test("a pause waits for the start window of the previous leader's leases", settings, async (t) => {
   const cluster = await BrokerCluster.start({ brokers: 2, shards: 1 });
   t.after(() => cluster.dispose());
@@ -57,7 +82,7 @@ test("a pause waits for the start window of the previous leader's leases", setti
 });
 
 test(
-  "a heartbeat at any broker ends a worker's polls, and keeps the leases that it has not read",
+  "a heartbeat at any broker ends the polls of a worker of 0.10, and keeps the leases that it has not read",
   settings,
   async (t) => {
     const cluster = await BrokerCluster.start({ brokers: 2, shards: 2 });

@@ -10,7 +10,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { App } from 'lanemq/tasks';
-import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { until } from '../support/clock.ts';
@@ -26,7 +25,8 @@ before(async () => {
 });
 after(() => broker.dispose());
 
-function setUp(t: TestContext, { url } = broker) {
+function setUp(t: TestContext) {
+  const { url } = broker;
   const QUEUE = `blocked-${queues++}`;
   const app = new App({ url, logger: null });
   const [quick, block] = ['quick', 'block'].map((name) => app.queue(QUEUE).declare({ name }));
@@ -120,28 +120,29 @@ describe('while a handler blocks the event loop', { concurrency: 4 }, () => {
     });
   }
 
-  it('a job that is leased as the block begins loses no attempt in a restart of the broker, and no other lease is kept', async (t) => {
-    const own = await BrokerProcess.start({ port: (await freePorts(1))[0] });
-    t.after(() => own.dispose());
-    const { queue, quick, start, enqueue, unblock } = setUp(t, own);
-    await queue.configure({ accountSeparator: ':', maxDeliveries: 1 });
-    const abandoned = await quick.enqueue();
-    await own.client.request('GET', `/api/v1/pop/queue/${queue.name}?consumer=dead&leaseSeconds=20`);
-    await enqueue();
-    const worker = start([main], { PAUSE_MS: '300', ENQUEUES: '1', LEASE: '10s' });
+  it('a job that is leased as the block begins goes to another worker, and runs only there', async (t) => {
+    const { quick, start, enqueue, unblock } = setUp(t);
+    const blocking = await enqueue();
+    const worker = start([main], { PAUSE_MS: '300', ENQUEUES: '1', LEASE: '10m' });
     await worker.printed(/blocking/);
     const ref = quick.job(/enqueued (\S+)/.exec(worker.stdout)[1]);
-    await until(async () => (await ref.status()).state === 'leased', 'the job is leased');
-    const peek = `/api/v1/resources/queues/${queue.name}/partitions/${encodeURIComponent(ref.address.partition)}/peek`;
-    const endOfLease = async () => (await own.client.request('GET', peek)).body.groups[0].lease.expiresAt;
-    const changes = (count: number, ends = new Set()) =>
-      until(async () => ends.add(await endOfLease()).size > count, 'the lease is extended');
-    // The first change may be the heartbeat whose response names the lease, or the grace after an outage.
-    await changes(2);
-    await own.kill();
-    await own.launch();
-    await changes(2);
-    await until(async () => (await abandoned.status()).state !== 'leased', "the dead worker's lease has expired");
+    start([main], { LEASE: '10m' });
+    await ref.result();
+    unblock();
+    await blocking.result();
+    await worker.stop();
+    assert.equal((await ref.status()).attempts, 1);
+    assert.doesNotMatch(worker.stdout, /quick ran/);
+  });
+
+  it("the thread trusts the system's certificate authorities if the process does", async (t) => {
+    const { start, enqueue, unblock } = setUp(t);
+    const gateway = await startGateway(t);
+    const ref = await enqueue();
+    const env = { LANEMQ_URL: gateway.url, TOKEN: 'old', ...tls, LANEMQ_CLIENT_CA: '', SSL_CERT_FILE: authority.path };
+    await start(['--use-system-ca', main], env).printed(/blocking/);
+    await sleep(pastLeaseMs);
+    assert.equal((await ref.status()).state, 'leased');
     unblock();
     await ref.result();
     assert.equal((await ref.status()).attempts, 1);

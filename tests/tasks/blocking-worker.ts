@@ -7,7 +7,7 @@ import { Worker } from 'lanemq/tasks/worker';
 const { QUEUE, TOKEN, PAUSE_MS, ENQUEUES, LEASE = '2s' } = process.env;
 const app = new App(TOKEN === undefined ? {} : { bearerToken: () => TOKEN });
 const queue = app.queue(String(QUEUE), { lease: LEASE });
-const quick = queue.task({ name: 'quick' }, () => {});
+const quick = queue.task({ name: 'quick' }, () => void writeSync(1, 'quick ran\n'));
 queue.task({ name: 'block', retries: 0 }, async ({ until }, job) => {
   // Lets the worker send its next long poll.
   if (PAUSE_MS) await sleep(Number(PAUSE_MS));

@@ -28,6 +28,7 @@ import type { ClientContext, LateWork } from './context.ts';
 import type { Conventions } from './conventions.ts';
 import { LaneError } from './errors.ts';
 import { afterTurn, type Closer, environmentVariable, exitListeners, signalHandlers, startTimer } from './host.ts';
+import { PopIds } from './consumer/pop-ids.ts';
 import { KeyValue } from './keys/kv.ts';
 import { KvSender } from './keys/kv-sender.ts';
 import { Lock, type LockOptions } from './keys/lock.ts';
@@ -125,6 +126,7 @@ export abstract class BrokerClient {
       enqueuer: new Enqueuer(transport, track),
       buffers,
       leases: new LeaseBook(),
+      popIds: conventions.identifiesPops ? new PopIds(transport) : null,
       autopilotDefault: parseBoolean(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? '') ?? true,
       configured: new Set(),
       track,

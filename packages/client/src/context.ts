@@ -1,6 +1,7 @@
 /** Objects that the parts of one client share. */
 import type { AckSender } from './consumer/ack-sender.ts';
 import type { LeaseBook } from './consumer/lease.ts';
+import type { PopIds } from './consumer/pop-ids.ts';
 import type { Conventions } from './conventions.ts';
 import type { KvSender } from './keys/kv-sender.ts';
 import type { Log } from './log.ts';
@@ -37,6 +38,8 @@ export interface ClientContext {
   readonly buffers: BufferManager;
   /** Leases whose messages are with handlers. */
   readonly leases: LeaseBook;
+  /** Null: pops have no IDs, which Queen MQ does not know. */
+  readonly popIds: PopIds | null;
   /** Whether pops use autopilot unless `autopilot()` was called. */
   readonly autopilotDefault: boolean;
   /** The queues that this client has created or configured. */

@@ -20,6 +20,8 @@ export interface Conventions {
   readonly replaysToItsGroup: boolean;
   /** Whether pops say the name of the program, for operators who look for the worker that has a message. */
   readonly namesItself: boolean;
+  /** Whether pops have IDs, by which they are repeated and cancelled. */
+  readonly identifiesPops: boolean;
   /** Whether pops and large pushes travel in binary forms where the broker knows them. */
   readonly usesBinaryForms: boolean;
   /** True: a call without an answer is repeated for half a minute; false: 3 tries. */
@@ -40,6 +42,7 @@ export const laneConventions: Conventions = {
   retryPolicy: 'backoff',
   replaysToItsGroup: true,
   namesItself: true,
+  identifiesPops: true,
   usesBinaryForms: true,
   isPatient: true,
   callbacksAck: false,

@@ -284,7 +284,7 @@ export {
   type StatusPause,
   unfinishedPhases,
 } from './partitions.ts';
-export type { Delivery, WireMessage } from './pop.ts';
+export { type Delivery, firstCopyMark, popIdHeader, type WireMessage } from './pop.ts';
 export type { AppendBody, ConditionalMessage, MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';
 export {
   accountLimitOptions,

@@ -1,6 +1,12 @@
 /** `GET /api/v1/pop…`: responses of pops. Without messages the response is a 204 without a body. */
 import type { MessageHeaders } from './push.ts';
 
+/** Gives a pop an ID: `KEY`, or `KEY.N` for a client that numbers the pops of a key. A repetition gets the same lease. */
+export const popIdHeader = 'lanemq-pop-id';
+
+/** Follows the ID in a pop's first copy, which saves a search for its lease in a spread queue. */
+export const firstCopyMark = ';first';
+
 /** A message as a pop delivers it. */
 export interface WireMessage {
   /** A UUID of version 7. */

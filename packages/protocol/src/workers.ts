@@ -67,7 +67,7 @@ export interface HeartbeatBody extends WorkerRow {
   readonly runsSequence?: number;
   /** Queues that the worker sweeps without serving them. */
   readonly otherQueues?: readonly string[];
-  /** Ends the worker's long polls on its `queues`. If it closed their connections instead, it could lose a response with a lease. */
+  /** Only for workers of 0.10, whose pops have no IDs. Ends the worker's long polls on its `queues`. */
   readonly stopping?: boolean;
   /** With `stopping`, from a worker that cannot read responses now. Its other leases on its `queues` are extended to `ttlSeconds`. */
   readonly knownLeases?: readonly string[];

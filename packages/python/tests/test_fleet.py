@@ -71,7 +71,7 @@ def test_an_idle_worker_sends_only_heartbeats_and_one_poll(
     asyncio.run(main())
 
 
-def test_the_broker_ends_the_polls_of_a_worker_that_stops(app: App, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_worker_that_stops_ends_its_polls_while_a_job_runs(app: App, monkeypatch: pytest.MonkeyPatch) -> None:
     @app.queue("q").task
     async def hold() -> None:
         running.set()
@@ -81,19 +81,12 @@ def test_the_broker_ends_the_polls_of_a_worker_that_stops(app: App, monkeypatch:
 
     async def main() -> None:
         async with Worker(app, grace=600) as worker:
-            ref = await hold.aenqueue()
+            await hold.aenqueue()
             await running.wait()
             await parked(app, 1)
             worker.stop()
-            # The worker itself cuts off no poll while a job runs.
             await parked(app, 0)
-            # A poll that the first request has overtaken is ended too.
-            route = f"/api/v1/pop/queue/q?wait=true&timeout=60000&consumer={(await ref.astatus()).worker}"
-            late = Request("GET", route, timeout=50, headers=CONFIRM_HEADERS)
-            try:
-                assert not await app.client._transport.send(late)
-            finally:
-                release.set()
+            release.set()
 
     monkeypatch.setattr("lanemq._client.fetcher.Fetcher.long_poll_seconds", 3600)
     asyncio.run(main())

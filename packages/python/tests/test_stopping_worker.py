@@ -5,9 +5,12 @@ import subprocess
 import sys
 from urllib.parse import urlsplit
 
+import pytest
 from servers import Broker, free_port
 
 from lanemq import App, Worker
+from lanemq._base.errors import LaneConnectionError
+from lanemq._transport.transport import _Sender
 
 
 def test_a_stop_leaves_no_lease_behind_if_a_response_is_late(own, tmp_path):
@@ -54,8 +57,35 @@ def test_a_stop_leaves_no_lease_behind_if_a_response_is_late(own, tmp_path):
     assert asyncio.run(main()) != "leased"
 
 
+@pytest.mark.parametrize("is_cancellation_lost", [False, True])
+def test_a_lost_response_does_not_hold_its_lane(app: App, monkeypatch, is_cancellation_lost):
+    @app.queue("mail", lease=3600).task
+    def send() -> None: ...
+
+    exchange, losses = _Sender._exchange, ["response", *["cancellation"] * is_cancellation_lost]
+
+    async def lose(self, request, *rest):
+        if request.path.endswith("/cancel") and losses == ["cancellation"]:
+            raise LaneConnectionError(f"the {losses.pop()} is lost", "network")
+        response = await exchange(self, request, *rest)
+        if request.pop_id and response[0] == 200 and "response" in losses:
+            error = LaneConnectionError(f"the {losses.pop(0)} is lost", "network")
+            error.outcome_unknown = True
+            raise error
+        return response
+
+    monkeypatch.setattr(_Sender, "_exchange", lose)
+
+    async def main():
+        ref = await send.aenqueue()
+        async with asyncio.timeout(120), Worker(app):
+            await ref.aresult()
+        return (await ref.astatus()).attempts
+
+    assert (asyncio.run(main()), losses) == (1, [])
+
+
 def test_a_worker_that_was_created_before_a_fork_pops_under_its_listed_name(own, tmp_path):
-    """The broker finds the long polls of a worker that stops by the name in its heartbeat."""
     program = """
 import asyncio, os, sys
 from lanemq import App, Worker

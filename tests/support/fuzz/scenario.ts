@@ -135,6 +135,7 @@ const messages = [
   }),
   ...lease,
   step('POST lease/$lease/extend', { seconds: 600 }),
+  step('POST pops/the-id-of-some-pop.1/cancel'),
   step('POST ack', ack),
   // In a group that never seeks: a seek deletes results, which changes the versions of all later keys.
   step('GET pop/queue/$queue/partition/p?consumerGroup=r&subscriptionMode=all&batch=1&leaseSeconds=600', undefined, {

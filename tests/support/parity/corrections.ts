@@ -26,6 +26,7 @@ export const spreadCorrections: readonly Correction[] = [
 ];
 
 export const corrections: readonly Correction[] = [
+  { reason: 'A pop can be cancelled by its ID', request: /^\S+ \S*\/pops\// },
   {
     reason: 'A request that changes state is refused for input that its route does not declare',
     request: /^(POST|PUT|DELETE|GET \S*\/pop\b).*\[unknown (parameter|member)\]/,

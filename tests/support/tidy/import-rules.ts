@@ -169,6 +169,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
   'dead-letters': [],
   delayed: [],
   diagnostics: ['browse', 'groups'],
+  pops: [],
   fetch: [],
   groups: [],
   jobs: ['accounts', 'browse', 'delayed', 'partitions'],

@@ -15,7 +15,7 @@ const group = 'POST /api/v1/consumer-groups/*';
 export const ungatedRoutes: Readonly<Record<string, readonly string[]>> = {
   'It drains the broker, or lets consumers do so': [
     ...under('GET /api/v1', 'pop', 'pop/queue/*', 'pop/queue/*/partition/*', 'pop/queues'),
-    ...under('POST /api/v1', 'ack', 'ack/batch', 'lease/*/extend', 'dlq/redrive'),
+    ...under('POST /api/v1', 'ack', 'ack/batch', 'pops/*/cancel', 'lease/*/extend', 'dlq/redrive'),
     ...under(queue, 'resume', 'partitions/*/resume', 'accounts/*/resume', 'partitions/*/truncate'),
     ...under(queue, 'jobs/retry', 'jobs/cancel', 'partitions/*/messages/*/retry'),
     ...under(group, 'subscription', 'queues/*/seek', 'queues/*/resume', 'queues/*/try-now'),

@@ -125,6 +125,7 @@ import {
 import { cancelTimer, listAllTimers, listTimers, peekTimer } from '../features/timers/http.ts';
 import { runTimerOperations } from '../features/timers/http-batch.ts';
 import { setSwitches, showSwitches } from '../features/timers/http-switches.ts';
+import { cancelPop } from '../features/pops/http.ts';
 import { listWorkers, workerHeartbeat } from '../features/workers/http.ts';
 import { byId, filtered, guarded, inBody, inPath, inQuery, withErrors } from '../http/access/route-grants.ts';
 import { issueToken } from '../http/access/token-route.ts';
@@ -186,6 +187,7 @@ const rows: readonly Route[] = [
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
   guarded(rules.queuesPop, traffic(route('GET', '/api/v1/pop/queues', 'read-write', poppedQueues, popQueues))),
+  byId('consume', traffic(route('POST', '/api/v1/pops/*/cancel', 'read-write', 'all', cancelPop))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease))),

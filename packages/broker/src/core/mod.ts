@@ -107,6 +107,8 @@ export {
   readKvChanges,
   watchedPlace,
 } from './decisions/kv-watch.ts';
+export { decidePopCancel, leaseOfPop, type PopId, recordPop } from './decisions/pop-ids.ts';
+export { repeatPop } from './decisions/repeat-pop.ts';
 export { decideExtend, extendAfterOutage, handBack, leasedFrom, leasesOfWorker } from './decisions/lease.ts';
 export {
   decideLocks,

@@ -20,6 +20,7 @@ import {
   defaultTenant,
   type ExtendOutcome,
   type GrantScope,
+  type PopId,
   type PopOutcome,
   type PushItems,
   type PushOutcome,
@@ -118,6 +119,8 @@ export interface PopRequest {
   confirms?: boolean;
   /** Further queues on which the group is registered, as by a pop of each. */
   readonly registersOn?: readonly string[];
+  /** The queues of a pop of several, of which this is a part. */
+  readonly anyOf?: readonly string[];
   /** If the group does not exist, the pop ends empty instead of creating it. */
   needsGroup?: boolean;
   /** False: `subscriptionMode` is only the broker's default. Missing = true. */
@@ -126,6 +129,10 @@ export interface PopRequest {
   refusesSkips?: boolean;
   /** The pop only checks that, and ends empty. */
   isTrial?: boolean;
+  /** Another pop with this ID gets the same lease. */
+  id?: PopId;
+  /** The pop gets the lease that its ID has, or ends empty. */
+  repeatsOnly?: boolean;
   /** An empty response has a note if the queue did not exist. */
   tellsMissingQueue?: boolean;
   readonly autopilot: boolean;

@@ -16,6 +16,7 @@ import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
 import * as logs from './logs/operations.ts';
 import * as partitions from './partitions/operations.ts';
+import * as pops from './pops/operations.ts';
 import * as queues from './queues/operations.ts';
 import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
@@ -36,6 +37,7 @@ const features = [
   locks,
   logs,
   partitions,
+  pops,
   queues,
   streams,
   timers,

@@ -8,6 +8,8 @@
  * Shards that are known to be empty come last: see shard-turns.ts. A pop that waits for its whole time, or not at all, responds without
  * messages only after it has asked every shard.
  *
+ * A pop that may be a repetition first asks every shard for the lease of its ID.
+ *
  * An unavailable shard does not hold back the others. Its error is the answer only if they have no messages.
  */
 
@@ -29,6 +31,8 @@ export interface PopAttempt {
   readonly needsGroup?: boolean;
   /** Only asks whether the shard would refuse the start of the group. */
   readonly isTrial?: boolean;
+  /** Only asks for the lease that an earlier copy of the pop has got. */
+  readonly repeatsOnly?: boolean;
   /** For a pop by labels: since when the group has been polling them; '0' asks for that. */
   readonly continues?: string | undefined;
 }
@@ -53,6 +57,8 @@ export interface PopSource<Response> {
   readonly shards: readonly number[];
   readonly waitMs: number;
   readonly commitsOnDelivery: boolean;
+  /** The pop has an ID, and its client does not say that this is the first copy. */
+  readonly mayBeRepeated?: boolean;
   /** A shard may refuse the group as new. No other shard must have registered it then. */
   readonly needsTrial?: boolean;
   /** The client takes turns among the shards itself, and has sent the pop to this one. */
@@ -108,6 +114,8 @@ export class RoutedPop<Response> {
     const { time } = this.#routing;
     const { waitMs, commitsOnDelivery } = this.#source;
     const deadlineMs = time.nowMs() + waitMs;
+    const repeated = this.#source.mayBeRepeated && !commitsOnDelivery ? await this.#findEarlierLease() : null;
+    if (repeated !== null) return repeated;
     const refused = await this.register();
     if (refused !== null) return refused;
     for (let probes = 0, releaseMs = 0; ; probes++) {
@@ -129,6 +137,17 @@ export class RoutedPop<Response> {
       if (taken !== null) return taken;
       releaseMs = time.nowMs() - probedMs;
     }
+  }
+
+  /** Waits for a shard that is changing its leader, since that is a likely reason for the repetition. */
+  async #findEarlierLease(): Promise<Popped<Response> | null> {
+    for (const shard of this.#source.shards) {
+      if (this.#isCancelled) break;
+      const failsFast = this.#routing.router.isDown(shard);
+      const popped = await this.#attempt(shard, { isProbe: false, waitMs: 0, failsFast, repeatsOnly: true });
+      if (isFinal(popped)) return popped;
+    }
+    return null;
   }
 
   /**

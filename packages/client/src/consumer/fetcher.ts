@@ -10,7 +10,7 @@ import { isLaneError, LaneError } from '../errors.ts';
 import { pause } from '../transport/transport.ts';
 import type { ConsumerJob } from './consumer.ts';
 import type { ConsumerVoice } from './consumer-voice.ts';
-import { type AutopilotChoice, type PopSettings, type PopTarget, popMessages } from './pop.ts';
+import { type AutopilotChoice, type PopAnswer, type PopSettings, type PopTarget, popMessages } from './pop.ts';
 import { PopSizer } from './pop-sizer.ts';
 import { PopStop } from './pop-stop.ts';
 import type { SlotPool } from './slot-pool.ts';
@@ -29,7 +29,7 @@ export interface Fetched {
   readonly isReserved: boolean;
 }
 
-type Popped = Omit<Fetched, 'isReserved'> & { readonly asked: PopSettings };
+type Popped = Omit<Fetched, 'isReserved'> & Pick<PopAnswer, 'take'> & { readonly asked: PopSettings };
 
 /** What a consumer can take, in tasks: a task is a partition with `each()`, else a whole pop. */
 export interface Demand {
@@ -159,14 +159,14 @@ export class Fetcher<T> {
       wait: isMain && pop.wait && !this.#needsName,
       timeoutMillis,
       confirms: options.confirmsStarts === true,
+      keeper: options.keeper,
       sharesRetries: settings.each,
       perPartition: options.pool?.strictOrder ? 1 : perPartition,
     };
   }
 
   async #poll(asked: PopSettings, isMain: boolean, tasks: number): Promise<void> {
-    // The broker ends the long polls of a task worker that stops.
-    const poll = new PopStop(asked.wait && this.#job.options.confirmsStarts !== true);
+    const poll = new PopStop(asked.wait);
     this.polls.add(poll);
     this.expected += tasks;
     this.#credits = Math.max(0, this.#credits - 1);
@@ -186,10 +186,9 @@ export class Fetcher<T> {
       this.#events.onPollEnded();
     };
     const timer = this.#pool.isShared && !isMain ? setTimeout(expire, this.#pool.reservationMillis) : undefined;
-    const onRead = this.#job.options.keeper?.expect();
     try {
       const popped = await this.#pop(asked, isMain, poll);
-      if (popped !== null) {
+      if (popped !== null && popped.take?.() !== false) {
         const fetched = { ...popped, isReserved: isCounted && tasks > 0 };
         uncount();
         this.#learn(popped.asked, fetched);
@@ -198,7 +197,6 @@ export class Fetcher<T> {
     } catch (error) {
       if (!isLaneError(error, 'aborted')) this.#events.onFatal(error);
     }
-    onRead?.();
     if (timer !== undefined) clearTimeout(timer);
     uncount();
     poll.hold();
@@ -236,6 +234,7 @@ export class Fetcher<T> {
           leaseMillis,
           isRateLimited,
           accountSeparator,
+          take: answer.take,
         };
       }
       this.#credits = 0;

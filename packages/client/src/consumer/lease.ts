@@ -24,8 +24,11 @@ import { endSuspect } from './suspects.ts';
 
 /** Renews leases from another thread while this one is blocked. */
 export interface LeaseKeeper {
-  /** A pop is about to be sent. Returns a function to call once its lease, if any, is kept. */
-  expect(): () => void;
+  /**
+   * A pop is about to be sent, which the keeper cancels during a block. Call the result once, just before `keep` or instead of it:
+   * it returns false if the keeper has done so.
+   */
+  expect(popId: string): () => boolean;
   /** Until when it has renewed the lease, by `performance.now()`. */
   endOf(leaseId: string): number;
   keep(leaseId: string, lengthMillis: number, transport: Pick<Transport, 'routes'>): void;

@@ -2,6 +2,7 @@
  * Stops a pop without losing what it takes. The broker may have leased messages and sent them just when the caller
  * stops: a request that ended at that moment would leave their partitions leased to nobody until the lease ends. So a
  * stop allows no further try, but a request under way goes on for a short time, and the caller gets its answer.
+ * A pop with an ID needs only `signal`: it ends at once, and is cancelled (pop-ids.ts).
  */
 
 /**

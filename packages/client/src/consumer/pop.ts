@@ -16,7 +16,9 @@ import { zstd } from '../transport/zstd.ts';
 import { sendAcks } from './ack.ts';
 import { readPopped } from './binary-pop.ts';
 import { consumerName } from './consumer-name.ts';
+import type { LeaseKeeper } from './lease.ts';
 import { Message } from './message.ts';
+import type { PopId } from './pop-ids.ts';
 import { type PopStop, popUntil } from './pop-stop.ts';
 import { defaultStartMistake } from './start-check.ts';
 import { confirmHeaders } from './start-window.ts';
@@ -40,6 +42,8 @@ export interface PopTarget {
 export interface PopSettings {
   /** For a task worker, which has its lease confirmed before a late start. */
   readonly confirms?: boolean;
+  /** With it, the caller has to call `take` of a response with messages. */
+  readonly keeper?: LeaseKeeper | undefined;
   /** The queues that share this long poll. It is not retried. */
   readonly anyOf?: readonly string[];
   /** 0: the broker chooses. */
@@ -102,6 +106,8 @@ export interface PopAnswer {
   readonly isRateLimited?: boolean;
   /** Null: the queue has no accounts. */
   readonly accountSeparator?: string | null;
+  /** Returns false if the keeper has cancelled the pop, whose messages must then be ignored. */
+  readonly take?: (() => boolean) | undefined;
 }
 
 const popGraceMillis = 5000;
@@ -130,7 +136,35 @@ export async function popMessages(
   stop: PopStop,
   isConsumer = false,
 ): Promise<PopAnswer> {
-  const { signal, cut } = stop;
+  // What is acked on delivery can neither be delivered again nor returned.
+  const ids = settings.commitOnDelivery ? null : context.popIds;
+  for (;;) {
+    const id = ids?.begin(settings.keeper);
+    let answer: PopAnswer | null;
+    try {
+      answer = await popOnce(context, target, settings, stop, isConsumer, id);
+    } catch (error) {
+      const mayHaveLease = error instanceof LaneError && (error.outcomeUnknown || error.code === 'bad_answer');
+      const cancelled = id && (mayHaveLease ? ids?.cancel(id) : ids?.end(id));
+      // After a stop, the process may end.
+      if (stop.signal.aborted) await cancelled;
+      throw error;
+    }
+    if (ids && id?.take && answer?.messages.length) return { ...answer, take: () => ids.end(id) };
+    if (id) ids?.end(id);
+    if (answer !== null) return answer;
+  }
+}
+
+/** Resolves null if it has returned a message that this process must not handle now. */
+async function popOnce(
+  context: ClientContext,
+  target: PopTarget,
+  settings: PopSettings,
+  { signal, cut }: PopStop,
+  isConsumer: boolean,
+  popId: PopId | undefined,
+): Promise<PopAnswer | null> {
   const { wait, timeoutMillis, anyOf } = settings;
   const mistake = context.conventions.isOutspoken ? defaultStartMistake(target.group, settings) : undefined;
   if (mistake !== undefined) throw badArgument(mistake);
@@ -152,7 +186,8 @@ export async function popMessages(
     method: 'GET',
     path,
     signal,
-    cut,
+    cut: popId === undefined ? cut : undefined,
+    popId,
     waiting: wait,
     consumes: true,
     callerRepeats: isConsumer,
@@ -187,7 +222,7 @@ export async function popMessages(
   }
   if (body.suspect === true && !admitSuspect(messages[0].leaseId)) {
     await release(context, target, messages);
-    return await popMessages(context, target, settings, stop, isConsumer);
+    return null;
   }
   if (body.suspect === true) Object.assign(messages[0], { isSuspect: true });
   const leaseMillis = typeof body.leaseMs === 'number' ? body.leaseMs : null;

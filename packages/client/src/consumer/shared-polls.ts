@@ -1,6 +1,6 @@
 /**
- * Lets the quiet queues of a slot pool share their long polls. A poll cannot be withdrawn, because its response may be on the way
- * with a lease. So all shared polls end at the same moment, and a queue that has become quiet in between joins the others then.
+ * Lets the quiet queues of a slot pool share their long polls. Replacing a poll would cost a cancellation, which is a write.
+ * So all shared polls end at the same moment, and a queue that has become quiet in between joins the others then.
  */
 import { limits } from '@lanemq/protocol';
 import { afterTurn } from '../host.ts';

@@ -51,6 +51,7 @@ const conventions: Conventions = {
   retryPolicy: null,
   replaysToItsGroup: false,
   namesItself: false,
+  identifiesPops: false,
   usesBinaryForms: false,
   isPatient: false,
   callbacksAck: true,

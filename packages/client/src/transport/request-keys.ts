@@ -8,11 +8,8 @@ import { type ClientSession, type RequestExpiredFacts, SessionPool, sessionKey }
 /** After this time, a broker that ignored keys may have been upgraded. */
 const reprobeMillis = 60_000;
 
-function randomKey(): string {
-  const bytes = crypto.getRandomValues(new Uint8Array(12));
-  return btoa(String.fromCharCode(...bytes))
-    .replaceAll('+', '-')
-    .replaceAll('/', '_');
+export function randomKey(): string {
+  return crypto.getRandomValues(new Uint8Array(12)).toBase64({ alphabet: 'base64url' });
 }
 
 export class RequestKeys {

@@ -6,7 +6,7 @@
  */
 
 import type { ErrorBody, ErrorBodyV1, ErrorCode, Health, PushResult } from '@lanemq/protocol';
-import { counted, errorTable, idempotencyKeyHeader, type RequestExpiredFacts, replayedHeader } from '@lanemq/protocol';
+import { counted, errorTable, idempotencyKeyHeader, popIdHeader, type RequestExpiredFacts, replayedHeader } from '@lanemq/protocol';
 import { mistakeIn, refuseMistake } from '../arguments/mistakes.ts';
 import { LaneClientOptionsShape } from '../arguments/signatures.ts';
 import type { ClientSettings } from '../client-options.ts';
@@ -75,7 +75,9 @@ export interface Call {
   /** Ends the call. An answer whose head has arrived is still read to its end, so that a claim is not lost. */
   readonly signal?: AbortSignal | undefined;
   /** Ends a request under way in place of `signal`, which then only prevents further ones (pop-stop.ts). */
-  readonly cut?: AbortSignal;
+  readonly cut?: AbortSignal | undefined;
+  /** Gives the ID of a pop, for each request anew. */
+  readonly popId?: { nextCopy(): string } | undefined;
   /** Time limit of one request instead of the client's. */
   readonly timeoutMillis?: number;
   /** Number of tries instead of the client's. */
@@ -661,6 +663,7 @@ export class Transport {
     const headers = this.#headersWith(url, token);
     if (alwaysStrictPath.test(call.path)) Object.assign(headers, strictHeaders(this.log));
     if (call.headers !== undefined) Object.assign(headers, call.headers);
+    if (call.popId !== undefined) headers[popIdHeader] = call.popId.nextCopy();
     if (key !== null) headers[idempotencyKeyHeader] = key.text;
     if (call.accepts !== undefined)
       headers['accept'] = `${call.accepts.type}${call.accepts.parameters ?? ''}, application/json`;

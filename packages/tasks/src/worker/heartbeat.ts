@@ -6,7 +6,6 @@ import type { QueueRunner, RunnerContext } from './queue-runner.ts';
 
 export const heartbeatMs = 2000;
 const timeoutMillis = 10_000;
-const endPollsPauseMs = 50;
 const otherQueuesMax = 1000;
 
 interface Context extends Pick<RunnerContext, 'app' | 'control' | 'log' | 'leaseThread'> {
@@ -26,9 +25,7 @@ export class Heartbeat {
   readonly #id = `2:${randomUUID()}`;
   readonly #queueIds = new Map<string, string | null>();
   #beating: Promise<void> = Promise.resolve();
-  #endingPolls: Promise<unknown> | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #endPollsTimer: ReturnType<typeof setTimeout> | undefined;
   /** The broker may or may not have counted these, so they are sent unchanged until it responds. */
   #unconfirmedRuns: readonly TaskRuns[] = [];
   #runsSequence = 0;
@@ -47,23 +44,10 @@ export class Heartbeat {
     return this.#beating;
   }
 
-  /**
-   * Has the broker end the long polls of a worker that stops. It repeats that with backoff, because a poll may arrive after the
-   * request. If that fails, the consumers cut off their polls.
-   */
-  endPolls(pauseMs = endPollsPauseMs): void {
-    const body = { ...this.#worker(), queues: this.#queues(), stopping: true };
-    const repeat = (): void => {
-      if (!this.#isStopped) this.#endPollsTimer = setTimeout(() => this.endPolls(2 * pauseMs), pauseMs);
-    };
-    this.#endingPolls = this.#post(body).then(repeat, repeat);
-  }
-
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#timer);
-    clearTimeout(this.#endPollsTimer);
-    await Promise.all([this.#beating, this.#endingPolls]);
+    await this.#beating;
     if (this.#unconfirmedRuns.length > 0) await this.#send([]);
     await this.#send([]);
   }

@@ -8,9 +8,8 @@
  * Nobody knows which job blocks, and the broker renews only whole leases. So a lease is kept until all its running jobs are past
  * their timeouts. A lease without a running job may have acks that are not sent yet, and is kept for as long as any other.
  *
- * A lease that arrives during a block never reaches the table. So the thread's heartbeats end the worker's long polls, and the
- * broker responds with the leases that it has given the worker since its oldest open pop. The thread renews those too.
- * An older lease that is not in the table has to expire, because its response was lost.
+ * A lease that arrives during a block never reaches the table. So the thread cancels the open pops, which gives their jobs to other
+ * workers. It first marks their rows, and the client ignores the response to a pop that is marked.
  *
  * Without a lease in the table, no job is the cause of the block and no timeout would end it. The process then counts as hung,
  * and its leases expire so that other workers get their jobs.
@@ -19,11 +18,13 @@
  * latest token, unless that comes from a file.
  */
 import { once } from 'node:events';
+import { getCACertificates } from 'node:tls';
 import { MessageChannel, receiveMessageOnPort, Worker as Thread } from 'node:worker_threads';
 import type { App } from '../tasks/app.ts';
 import { tlsFiles, tokenFile } from '../tasks/environment.ts';
 import { heartbeatMs } from './heartbeat.ts';
-import { layout, program, type Route, type ThreadEvent, type ThreadState } from './lease-thread-program.ts';
+import { layout, type Route, type ThreadData, type ThreadEvent, type ThreadState } from './lease-table.ts';
+import { leaseThreadCode } from './lease-thread-code.js';
 import { machineMs } from './machine-clock.ts';
 import type { Log } from './queue-runner.ts';
 
@@ -32,6 +33,8 @@ interface Transport {
 }
 
 const firstRows = 64;
+/** Only address space is reserved for them. */
+const rowsMax = 2 ** 21;
 const tickMsMax = 1000;
 /** A block is noticed within two ticks, which leaves most of the lease for the renewal. */
 const ticksPerLease = 10;
@@ -43,8 +46,11 @@ export class LeaseThread {
   readonly #channel = new MessageChannel();
   readonly #leases = new Map<string, { readonly row: number; endsAtMs: number }>();
   readonly #freeRows: number[] = [];
+  readonly #table = new SharedArrayBuffer(0, { maxByteLength: rowsMax * layout.rowBytes });
   #bytes: Buffer = Buffer.alloc(0);
   #numbers: Float64Array = new Float64Array(0);
+  #integers: Int32Array = new Int32Array(0);
+  #popSerial = 0;
   #tickMs = Number.POSITIVE_INFINITY;
   /** Among those that the app declares. A queue's first lease may arrive during a block. */
   #shortestLeaseMs = Number.POSITIVE_INFINITY;
@@ -64,9 +70,9 @@ export class LeaseThread {
     for (const { options } of app.queues.values())
       this.#shortestLeaseMs = Math.min(this.#shortestLeaseMs, 1000 * (Number(options.leaseTime) || Infinity));
     const { port2: port } = this.#channel;
-    const workerData = {
+    const workerData: ThreadData = {
       port,
-      layout,
+      table: this.#table,
       heartbeatMs,
       clockOffsetMs: machineMs() - performance.now(),
       tokenFile: app.options.bearerToken === undefined ? tokenFile() : undefined,
@@ -75,7 +81,7 @@ export class LeaseThread {
     // The application's loaders and instrumentation stay out of the thread.
     const env = { ...process.env, NODE_OPTIONS: '' };
     try {
-      this.#thread = new Thread(program, { eval: true, workerData, transferList: [port], execArgv: [], env });
+      this.#thread = new Thread(leaseThreadCode, { eval: true, workerData, transferList: [port], execArgv: [], env });
     } catch (error) {
       return onError(error as Error);
     }
@@ -90,21 +96,26 @@ export class LeaseThread {
   }
 
   /** The client calls this and the next three methods; see its `LeaseKeeper`. */
-  expect(): () => void {
-    const row = this.#takeRow();
-    this.#fill(row, -2, performance.now());
-    return () => this.free(row);
+  expect(popId: string): () => boolean {
+    const row = this.#takeRow(popId);
+    const at = (row + layout.pop) / 4;
+    this.#popSerial = (this.#popSerial % 2 ** 30) + 1;
+    Atomics.store(this.#integers, at, this.#popSerial);
+    return () => {
+      this.free(row);
+      return Atomics.exchange(this.#integers, at, 0) !== 0;
+    };
   }
 
   keep(leaseId: string, lengthMs: number, transport: Transport): void {
+    if (this.#transport === undefined && transport.routes.some(({ url }) => url.startsWith('https:')))
+      this.#send({ certificateAuthorities: getCACertificates() });
     this.#transport = transport;
     if (transport.routes !== this.#routes) {
       this.#routes = transport.routes;
       this.#send({ routes: this.#routes });
     }
-    const row = this.#takeRow();
-    const idBytes = this.#bytes.write(leaseId, row + layout.id, layout.rowBytes - layout.id - 1, 'latin1');
-    this.#bytes[row + layout.id + idBytes] = 0;
+    const row = this.#takeRow(leaseId);
     this.#fill(row, -1, lengthMs);
     this.#leases.set(leaseId, { row, endsAtMs: 0 });
     const tickMs = Math.min(tickMsMax, Math.min(lengthMs, this.#shortestLeaseMs) / ticksPerLease);
@@ -141,21 +152,28 @@ export class LeaseThread {
   }
 
   #fill(row: number, leaseRow: number, ms: number): void {
-    this.#numbers[(row + layout.lease) / 8] = leaseRow;
+    this.#integers[(row + layout.lease) / 4] = leaseRow;
     this.#numbers[(row + layout.ms) / 8] = ms;
   }
 
-  #takeRow(): number {
-    if (this.#freeRows.length === 0) {
-      const old = this.#bytes;
-      const table = new SharedArrayBuffer(2 * old.length || firstRows * layout.rowBytes);
-      this.#bytes = Buffer.from(table);
-      this.#numbers = new Float64Array(table);
-      this.#bytes.set(old);
-      for (let row = old.length; row < table.byteLength; row += layout.rowBytes) this.#freeRows.push(row);
-      this.#send({ table });
-    }
-    return this.#freeRows.pop() as number;
+  #takeRow(id?: string): number {
+    if (this.#freeRows.length === 0) this.#grow();
+    const row = this.#freeRows.pop() as number;
+    if (id === undefined) return row;
+    const idBytes = this.#bytes.write(id, row + layout.id, layout.rowBytes - layout.id - 1, 'latin1');
+    this.#bytes[row + layout.id + idBytes] = 0;
+    return row;
+  }
+
+  #grow(): void {
+    const table = this.#table;
+    const oldBytes = table.byteLength;
+    const bytes = 2 * oldBytes || firstRows * layout.rowBytes;
+    table.grow(bytes);
+    this.#bytes = Buffer.from(table, 0, bytes);
+    this.#numbers = new Float64Array(table, 0, bytes / 8);
+    this.#integers = new Int32Array(table, 0, bytes / 4);
+    for (let row = oldBytes; row < bytes; row += layout.rowBytes) this.#freeRows.push(row);
   }
 
   #send(state: ThreadState): void {

@@ -80,9 +80,7 @@ const isHung = ({ interruption }: RunningJob): boolean =>
  * Runs the tasks of an app. Declare handlers, cron jobs and queue options before it starts.
  *
  * While a handler blocks the event loop, a thread renews the leases. That thread connects directly, without a custom
- * `fetch` or dispatcher. It rereads `LANEMQ_TOKEN_FILE`, but cannot call a `bearerToken` function. A job that is
- * fetched in a block's first two seconds (at any time, on a spread queue) is not renewed, and can use up one of its
- * `maxDeliveries` without running.
+ * `fetch` or dispatcher. It rereads `LANEMQ_TOKEN_FILE`, but cannot call a `bearerToken` function.
  */
 export class Worker {
   /** @internal */
@@ -484,7 +482,6 @@ export class Worker {
 
   async #shutDown(): Promise<Error | null> {
     this.#processes?.stopAcquiring();
-    if (this.#state === 'ready') this.#heartbeat?.endPolls();
     if (!(await within(this.#graceMs, this.#consumers))) {
       const reason = new LaneError({ code: 'closed', message: 'the grace time of the worker has ended' });
       for (const job of this.#running()) job.interrupt(reason);

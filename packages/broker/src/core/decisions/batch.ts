@@ -30,6 +30,8 @@ export class Batch {
   /** Offset whose block must be read first, and the number of messages wanted from there on; −1 = none. */
   missingAt = -1;
   missingCount = 0;
+  /** Offset of the block on disk at which `collect` has stopped, with or without messages; −1 = none. */
+  unreadAt = -1;
   /** Stamp at which the delayed message that ends the batch may be delivered; 0 = none does. */
   heldUntilUs = 0;
   readonly #context: DecisionContext;
@@ -60,6 +62,7 @@ export class Batch {
     this.removedThrough = -1;
     this.hasExpired = false;
     this.missingAt = -1;
+    this.unreadAt = -1;
     this.heldUntilUs = 0;
     this.#queue = queue;
     this.#slot = slot;
@@ -93,6 +96,7 @@ export class Batch {
       if (end <= this.#next || this.isUnfinished) return;
       const view = this.#context.blocks.open(this.#slot, this.#pid, this.#next);
       if (view === undefined) {
+        this.unreadAt = this.#next;
         if (this.count === 0) this.#miss(this.#next, this.isConflated ? this.#last - this.#next + 1 : max);
         return;
       }

@@ -15,10 +15,11 @@ import { popHolds } from '../readiness/holds.ts';
 import { allowedByRates, partitionRate, spendRates } from '../readiness/rates.ts';
 import { mayCrashWorker } from '../readiness/suspects.ts';
 import { CursorRecord } from '../record-kinds.ts';
-import { type Subscription, usPerSecond } from '../state/queue.ts';
+import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
 import { Batch } from './batch.ts';
 import { type DecisionContext, idLookup } from './decision.ts';
 import { fileRecord, passGivenUp } from './give-up.ts';
+import type { DeliveredRun } from './outcomes.ts';
 import type { PopCommand } from './pop-command.ts';
 import type { PopResponse } from './pop-response.ts';
 import {
@@ -281,7 +282,7 @@ export class Claimer {
   #lease(offset: number): number {
     const { nowUs } = this.#context;
     const cursor = this.#cursor;
-    const lengthUs = this.#leaseUs();
+    const lengthUs = leaseLengthUs(this.#command, this.#subscription.queue);
     this.#logLostLease(offset);
     cursor.attemptCount = nextAttempt(cursor, offset, this.#hasBackoff);
     cursor.attemptOffset = offset;
@@ -294,15 +295,6 @@ export class Claimer {
     assert(cursor.committed < offset && offset <= cursor.leaseEnd, 'a lease has the message that is attempted');
     this.#response.leaseUs = Math.min(lengthUs, this.#response.leaseUs || lengthUs);
     return cursor.attemptCount;
-  }
-
-  #leaseUs(): number {
-    const { target, backoff, leaseSeconds: asked } = this.#command;
-    const { queue } = this.#subscription;
-    const byDefault = target.kind === 'discover' ? limits.leaseSecondsDefault : leaseSeconds(queue, backoff);
-    const seconds = asked !== null && asked > 0 ? asked : byDefault;
-    const us = Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond;
-    return queue.leaseMaxUs > 0 ? Math.min(us, queue.leaseMaxUs) : us;
   }
 
   // Step 4: the log and the response
@@ -327,10 +319,9 @@ export class Claimer {
   }
 
   #deliver(attempt: number, isolation: Isolation): void {
-    const { state, nowUs } = this.#context;
-    const { partitions } = state;
+    const { nowUs } = this.#context;
     const { queue } = this.#subscription;
-    const { kind, pieces, count, end, stampUs } = this.#batch;
+    const { kind, count, end, stampUs } = this.#batch;
     // Read before the write, which makes the jobs leased.
     const deadlinesUs = queue.hasExpiringJobs
       ? deadlinesWithin(this.#context, this.#cursor.pid, this.#before + 1, end)
@@ -343,21 +334,43 @@ export class Claimer {
     if (attempt === 1 && kind === 'new') queue.counters.lagUsMax = Math.max(queue.counters.lagUsMax, nowUs - stampUs);
     // A batch may have cancelled messages in its middle.
     const first = this.#batch.isConflated ? end - 1 : this.#move.start + 1;
-    const run = {
-      queue: queue.name,
-      pid: this.#cursor.pid,
-      names: partitions.names,
-      nameStart: partitions.nameStart(this.#slot),
-      nameEnd: partitions.nameEnd(this.#slot),
-      attempt,
-      isRedriven: kind === 'redriven',
-      withLogs: queue.logBytes > 0 ? state.jobs.offsetsWithLogs(this.#cursor, first, end) : null,
-      deadlinesUs,
-      movesUs: state.jobs.options.movesWithin(this.#cursor.pid, first, end),
-      pieces,
-    };
+    const run = runOf(this.#context, queue, this.#slot, this.#cursor, this.#batch, first, attempt, deadlinesUs);
     this.#response.add(run, count);
     this.#response.accountSeparator ||= queue.accountSeparator;
     if (isolation === 'response') this.#response.limitTo(0);
   }
+}
+
+export function leaseLengthUs({ target, backoff, leaseSeconds: asked }: PopCommand, queue: Queue): number {
+  const byDefault = target.kind === 'discover' ? limits.leaseSecondsDefault : leaseSeconds(queue, backoff);
+  const seconds = asked !== null && asked > 0 ? asked : byDefault;
+  const us = Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond;
+  return queue.leaseMaxUs > 0 ? Math.min(us, queue.leaseMaxUs) : us;
+}
+
+/** A batch as a part of a response. Its messages begin at the offset `first` or later. */
+export function runOf(
+  { state }: DecisionContext,
+  queue: Queue,
+  slot: number,
+  cursor: CursorRecord,
+  { kind, pieces, end }: Batch,
+  first: number,
+  attempt: number,
+  deadlinesUs: DeliveredRun['deadlinesUs'],
+): DeliveredRun {
+  const { partitions, jobs } = state;
+  return {
+    queue: queue.name,
+    pid: cursor.pid,
+    names: partitions.names,
+    nameStart: partitions.nameStart(slot),
+    nameEnd: partitions.nameEnd(slot),
+    attempt,
+    isRedriven: kind === 'redriven',
+    withLogs: queue.logBytes > 0 ? jobs.offsetsWithLogs(cursor, first, end) : null,
+    deadlinesUs,
+    movesUs: jobs.options.movesWithin(cursor.pid, first, end),
+    pieces,
+  };
 }

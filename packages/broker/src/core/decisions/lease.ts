@@ -119,7 +119,7 @@ export function extendAfterOutage(context: DecisionContext, row: number, downSin
   return true;
 }
 
-function withinMax({ leaseMaxUs }: Queue, leaseStamp: number, untilUs: number): number {
+export function withinMax({ leaseMaxUs }: Queue, leaseStamp: number, untilUs: number): number {
   return leaseMaxUs > 0 ? Math.min(untilUs, leaseStamp + leaseMaxUs) : untilUs;
 }
 

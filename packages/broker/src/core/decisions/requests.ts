@@ -16,6 +16,7 @@ import {
 } from '../state/request-table.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
+import { popKeyPrefix } from './pop-ids.ts';
 
 /** The identity of a request. It travels with calls between brokers, so its field names are part of their protocol. */
 export interface RequestId
@@ -217,8 +218,9 @@ export interface AppliedRequest extends Pick<RequestId, 'key' | 'callerId' | 'se
 export function appliedRequests({ state, tenant, nowUs }: DecisionContext, after: string | null): AppliedRequest[] {
   const table = state.requests;
   const entries = after === null ? [...table.all()] : table.oldKeys.page(tenant, after).map(entryOf);
+  // The entry of a pop names a lease of this shard.
   return entries
-    .filter((entry) => entry.tenant === tenant)
+    .filter((entry) => entry.tenant === tenant && !entry.key.startsWith(popKeyPrefix))
     .map((entry) => ({
       key: sentKey(entry),
       callerId: entry.callerId,

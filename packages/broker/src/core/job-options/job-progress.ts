@@ -101,17 +101,18 @@ export function isOverdue(context: Pick<DecisionContext, 'state' | 'nowUs'>, row
   return expiresUs > 0 && expiresUs <= context.nowUs && progressForExpiry(context, row) === 'unstarted';
 }
 
-/** By offset, the deadlines of the unstarted jobs at [from, to); undefined if there are none. */
+/** By offset, the deadlines of the jobs at [from, to) that have this progress; undefined if there are none. */
 export function deadlinesWithin(
   context: DecisionContext,
   pid: number,
   from: number,
   to: number,
+  progress: Progress = 'unstarted',
 ): Map<number, number> | undefined {
   const { options } = context.state.jobs;
   const deadlines = new Map<number, number>();
   for (const row of options.within(pid, from, to)) {
-    if (options.expiresUs[row] > 0 && progressOf(context, row) === 'unstarted')
+    if (options.expiresUs[row] > 0 && progressOf(context, row) === progress)
       deadlines.set(options.offset[row], options.expiresUs[row]);
   }
   return deadlines.size > 0 ? deadlines : undefined;

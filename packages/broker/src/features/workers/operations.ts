@@ -1,30 +1,23 @@
 /** Operations on workers. The tenant's home shard has all of them. */
 import { type HeartbeatBody, type HeartbeatResult, limits, type WorkerList } from '@lanemq/protocol';
 import {
-  decideExtend,
   declareTaskQueue,
   findQueue,
-  idText,
-  leaseStampOf,
-  leasesOfWorker,
   recordsAttempts,
   retriesMax,
 } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
-import { utf8 } from '../../runtime/loop/text.ts';
 import { queueId } from '../../runtime/reads/sight.ts';
 import { idempotent, type Operation, perSession } from '../operation.ts';
+import { endPolls, endWorkerPolls, type PollFields, pollsEndOf } from './polls-without-ids.ts';
 import { Registry } from './registry.ts';
 import { hintsOf, hintsOfShards } from './sweep-hints.ts';
 import { RunsByTenant } from './task-stats.ts';
 
+export { endWorkerPolls } from './polls-without-ids.ts';
 export { sweepHints } from './sweep-hints.ts';
 
-interface HeartbeatRequest
-  extends Required<Omit<HeartbeatBody, 'otherQueues' | 'stopping' | 'knownLeases' | 'unreadMs'>> {
-  readonly stopping?: boolean | undefined;
-  readonly knownLeases?: readonly string[] | undefined;
-  readonly unreadMs?: number | undefined;
+interface HeartbeatRequest extends Required<Omit<HeartbeatBody, 'otherQueues' | keyof PollFields>>, PollFields {
   /** The queues that need hints. */
   readonly swept?: readonly string[] | undefined;
 }
@@ -42,40 +35,6 @@ function addTaskQueue({ context }: Session, name: string): null {
 export const noteTaskQueue: Operation<string, null> = {
   peer: idempotent('noteTaskQueue'),
   run: (session, name, reply) => session.decide(() => addTaskQueue(session, name), reply),
-};
-
-interface PollsEnd extends Pick<HeartbeatRequest, 'name' | 'ttlSeconds' | 'knownLeases' | 'unreadMs'> {
-  readonly queues: readonly string[];
-}
-
-function pollsEndOf({ name, ttlSeconds, knownLeases, unreadMs, queues }: HeartbeatRequest): PollsEnd {
-  return { name, ttlSeconds, ...(knownLeases && { knownLeases, unreadMs }), queues: queues.map(({ queue }) => queue) };
-}
-
-/**
- * A blocked worker has not read the responses to the polls that ended before, so it cannot renew their leases. They are extended
- * rather than released, because the worker may read them at any moment.
- * Returns their IDs, with which the worker renews them from then on, since a new leader would not know their holder.
- */
-function endPolls({ context, parkedPops }: Session, request: PollsEnd): string[] {
-  const { name, ttlSeconds, knownLeases, unreadMs = Infinity, queues } = request;
-  for (const queue of queues) parkedPops.endOfWorker(context.tenant, queue, name);
-  if (knownLeases === undefined) return [];
-  const ids = knownLeases.map(utf8);
-  const known = new Set(ids.map((id) => leaseStampOf(context.state.identity, id, 0, id.length)));
-  const unread: string[] = [];
-  for (const leaseStamp of leasesOfWorker(context, name, queues)) {
-    if (known.has(leaseStamp) || leaseStamp < context.nowUs - unreadMs * 1000) continue;
-    if (decideExtend(context, leaseStamp, ttlSeconds).renewed > 0)
-      unread.push(idText(context.state.identity, leaseStamp, 0, 0));
-  }
-  return unread;
-}
-
-/** For each shard of a tenant with spread queues. A poll of such a queue lasts for as long as it waits in any shard. */
-export const endWorkerPolls: Operation<PollsEnd, string[]> = {
-  peer: idempotent('endWorkerPolls'),
-  run: (session, request, reply) => session.decide(() => endPolls(session, request), reply),
 };
 
 export const heartbeat: Operation<HeartbeatRequest, HeartbeatResult> = {

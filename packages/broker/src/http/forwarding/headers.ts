@@ -1,7 +1,7 @@
 /** The headers of forwarded requests: which ones travel, and what they say about the sender. */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { idempotencyKeyHeader } from '@lanemq/protocol';
+import { idempotencyKeyHeader, popIdHeader } from '@lanemq/protocol';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import {
   clientName,
@@ -22,6 +22,9 @@ export const needsGroupName = 'lanemq-needs-group';
 /** A pop that a router sends with this header only checks the start of its group, and changes nothing. */
 export const trialName = 'lanemq-trial';
 
+/** A pop that a router sends with this header gets the lease that its ID has, and no other. */
+export const repeatsOnlyName = 'lanemq-repeats-only';
+
 const content: ReadonlySet<string> = new Set([
   'accept',
   'content-type',
@@ -31,6 +34,8 @@ const content: ReadonlySet<string> = new Set([
   confirmName,
   needsGroupName,
   trialName,
+  popIdHeader,
+  repeatsOnlyName,
 ]);
 const hopByHop: ReadonlySet<string> = new Set([
   'connection',

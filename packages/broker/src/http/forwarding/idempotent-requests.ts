@@ -10,7 +10,7 @@ import { scanPush } from '../exchange/scan-body.ts';
 /** In the query of a pop: what is delivered is settled, and does not come again. */
 const commitsOnDelivery = /(^|&)(autoAck|commitOnDelivery)=true(&|$)/;
 
-/** A leased pop counts as a read: if its response is lost, the lease expires. */
+/** A leased pop counts as a read: if its response is lost, a retry with its ID gets the lease, or that expires. */
 export function isWrite({ method, access }: Pick<Route, 'method' | 'access'>, query: string): boolean {
   return (method !== 'GET' && access !== 'read-only') || commitsOnDelivery.test(query);
 }
@@ -34,6 +34,7 @@ export function isIdempotent(
     case '/api/v1/ack':
     case '/api/v1/ack/batch':
       return isLeasedAck(body);
+    case '/api/v1/pops/*/cancel':
     case '/api/v1/lease/*/extend':
     case '/api/v1/lease/*/progress':
       return true;

@@ -1,6 +1,6 @@
 /** The targets of pops, and the HTTP side of routing/pop.ts. */
 
-import { limits, shardHints } from '@lanemq/protocol';
+import { firstCopyMark, limits, popIdHeader, shardHints } from '@lanemq/protocol';
 import { defaultGroup, type GroupStart, groupStart, labelKey } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
 import { refreshMap } from '../../routing/refresh-map.ts';
@@ -15,7 +15,7 @@ import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { tooManyWaits } from '../exchange/wait-memory.ts';
 import { listedQueues } from '../messages/pop-any.ts';
 import { readStart } from '../messages/pop-parameters.ts';
-import { deliveryName, isStale, needsGroupName, numberIn, trialName } from './headers.ts';
+import { deliveryName, isStale, needsGroupName, numberIn, repeatsOnlyName, trialName } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { describeQueue } from './shard-hints.ts';
 import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
@@ -128,6 +128,7 @@ function routedPop(
     shards: isByLabels ? spread.shards : spread.laneShards(queue),
     waitMs: isByLabels ? Math.min(waitMs, labelsWaitMs) : waitMs,
     commitsOnDelivery,
+    mayBeRepeated: headerOf(spread.call.request, popIdHeader)?.endsWith(firstCopyMark) === false,
     needsTrial: !namesStart && group !== defaultGroup && prefersStrict(spread.call.request),
     firstShard: Number(headerOf(spread.call.request, firstShardName)),
     tenant: () => spread.tenant,
@@ -179,6 +180,7 @@ function attempt(
   const continues = how.continues === undefined || isKept ? {} : { continues: how.continues };
   const query = changed(spread.call.query, how.isProbe ? { ...probe, ...wait, ...continues } : wait);
   const headers = how.isTrial ? [trialName, '1'] : how.needsGroup ? [needsGroupName, '1'] : [];
+  if (how.repeatsOnly) headers.push(repeatsOnlyName, '1');
   const { answer, withdraw } = spread.ask(shard, { query, headers, failsFast: how.failsFast });
   const classify = (response: ShardAnswer): Popped<ShardAnswer> => {
     const leaseStamp = 'code' in response ? -1 : numberIn(response, deliveryName);

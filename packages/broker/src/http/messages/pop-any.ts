@@ -54,6 +54,7 @@ export function popAny(
     const own: Partial<PopRequest> = {
       target: { kind: 'queue', queue: queues[index] },
       wait: true,
+      anyOf: queues,
       ...(index === 0 && { registersOn: queues }),
     };
     cancels.push(engine.pop(Object.assign({}, request, own), part));

@@ -1,8 +1,8 @@
 /** Query parameters of a pop, with the defaults and bounds of the contract. */
 
-import { limits } from '@lanemq/protocol';
+import { firstCopyMark, limits } from '@lanemq/protocol';
 import { parseIsoTime, type Times } from '../../answers/mod.ts';
-import { defaultGroup, readConditions } from '../../core/mod.ts';
+import { defaultGroup, type PopId, readConditions } from '../../core/mod.ts';
 import type { PopRequest } from '../../engine/mod.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { QueryParameters, shown } from '../exchange/query-parameters.ts';
@@ -52,6 +52,15 @@ function subscriptionFrom(text: string | null, times: Times): number | 'now' | n
   const us = parseIsoTime(text.replace(/(?<=:\d\d(?:\.\d+)?) (\d\d:?\d\d)$/, '+$1'));
   if (us === undefined) throw new BadParameter(`subscriptionFrom must be now or an ISO-8601 time, got ${shown(text)}`);
   return times.stampFrom(Math.max(us, 0));
+}
+
+const popIdPattern = new RegExp(`^([\\w-]{16,64})(?:\\.([1-9]\\d{0,14}))?(?:${firstCopyMark})?$`);
+
+/** Throws BadParameter. */
+export function readPopId(text: string): PopId {
+  const parts = popIdPattern.exec(text);
+  if (parts !== null) return { key: parts[1], sequence: Number(parts[2] ?? 1) };
+  throw new BadParameter(`a pop's ID must be 16 to 64 random letters, digits, - or _, such as a UUID, got ${shown(text)}`);
 }
 
 export function readStart(

@@ -4,7 +4,7 @@
  * A client that disconnects before its answer is sent cancels the pop, and the leases taken for it are given back.
  */
 
-import { binaryForms, errorTable } from '@lanemq/protocol';
+import { binaryForms, errorTable, popIdHeader } from '@lanemq/protocol';
 import { popWarnings, Undecipherable } from '../../answers/mod.ts';
 import { recordBytes } from '../../codec/mod.ts';
 import type { PopOutcome, Refusal } from '../../core/mod.ts';
@@ -21,12 +21,13 @@ import {
   deliveryName,
   deliveryShardName,
   needsGroupName,
+  repeatsOnlyName,
   trialName,
 } from '../forwarding/headers.ts';
 import { filterRefusal } from '../operators/reading-options.ts';
 import { asksAsQueen } from '../queen-mode.ts';
 import { badQueueList, listedQueues, popAny } from './pop-any.ts';
-import { type PopParameters, readPopRequest } from './pop-parameters.ts';
+import { type PopParameters, readPopId, readPopRequest } from './pop-parameters.ts';
 
 /** Type of the answer in answers/framed-pop-answer.ts. */
 const framedType = 'application/x-queen-pop';
@@ -83,6 +84,9 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       const address = this.call.request.clientAddress;
       const asQueen = asksAsQueen(this.call);
       request = readPopRequest(target, this.call.query, options.defaultSubscriptionMode, times, address, asQueen);
+      const id = headerOf(this.call.request, popIdHeader);
+      if (id !== undefined) request.id = readPopId(id);
+      if (id !== undefined && headerOf(this.call.request, repeatsOnlyName) !== undefined) request.repeatsOnly = true;
     } catch (error) {
       this.send(
         error instanceof BadParameter

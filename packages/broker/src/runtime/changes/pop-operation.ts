@@ -9,6 +9,8 @@
  *
  * A pop whose client has gone returns its claim. Shortly before its timeout a parked pop takes no more work: its answer
  * might reach the client too late, with messages under lease.
+ *
+ * Each decision on a pop with an ID first looks that up, because another copy may have got a lease, or been cancelled, meanwhile.
  */
 import { limits } from '@lanemq/protocol';
 import {
@@ -18,6 +20,7 @@ import {
   decideRegistration,
   findQueue,
   handBack,
+  leaseOfPop,
   type PopCommand,
   type PopDecision,
   type PopNotes,
@@ -25,6 +28,8 @@ import {
   type Queue,
   queuesWith,
   type Refusal,
+  recordPop,
+  repeatPop,
   type Subscription,
   skipRefusal,
   smallestBurst,
@@ -80,6 +85,7 @@ export class PopOperation extends Waiter implements Operation {
     this.caller = reply.caller;
     this.group = request.group;
     this.worker = request.worker ?? null;
+    this.id = request.id;
     this.isOfTaskWorker = request.confirms === true;
     this.queueName = request.target.kind === 'discover' ? '' : request.target.queue;
     this.partition = request.target.kind === 'partition' ? request.target.partition : null;
@@ -106,12 +112,20 @@ export class PopOperation extends Waiter implements Operation {
     this.#woken = false;
     this.#closing ||= placements.hasMoved(this.caller, this.queueName);
     if (this.#request.needsGroup && this.#subscription === undefined) this.#closing = true;
+    const earlier = this.id === undefined ? 0 : leaseOfPop(this.#session.context, this.id);
+    if (earlier === 'over') this.#closing = true;
     if (wasWoken && (this.#cancelled || this.#closing)) this.#passOnWakeUp();
     if (this.#cancelled) {
       this.#finish();
       return 'parked';
     }
-    if (this.#closing) return this.#answerEmpty();
+    if (this.#closing || earlier === 'over') return this.#answerEmpty();
+    const repeated = earlier > 0 ? this.#repeat(earlier) : null;
+    if (repeated !== null) {
+      if (wasWoken) this.#passOnWakeUp();
+      return repeated;
+    }
+    if (this.#request.repeatsOnly) return this.#answerEmpty();
     if (this.#command === null) {
       const command = commandOf(this.#session, this.#request, this.queueName);
       const refusal = this.#arrive(command);
@@ -125,6 +139,21 @@ export class PopOperation extends Waiter implements Operation {
     this.#followUp(decision);
     if (this.#request.confirms && decision.outcome.runs.length > 0) this.#session.turns.startWindow.open();
     return decision.outcome.runs.length > 0 ? this.#answer(decision) : this.#withoutMessages(decision, wasWoken);
+  }
+
+  /** Responds with the lease of an earlier copy, which this one never hands back. Null: that lease has ended. */
+  #repeat(leaseStamp: number): Step | null {
+    const { context, schedule, turns } = this.#session;
+    const { commitOnDelivery, confirms, isTrial, anyOf } = this.#request;
+    if (commitOnDelivery || isTrial) return null;
+    const command = this.#command ?? commandOf(this.#session, this.#request, this.queueName);
+    const outcome = repeatPop(context, command, leaseStamp, anyOf);
+    if (outcome === null || outcome === 'needs-load') return outcome;
+    schedule.notes.repeated(leaseStamp);
+    if (confirms) turns.startWindow.open();
+    this.#phase = 'answered';
+    this.#reply.encode(outcome);
+    return 'done';
   }
 
   /** Settles where the group starts, on all queues of the pop. */
@@ -344,10 +373,15 @@ export class PopOperation extends Waiter implements Operation {
     assert(this.#leaseStamp === 0, 'a pop takes one lease');
     this.#leaseStamp = decision.outcome.leaseStamp;
     this.#phase = 'answered';
-    const { schedule, tally, turns } = this.#session;
+    const { context, idempotency, parkedPops, schedule, tally, turns } = this.#session;
     if (this.#leaseStamp > 0) schedule.notes.leased(this.#leaseStamp, this.worker);
     turns.addWork(tally.countDelivered(decision.outcome));
     this.#reply.encode(this.#notes === null ? decision.outcome : { ...decision.outcome, notes: this.#notes });
+    if (this.#leaseStamp > 0 && this.id !== undefined) {
+      idempotency.trim();
+      recordPop(context, this.id);
+      parkedPops.wakeCopies(this.caller.tenant, this.id);
+    }
     return 'done';
   }
 
@@ -401,7 +435,7 @@ export class PopOperation extends Waiter implements Operation {
   }
 }
 
-/** Returns the claim of a pop whose answer reached nobody. */
+/** Returns the claim of a pop whose answer reached nobody, unless another copy of the pop has got it since. */
 export class HandBackOperation implements Operation {
   /** Who got the messages: his next pop has to be decided later. */
   readonly caller: Caller;
@@ -417,7 +451,8 @@ export class HandBackOperation implements Operation {
   }
 
   decide(): 'done' {
-    handBack(this.#session.context, this.#leaseStamp);
+    const { context, schedule } = this.#session;
+    if (!schedule.notes.isRepeated(this.#leaseStamp)) handBack(context, this.#leaseStamp);
     return 'done';
   }
 

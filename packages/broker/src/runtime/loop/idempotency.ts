@@ -152,9 +152,15 @@ export class Idempotency {
     return true;
   }
 
-  #record(note: RequestNote, tenant: number, result: Result): void {
+  /** Makes room for another entry. */
+  trim(): void {
     const { context, journal, state } = this.#session;
     trimRequests(state.requests, journal.write, context.nowUs, this.limits, state.tenants.memory.usedRatio);
+  }
+
+  #record(note: RequestNote, tenant: number, result: Result): void {
+    const { journal, state } = this.#session;
+    this.trim();
     const record = requestRecord(note.id, tenant, this.#moment(), result);
     if (note.shownPlaces === null || record.callerId === undefined) journal.write.request(record);
     else journal.write.request(withReferences(record, state.kv, note.shownPlaces));

@@ -11,6 +11,7 @@ import {
   type Labels,
   labelKey,
   labelKeysOf,
+  type PopId,
   type Queue,
   queuesWith,
   type ReadyListener,
@@ -38,6 +39,7 @@ export abstract class Waiter extends ListNode<Waiter> {
   /** Who asks; null = not known. */
   worker: Worker | null = null;
   isOfTaskWorker = false;
+  id: PopId | undefined;
   /** Stamp since which the pop waits; 0 = it never did. */
   waitsSinceUs = 0;
   /** True when the pop waits for room within its group's limits, not for messages. */
@@ -63,6 +65,8 @@ export class Waiters implements ReadyListener {
   readonly #limited = new TenantNames<Map<string, LinkedList<Waiter>>>();
   /** Pops by labels, by group and `labelKey`, oldest first. They wait for messages and for room alike. */
   readonly #labelled = new TenantNames<Map<string, LinkedList<Waiter>>>();
+  /** Pops with an ID, by its key. A pop of several queues has a waiter for each. */
+  readonly #withId = new TenantNames<Set<Waiter>>();
   count = 0;
   readonly bursts = new BurstShares();
   readonly #appends: AppendListener | null;
@@ -77,9 +81,22 @@ export class Waiters implements ReadyListener {
     this.#pace = pace;
   }
 
-  #count({ caller }: Waiter, change: 1 | -1): void {
+  #count(waiter: Waiter, change: 1 | -1): void {
+    const { caller, id } = waiter;
     this.count += change;
     this.#pace.countParked(caller.tenant, change);
+    if (id === undefined) return;
+    const copies = this.#withId.get(caller.tenant, id.key) ?? new Set();
+    if (change > 0) this.#withId.set(caller.tenant, id.key, copies.add(waiter));
+    else if (copies.delete(waiter) && copies.size === 0) this.#withId.delete(caller.tenant, id.key);
+  }
+
+  /** An ID has got a lease or was cancelled, so the pops that wait with its key have to be decided again. */
+  wakeCopies(tenant: number, { key }: PopId): void {
+    for (const waiter of this.#withId.get(tenant, key) ?? nobody) {
+      this.remove(waiter);
+      waiter.wake();
+    }
   }
 
   park(waiter: Waiter): void {

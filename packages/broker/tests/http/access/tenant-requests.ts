@@ -173,6 +173,7 @@ function nameAfter(segment: string, path: string, ids: Ids): string {
     accounts: 'customer',
     'consumer-groups': 'billing',
     lease: ids.lease,
+    pops: 'the-id-of-some-pop',
     dlq: ids.deadLetter,
     redrive: ids.redrive,
     messages: path.includes('/partitions/') ? 'leased' : ids.pid,

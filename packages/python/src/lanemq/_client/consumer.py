@@ -154,6 +154,7 @@ class Consumer(Scheduler):
             preparing.cancel()
             for pool in self._pools:
                 pool.stop()
+                pool.fetcher.stop()
             if self._exit is not None:
                 # It needs no GIL, and also ends the wait for threads and `atexit` handlers that tasks have left behind.
                 with contextlib.suppress(OSError, ValueError, OverflowError, RuntimeError):
@@ -188,7 +189,7 @@ class Consumer(Scheduler):
             self._interrupt(lane, "shutdown")
         await until(lambda: not self._running, _CLEANUP_SECONDS)
         await until(lambda: not self._acks, _CLEANUP_SECONDS)
-        await asyncio.gather(*(pool.fetcher.close(broker_ends_polls=self._confirms_starts) for pool in self._pools))
+        await asyncio.gather(*(pool.fetcher.close() for pool in self._pools))
         await until(lambda: not self._acks, _CLEANUP_SECONDS / 4)
         for lane in self._running.values():
             log.error("%s is still running; once it or this process ends, it may be delivered again", lane.message)

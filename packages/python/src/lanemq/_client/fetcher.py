@@ -16,6 +16,7 @@ from .._base.process_name import process_name
 from .._base.runtime import log, runtime, until
 from .._transport.transport import Request, Transport
 from .._values.encoding import path, to_json
+from .pop_ids import PopIds
 from .start_window import WAITED_HEADER
 
 # Work that is leased ahead of the slots, to hide the round trip of a pop.
@@ -55,7 +56,7 @@ class Fetcher:
 
     The queue that occupies the fewest slots goes first. With plain turns, the slowest jobs would end up in every slot.
 
-    Quiet queues share a long poll. A poll cannot be withdrawn, because its response may be on the way with a lease. So
+    Quiet queues share a long poll. Replacing a poll would cost a cancellation, which is a write. So
     all shared polls end at the same moment, and a queue that has become quiet in between joins the others then.
     """
 
@@ -79,6 +80,7 @@ class Fetcher:
         self.occupied: Counter[str] = Counter()
         """Slots by queue. The scheduler counts those in use, and a pop under way counts those that it will fill."""
         self._transport = transport
+        self._ids = PopIds(transport)
         self._sources = {queue: _Source(queue) for queue in queues}
         # Indexes of the sources, so that the cost of a pop does not depend on the number of queues.
         self._backlogs: OrderedDict[_Source, None] = OrderedDict()
@@ -299,28 +301,25 @@ class Fetcher:
 
     async def _send(self, request: Request, queue: str) -> Any:
         try:
-            return await self._transport.send(request)
+            return await self._ids.send(request)
         except LaneError as error:
             if not self._is_filtered or error.code != "queue_not_found":
                 raise
         # Other pops create their queue, so that a consumer can start before its producer.
         await self._transport.send(Request("POST", "/api/v1/configure", to_json({"queue": queue}), is_background=True))
-        return await self._transport.send(request)
+        return await self._ids.send(request)
 
     def report_outage(self, error: LaneError) -> None:
         if self.outage is None:
             log.warning("the broker is unavailable, and the worker keeps trying: %s", error)
         self.outage = error
 
-    async def close(self, *, broker_ends_polls: bool) -> None:
-        """A response that is on its way holds leases, so it gets time to arrive."""
+    def stop(self) -> None:
+        """Cancels the pops under way, and sends no others."""
+        self._ids.stop()
 
-        def expects_response() -> bool:
-            if broker_ends_polls:
-                return bool(self._pops)
-            return self._prompt_pops > 0 or any(each.overdue_pops for each in self._sources.values())
-
-        await until(lambda: not expects_response(), 2)
+    async def close(self) -> None:
+        await self._ids.stopped()
         await until(lambda: not self._pops, 0.25)
         for pop in self._pops:
             pop.cancel()

@@ -71,6 +71,9 @@ class Request:
     """It checks an address, so its own silence starts no further check."""
     has_lost_response: bool = False
     """Set by the transport if an attempt had an unknown outcome."""
+    pop_id: str | None = None
+    is_sent: bool = False
+    """Set by the transport with the first copy of a pop."""
     headers: Mapping[str, str] | None = None
     response_headers: Mapping[str, str] | None = None
     """Set by the transport."""
@@ -433,6 +436,9 @@ class _Sender:
             lines["authorization"] = f"Authorization: Bearer {token}\r\n"
         if key is not None:
             lines["idempotency-key"] = f"Idempotency-Key: {key}\r\n"
+        if request.pop_id is not None:
+            lines["lanemq-pop-id"] = f"LaneMQ-Pop-Id: {request.pop_id}{'' if request.is_sent else ';first'}\r\n"
+            request.is_sent = True
         if body or request.method not in ("GET", "HEAD"):
             lines["content-length"] = f"Content-Length: {len(body)}\r\n"
         target = address.path_prefix + request.path

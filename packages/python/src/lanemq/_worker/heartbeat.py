@@ -19,7 +19,6 @@ from .._values.encoding import to_json
 _INTERVAL_SECONDS = 2.0
 _TIMEOUT_SECONDS = 10.0
 _STOP_SECONDS = 0.5
-_END_POLLS_PAUSE_SECONDS = 0.05
 _OTHER_QUEUES_MAX = 1000
 
 
@@ -48,28 +47,13 @@ class Heartbeat:
     """The broker may or may not have counted these, so they are sent unchanged until it responds."""
     _runs_sequence: int = 0
     _has_warned: bool = False
-    _is_stopped: bool = False
 
     async def start(self) -> None:
         """Returns after the first heartbeat, whether or not it has arrived."""
         self._task = runtime().spawn(self._repeat())
         await self._beat()
 
-    async def end_polls(self) -> None:
-        """Has the broker end the long polls of a worker that stops. If that fails, the fetchers cut them off.
-
-        It repeats the request with backoff, because a poll may arrive after it.
-        """
-        pause = _END_POLLS_PAUSE_SECONDS
-        while self._task is not None and not self._is_stopped:
-            with contextlib.suppress(LaneError):
-                async with self._beating:
-                    await self._post({**self._worker(), "queues": self.describe_queues(), "stopping": True})
-            await asyncio.sleep(pause)
-            pause *= 2
-
     async def stop(self) -> None:
-        self._is_stopped = True
         if self._task is None:
             return
         with contextlib.suppress(TimeoutError):

@@ -370,10 +370,8 @@ class Worker(Consumer):
     async def _shut_down(self) -> None:
         for sweep in self._sweeps:
             sweep.cancel()
-        ending_polls = self._io.spawn(self._heartbeat.end_polls())
         await super()._shut_down()
         await self._heartbeat.stop()
-        ending_polls.cancel()
         if self._health_server is not None:
             self._health_server.close()
         with contextlib.suppress(TimeoutError):

@@ -1,0 +1,13 @@
+/** Routes under /api/v1/pops. */
+import { endpoint } from '../../http/endpoint.ts';
+import { ok } from '../../http/exchange/read-route.ts';
+import { readPopId } from '../../http/messages/pop-parameters.ts';
+import * as operations from './operations.ts';
+
+/** POST …/{popId}/cancel */
+export const cancelPop = endpoint({
+  query: 'reject',
+  input: ({ names: [id] }) => readPopId(id),
+  operation: operations.cancel,
+  respond: () => ok({ success: true }),
+});
