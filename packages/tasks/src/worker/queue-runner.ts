@@ -63,6 +63,27 @@ interface Lease extends HandlerContext {
   mayStart(): boolean | Promise<void>;
 }
 
+interface Admitted {
+  readonly task: Runnable;
+  /** Of the job's earlier runs. */
+  readonly failures: number;
+}
+
+/** One run of a job. */
+interface Run {
+  readonly task: Runnable;
+  readonly metrics: TaskMetrics;
+  readonly message: Message;
+  readonly lease: Lease;
+  readonly job: RunningJob;
+  /** Of its timeout. */
+  readonly timer: ReturnType<typeof setTimeout> | undefined;
+  /** In the table of the lease thread. */
+  readonly row: number | undefined;
+  /** Set when it ends. */
+  elapsedMs: number;
+}
+
 type Failed = Exclude<Outcome, { type: 'completed' | 'suspended' }>;
 
 const notStarted = { status: 'retry', error: 'the job has not started', unhandled: true } as const;
@@ -73,7 +94,16 @@ const shortErrorLength = 100;
 /** Thrown for a failed run that needs no ack from the client's consumer, so that the job's span is marked as failed. */
 class Settled extends Error {}
 
-const isCancelled = ({ interruption }: RunningJob): boolean => Object(interruption?.reason).code === 'cancelled';
+const isCancelled = ({ interruption }: RunningJob): boolean =>
+  interruption !== null && Object(interruption.reason).code === 'cancelled';
+
+const isChild = ({ headers }: Message): boolean => headers?.[parentHeader] !== undefined;
+
+/** A job with a deadline is checked in a turn of its own, so that no other handler can block the event loop before it starts. */
+async function nextCheck({ expiresAt }: Message, confirmation: Promise<void> | undefined): Promise<void> {
+  await confirmation;
+  if (expiresAt !== undefined) await new Promise((resolve) => setImmediate(resolve));
+}
 
 const subjectOf = (task: unknown, message: RunningJob['message']): string =>
   `task ${task} (job ${encodeId(addressOf(message))} in lane ${message.partition} of queue ${message.queue})`;
@@ -89,7 +119,7 @@ export class QueueRunner {
   readonly recent = new Set<string>();
   readonly unknownSample = new UnknownSample();
   unknownJobs = 0;
-  /** Failed runs whose ack may have taken effect, but which are not reported yet. */
+  /** Runs whose ack may have taken effect, but which are not reported yet. */
   settling = 0;
   resultSeconds = forgetSecondsDefault;
   /** What every broker stores, until a heartbeat tells the queue's limit. */
@@ -128,7 +158,7 @@ export class QueueRunner {
       .each()
       .keepResults({ ttl: `${this.resultSeconds}s`, asText: true })
       .abortOnCancel()
-      .consume((message, lease) => this.#handle(message, lease), {
+      .consume((message, lease) => this.#handle(message, lease as Lease), {
         signal: stopping,
         onTrouble,
         pool: this.slots.pool,
@@ -143,19 +173,50 @@ export class QueueRunner {
     await Promise.allSettled([...this.running].map(({ message }) => this.#client.jobs.nack(message, 'retry', context)));
   }
 
-  async #handle(message: Message, lease: HandlerContext): Promise<string | undefined> {
+  /** Resolves with the job's result. The client's consumer completes a job that was not acked here. */
+  async #handle(message: Message, lease: Lease): Promise<string | undefined> {
+    const { app, processes } = this.#context;
     const name = (message.data as { readonly task?: unknown } | null)?.task;
     const known = this.tasks.get(name as string);
     if (known === undefined) return await this.#handleUnknown(name, message, lease);
-    let { task, metrics } = known;
+    const admitted = await this.#admit(known.task, message, lease);
+    if (admitted === undefined) return undefined;
+    const { task, failures } = admitted;
+    const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
+
+    // Nothing may be awaited between the last check and the start.
+    let mayStart = message.expiresAt === undefined ? lease.mayStart() : undefined;
+    while (typeof mayStart !== 'boolean') {
+      await nextCheck(message, mayStart);
+      mayStart = lease.mayStart();
+    }
+    if (!mayStart || this.#isLate(message)) return await this.#returnUnstarted(message, lease, child);
+
+    const current = this.#begin(task, known.metrics, message, lease, failures, child);
+    const { job } = current;
+    const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
+    this.#end(current);
+
+    if (outcome.type === 'suspended') return await this.#suspend(current, outcome);
+    this.settling += 1;
     try {
-      task = withRunOptions(task, message.headers);
+      return await (outcome.type === 'completed' ? this.#complete(current, outcome) : this.#settleFailure(current, outcome));
+    } finally {
+      this.settling -= 1;
+    }
+  }
+
+  /** Resolves with the task under the job's own options. Undefined: the job must not run now, and has been acked. */
+  async #admit(declared: Runnable, message: Message, lease: Lease): Promise<Admitted | undefined> {
+    const { waitingJobs } = this.#context;
+    const name = Object(message.data).task;
+    let task: Runnable;
+    try {
+      task = withRunOptions(declared, message.headers);
     } catch (error) {
       return await this.#deadLetter(name, message, lease, `invalid headers: ${(error as Error).message}`);
     }
-    const { app, processes, leaseThread, waitingJobs, onRun, log, jobLines } = this.#context;
-    const isChild = message.headers?.[parentHeader] !== undefined;
-    if (isChild && !(await this.#isAwaited(message, lease))) return undefined;
+    if (isChild(message) && !(await this.#isAwaited(message, lease))) return undefined;
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
     const isRedelivery = message.deliveryAttempt > 1;
     const failures = isRedelivery ? await this.retryPolicy.failuresOf(task, message) : 0;
@@ -166,22 +227,22 @@ export class QueueRunner {
       const error = `its worker crashed or froze in ${counted(crashes, 'run')}, the limit of the task's maxCrashes`;
       return await this.#deadLetter(name, message, lease, error);
     }
-    const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
-    let mayStart: ReturnType<Lease['mayStart']>;
-    do {
-      mayStart = (lease as Lease).mayStart();
-      if (mayStart === true && message.expiresAt !== undefined) {
-        // In a turn of its own, no other handler can block the event loop between the check of the deadline and the start.
-        await new Promise((resolve) => setImmediate(resolve));
-        mayStart = (lease as Lease).mayStart();
-      }
-      if (typeof mayStart !== 'boolean') await mayStart;
-    } while (typeof mayStart !== 'boolean');
-    if (!mayStart || (message.expiresAt !== undefined && this.#lateJobs.mustReturn(message.id, message.expiresAt))) {
-      if (child !== null) processes?.release(child);
-      await this.#nack(message, { status: 'retry', unhandled: true }, lease);
-      return undefined;
-    }
+    return { task, failures };
+  }
+
+  #isLate(message: Message): boolean {
+    return message.expiresAt !== undefined && this.#lateJobs.mustReturn(message.id, message.expiresAt);
+  }
+
+  async #returnUnstarted(message: Message, lease: Lease, child: Child | null): Promise<undefined> {
+    if (child !== null) this.#context.processes?.release(child);
+    await this.#nack(message, { status: 'retry', unhandled: true }, lease);
+    return undefined;
+  }
+
+  /** Makes the job known to all that watch running jobs, until `#end`. */
+  #begin(task: Runnable, metrics: TaskMetrics, message: Message, lease: Lease, failures: number, child: Child | null): Run {
+    const { app, leaseThread } = this.#context;
     const job = new RunningJob(app, task.name, message, lease);
     job.resultBytesMax = this.resultBytesMax;
     job.failures = failures;
@@ -190,29 +251,29 @@ export class QueueRunner {
     const row = leaseThread?.addJob(message.leaseId, job.startedAtMs + (task.timeoutMs ?? Infinity));
     this.running.add(job);
     if (child === null) this.recent.add(task.name);
-    const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
-    this.running.delete(job);
-    leaseThread?.free(row);
-    if (timer !== undefined) clearTimeout(timer);
-    const elapsedMs = performance.now() - job.startedAtMs;
-    metrics.observe(elapsedMs / 1000);
-    if (outcome.type === 'completed') {
-      const { result, resultError } = outcome;
-      if (resultError) log('error', `the result of ${subjectOf(name, message)} was not stored: ${resultError}`);
-      this.settling += 1;
-      // Before the ack, after which the job could be forgotten.
-      if (isChild) await this.#parents.notify(message, 'succeeded', result);
-      this.settling -= 1;
-      metrics.runs.succeeded += 1;
-      jobLines?.add(task.name, message, job.interruption && isCancelled(job) ? 'cancelled' : 'succeeded', elapsedMs);
-      onRun(this, 'succeeded', null);
-      return result;
-    }
-    if (outcome.type === 'suspended') return await this.#suspend(message, outcome, lease, metrics);
-    this.settling += 1;
-    return await this.#settleFailure(task, job, outcome, lease, metrics, elapsedMs).finally(() => {
-      this.settling -= 1;
-    });
+    return { task, metrics, message, lease, job, timer, row, elapsedMs: 0 };
+  }
+
+  #end(ended: Run): void {
+    this.running.delete(ended.job);
+    this.#context.leaseThread?.free(ended.row);
+    if (ended.timer !== undefined) clearTimeout(ended.timer);
+    ended.elapsedMs = performance.now() - ended.job.startedAtMs;
+    ended.metrics.observe(ended.elapsedMs / 1000);
+  }
+
+  async #complete(
+    { task, metrics, message, job, elapsedMs }: Run,
+    { result, resultError }: Extract<Outcome, { type: 'completed' }>,
+  ): Promise<string | undefined> {
+    const { onRun, log, jobLines } = this.#context;
+    if (resultError) log('error', `the result of ${subjectOf(Object(message.data).task, message)} was not stored: ${resultError}`);
+    // Before the ack, after which the job could be forgotten.
+    if (isChild(message)) await this.#parents.notify(message, 'succeeded', result);
+    metrics.runs.succeeded += 1;
+    jobLines?.add(task.name, message, isCancelled(job) ? 'cancelled' : 'succeeded', elapsedMs);
+    onRun(this, 'succeeded', null);
+    return result;
   }
 
   /** Also reaches the children that no sweep can cancel. */
@@ -244,12 +305,7 @@ export class QueueRunner {
     return false;
   }
 
-  async #suspend(
-    message: Message,
-    suspension: Suspension,
-    lease: HandlerContext,
-    metrics: TaskMetrics,
-  ): Promise<undefined> {
+  async #suspend({ message, lease, metrics }: Run, suspension: Suspension): Promise<undefined> {
     const { untilEvents, waits, waitsFor } = suspension;
     const delayMs = this.#context.waitingJobs ? suspension.drainDelayMs : suspension.delayMs;
     this.#context.waitingJobs?.add(message, waits);
@@ -259,14 +315,7 @@ export class QueueRunner {
     return undefined;
   }
 
-  async #settleFailure(
-    task: Runnable,
-    job: RunningJob,
-    outcome: Failed,
-    lease: HandlerContext,
-    metrics: TaskMetrics,
-    elapsedMs: number,
-  ): Promise<undefined> {
+  async #settleFailure({ task, job, lease, metrics, elapsedMs }: Run, outcome: Failed): Promise<undefined> {
     const { onRun, log, jobLines } = this.#context;
     const { task: name, message } = job;
     const [intended, nack] = await this.#nackOf(task, job, outcome, lease);
