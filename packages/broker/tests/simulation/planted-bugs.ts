@@ -31,7 +31,7 @@ import { LinkedList } from '../../src/platform/base/linked-list.ts';
 import type { Disk } from '../../src/platform/ports/mod.ts';
 import { MessageOperations } from '../../src/runtime/changes/message-operations.ts';
 import { TimerFiring } from '../../src/runtime/changes/timer-firing.ts';
-import { Waiters } from '../../src/runtime/loop/waiters.ts';
+import { Waiters } from '../../src/runtime/pops/waiters.ts';
 import { popsOnlyByName } from './clients/workload.ts';
 import type { ProcessHooks } from './host/simulated-process.ts';
 import { runWorld } from './world.ts';

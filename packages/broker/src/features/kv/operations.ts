@@ -14,7 +14,7 @@ import {
   unreadableValue,
 } from '../../core/mod.ts';
 import { withholdIfDeleted } from '../../runtime/changes/erased-responses.ts';
-import { withoutLateClaims } from '../../runtime/changes/late-grants.ts';
+import { withoutLateClaims } from '../../runtime/locks/late-grants.ts';
 import type { Operation } from '../operation.ts';
 import { KeyWatch } from './key-watch.ts';
 import type { KvListed, KvListRequest, KvNamespaceRow, KvOutcome } from './views.ts';

@@ -1,7 +1,7 @@
 /** Locks and semaphores. */
 import type { LockListRequest, LockOperation, LockOutcome, LockPage } from '../../core/mod.ts';
 import { kvOffRefusal, listLocks, lockKeysOf } from '../../core/mod.ts';
-import { LockCall } from '../../runtime/changes/lock-call.ts';
+import { LockCall } from '../../runtime/locks/lock-call.ts';
 import type { Operation } from '../operation.ts';
 
 /**

@@ -36,9 +36,9 @@ import type { TurnBudget } from '../loop/turn-budget.ts';
 import { loadForResults, storeResults } from './ack-results.ts';
 import { withholdIfDeleted } from './erased-responses.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
-import { withoutLateClaims } from './late-grants.ts';
+import { withoutLateClaims } from '../locks/late-grants.ts';
 import { groupNameRefusal } from './names.ts';
-import { HandBackOperation, PopOperation } from './pop-operation.ts';
+import { HandBackOperation, PopOperation } from '../pops/pop-operation.ts';
 import { prepareTimers } from './prepare-timers.ts';
 import { storageFull } from './storage-refusals.ts';
 

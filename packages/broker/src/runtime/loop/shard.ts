@@ -49,7 +49,7 @@ import type {
   TenantEngine,
 } from '../../engine/mod.ts';
 import { OwnerMoved, StillConnecting } from '../../platform/ports/mod.ts';
-import { LeaseGrace } from '../changes/lease-grace.ts';
+import { LeaseGrace } from '../pops/lease-grace.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
 import { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { ephemeralDefaults } from '../ephemeral/options.ts';

@@ -22,7 +22,7 @@ import { FairQueue } from '../../platform/base/fair-queue.ts';
 import { Fifo } from '../../platform/base/fifo.ts';
 import type { ClockFacts } from '../../platform/ports/mod.ts';
 import { correctCronTimers } from '../changes/cron-correction.ts';
-import { LeaseGrace } from '../changes/lease-grace.ts';
+import { LeaseGrace } from '../pops/lease-grace.ts';
 import { asError } from '../reads/failed-read.ts';
 import { decideNoted, tellNoted } from '../tenants/audited-decision.ts';
 import { BlockingWrites, stallUs } from './blocking-writes.ts';
@@ -32,7 +32,7 @@ import type { Session } from './session.ts';
 import { SlicedOperation } from './sliced-operation.ts';
 import { StartWindow } from './start-window.ts';
 import { TurnBudget } from './turn-budget.ts';
-import { Waiter } from './waiters.ts';
+import { Waiter } from '../pops/waiters.ts';
 
 const turnLimits = {
   operations: 4096,

@@ -4,7 +4,7 @@ import { encodeFrame, type Frame, frameKind } from '../../../src/cluster/frame.t
 import { OwnerLog, ownerLimits } from '../../../src/cluster/owner-log.ts';
 import type { Hasher } from '../../../src/codec/mod.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
-import { LeaseGrace } from '../../../src/runtime/changes/lease-grace.ts';
+import { LeaseGrace } from '../../../src/runtime/pops/lease-grace.ts';
 import type { Owner } from '../../../src/storage/folder/membership.ts';
 import { SoloLog } from '../../../src/storage/log/solo-log.ts';
 import { SimulatedConnection } from '../host/simulated-shared-log.ts';

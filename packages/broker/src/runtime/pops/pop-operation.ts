@@ -39,7 +39,7 @@ import { backfillWaitMs } from '../links/backfills.ts';
 import { isRefusal, type Operation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
-import { Waiter } from '../loop/waiters.ts';
+import { Waiter } from './waiters.ts';
 import { FetchedFacts } from '../store/store-access.ts';
 
 /** Time before its timeout at which a parked pop stops taking work; at most a quarter of its wait. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { BrokerState, type Queue, type Subscription } from '../../../src/core/mod.ts';
 import { defaultCaller } from '../../../src/engine/mod.ts';
-import { Waiter, Waiters } from '../../../src/runtime/loop/waiters.ts';
+import { Waiter, Waiters } from '../../../src/runtime/pops/waiters.ts';
 
 class NamedWaiter extends Waiter {
   readonly caller = defaultCaller;
