@@ -2,7 +2,7 @@
 
 import { type BrokerIdentity, type IdParts, parseId } from '../core/ids.ts';
 import { type Refusal, shardOf, shardOfPartition, type TenantPlacements } from '../core/mod.ts';
-import type { ShardTurns } from './shard-turns.ts';
+import type { ShardTurns } from './spread-pop/shard-turns.ts';
 import type { Context } from './transport.ts';
 
 export interface SpreadTenant {

@@ -1,8 +1,10 @@
-/** The targets of pops, and the HTTP side of routing/pop.ts. */
+/** The targets of pops. It reads their queries and forwards them to shards, by the rules in routing/spread-pop. */
 
 import { firstCopyMark, limits, popIdHeader, shardHints } from '@lanemq/protocol';
 import { defaultGroup, type GroupStart, groupStart, labelKey } from '../../core/mod.ts';
-import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
+import { type AskedPop, kindWithoutMessages, planOf, probeSettings } from '../../routing/spread-pop/plan.ts';
+import { type PopAttempt, type Popped, RoutedPop } from '../../routing/spread-pop/pop.ts';
+import { beforePartitionPop } from '../../routing/spread-pop/registration.ts';
 import { refreshMap } from '../../routing/refresh-map.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
@@ -22,28 +24,22 @@ import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from '
 
 const firstShardName = shardHints.firstShard.toLowerCase();
 
-interface PopQuery {
-  readonly group: string;
-  readonly waitMs: number;
-  readonly commitsOnDelivery: boolean;
-  readonly setsGroup: boolean;
-  readonly namesStart: boolean;
-  readonly labels: string;
-}
-
 /** Null for an invalid query, which a shard then explains. */
-function readQuery({ query, services }: Call): PopQuery | null {
+function readQuery({ query, services, names, identity, request }: Call): AskedPop | null {
   try {
     const parameters = new QueryParameters(query);
     readStart(parameters, 'new', services.times);
     const timeoutMs = Math.min(parameters.integer('timeout') ?? limits.popTimeoutMsDefault, limits.popTimeoutMsMax);
     return {
+      queue: names[0] ?? '',
       group: parameters.name('consumerGroup') ?? defaultGroup,
       waitMs: parameters.flag('wait') ? timeoutMs : 0,
       commitsOnDelivery: parameters.flag('autoAck') || parameters.flag('commitOnDelivery'),
       setsGroup: parameters.flag('conflation') || parameters.text('where') !== null,
       namesStart: (parameters.text('subscriptionMode') ?? parameters.text('subscriptionFrom')) !== null,
-      labels: labelKey({ namespace: parameters.name('namespace'), task: parameters.name('task') }),
+      labels: labelKey({ namespace: parameters.name('namespace'), task: parameters.name('task') }) + (identity.grants?.plain.list ?? ''),
+      isStrict: prefersStrict(request),
+      isQueenMode: services.options.isQueenMode === true,
     };
   } catch (error) {
     if (error instanceof BadParameter) return null;
@@ -55,11 +51,6 @@ function startOf({ query, services }: Call): GroupStart {
   return groupStart(readStart(new QueryParameters(query), services.options.defaultSubscriptionMode, services.times));
 }
 
-/** As in `decideArrival`. */
-function storesStart({ services, request }: Call, { group }: PopQuery): boolean {
-  return group !== defaultGroup && (services.options.isQueenMode !== true || prefersStrict(request));
-}
-
 export function poppedPartition(spread: SpreadRequest): Way {
   const { call, route, routing, tenant } = spread;
   const [queue] = call.names;
@@ -67,21 +58,9 @@ export function poppedPartition(spread: SpreadRequest): Way {
   describeQueue(call, tenant, queue);
   const shard = spread.shardOfLane(queue, partition);
   const query = readQuery(call);
-  // Conflation or a filter is a setting of the whole group, so such a pop registers it as a pop of the queue would.
   const registered =
-    query?.setsGroup && tenant.queues.get(queue)
-      ? routedPop(spread, queue, query)
-          .register()
-          .then((refused) => refused?.response ?? null)
-      : query &&
-        registerGroup(
-          routing,
-          tenant,
-          { queue, partition, group: query.group, needsPartition: query.waitMs === 0 && !storesStart(call, query) },
-          shard,
-          () => startOf(call),
-          () => routedPop(spread, queue, query).tryStart([shard]),
-        );
+    query &&
+    beforePartitionPop(routing, tenant, query, { partition, shard }, () => startOf(call), () => routedPop(spread, query));
   if (registered === null) return shard;
   const to = spread.destination(shard);
   return () =>
@@ -107,43 +86,32 @@ export function poppedQueues({ call, tenant }: SpreadRequest): Way {
   return () => exchangeOf(call).fail('conflict', `queue ${spread} is spread, so it needs a pop of its own`);
 }
 
-/** Longest wait of a pop by labels while a queue is being created, whose shards are not known yet. */
-const changingWaitMs = 250;
-
-function routedPop(
-  spread: SpreadRequest,
-  queue: string,
-  { group, waitMs, commitsOnDelivery, labels, namesStart }: PopQuery,
-): RoutedPop<ShardAnswer> {
-  const isByLabels = queue === '';
-  const labelsWaitMs = spread.call.services.options.isQueenMode
-    ? 0
-    : spread.tenant.isChanging
-      ? changingWaitMs
-      : waitMs;
+function routedPop(spread: SpreadRequest, query: AskedPop): RoutedPop<ShardAnswer> {
+  const { queue, commitsOnDelivery } = query;
+  const { key, isByLabels, watched, waitMs, needsTrial } = planOf(spread.tenant, query);
   return new RoutedPop(spread.routing, {
-    key: `${queue}\n${group}${isByLabels ? labels + (spread.call.identity.grants?.plain.list ?? '') : ''}`,
+    key,
     isByLabels,
-    watched: () => (isByLabels ? null : { queue, group }),
-    shards: isByLabels ? spread.shards : spread.laneShards(queue),
-    waitMs: isByLabels ? Math.min(waitMs, labelsWaitMs) : waitMs,
+    watched,
+    waitMs,
     commitsOnDelivery,
+    needsTrial,
+    shards: isByLabels ? spread.shards : spread.laneShards(queue),
     mayBeRepeated: headerOf(spread.call.request, popIdHeader)?.endsWith(firstCopyMark) === false,
-    needsTrial: !namesStart && group !== defaultGroup && prefersStrict(spread.call.request),
     firstShard: Number(headerOf(spread.call.request, firstShardName)),
     tenant: () => spread.tenant,
     attempt: (shard, how) => attempt(spread, shard, how, commitsOnDelivery && !how.isProbe),
   });
 }
 
-async function pop(spread: SpreadRequest, query: PopQuery): Promise<void> {
+async function pop(spread: SpreadRequest, query: AskedPop): Promise<void> {
   const { call } = spread;
   const exchange = exchangeOf(call);
-  const [queue = ''] = call.names;
+  const { queue } = query;
   const width = spread.tenant.queues.get(queue);
   if (width === changing) return exchange.refuse(changingRefusal(queue));
   const isWaitRefused = query.waitMs > 0 && call.services.waitMemory.hasTooManyConnections;
-  const routed = routedPop(spread, queue, isWaitRefused ? { ...query, waitMs: 0 } : query);
+  const routed = routedPop(spread, isWaitRefused ? { ...query, waitMs: 0 } : query);
   exchange.cancelWith(() => routed.cancel());
   const { time } = spread.routing;
   const deadlineMs = time.nowMs() + query.waitMs;
@@ -165,8 +133,7 @@ async function pop(spread: SpreadRequest, query: PopQuery): Promise<void> {
   respond(exchange, isChanged ? changingRefusal(queue) : answer);
 }
 
-/** The lease is short, because a probe whose response is lost holds its partition until then. */
-const probe = { autoAck: null, commitOnDelivery: null, batch: '1', partitions: '1', leaseSeconds: '10' };
+const probe = { autoAck: null, commitOnDelivery: null, ...probeSettings };
 
 function attempt(
   spread: SpreadRequest,
@@ -191,9 +158,8 @@ function attempt(
       pollingSince: at < 0 || 'code' in response ? undefined : response.headers[at + 1],
     };
     if (leaseStamp >= 0) return { ...popped, kind: 'delivered', leaseStamp };
-    const status = statusOf(response);
-    const isFinal = status < 500 || isStale(response) || (commits && mayHaveApplied(response));
-    return { ...popped, kind: status < 400 ? 'empty' : isFinal ? 'refused' : 'unavailable', leaseStamp: 0 };
+    const kind = kindWithoutMessages(statusOf(response), isStale(response), commits && mayHaveApplied(response));
+    return { ...popped, kind, leaseStamp: 0 };
   };
   return { answer: answer.then(classify), withdraw };
 }

@@ -3,7 +3,7 @@
 import { isBinaryTransaction, type ScannedTransaction, unpackedTransactionBytes } from '../../codec/mod.ts';
 import { anyShard, pushSlice } from '../../core/mod.ts';
 import type { GroupOnQueue } from '../../engine/mod.ts';
-import { registerGroup } from '../../routing/pop.ts';
+import { registerGroup } from '../../routing/spread-pop/registration.ts';
 import type { Way } from '../call.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanTransaction } from '../exchange/scan-body.ts';

@@ -6,7 +6,7 @@
  * message which arrives in a watched one is delivered without a further round trip.
  */
 
-import type { ReadyWatchOutcome } from '../engine/mod.ts';
+import type { ReadyWatchOutcome } from '../../engine/mod.ts';
 
 /** Null = the shard cannot be watched now. */
 export type Watch = (shard: number) => Promise<ReadyWatchOutcome> | null;

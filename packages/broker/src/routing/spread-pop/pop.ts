@@ -13,12 +13,11 @@
  * An unavailable shard does not hold back the others. Its error is the answer only if they have no messages.
  */
 
-import type { GroupStart, Refusal } from '../core/mod.ts';
-import type { GroupOnQueue, ReadyWatchOutcome } from '../engine/mod.ts';
-import { isRefused } from './called.ts';
-import type { Pending, Routing } from './router.ts';
-import { type SpreadTenant, shardsWithLanes } from './shard-map.ts';
-import { pause } from './shard-time.ts';
+import type { GroupOnQueue, ReadyWatchOutcome } from '../../engine/mod.ts';
+import { isRefused } from '../called.ts';
+import type { Pending, Routing } from '../router.ts';
+import type { SpreadTenant } from '../shard-map.ts';
+import { pause } from '../shard-time.ts';
 import { type Join, ShardTurns } from './shard-turns.ts';
 
 export interface PopAttempt {
@@ -48,7 +47,7 @@ export interface Popped<Response> {
   readonly pollingSince?: string | undefined;
 }
 
-/** What the front end supplies. */
+/** What the front end supplies. Its rules come from plan.ts. */
 export interface PopSource<Response> {
   /** Identifies the group, and its queue or labels. */
   readonly key: string;
@@ -70,7 +69,7 @@ export interface PopSource<Response> {
 }
 
 /** Pairs of queue and group whose turns are remembered per tenant. */
-const turnsMax = 10_000;
+export const turnsMax = 10_000;
 /** Pause before a long poll returns to an unavailable shard. */
 const retryMs = 1000;
 /** After this time, a pop visits a watched shard again, which thus still sees the group's workers. */
@@ -333,55 +332,4 @@ export class RoutedPop<Response> {
 
 function isFinal({ kind }: Popped<unknown>): boolean {
   return kind === 'delivered' || kind === 'refused';
-}
-
-/**
- * Before a group's first pop of a single partition, makes it known to all shards of the queue. Resolves with a refusal
- * if it exceeds `maxGroups`, or `tryStart` has one. Null = nothing to wait for. With `needsPartition`, a pop of a partition that
- * does not exist creates no group. With `needsGroup`, only a group that the shard `popped` has is made known.
- */
-export function registerGroup<Response>(
-  { map, router }: Routing,
-  tenant: SpreadTenant,
-  {
-    queue,
-    group,
-    partition,
-    needsPartition,
-    needsGroup,
-  }: GroupOnQueue & { readonly partition: string; readonly needsPartition?: boolean; readonly needsGroup?: boolean },
-  popped: number,
-  startOf: () => GroupStart,
-  tryStart?: () => Promise<Popped<Response> | null>,
-): Promise<Response | Refusal | null> | null {
-  const { home, introduced, queues } = tenant;
-  const key = `${queue}\n${group}`;
-  const width = queues.get(queue);
-  if (!width || introduced.has(key)) return null;
-  const context = map.contextOf(tenant);
-  const start = startOf();
-  const introduce = async (shard: number): Promise<object | null> => {
-    const call = router.call(shard, 'introduce', { queue, group, start }, context);
-    return router.isDown(shard) ? null : await call;
-  };
-  const register = async (): Promise<Response | Refusal | null> => {
-    const refused = await tryStart?.();
-    if (refused) return refused.response;
-    const trial = { queue, group, partition, target: { kind: 'end' }, until: null, dryRun: true } as const;
-    const found = !needsPartition || router.isDown(popped) ? null : await router.call(popped, 'seek', trial, context);
-    if (found !== null && (isRefused(found) || found.missing !== null)) return null;
-    const groups = needsGroup ? await router.call(popped, 'registrations', queue, context) : null;
-    if (groups !== null && !isRefused(groups) && !groups.some((each) => each.group === group)) return null;
-    const atHome = await introduce(home);
-    if (isRefused(atHome) && atHome.code === 'quota_exceeded') return atHome;
-    const others = await Promise.all(
-      shardsWithLanes(width)
-        .filter((shard) => shard !== home)
-        .map(introduce),
-    );
-    if (introduced.size >= turnsMax) introduced.clear();
-    if ([atHome, ...others].every((done) => done !== null && !isRefused(done))) introduced.add(key);
-    return null;
-  };
-  return register();
 }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type PopAttempt, type Popped, RoutedPop } from '../../src/routing/pop.ts';
-import { shardsWithLanes, unspreadTenant } from '../../src/routing/shard-map.ts';
-import { ShardTurns } from '../../src/routing/shard-turns.ts';
+import { type PopAttempt, type Popped, RoutedPop } from '../../../src/routing/spread-pop/pop.ts';
+import { shardsWithLanes, unspreadTenant } from '../../../src/routing/shard-map.ts';
+import { ShardTurns } from '../../../src/routing/spread-pop/shard-turns.ts';
 
 const hot = 2;
 const settle = () => new Promise((resolve) => setImmediate(resolve));
