@@ -164,7 +164,8 @@ export {
   type RedriveOptions,
   type ReplayTarget,
 } from './admin/dead-letters.ts';
-export type { LaneSelection, ListParameters } from './admin/diagnosis.ts';
+export type { ListParameters } from './admin/admin-requests.ts';
+export type { LaneSelection } from './admin/diagnosis.ts';
 export type { DueFilter, DueTime } from './admin/due.ts';
 export type { PauseTerms, SeekEnd, SeekTarget } from './admin/groups.ts';
 export type { KeySelection } from './admin/inventory.ts';

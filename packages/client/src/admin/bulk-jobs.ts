@@ -1,6 +1,6 @@
 /** Retries, runs or cancels all jobs of a selection, for the CLI and the dashboard. */
 import { counted, type JobChange, type JobPage, type JobRetry, type ListedJob } from '@lanemq/protocol';
-import { Diagnosis } from './diagnosis.ts';
+import { AdminRequests } from './admin-requests.ts';
 import {
   filterOf,
   type JobAction,
@@ -23,13 +23,13 @@ interface Part {
   readonly error?: Error;
 }
 
-export class BulkJobs extends Diagnosis {
+export class BulkJobs extends AdminRequests {
   readonly #admin: JobAdmin;
   /** By queue: the `counted` of each response to the dry run of a cancellation. */
   readonly #counted = new Map<string, (string | undefined)[]>();
 
   constructor(admin: JobAdmin) {
-    super(Diagnosis.contextOf(admin));
+    super(AdminRequests.contextOf(admin));
     this.#admin = admin;
   }
 

@@ -4,7 +4,7 @@ import { LaneError } from '../errors.ts';
 import { pathSegment } from '../transport/answers.ts';
 import type { Admin } from './admin.ts';
 import type { CustomerQueues } from './customer-queues.ts';
-import { Diagnosis } from './diagnosis.ts';
+import { AdminRequests } from './admin-requests.ts';
 import type { PauseTerms } from './groups.ts';
 import { JobAdmin, mapInTurns, queuePath } from './job-admin.ts';
 import { readSchedules } from './task-lists.ts';
@@ -24,7 +24,7 @@ export interface ErasurePlan extends CustomerChange {
 
 const conflict = (message: string): LaneError => new LaneError({ code: 'conflict', status: 409, message });
 
-export class CustomerAdmin extends Diagnosis {
+export class CustomerAdmin extends AdminRequests {
   readonly #admin: Admin;
   readonly #customer: string;
   readonly #stored: string;
@@ -32,7 +32,7 @@ export class CustomerAdmin extends Diagnosis {
 
   /** @param customer the name that is given to `enqueue` */
   constructor(admin: Admin, customer: string, found: CustomerQueues) {
-    super(Diagnosis.contextOf(admin));
+    super(AdminRequests.contextOf(admin));
     this.#admin = admin;
     this.#customer = customer;
     this.#stored = escapeAccount(customer);

@@ -21,15 +21,11 @@ import type {
   TryNowResult,
   Why,
 } from '@lanemq/protocol';
-import { refuseMistake } from '../arguments/mistakes.ts';
-import type { ClientContext } from '../context.ts';
 import { LaneError } from '../errors.ts';
 import { objectIn, pathSegment, queryOf } from '../transport/answers.ts';
 import { textAt, textsIn } from '../transport/json-text.ts';
+import { AdminRequests, type ListParameters } from './admin-requests.ts';
 import { groupPath, type SeekTarget } from './groups.ts';
-
-/** Query parameters of a list route (docs/reference/http); undefined ones are not sent. */
-export type ListParameters = Readonly<Record<string, string | number | boolean | undefined>>;
 
 /** Which lanes `rankLanes` returns, and in which order. */
 export interface LaneSelection {
@@ -43,22 +39,7 @@ export interface LaneSelection {
   readonly limit?: number;
 }
 
-/** What calls for operators need of a client. */
-export type AdminContext = Pick<ClientContext, 'transport' | 'log' | 'conventions'>;
-
-export class Diagnosis {
-  protected readonly context: AdminContext;
-
-  /** @internal */
-  constructor(context: AdminContext) {
-    this.context = context;
-  }
-
-  /** @internal */
-  protected static contextOf(other: Diagnosis): AdminContext {
-    return other.context;
-  }
-
+export class Diagnosis extends AdminRequests {
   /**
    * Why the groups of a queue, or one of them, get nothing of a lane; who has its next message; and what is behind it.
    *
@@ -270,23 +251,5 @@ export class Diagnosis {
    */
   countGroupDeletion(group: string, queue: string | null = null): Promise<GroupDeletionCount> {
     return this.send('DELETE', `${groupPath(group, queue)}?dryRun=true`);
-  }
-
-  /** @internal */
-  protected get<Shape>(path: string, parameters: ListParameters = {}): Promise<Shape> {
-    return this.send('GET', `${path}${queryOf(parameters)}`);
-  }
-
-  /** @internal */
-  protected async send<Shape>(
-    method: 'GET' | 'POST' | 'DELETE',
-    path: string,
-    body?: unknown,
-    repeatable = true,
-  ): Promise<Shape> {
-    const answer = await this.context.transport.send({ method, path, body, repeatable });
-    // Only the broker knows the parameters of each route. A read has changed nothing, so it can still be refused.
-    if (method === 'GET') refuseMistake(this.context.log, answer.headers.get('lanemq-warning') ?? undefined);
-    return objectIn<Shape>(answer);
   }
 }

@@ -13,7 +13,8 @@ import type {
 } from '@lanemq/protocol';
 import { objectIn, pathSegment, queryOf } from '../transport/answers.ts';
 import { textsIn } from '../transport/json-text.ts';
-import { Diagnosis, type ListParameters } from './diagnosis.ts';
+import type { ListParameters } from './admin-requests.ts';
+import { Diagnosis } from './diagnosis.ts';
 
 /** Which keys `listKeys` returns. */
 export interface KeySelection {

@@ -34,7 +34,7 @@ import { objectIn } from '../transport/answers.ts';
 import { jsonOf } from '../transport/snapshot.ts';
 import type { Admin } from './admin.ts';
 import { correctedJob } from './corrected-job.ts';
-import { Diagnosis, type ListParameters } from './diagnosis.ts';
+import { AdminRequests, type ListParameters } from './admin-requests.ts';
 import { parentsOf } from './job-parents.ts';
 
 export interface JobSelection {
@@ -179,12 +179,13 @@ export class JobPages {
   }
 }
 
-export class JobAdmin extends Diagnosis {
-  readonly #admin: Admin;
+export class JobAdmin extends AdminRequests {
+  /** The calls that know nothing of jobs. */
+  readonly broker: Admin;
 
   constructor(admin: Admin) {
-    super(Diagnosis.contextOf(admin));
-    this.#admin = admin;
+    super(AdminRequests.contextOf(admin));
+    this.broker = admin;
   }
 
   requireWorkers(): Promise<WorkerList> {
@@ -204,7 +205,7 @@ export class JobAdmin extends Diagnosis {
   }
 
   async allQueues(): Promise<readonly QueueRow[]> {
-    const { queues, queuesTruncated } = await this.#admin.listQueues();
+    const { queues, queuesTruncated } = await this.broker.listQueues();
     if (queuesTruncated)
       throw new LaneError({
         code: 'bad_argument',
@@ -216,7 +217,7 @@ export class JobAdmin extends Diagnosis {
   /** How long these queues keep finished jobs, to explain a search that has found none. Empty if the token may not tell. */
   async retentionText(queues: readonly string[]): Promise<string> {
     const periods = await mapInTurns(queues, (queue) =>
-      this.#admin.getQueue(queue, { partitionsLimit: 1 }).then(keptSeconds, () => 0),
+      this.broker.getQueue(queue, { partitionsLimit: 1 }).then(keptSeconds, () => 0),
     );
     const parts = [...new Set(periods)]
       .filter((seconds) => seconds > 0)
@@ -298,7 +299,7 @@ export class JobAdmin extends Diagnosis {
       throw new LaneError({ code: 'not_found', status: 404, message: missing + (retention && `. ${retention}`) });
     }
     const isIt = (message: { readonly offset?: number }): boolean => message.offset === offset;
-    const records = offset === null ? [] : (await this.peekTexts(queue, partition, { offset, limit: 1 })).records;
+    const records = offset === null ? [] : (await this.broker.peekTexts(queue, partition, { offset, limit: 1 })).records;
     // A failed job outlives the other messages of its lane.
     const failedAt = status.phase === 'failed' ? status.finishedAt : undefined;
     const message =
@@ -324,7 +325,7 @@ export class JobAdmin extends Diagnosis {
   async deadLettersAt(offset: number | null, filter: ListParameters): Promise<DeadLetter[]> {
     const found: DeadLetter[] = [];
     for (let read = 0, isDone = offset === null; !isDone;) {
-      const { messages, total } = await this.listDeadLetters({ ...filter, offset: read, limit: 1000 });
+      const { messages, total } = await this.broker.listDeadLetters({ ...filter, offset: read, limit: 1000 });
       found.push(...messages.filter((letter) => letter.offset === offset));
       read += messages.length;
       isDone = messages.length === 0 || read >= total;

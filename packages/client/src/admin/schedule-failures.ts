@@ -19,12 +19,12 @@ async function failureOf(
   admin: JobAdmin,
   { queue, partition, timerKey }: ScheduleRow,
 ): Promise<ScheduleFailure | null> {
-  const standing = (await admin.why(queue, partition)).groups.find(({ group }) => group === defaultGroupName);
+  const standing = (await admin.broker.why(queue, partition)).groups.find(({ group }) => group === defaultGroupName);
   const retry = standing?.reasons.find((reason) => reason.kind === 'retrying');
   if (retry !== undefined) return { phase: 'retrying', error: failureText(retry.lastError), at: retry.since };
   if (!standing?.deadLetters) return null;
   const filter = { queue, partition, consumerGroup: defaultGroupName, limit: lettersSearched };
-  const { messages } = await admin.listDeadLetters(filter);
+  const { messages } = await admin.broker.listDeadLetters(filter);
   const letter = messages.find(({ transactionId }) => transactionId.startsWith(`${timerKey}@`));
   return letter === undefined
     ? null

@@ -23,7 +23,7 @@ const headlineLengthMax = 300;
 export function JobPage({ id, application }: { readonly id: string; readonly application: Application }) {
   const live = useLive(JSON.stringify(['job page', id]), async () => {
     const [job, status] = await Promise.all([jobAdmin.value.show(id), jobAdmin.value.statusText(id)]);
-    return { job, status, why: job.final ? undefined : await jobAdmin.value.why(job.queue, job.partition) };
+    return { job, status, why: job.final ? undefined : await jobAdmin.value.broker.why(job.queue, job.partition) };
   });
   const { job, why, status = '{}' } = live.value.value ?? {};
   if (job === undefined) {

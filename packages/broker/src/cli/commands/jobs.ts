@@ -161,7 +161,7 @@ async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSel
 }
 
 async function show({ printer }: Call, admin: JobAdmin, job: ShownJob): Promise<undefined> {
-  const lane = job.final ? undefined : await admin.why(job.queue, job.partition).catch(ignoreForbidden);
+  const lane = job.final ? undefined : await admin.broker.why(job.queue, job.partition).catch(ignoreForbidden);
   const why = job.final ? null : explainJob(job, await admin.workers(), lane);
   printer.result({ ...job, why }, `${job.task ?? 'a message'} in ${job.queue}: ${job.phase}${why ? `. ${why}` : ''}`);
   const fields = [
