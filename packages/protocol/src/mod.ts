@@ -347,6 +347,7 @@ export type {
   RouteReader,
   RouteSource,
 } from './reading-queues.ts';
+export { type Ticket, type TicketPlace, type TicketRoute, Tickets } from './tickets.ts';
 export { isTooLarge, sendInParts } from './send-in-parts.ts';
 export { type QueueSeries, type SeriesFigure, type SeriesPoint, seriesFigures } from './series.ts';
 export { accountEnd, shardHints, shardOfPartition } from './shards.ts';

@@ -12,7 +12,7 @@
  */
 
 import type { PushResult } from '@lanemq/protocol';
-import { counted } from '@lanemq/protocol';
+import { counted, type Ticket, Tickets } from '@lanemq/protocol';
 import { BUFFER_DEFAULTS } from '../defaults.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { startTimer } from '../host.ts';
@@ -205,9 +205,8 @@ class MessageBuffer {
   /** Messages added and sent so far; up to `#flushTo`, messages are sent without waiting for a full request. */
   #added = 0;
   #flushTo = 0;
-  /** The latest add: adds take their room in the order of their calls. */
-  #lastAdd: Promise<unknown> = Promise.resolve();
-  #openAdds = 0;
+  /** Adds that find no room wait in one lane, since all partitions share that room. */
+  readonly #entrance = new Tickets();
   #partitionFlushes = 0;
   #roomWaiter: (() => void) | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -246,15 +245,32 @@ class MessageBuffer {
   }
 
   async add(items: readonly OutgoingItem[], callbacks: PushCallbacks, signal: AbortSignal | undefined): Promise<void> {
-    const before = this.#lastAdd;
-    const added = before.then(() => this.#addInTurn(items, callbacks, signal));
-    this.#lastAdd = added.catch(() => {});
-    this.#openAdds += 1;
+    const entrance = this.#entrance;
+    const context = currentContext();
+    const mustWait = this.#lastAdd !== undefined || this.#entries.length + items.length > this.#limits.maxSize;
+    const ticket = mustWait ? entrance.place(entrance.open('alone'), this.#queue, '') : null;
     try {
-      await added;
+      if (ticket !== null) await entrance.turn(ticket);
+      for (const outgoing of items) {
+        if (this.#entries.length >= this.#limits.maxSize) await this.#room(signal);
+        if (this.#end.signal.aborted) throw closedError();
+        if (signal?.aborted) throw abortedError();
+        this.#entries.push({ outgoing, callbacks, context, addedAtMs: performance.now(), sequence: this.#added });
+        this.#added += 1;
+        this.#wake();
+      }
     } finally {
-      this.#openAdds -= 1;
+      if (ticket !== null) entrance.end(ticket);
     }
+  }
+
+  /** The ticket of the latest add that waits for room. */
+  get #lastAdd(): Ticket | undefined {
+    return this.#entrance.last(this.#queue, '');
+  }
+
+  #earlierAdds(): Promise<void> | undefined {
+    return this.#lastAdd && this.#entrance.endOf(this.#lastAdd);
   }
 
   leaveCallback(): void {
@@ -262,28 +278,12 @@ class MessageBuffer {
   }
 
   holds(includes: (partition: string) => boolean): boolean {
-    return this.#openAdds > 0 || this.#entries.some(({ outgoing }) => includes(outgoing.item.partition));
-  }
-
-  async #addInTurn(
-    items: readonly OutgoingItem[],
-    callbacks: PushCallbacks,
-    signal: AbortSignal | undefined,
-  ): Promise<void> {
-    const context = currentContext();
-    for (const outgoing of items) {
-      if (this.#entries.length >= this.#limits.maxSize) await this.#room(signal);
-      if (this.#end.signal.aborted) throw closedError();
-      if (signal?.aborted) throw abortedError();
-      this.#entries.push({ outgoing, callbacks, context, addedAtMs: performance.now(), sequence: this.#added });
-      this.#added += 1;
-      this.#wake();
-    }
+    return this.#lastAdd !== undefined || this.#entries.some(({ outgoing }) => includes(outgoing.item.partition));
   }
 
   async flush(): Promise<void> {
     // Earlier adds that the program did not await take their room first.
-    await this.#lastAdd;
+    await this.#earlierAdds();
     this.#flushTo = this.#added;
     this.#wake();
     while (this.#draining !== null && this.#sent < this.#flushTo) await this.#draining;
@@ -313,7 +313,7 @@ class MessageBuffer {
     const timer = startTimer(() => {
       closed = this.close(0);
     }, deadlineMillis);
-    await this.#lastAdd;
+    await this.#earlierAdds();
     const target = this.#added;
     this.#flushTo = target;
     this.#wake();

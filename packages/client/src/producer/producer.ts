@@ -16,6 +16,7 @@ import type { Answer, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
 import { compressedPush } from './compressed-push.ts';
 import { fullAccountOf } from './full-accounts.ts';
+import type { Ticket } from '@lanemq/protocol';
 import type { Lanes } from './lanes.ts';
 import { isConditional, itemText, type OutgoingItem } from './push.ts';
 import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pushes.ts';
@@ -62,9 +63,9 @@ export class Producer {
   }
 
   /** Sends items of one queue, and resolves with a result for each, refusals included. */
-  send(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> {
+  send(items: readonly OutgoingItem[], ticket: Ticket, signal: AbortSignal | undefined): Promise<PushResult[]> {
     return this.#traced(items, (sent) => {
-      const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, this.#commonShard(sent), signal));
+      const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, ticket, this.#commonShard(sent), signal));
       return sent.length === 1 ? results : results.catch((error) => Promise.reject(this.#withResults(error, sent)));
     });
   }
@@ -86,10 +87,9 @@ export class Producer {
         // As in the merger, a call that has waited through all the retries of another gets none of its own.
         if (index === 0 && this.#outage?.queue === items[0].item.queue && call < this.#outage.callsBefore)
           throw notSentBecauseOf(this.#outage.error);
-        const sent = this.#sendSplitting(parts[index]);
+        const sent = this.#sendSplitting(parts[index], ticket);
         lanes.handOver(ticket);
         stored.push(...(await sent));
-        lanes.end(ticket);
       }
     } catch (error) {
       for (const ticket of tickets) lanes.end(ticket);
@@ -98,13 +98,13 @@ export class Producer {
   }
 
   /** Like `send`. If the broker refuses the items for their size, they go in halves, and no later call comes between those. */
-  async #sendSplitting(items: readonly OutgoingItem[]): Promise<PushResult[]> {
+  async #sendSplitting(items: readonly OutgoingItem[], ticket: Ticket): Promise<PushResult[]> {
     const { queue } = items[0].item;
     const callsBefore = this.#sendAllCalls;
     try {
       return await this.#traced(items, (sent) =>
         this.#merger.send(queue, {
-          ...mergedCall(sent, this.#commonShard(sent), undefined),
+          ...mergedCall(sent, ticket, this.#commonShard(sent), undefined),
           sendAlone: (options, facts) => this.#sendInHalves(sent, options, facts),
         }),
       );
@@ -325,21 +325,20 @@ function mayHaveCaused(error: unknown, { items }: MergedCall<OutgoingItem>): boo
 
 function mergedCall(
   items: readonly OutgoingItem[],
+  ticket: Ticket,
   shard: number | undefined,
   signal: AbortSignal | undefined,
 ): MergedCall<OutgoingItem, PushResult> {
-  const keys: string[] = [];
   const ids: string[] = [];
   let size = 0;
   for (const { item, payloadText, hasGeneratedId } of items) {
     const { queue, partition, transactionId, headers } = item;
-    if (keys.at(-1) !== partition) keys.push(partition);
     // The broker deduplicates within a request even when the queue has no dedup window.
     if (!hasGeneratedId && transactionId) ids.push(`${partition} ${transactionId}`);
     size += itemOverhead + `${queue}`.length + `${partition}`.length + `${transactionId}`.length + payloadText.length;
     if (headers !== undefined) size += JSON.stringify(headers).length;
   }
-  return { items, size, keys, ids, shard, signal };
+  return { items, size, ticket, ids, shard, signal };
 }
 
 function withHeaders(outgoing: OutgoingItem, headers: MessageHeaders): OutgoingItem {

@@ -10,7 +10,7 @@ import { type StandardSchema, validated } from '../queues/schema.ts';
 import { badArgument, checkName, shown } from '../transport/answers.ts';
 import { jsonOf, snapshot } from '../transport/snapshot.ts';
 import type { Transport } from '../transport/transport.ts';
-import type { Ticket } from './lanes.ts';
+import type { Ticket } from '@lanemq/protocol';
 import { newTransactionId } from './transaction-id.ts';
 
 /** Options of a message beside its value. */
@@ -236,7 +236,7 @@ export async function runPush(
   let results: PushResult[];
   try {
     if (items.length === 0) await checkEmpty?.();
-    const sent = context.producer.send(outgoing, signal);
+    const sent = context.producer.send(outgoing, ticket, signal);
     context.lanes.handOver(ticket);
     results = await sent;
     context.lanes.end(ticket);

@@ -2,15 +2,16 @@
  * Merges concurrent calls into shared requests.
  *
  * - Calls are sent at the end of the event-loop turn in which they were made. There is no linger timer.
- * - Calls with a common ordering key are sent in call order, and never in two requests at once, so a retry cannot
- *   reorder them.
+ * - A call is sent once its ticket is first in its lanes, or together with the calls before it. So a lane is never in two
+ *   requests at once, and a retry cannot reorder it.
  * - A request that is refused for its content is halved until the offending call is alone. Only `sendAlone` splits a call.
  * - The size and number of requests in flight are bounded; further calls wait, which slows callers that await them.
- * - A call that is refused for lack of capacity retries outside that bound, so it holds up only calls with its keys.
+ * - A call that is refused for lack of capacity retries outside that bound, so it holds up only the calls in its lanes.
  * - A lone call is sent in its caller's async context, and a shared request in that of no caller.
  * - A call that has waited through all the retries of another request does not get a retry budget of its own.
  */
 
+import { type Ticket, type TicketPlace, Tickets } from '@lanemq/protocol';
 import { discard } from '../discard.ts';
 import { afterLostAnswer, LaneError } from '../errors.ts';
 import { afterTurn } from '../host.ts';
@@ -21,7 +22,9 @@ export interface MergedCall<Item, Result = unknown> {
   readonly items: readonly Item[];
   /** Approximate length on the wire, in UTF-16 code units. */
   readonly size: number;
-  /** Ordering keys. */
+  /** Of a push, whose turn it is. The merger ends it, unless the call's signal has fired already. */
+  readonly ticket?: Ticket;
+  /** For any other call that has an order: its lanes, in which the merger takes a ticket for it. */
   readonly keys?: readonly string[];
   /** Calls with a common id do not share a request. */
   readonly ids?: readonly string[];
@@ -30,7 +33,7 @@ export interface MergedCall<Item, Result = unknown> {
   /** As in {@link Call}. `mayFollow` must keep calls that differ in this apart. */
   readonly repeatable?: boolean;
   readonly signal?: AbortSignal | undefined;
-  /** Sends the call if it shares no request. It may make several requests, and later calls with its keys wait for them all. */
+  /** Sends the call if it shares no request. It may make several requests, and later calls in its lanes wait for them all. */
   readonly sendAlone?: (options: RequestOptions, facts: BatchFacts) => Promise<Result[]>;
 }
 
@@ -55,9 +58,9 @@ export interface MergedRoute<Item, Result> {
   readonly send: (items: readonly Item[], options: RequestOptions, facts: BatchFacts) => Promise<Result[]>;
   /** False if the refusal names a cause that the call has no part in. Such calls are sent again together. */
   readonly mayHaveCaused?: (error: unknown, call: MergedCall<Item>) => boolean;
-  /** False if a call may not share a request with the previous call that has one of its keys. */
+  /** False if a call may not share a request with the previous call in one of its lanes. */
   readonly mayFollow?: (call: MergedCall<Item>, previous: MergedCall<Item>) => boolean;
-  /** True for a result that another call with the same key may have caused: its call is sent again alone. */
+  /** True for a result that another call in the same lane may have caused: its call is sent again alone. */
   readonly isRefusal?: (result: Result) => boolean;
   /** The result of an item that took effect although its request failed. */
   readonly knownResult?: (item: Item) => Result | undefined;
@@ -65,6 +68,10 @@ export interface MergedRoute<Item, Result> {
 
 interface Pending<Item, Result> {
   readonly call: MergedCall<Item, Result>;
+  /** Its holder is this object. */
+  readonly ticket: Ticket | null;
+  /** The calls of its request, while that is being filled or sent. */
+  batch: readonly Pending<Item, Result>[] | null;
   readonly sequence: number;
   readonly context: AsyncContext;
   readonly resolve: (results: Result[]) => void;
@@ -92,12 +99,13 @@ const skippedMax = 2048;
 const capacityCodes: readonly string[] = ['queue_full', 'too_many_due', 'memory_pressure', 'tier_unavailable'];
 /** A closure in its place would keep a request's items alive until a full collection. */
 const ignore = (): void => {};
-const none: readonly string[] = [];
+const none: readonly never[] = [];
 
 export class Merger<Item, Result extends object> {
   readonly #route: MergedRoute<Item, Result>;
   readonly #channels = new Map<string, Channel<Item, Result>>();
   readonly #flushes: (() => void)[] = [];
+  readonly #tickets = new Tickets();
 
   constructor(route: MergedRoute<Item, Result>) {
     this.#route = route;
@@ -115,7 +123,14 @@ export class Merger<Item, Result extends object> {
       );
       this.#channels.set(channelName, channel);
     }
-    return channel.add(call);
+    return channel.add(call, call.ticket ?? this.#ticketOf(channelName, call));
+  }
+
+  #ticketOf(channelName: string, { keys = none }: MergedCall<Item, Result>): Ticket | null {
+    if (keys.length === 0) return null;
+    const ticket = this.#tickets.open('alone');
+    for (const key of keys) this.#tickets.place(ticket, channelName, key);
+    return ticket;
   }
 
   /** All channels send in one callback, so that a route can combine their requests. */
@@ -133,7 +148,6 @@ class Channel<Item, Result extends object> {
   readonly #defer: (flush: () => void) => void;
   readonly #onIdle: () => void;
   #waiting: Pending<Item, Result>[] = [];
-  readonly #keysInFlight = new Set<string>();
   /** One listener per signal, however many calls share it. */
   readonly #bySignal = new Map<AbortSignal, { calls: Set<Pending<Item, Result>>; listener: () => void }>();
   /** `#requests` by shard, for each shard that has had a call. */
@@ -153,10 +167,12 @@ class Channel<Item, Result extends object> {
     this.#onIdle = onIdle;
   }
 
-  add(call: MergedCall<Item, Result>): Promise<Result[]> {
+  add(call: MergedCall<Item, Result>, ticket: Ticket | null): Promise<Result[]> {
     return new Promise((resolve, reject) => {
       const pending: Pending<Item, Result> = {
         call,
+        ticket,
+        batch: null,
         sequence: this.#sequence++,
         context: currentContext(),
         resolve,
@@ -168,6 +184,7 @@ class Channel<Item, Result extends object> {
         isDone: false,
         onAbort: null,
       };
+      if (ticket !== null) ticket.holder = pending;
       this.#schedule();
       if (call.signal) this.#watch(call.signal, pending);
       this.#countRequests(call.shard, 0);
@@ -196,6 +213,7 @@ class Channel<Item, Result extends object> {
 
   #finish(pending: Pending<Item, Result>): void {
     pending.isDone = true;
+    if (pending.batch === null) leaveLanes(pending);
     const { signal } = pending.call;
     if (!signal) return;
     const watched = this.#bySignal.get(signal);
@@ -226,12 +244,9 @@ class Channel<Item, Result extends object> {
   #takeBatch(): Pending<Item, Result>[] {
     const batch: Pending<Item, Result>[] = [];
     const skipped: Pending<Item, Result>[] = [];
-    const skippedKeys = new Set<string>();
     const takenIds = new Set<string>();
-    const lastTaken = new Map<string, MergedCall<Item>>();
-    const isBlocked = (key: string) => this.#keysInFlight.has(key) || skippedKeys.has(key);
     const isTaken = (id: string) => takenIds.has(id);
-    const { itemsMax, requestsMax, isPipelined, mayFollow } = this.#route;
+    const { itemsMax, requestsMax, isPipelined } = this.#route;
     const half = Math.ceil((this.#waiting.length + this.#callsInFlight) / 2);
     const splitAt = isPipelined && half >= pipelinedCallsMin ? half : -1;
     let callsMax = itemsMax;
@@ -241,20 +256,13 @@ class Channel<Item, Result extends object> {
     for (; at < this.#waiting.length && skipped.length < skippedMax; at++) {
       const pending = this.#waiting[at];
       if (pending.isDone) continue;
-      const { keys = none, ids = none, shard } = pending.call;
-      const conflicts =
-        lastTaken.size > 0 &&
-        keys.some((key) => {
-          const previous = lastTaken.get(key);
-          return previous !== undefined && mayFollow?.(pending.call, previous) === false;
-        });
+      const { ids = none, shard } = pending.call;
       const lacksSlot = pending.isRefused && this.#refusedRequests >= requestsMax;
       const fits =
         batch.length > 0
           ? shard === batch[0].call.shard && pending.isSuspect === batch[0].isSuspect
           : this.#shards.get(shard) !== requestsMax;
-      if (conflicts || lacksSlot || !fits || keys.some(isBlocked) || ids.some(isTaken)) {
-        for (const key of keys) skippedKeys.add(key);
+      if (lacksSlot || !fits || !this.#isNext(pending, batch) || ids.some(isTaken)) {
         skipped.push(pending);
         continue;
       }
@@ -262,14 +270,24 @@ class Channel<Item, Result extends object> {
       size += pending.call.size;
       callsMax = Math.min(callsMax, pending.callsMax);
       if (batch.length > 0 && (items > itemsMax || size > mergedSizeMax || batch.length >= callsMax)) break;
-      // With a common key, the second request would have to wait for the first.
-      if (batch.length === splitAt && !batch.some(({ call }) => shareKey(call, pending.call))) break;
+      // With a common lane, the second request would have to wait for the first.
+      if (batch.length === splitAt && !sharesLane(pending, batch)) break;
       for (const id of ids) takenIds.add(id);
-      if (mayFollow !== undefined) for (const key of keys) lastTaken.set(key, pending.call);
+      pending.batch = batch;
       batch.push(pending);
     }
     this.#waiting.splice(0, at, ...skipped);
     return batch;
+  }
+
+  /** True if, in each of its lanes, the call is first or may follow a call of the batch. */
+  #isNext({ call, ticket }: Pending<Item, Result>, batch: readonly Pending<Item, Result>[]): boolean {
+    for (const { previous } of ticket?.places ?? none) {
+      if (previous === null) continue;
+      const before = previous.ticket.holder as Pending<Item, Result> | null;
+      if (before?.batch !== batch || this.#route.mayFollow?.(call, before.call) === false) return false;
+    }
+    return true;
   }
 
   async #send(batch: readonly Pending<Item, Result>[]): Promise<void> {
@@ -278,7 +296,6 @@ class Channel<Item, Result extends object> {
     for (const { call } of batch) {
       size += call.size;
       for (let i = 0; i < call.items.length; i++) items.push(call.items[i]);
-      for (const key of call.keys ?? none) this.#keysInFlight.add(key);
     }
     const sentBefore = this.#sequence;
     const isOverdue = batch[batch.length - 1].sequence < this.#overdueBefore;
@@ -324,7 +341,8 @@ class Channel<Item, Result extends object> {
     this.#callsInFlight -= batch.length;
     for (const pending of batch) {
       pending.onAbort = null;
-      for (const key of pending.call.keys ?? none) this.#keysInFlight.delete(key);
+      pending.batch = null;
+      if (pending.isDone) leaveLanes(pending);
     }
     const again = batch.filter(({ isDone }) => !isDone);
     if (again.length > 0) this.#waiting = again.concat(this.#waiting);
@@ -370,7 +388,7 @@ class Channel<Item, Result extends object> {
       at += own.length;
       const { call } = pending;
       const isRefused = isRefusal !== undefined && own.some(isRefusal);
-      if (isRefused && (call.sendAlone !== undefined || batch.some((other) => shareKey(call, other.call)))) {
+      if (isRefused && (call.sendAlone !== undefined || sharesLane(pending, batch))) {
         pending.callsMax = 1;
         continue;
       }
@@ -391,8 +409,18 @@ class Channel<Item, Result extends object> {
   }
 }
 
-function shareKey(a: MergedCall<unknown>, b: MergedCall<unknown>): boolean {
-  return a !== b && (a.keys ?? none).some((key) => b.keys?.includes(key));
+type InLanes = Pick<Pending<unknown, unknown>, 'ticket'>;
+
+/** A call that is aborted in flight keeps its places until its request has ended. */
+function leaveLanes({ ticket }: InLanes): void {
+  if (ticket === null) return;
+  ticket.holder = null;
+  ticket.issuer.end(ticket);
+}
+
+function sharesLane({ ticket }: InLanes, batch: readonly object[]): boolean {
+  const isInBatch = (place: TicketPlace | null): boolean => Object(place?.ticket.holder).batch === batch;
+  return ticket?.places.some(({ previous, next }) => isInBatch(previous) || isInBatch(next)) === true;
 }
 
 /** The error of a call that was waiting for a request which has run out of retries. */
