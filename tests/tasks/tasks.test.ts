@@ -7,7 +7,7 @@ import { App, DeadLetter, JobFailed, RetryLater, TimeoutError, typed } from 'lan
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
-import { CallOrder } from '../../../packages/tasks/dist/tasks/call-order.js';
+import { JobOrder } from '../../../packages/tasks/dist/tasks/job-order.js';
 import { UnknownTasks } from '../../../packages/tasks/dist/worker/unknown-tasks.js';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { eventually, until } from '../support/clock.ts';
@@ -434,21 +434,29 @@ test('an asynchronous schema keeps the order of a lane, and delays no job withou
   assert.deepEqual(runs.filter(Boolean), [1, 3, 4]);
 });
 
+/** The result resolves with each job when it is sent. */
+function orderOfQueue() {
+  const order = new JobOrder();
+  return (job: unknown, schema = job) => order.send('q', 'broker', job, schema, async (sent) => sent);
+}
+
 test('a schema that never ends fails its call before later jobs overtake it', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
-  const order = new CallOrder();
-  const slow = order.keep(new Promise(() => {}));
-  const next = order.keep('next');
+  const send = orderOfQueue();
+  const slow = send(new Promise(() => {}));
+  const next = send('next');
+  await new Promise((resolve) => setImmediate(resolve));
   t.mock.timers.tick(10_000);
   await assert.rejects(slow, /held up later jobs/);
   assert.equal(await next, 'next');
-  assert.equal(order.keep('at once'), 'at once');
+  assert.equal(await send('after'), 'after');
 });
 
 test('schemas that take turns at a slow resource all succeed, in order', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
-  const [order, gates] = [new CallOrder(), [gate(), gate(), gate()]];
-  const calls = Promise.all(gates.map(({ opened }, n) => order.keep(opened.then(() => n))));
+  const [send, gates] = [orderOfQueue(), [gate(), gate(), gate()]];
+  const calls = Promise.all(gates.map(({ opened }, n) => send(opened.then(() => n))));
+  await new Promise((resolve) => setImmediate(resolve));
   for (const { open } of gates) {
     t.mock.timers.tick(9000);
     open();
@@ -459,8 +467,8 @@ test('schemas that take turns at a slow resource all succeed, in order', async (
 
 test('a request that outlasts the wait for schemas still holds back later jobs', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
-  const [order, { open, opened }, ended] = [new CallOrder(), gate(), []];
-  const calls = [order.keep(opened, Promise.resolve()), order.keep('next')];
+  const [send, { open, opened }, ended] = [orderOfQueue(), gate(), []];
+  const calls = [send(opened, Promise.resolve()), send('next')];
   const all = Promise.all(calls.map(async (call, n) => ended.push(await Promise.resolve(call).then(() => n))));
   for (const ms of [0, 60_000, 0]) {
     t.mock.timers.tick(ms);

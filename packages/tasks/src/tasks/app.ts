@@ -2,8 +2,8 @@
 import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } from '@lanemq/client';
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
-import { BatchOrder } from './batch-order.ts';
-import { isPending } from './call-order.ts';
+import { isPending } from '../values/pending.ts';
+import { JobOrder, type Place } from './job-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import type { JobKey } from './job-options.ts';
@@ -79,7 +79,7 @@ export class App {
    */
   readonly runsJobs = new Set<() => boolean>();
   /** @internal */
-  readonly batchOrder = new BatchOrder();
+  readonly jobOrder = new JobOrder();
   /** @internal */
   readonly queues = new Map<string, Queue>();
   /** @internal */
@@ -206,23 +206,28 @@ export class App {
 
   async #enqueueMany<Result>(jobs: Iterable<Child<Result>>): Promise<JobRef<Result>[]> {
     const given = listOf(jobs);
-    const all = given.some(isPending) ? Promise.all(given) : (given as PreparedJob<Result>[]);
-    const turns = this.batchOrder.takeTurns(given, all);
-    // An `await` without a reason would let the next call overtake this one.
-    const prepared = isPending(all) ? await all : all;
+    const places = new Map<string, Place>();
+    try {
+      // An `await` without a place would let the next call overtake this one.
+      const prepared = given.some(isPending) ? await this.jobOrder.collect(given, this.queues.keys(), places) : given;
+      return await this.#pushPrepared(prepared as PreparedJob<Result>[], places);
+    } finally {
+      for (const place of places.values()) place.leave();
+    }
+  }
+
+  async #pushPrepared<Result>(prepared: readonly PreparedJob<Result>[], places: Map<string, Place>): Promise<JobRef<Result>[]> {
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
     const refs = new Map<PushEntry<unknown>, JobRef<Result>>();
-    const turnByQueue = new Map<string, unknown>();
-    for (const { ref, entry, order } of prepared) {
-      if (order) turnByQueue.set(ref.address.queue, turns.get(order));
+    const ordered = new Set(prepared.map(({ orderedIn }) => orderedIn));
+    for (const [queue, place] of places) if (!ordered.has(queue) && places.delete(queue)) place.leave();
+    for (const { ref, entry } of prepared) {
       const sent = ref.takesMessageId ? { ...entry, headers: { ...entry.headers, ...idHeaders } } : entry;
       refs.set(sent, ref);
       byQueue.get(ref.address.queue)?.push(sent);
     }
     // A full queue must not hold up the others, and no push may be under way when the caller repeats the call.
     const pushes = [...byQueue].map(async ([queue, entries]) => {
-      // `enqueue` awaits its turn even if that is no promise. So a batch does too, or it would overtake such a call.
-      await turnByQueue.get(queue);
       const stored: (PushResult | undefined)[] = [];
       const pending = entries.entries();
       const nameJobs = async (): Promise<void> => {
@@ -231,8 +236,9 @@ export class App {
           if (result) await refs.get(entry)?.onPushed(Object(entry.value).task, result, entry.headers);
         }
       };
+      const push = () => this.client.jobs.pushAll(queue, entries, stored);
       try {
-        await this.client.jobs.pushAll(queue, entries, stored);
+        await (places.get(queue)?.send(push) ?? (ordered.has(queue) ? this.jobOrder.send(queue, 'broker', null, null, push) : push()));
       } finally {
         await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));
       }

@@ -6,7 +6,6 @@ import type { Json } from '../values/json.ts';
 import { checkBooleans, checkOptions } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
 import type { App } from './app.ts';
-import { CallOrder } from './call-order.ts';
 import { creationOptions, Encryption } from './encryption.ts';
 import { escapeAccount, forgetSecondsDefault, type JobPhase, separator } from './job-format.ts';
 import { askQueue, type BulkOptions, changeJobs, filterOf, type JobFilter, JobList } from './job-lists.ts';
@@ -90,10 +89,6 @@ export class Queue {
   readonly crons = new Map<string, { readonly cron: string; readonly timeZone: string; readonly coalesce: boolean }>();
   /** @internal */
   readonly options: QueueOptionChanges = {};
-  /** @internal Shared by all lanes, because a job's lane is known only after its schema has run. */
-  readonly callOrder = new CallOrder();
-  /** @internal Jobs for the outbox must not wait for calls that need the broker. */
-  readonly outboxOrder = new CallOrder();
   /** @internal */
   readonly registrations = new Registrations();
   readonly #encryption = new Encryption();

@@ -14,7 +14,8 @@ import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis } from '../values/time.ts';
-import { andThen, type CallOrder } from './call-order.ts';
+import { andThen } from '../values/pending.ts';
+import type { Ordered } from './job-order.ts';
 import { successorHeaders } from './current-job.ts';
 import { variable } from './environment.ts';
 import { findJob, laneOfUnique, storedTask } from './find-job.ts';
@@ -195,8 +196,8 @@ export interface PreparedJob<Result = unknown> {
   addressWith(key: string): JobAddress;
   /** @internal Its address with the plain key, if its key is escaped. */
   readonly plainAddress?: JobAddress | undefined;
-  /** @internal Null if no other job can share its lane. */
-  readonly order: CallOrder | null;
+  /** @internal */
+  readonly orderedIn: Ordered['orderedIn'];
   /** Makes the job a push of a broker transaction. */
   addTo(transaction: Transaction): Transaction;
 }
@@ -213,6 +214,11 @@ interface CheckedJob {
   readonly prefix: string;
   readonly hasLane: boolean;
   readonly hasGeneratedKey: boolean;
+}
+
+/** A job whose checks have begun. */
+interface Checking extends Ordered {
+  readonly job: CheckedJob | PromiseLike<CheckedJob>;
 }
 
 const timerJobOf = ({ address, json, headers }: CheckedJob, timerKey: string, coalesce: boolean): TimerJob => ({
@@ -374,11 +380,10 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
 
   /** Checks the arguments, and resolves once the job is durable. */
   enqueue(input: Input, options: EnqueueOptions = {}): Promise<JobRef<Result>> {
-    return this.queue.app.calls.track(() => this.#enqueue(input, options));
+    return this.queue.app.calls.track(() => this.#send(input, options, { isDirect: true }, (job) => this.#push(job)));
   }
 
-  async #enqueue(input: Input, options: EnqueueOptions): Promise<JobRef<Result>> {
-    const job = await this.#check(input, options, { isDirect: true });
+  async #push(job: CheckedJob): Promise<JobRef<Result>> {
     const { address, json, timing, headers: own, isUnique, hasGeneratedKey } = job;
     const { app } = this.queue;
     const { queue, partition, key: transactionId } = address;
@@ -405,18 +410,25 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return {
       enqueue: async (input, options = {}) => {
         const until = Math.floor(Date.now() / 1000) + this.queue.forgetSeconds;
-        const { ref, entry } = await this.#prepare(input, options, until);
-        const headers = { ...entry.headers, ...this.queue.app.traceHeaders(), [outboxHeader]: String(until) };
-        await writeToOutbox(database, this.queue.name, { ...entry, headers });
-        return ref;
+        return await this.#send(input, options, { outboxUntil: until }, async (job) => {
+          const { ref, entry } = this.#prepared(job);
+          const headers = { ...entry.headers, ...this.queue.app.traceHeaders(), [outboxHeader]: String(until) };
+          await writeToOutbox(database, this.queue.name, { ...entry, headers });
+          return ref;
+        });
       },
     };
   }
 
   /** Builds a job for `job.gather`, `app.enqueueMany` or a broker transaction. */
   prepare(input: Input, options: EnqueueOptions = {}): Promise<PreparedJob<Result>> {
-    const order = this.#hasLane(Object(options)) ? this.queue.callOrder : null;
-    return Object.assign(this.#prepare(input, options, 0), { order });
+    try {
+      const { job, orderedIn, schema } = this.#check(input, options, {});
+      this.queue.app.jobOrder.notePrepare(orderedIn, job, schema);
+      return Object.assign(Promise.resolve(andThen(job, (checked) => this.#prepared(checked))), { orderedIn, schema });
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /** Like `app.job`, but the result has this task's type. */
@@ -451,8 +463,9 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return this.queue.app.calls.track(async () => {
       const [key, time] = [scheduleKey(this.name, id), timeOf(options)];
       const { cron: _cron, timeZone: _timeZone, every: _every, coalesce = true, ...own } = options;
-      const job = await this.#check(input, own, { timerKey: key });
-      const next = await putTimer(this.queue.app.client, this.queue, key, timerJobOf(job, key, coalesce), time);
+      const next = await this.#send(input, own, { timerKey: key }, (job) =>
+        putTimer(this.queue.app.client, this.queue, key, timerJobOf(job, key, coalesce), time),
+      );
       await this.#removeSchedules(this.declaration.formerNames ?? [], id);
       return next;
     });
@@ -471,7 +484,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
 
   /** @internal */
   async timerJob(timerKey: string, input: Input, options: EnqueueOptions, coalesce: boolean): Promise<TimerJob> {
-    return timerJobOf(await this.#check(input, options, { timerKey }), timerKey, coalesce);
+    return timerJobOf(await this.#check(input, options, { timerKey }).job, timerKey, coalesce);
   }
 
   /** The runs of a cron job keep one account, or they would have several lanes, and could overlap. */
@@ -489,7 +502,13 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   }
 
   /** Jobs that may share a lane keep the order of their calls. */
-  #check(input: Input, options: EnqueueOptions, route: Route): CheckedJob | PromiseLike<CheckedJob> {
+  #send<Sent>(input: Input, options: EnqueueOptions, route: Route, send: (job: CheckedJob) => Promise<Sent>): Promise<Sent> {
+    const { job, orderedIn, schema } = this.#check(input, options, route);
+    if (orderedIn === null) return Promise.resolve(andThen(job, send));
+    return this.queue.app.jobOrder.send(orderedIn, route.outboxUntil ? 'outbox' : 'broker', job, schema, send);
+  }
+
+  #check(input: Input, options: EnqueueOptions, route: Route): Checking {
     checkOptions('a job', options, jobOptionNames);
     const encoded = new EncodedOptions(this.declaration, options, Boolean(route.outboxUntil));
     const hasLane = this.#hasLane(options);
@@ -503,8 +522,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const job = andThen(placed, (each) =>
       andThen(this.queue.requireEncryption(Boolean(route.outboxUntil)), () => each),
     );
-    const order = route.outboxUntil ? this.queue.outboxOrder : this.queue.callOrder;
-    return hasLane ? order.keep(job, checking) : job;
+    return { job, orderedIn: hasLane ? this.queue.name : null, schema: checking };
   }
 
   /** For a job with an escaped key. Release 0.7, or an app with fewer tasks, may have enqueued it with the plain one. */
@@ -574,11 +592,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     return [json, andThen(check, (result) => checkedValue(result, subject))];
   }
 
-  async #prepare(input: Input, options: EnqueueOptions, outboxUntil: number): Promise<PreparedJob<Result>> {
-    const checking = this.#check(input, options, { outboxUntil });
-    const order = this.#hasLane(options) ? this.queue.callOrder : null;
-    this.queue.app.batchOrder.notePrepare(order, checking);
-    const job = await checking;
+  #prepared(job: CheckedJob): PreparedJob<Result> {
     const { address, json, timing, isUnique, prefix, hasLane, hasGeneratedKey } = job;
     const { queue, declaration } = this;
     const { partition, key } = address;
@@ -603,7 +617,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
       addressWith: (other) =>
         hasGeneratedKey ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
       plainAddress: job.plainAddress,
-      order,
+      orderedIn: hasLane ? queue.name : null,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };
