@@ -10,7 +10,6 @@ import {
   limits,
   type NewMessage,
 } from '@lanemq/protocol';
-import { stringifyExactly } from './exact-numbers.ts';
 import { withQuotedField } from './json-tokens.ts';
 
 /** Of payloads and headers. */
@@ -33,7 +32,7 @@ function unlessRefused(results: PushResult[]): PushResult[] {
 export class ExactClient extends LaneClient {
   /** Pushes in one request, so the items of a partition are stored together or not at all. */
   async pushExactly(items: readonly NewMessage[]): Promise<PushResult[]> {
-    return unlessRefused(await this.#post<PushResult>('/api/v1/push', stringifyExactly({ items }), items.length));
+    return unlessRefused(await this.#post<PushResult>('/api/v1/push', JSON.stringify({ items }), items.length));
   }
 
   /** Pushes the JSON texts of conditional items. A conflict is a result, and concerns only its partition. */
@@ -86,7 +85,7 @@ export class ExactClient extends LaneClient {
   }
 
   async putExactly(operation: KvOperationBody): Promise<KvWritten<unknown>> {
-    const [result] = await this.#post<KvWritten<unknown>>('/api/v1/kv', stringifyExactly([operation]), 1);
+    const [result] = await this.#post<KvWritten<unknown>>('/api/v1/kv', JSON.stringify([operation]), 1);
     return result;
   }
 

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { limits, type MessageHeaders } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { decodeLines } from '../platform/config/mod.ts';
-import { withExactNumbers } from './exact-numbers.ts';
+import { ExactNumber } from './exact-numbers.ts';
 import { checkDepth, jsonRecords, parseJson, payloadDepthMax, textRecords } from './json-input.ts';
 import { withQuotedField } from './json-tokens.ts';
 import { UsageError } from './values.ts';
@@ -71,8 +71,8 @@ function byField(payload: string, line: number, path: string): HistoryRecord {
   const value = path
     .split('.')
     .reduce((parent, name) => Object(parent)[name], parseJson(payload, line, payloadDepthMax));
-  if (typeof value === 'string' || typeof value === 'number')
-    return { partition: withExactNumbers(`${value}`), payload };
+  if (typeof value === 'string' || typeof value === 'number' || value instanceof ExactNumber)
+    return { partition: `${value}`, payload };
   throw new UsageError(`line ${line}: the field ${path} must be a string or a number`);
 }
 

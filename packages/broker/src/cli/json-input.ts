@@ -30,13 +30,11 @@ export function checkDepth(json: string, place: string, depthMax: number = limit
 export function parseJson(text: string, line?: number, depthMax?: number, remedy = 'use --text for a string'): unknown {
   checkDepth(text, line === undefined ? 'the argument' : `line ${line}`, depthMax);
   try {
-    // parseExactly alone would accept malformed numbers.
-    JSON.parse(text.trim());
+    return parseExactly(text.trim());
   } catch (error) {
     const reason = `invalid JSON (${(error as Error).message})`;
     throw new UsageError(line === undefined ? `${reason}; ${remedy}` : `line ${line}: ${reason}`);
   }
-  return parseExactly(text.trim());
 }
 
 /** One record per non-empty line. */

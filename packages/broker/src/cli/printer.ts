@@ -2,7 +2,6 @@
 
 import stringWidth from 'string-width';
 import { oneLine, terminalJson } from '../platform/config/mod.ts';
-import { stringifyExactly, withExactNumbers } from './exact-numbers.ts';
 import type { Terminal } from './terminal.ts';
 
 export const outputFormats = ['table', 'json', 'jsonl'] as const;
@@ -17,7 +16,7 @@ const cellCharsMax = 100;
 /** Makes control characters visible: names and payloads must not be able to steer the terminal. */
 export function plainText(value: unknown): string {
   const text = typeof value === 'string' ? value : value == null ? '-' : (JSON.stringify(value) ?? '-');
-  return oneLine(withExactNumbers(text));
+  return oneLine(text);
 }
 
 /** Cuts between characters as people see them, so that no emoji or accent is split. */
@@ -93,7 +92,17 @@ export class Printer {
   }
 
   #json(value: unknown, indent = 0): void {
-    this.#terminal.out(terminalJson(stringifyExactly(value, indent)));
+    this.#terminal.out(terminalJson(jsonText(value, indent)));
+  }
+}
+
+function jsonText(value: unknown, indent: number): string {
+  try {
+    return JSON.stringify(value, null, indent);
+  } catch (error) {
+    // Indentation can make a deep value longer than the longest string.
+    if (indent === 0 || !(error instanceof RangeError)) throw error;
+    return JSON.stringify(value);
   }
 }
 

@@ -19,7 +19,6 @@ import {
 import { jobPhases } from '@lanemq/protocol';
 import type { FlagFacts } from '../arguments.ts';
 import { type Call, callCommand, destroyFlags, isWanted } from '../call.ts';
-import { stringifyExactly } from '../exact-numbers.ts';
 import { findJob } from '../job-operand.ts';
 import { parseJson } from '../json-input.ts';
 import { age, count, cut, shortName } from '../printer.ts';
@@ -149,7 +148,7 @@ async function list({ given, printer }: Call, admin: JobAdmin, selection: JobSel
     PHASE: ({ phase }: ShownJob) => phase,
     AGE: ({ enqueuedAt }: ShownJob) => age(enqueuedAt),
     ATTEMPTS: ({ attempts }: ShownJob) => attempts,
-    DETAIL: ({ lastError, args }: ShownJob) => cut(firstLine(lastError) || stringifyExactly(args), 40),
+    DETAIL: ({ lastError, args }: ShownJob) => cut(firstLine(lastError) || JSON.stringify(args), 40),
     ID: ({ id }: ShownJob) => id,
   };
   printer.rows(rows, columns, Number.POSITIVE_INFINITY);
@@ -178,7 +177,7 @@ async function show({ printer }: Call, admin: JobAdmin, job: ShownJob): Promise<
   ] as const;
   for (const name of [...fields, 'progress', 'result', 'resultError'] as const) {
     const value = job[name];
-    if (value != null) printer.say(`  ${name}: ${typeof value === 'string' ? value : stringifyExactly(value)}`);
+    if (value != null) printer.say(`  ${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`);
   }
   for (const { attempt, error } of job.errors ?? []) printer.say(`  attempt ${attempt} failed: ${firstLine(error)}`);
   for (const line of job.lastError?.split('\n') ?? []) printer.say(`  | ${line}`);
@@ -194,7 +193,7 @@ async function send({ given, printer }: Call, admin: JobAdmin, job: ShownJob): P
   const value = parseJson(given.text('value') ?? 'null', undefined, undefined, `write a string as '"text"'`);
   // A failed job keeps its events for a retry.
   const hasEnded = job.final && job.phase !== 'failed';
-  const isSent = !hasEnded && (await admin.sendEvent(job.id, name, value, stringifyExactly));
+  const isSent = !hasEnded && (await admin.sendEvent(job.id, name, value, JSON.stringify));
   const obstacle = hasEnded ? `its phase is ${job.phase}` : 'the job has that event already, or its wait has timed out';
   printer.result(
     { changed: Number(isSent) },
@@ -204,9 +203,9 @@ async function send({ given, printer }: Call, admin: JobAdmin, job: ShownJob): P
 }
 
 async function rerun(call: Call, admin: JobAdmin, job: ShownJob): Promise<undefined> {
-  const args = stringifyExactly(parseJson(call.given.text('--args') ?? '', undefined, undefined, 'write an object'));
+  const args = JSON.stringify(parseJson(call.given.text('--args') ?? '', undefined, undefined, 'write an object'));
   const place = `in the same lane${job.account === null ? '' : ` of the account ${job.account}`}`;
-  const sentence = `a new job of ${job.task}, ${place}, would get ${args} in place of ${stringifyExactly(job.args)}`;
+  const sentence = `a new job of ${job.task}, ${place}, would get ${args} in place of ${JSON.stringify(job.args)}`;
   if (!(await isWanted(call, { sentence, counts: { changed: 1 }, name: job.queue, isGrave: false }))) return;
   const id = await admin.rerun(job.id, args);
   call.printer.result({ changed: 1, id }, `the new job is ${id}, ${place}; the old one is cancelled`);
