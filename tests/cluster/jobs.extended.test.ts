@@ -82,7 +82,7 @@ test("a pause waits for the start window of the previous leader's leases", setti
 });
 
 test(
-  "a heartbeat at any broker ends the polls of a worker of 0.10, and keeps the leases that it has not read",
+  'a heartbeat at any broker ends the polls of a worker of 0.10, and keeps the leases that it has not read',
   settings,
   async (t) => {
     const cluster = await BrokerCluster.start({ brokers: 2, shards: 2 });

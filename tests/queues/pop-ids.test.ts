@@ -174,7 +174,8 @@ describe('the SDK', () => {
     proxy.faultOf = () => 'none';
     const attempts: number[] = [];
     await until(
-      async () => attempts.push(...(await client.queue(queue).wait(false).pop()).map((each) => each.deliveryAttempt)) > 0,
+      async () =>
+        attempts.push(...(await client.queue(queue).wait(false).pop()).map((each) => each.deliveryAttempt)) > 0,
       'the message is returned',
     );
     assert.deepEqual(attempts, [1]);

@@ -24,11 +24,11 @@ import {
 } from './consumer/ack.ts';
 import { AckSender } from './consumer/ack-sender.ts';
 import { LeaseBook } from './consumer/lease.ts';
+import { PopIds } from './consumer/pop-ids.ts';
 import type { ClientContext, LateWork } from './context.ts';
 import type { Conventions } from './conventions.ts';
 import { LaneError } from './errors.ts';
 import { afterTurn, type Closer, environmentVariable, exitListeners, signalHandlers, startTimer } from './host.ts';
-import { PopIds } from './consumer/pop-ids.ts';
 import { KeyValue } from './keys/kv.ts';
 import { KvSender } from './keys/kv-sender.ts';
 import { Lock, type LockOptions } from './keys/lock.ts';

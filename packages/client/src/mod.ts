@@ -158,13 +158,13 @@ export type {
   Workload,
 } from '@lanemq/protocol';
 export { Admin, type Figures } from './admin/admin.ts';
+export type { ListParameters } from './admin/admin-requests.ts';
 export {
   type CheckedDeadLetterPage,
   DeadLetterQueue,
   type RedriveOptions,
   type ReplayTarget,
 } from './admin/dead-letters.ts';
-export type { ListParameters } from './admin/admin-requests.ts';
 export type { LaneSelection } from './admin/diagnosis.ts';
 export type { DueFilter, DueTime } from './admin/due.ts';
 export type { PauseTerms, SeekEnd, SeekTarget } from './admin/groups.ts';

@@ -347,7 +347,6 @@ export type {
   RouteReader,
   RouteSource,
 } from './reading-queues.ts';
-export { type Ticket, type TicketPlace, type TicketRoute, Tickets } from './tickets.ts';
 export { isTooLarge, sendInParts } from './send-in-parts.ts';
 export { type QueueSeries, type SeriesFigure, type SeriesPoint, seriesFigures } from './series.ts';
 export { accountEnd, shardHints, shardOfPartition } from './shards.ts';
@@ -392,6 +391,7 @@ export type {
   TenantRow,
   TenantUse,
 } from './tenants.ts';
+export { type Ticket, type TicketPlace, type TicketRoute, Tickets } from './tickets.ts';
 export { durationMsOf, epochMsOf, type PointInTime, type TemporalDuration } from './time-values.ts';
 export type {
   FeatureSwitches,

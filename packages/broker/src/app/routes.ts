@@ -112,6 +112,7 @@ import {
   setPartitionRate,
   truncatePartition,
 } from '../features/partitions/http.ts';
+import { cancelPop } from '../features/pops/http.ts';
 import { configure, deleteQueue, listQueues, queueDepth, queueDetail, queueSizes } from '../features/queues/http.ts';
 import {
   claimStreamPartitions,
@@ -125,7 +126,6 @@ import {
 import { cancelTimer, listAllTimers, listTimers, peekTimer } from '../features/timers/http.ts';
 import { runTimerOperations } from '../features/timers/http-batch.ts';
 import { setSwitches, showSwitches } from '../features/timers/http-switches.ts';
-import { cancelPop } from '../features/pops/http.ts';
 import { listWorkers, workerHeartbeat } from '../features/workers/http.ts';
 import { byId, filtered, guarded, inBody, inPath, inQuery, withErrors } from '../http/access/route-grants.ts';
 import { issueToken } from '../http/access/token-route.ts';

@@ -107,8 +107,6 @@ export {
   readKvChanges,
   watchedPlace,
 } from './decisions/kv-watch.ts';
-export { decidePopCancel, leaseOfPop, type PopId, recordPop } from './decisions/pop-ids.ts';
-export { repeatPop } from './decisions/repeat-pop.ts';
 export { decideExtend, extendAfterOutage, handBack, leasedFrom, leasesOfWorker } from './decisions/lease.ts';
 export {
   decideLocks,
@@ -166,10 +164,12 @@ export {
 export { endPools } from './decisions/pools.ts';
 export { decidePop, decideRegistration } from './decisions/pop.ts';
 export type { MissingRow, PopCommand, PopDecision, PopTarget } from './decisions/pop-command.ts';
+export { decidePopCancel, leaseOfPop, type PopId, recordPop } from './decisions/pop-ids.ts';
 export { PushDecider } from './decisions/push.ts';
 export { addPart, newOutcome, somePushed, type WholeOutcome } from './decisions/push-parts.ts';
 export { storageRefusal, tooManyRefusal } from './decisions/quota.ts';
 export { hasId, offsetOfStoredId, unlessOrphan } from './decisions/record-lookup.ts';
+export { repeatPop } from './decisions/repeat-pop.ts';
 export {
   type AppliedRequest,
   appliedRequests,

@@ -50,8 +50,8 @@ import { checkMethods } from '../arguments/check-methods.ts';
 import * as signatures from '../arguments/signatures.ts';
 import { LaneError } from '../errors.ts';
 import { pathSegment } from '../transport/answers.ts';
-import { type ReplayTarget, replayBody } from './dead-letters.ts';
 import type { ListParameters } from './admin-requests.ts';
+import { type ReplayTarget, replayBody } from './dead-letters.ts';
 import { deleteGroup, groupPath, type SeekTarget, seekGroup, startGroupFrom } from './groups.ts';
 import { Inventory } from './inventory.ts';
 

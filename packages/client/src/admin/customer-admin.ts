@@ -3,8 +3,8 @@ import { type Account, type AccountDeletion, counted, escapeAccount, type QueueD
 import { LaneError } from '../errors.ts';
 import { pathSegment } from '../transport/answers.ts';
 import type { Admin } from './admin.ts';
-import type { CustomerQueues } from './customer-queues.ts';
 import { AdminRequests } from './admin-requests.ts';
+import type { CustomerQueues } from './customer-queues.ts';
 import type { PauseTerms } from './groups.ts';
 import { JobAdmin, mapInTurns, queuePath } from './job-admin.ts';
 import { readSchedules } from './task-lists.ts';

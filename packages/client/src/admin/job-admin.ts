@@ -33,8 +33,8 @@ import { LaneError } from '../errors.ts';
 import { objectIn } from '../transport/answers.ts';
 import { jsonOf } from '../transport/snapshot.ts';
 import type { Admin } from './admin.ts';
-import { correctedJob } from './corrected-job.ts';
 import { AdminRequests, type ListParameters } from './admin-requests.ts';
+import { correctedJob } from './corrected-job.ts';
 import { parentsOf } from './job-parents.ts';
 
 export interface JobSelection {
@@ -299,7 +299,8 @@ export class JobAdmin extends AdminRequests {
       throw new LaneError({ code: 'not_found', status: 404, message: missing + (retention && `. ${retention}`) });
     }
     const isIt = (message: { readonly offset?: number }): boolean => message.offset === offset;
-    const records = offset === null ? [] : (await this.broker.peekTexts(queue, partition, { offset, limit: 1 })).records;
+    const records =
+      offset === null ? [] : (await this.broker.peekTexts(queue, partition, { offset, limit: 1 })).records;
     // A failed job outlives the other messages of its lane.
     const failedAt = status.phase === 'failed' ? status.finishedAt : undefined;
     const message =

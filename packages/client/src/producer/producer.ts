@@ -1,4 +1,6 @@
 /** Sends pushes. Concurrent pushes share requests, and each partition stores them in the order in which they get here. */
+
+import type { Ticket } from '@lanemq/protocol';
 import { binaryForms, isTooLarge, type MessageHeaders, type PushResult, sendInParts } from '@lanemq/protocol';
 import { afterLostAnswer, isLaneError, LaneError } from '../errors.ts';
 import type { Tracing } from '../tracing.ts';
@@ -16,7 +18,6 @@ import type { Answer, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
 import { compressedPush } from './compressed-push.ts';
 import { fullAccountOf } from './full-accounts.ts';
-import type { Ticket } from '@lanemq/protocol';
 import type { Lanes } from './lanes.ts';
 import { isConditional, itemText, type OutgoingItem } from './push.ts';
 import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pushes.ts';

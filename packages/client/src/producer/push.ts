@@ -1,6 +1,6 @@
 /** Pushes: values into items, and results into callbacks. */
 
-import type { ConditionalMessage, MessageHeaders, PushResult } from '@lanemq/protocol';
+import type { ConditionalMessage, MessageHeaders, PushResult, Ticket } from '@lanemq/protocol';
 import { checkMethods } from '../arguments/check-methods.ts';
 import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
@@ -10,7 +10,6 @@ import { type StandardSchema, validated } from '../queues/schema.ts';
 import { badArgument, checkName, shown } from '../transport/answers.ts';
 import { jsonOf, snapshot } from '../transport/snapshot.ts';
 import type { Transport } from '../transport/transport.ts';
-import type { Ticket } from '@lanemq/protocol';
 import { newTransactionId } from './transaction-id.ts';
 
 /** Options of a message beside its value. */

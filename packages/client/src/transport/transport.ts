@@ -6,7 +6,14 @@
  */
 
 import type { ErrorBody, ErrorBodyV1, ErrorCode, Health, PushResult } from '@lanemq/protocol';
-import { counted, errorTable, idempotencyKeyHeader, popIdHeader, type RequestExpiredFacts, replayedHeader } from '@lanemq/protocol';
+import {
+  counted,
+  errorTable,
+  idempotencyKeyHeader,
+  popIdHeader,
+  type RequestExpiredFacts,
+  replayedHeader,
+} from '@lanemq/protocol';
 import { mistakeIn, refuseMistake } from '../arguments/mistakes.ts';
 import { LaneClientOptionsShape } from '../arguments/signatures.ts';
 import type { ClientSettings } from '../client-options.ts';

@@ -3,10 +3,10 @@ import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } f
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { isPending } from '../values/pending.ts';
-import { JobOrder, type Place } from './job-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import type { JobKey } from './job-options.ts';
+import { JobOrder, type Place } from './job-order.ts';
 import { JobRef } from './job-ref.ts';
 import { tracingOfJobs } from './job-spans.ts';
 import { MissingWorkers } from './missing-workers.ts';
@@ -216,7 +216,10 @@ export class App {
     }
   }
 
-  async #pushPrepared<Result>(prepared: readonly PreparedJob<Result>[], places: Map<string, Place>): Promise<JobRef<Result>[]> {
+  async #pushPrepared<Result>(
+    prepared: readonly PreparedJob<Result>[],
+    places: Map<string, Place>,
+  ): Promise<JobRef<Result>[]> {
     const byQueue = new Map<string, PushEntry<unknown>[]>(prepared.map(({ ref }) => [ref.address.queue, []]));
     const refs = new Map<PushEntry<unknown>, JobRef<Result>>();
     const ordered = new Set(prepared.map(({ orderedIn }) => orderedIn));
@@ -238,7 +241,8 @@ export class App {
       };
       const push = () => this.client.jobs.pushAll(queue, entries, stored);
       try {
-        await (places.get(queue)?.send(push) ?? (ordered.has(queue) ? this.jobOrder.send(queue, 'broker', null, null, push) : push()));
+        await (places.get(queue)?.send(push) ??
+          (ordered.has(queue) ? this.jobOrder.send(queue, 'broker', null, null, push) : push()));
       } finally {
         await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));
       }

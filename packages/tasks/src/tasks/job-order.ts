@@ -34,7 +34,13 @@ export class Place {
   readonly #fail: (error: Error) => void;
   #schemas: readonly unknown[];
 
-  constructor(tickets: Tickets, queue: string, to: Destination, schemas: readonly unknown[], fail: (error: Error) => void) {
+  constructor(
+    tickets: Tickets,
+    queue: string,
+    to: Destination,
+    schemas: readonly unknown[],
+    fail: (error: Error) => void,
+  ) {
     const previous = tickets.last(queue, to)?.holder as Place | undefined;
     if (previous !== undefined) void previous.#limit();
     this.#ticket = tickets.place(tickets.open('alone'), queue, to);
@@ -123,7 +129,11 @@ export class JobOrder {
    * @param given the jobs and promises of the call
    * @param queues all that the app has
    */
-  collect<Job>(given: readonly (Job | PromiseLike<Job>)[], queues: Iterable<string>, places: Map<string, Place>): Promise<Job[]> {
+  collect<Job>(
+    given: readonly (Job | PromiseLike<Job>)[],
+    queues: Iterable<string>,
+    places: Map<string, Place>,
+  ): Promise<Job[]> {
     const { promise: jobs, resolve, reject } = Promise.withResolvers<Job[]>();
     Promise.all(given).then(resolve, reject);
     const needed = new Set(given.map(orderedIn));

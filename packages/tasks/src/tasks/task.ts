@@ -13,9 +13,8 @@ import { encode } from '../values/encoder.ts';
 import { isObject, restored } from '../values/hints.ts';
 import { checkedValue, isValidator, typed } from '../values/json.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
-import { type Duration, millis } from '../values/time.ts';
 import { andThen } from '../values/pending.ts';
-import type { Ordered } from './job-order.ts';
+import { type Duration, millis } from '../values/time.ts';
 import { successorHeaders } from './current-job.ts';
 import { variable } from './environment.ts';
 import { findJob, laneOfUnique, storedTask } from './find-job.ts';
@@ -40,6 +39,7 @@ import {
   retriesOf,
   type Timing,
 } from './job-options.ts';
+import type { Ordered } from './job-order.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
 import { refuseArgumentName, refusePlaceholders } from './placeholders.ts';
@@ -502,7 +502,12 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
   }
 
   /** Jobs that may share a lane keep the order of their calls. */
-  #send<Sent>(input: Input, options: EnqueueOptions, route: Route, send: (job: CheckedJob) => Promise<Sent>): Promise<Sent> {
+  #send<Sent>(
+    input: Input,
+    options: EnqueueOptions,
+    route: Route,
+    send: (job: CheckedJob) => Promise<Sent>,
+  ): Promise<Sent> {
     const { job, orderedIn, schema } = this.#check(input, options, route);
     if (orderedIn === null) return Promise.resolve(andThen(job, send));
     return this.queue.app.jobOrder.send(orderedIn, route.outboxUntil ? 'outbox' : 'broker', job, schema, send);

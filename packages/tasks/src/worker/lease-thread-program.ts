@@ -62,7 +62,9 @@ function standIn(): void {
 }
 
 function idAt(row: number): string {
-  return Buffer.from(table, row + layout.id, layout.rowBytes - layout.id).toString('latin1').split('\0')[0];
+  return Buffer.from(table, row + layout.id, layout.rowBytes - layout.id)
+    .toString('latin1')
+    .split('\0')[0];
 }
 
 /** The lengths of the leases that have a job within its timeout, by ID. One without a job is kept for as long as any other. */
@@ -90,7 +92,8 @@ function cancelPops(): void {
     // It fails if the worker has read the response, and perhaps reused the row.
     if (Atomics.compareExchange(integers, at, serial, 0) === serial) uncancelled.add(popId);
   }
-  for (const popId of uncancelled) post(`/api/v1/pops/${popId}/cancel`, {}, heartbeatMs).catch(() => uncancelled.add(popId));
+  for (const popId of uncancelled)
+    post(`/api/v1/pops/${popId}/cancel`, {}, heartbeatMs).catch(() => uncancelled.add(popId));
   uncancelled.clear();
 }
 

@@ -200,7 +200,9 @@ export class QueueRunner {
     if (outcome.type === 'suspended') return await this.#suspend(current, outcome);
     this.settling += 1;
     try {
-      return await (outcome.type === 'completed' ? this.#complete(current, outcome) : this.#settleFailure(current, outcome));
+      return await (outcome.type === 'completed'
+        ? this.#complete(current, outcome)
+        : this.#settleFailure(current, outcome));
     } finally {
       this.settling -= 1;
     }
@@ -241,7 +243,14 @@ export class QueueRunner {
   }
 
   /** Makes the job known to all that watch running jobs, until `#end`. */
-  #begin(task: Runnable, metrics: TaskMetrics, message: Message, lease: Lease, failures: number, child: Child | null): Run {
+  #begin(
+    task: Runnable,
+    metrics: TaskMetrics,
+    message: Message,
+    lease: Lease,
+    failures: number,
+    child: Child | null,
+  ): Run {
     const { app, leaseThread } = this.#context;
     const job = new RunningJob(app, task.name, message, lease);
     job.resultBytesMax = this.resultBytesMax;
@@ -267,7 +276,8 @@ export class QueueRunner {
     { result, resultError }: Extract<Outcome, { type: 'completed' }>,
   ): Promise<string | undefined> {
     const { onRun, log, jobLines } = this.#context;
-    if (resultError) log('error', `the result of ${subjectOf(Object(message.data).task, message)} was not stored: ${resultError}`);
+    if (resultError)
+      log('error', `the result of ${subjectOf(Object(message.data).task, message)} was not stored: ${resultError}`);
     // Before the ack, after which the job could be forgotten.
     if (isChild(message)) await this.#parents.notify(message, 'succeeded', result);
     metrics.runs.succeeded += 1;

@@ -51,7 +51,9 @@ export function repeatPop(
     } else if (batch.count > 0) {
       // A job that was delivered before may have started.
       const unstarted = attemptCount > 1 ? first + 1 : first;
-      const deadlinesUs = queue.hasExpiringJobs ? deadlinesWithin(context, pid, unstarted, batch.end, 'leased') : undefined;
+      const deadlinesUs = queue.hasExpiringJobs
+        ? deadlinesWithin(context, pid, unstarted, batch.end, 'leased')
+        : undefined;
       response.add(runOf(context, queue, slot, cursor, batch, first, attemptCount, deadlinesUs), batch.count);
       leased.push({ cursor, subscription });
     }
@@ -60,7 +62,10 @@ export function repeatPop(
   if (leased.length === 0) return null;
   for (const { cursor, subscription } of leased) {
     const { queue } = subscription;
-    cursor.expiresAtUs = Math.max(cursor.expiresAtUs, withinMax(queue, leaseStamp, nowUs + leaseLengthUs(command, queue)));
+    cursor.expiresAtUs = Math.max(
+      cursor.expiresAtUs,
+      withinMax(queue, leaseStamp, nowUs + leaseLengthUs(command, queue)),
+    );
     writeCursor(context, cursor, 'stay');
     response.leaseUs = Math.min(cursor.expiresAtUs - nowUs, response.leaseUs || Number.POSITIVE_INFINITY);
     response.accountSeparator ||= queue.accountSeparator;

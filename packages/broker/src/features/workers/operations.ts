@@ -1,11 +1,6 @@
 /** Operations on workers. The tenant's home shard has all of them. */
 import { type HeartbeatBody, type HeartbeatResult, limits, type WorkerList } from '@lanemq/protocol';
-import {
-  declareTaskQueue,
-  findQueue,
-  recordsAttempts,
-  retriesMax,
-} from '../../core/mod.ts';
+import { declareTaskQueue, findQueue, recordsAttempts, retriesMax } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { queueId } from '../../runtime/reads/sight.ts';
 import { idempotent, type Operation, perSession } from '../operation.ts';

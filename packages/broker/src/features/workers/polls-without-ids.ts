@@ -17,7 +17,13 @@ interface PollsEnd extends Sender {
   readonly queues: readonly string[];
 }
 
-export function pollsEndOf({ name, ttlSeconds, knownLeases, unreadMs, queues }: Sender & Pick<HeartbeatBody, 'queues'>): PollsEnd {
+export function pollsEndOf({
+  name,
+  ttlSeconds,
+  knownLeases,
+  unreadMs,
+  queues,
+}: Sender & Pick<HeartbeatBody, 'queues'>): PollsEnd {
   return { name, ttlSeconds, ...(knownLeases && { knownLeases, unreadMs }), queues: queues.map(({ queue }) => queue) };
 }
 

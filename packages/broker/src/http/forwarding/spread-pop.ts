@@ -2,12 +2,12 @@
 
 import { firstCopyMark, limits, popIdHeader, shardHints } from '@lanemq/protocol';
 import { defaultGroup, type GroupStart, groupStart, labelKey } from '../../core/mod.ts';
-import { type AskedPop, kindWithoutMessages, planOf, probeSettings } from '../../routing/spread-pop/plan.ts';
-import { type PopAttempt, type Popped, RoutedPop } from '../../routing/spread-pop/pop.ts';
-import { beforePartitionPop } from '../../routing/spread-pop/registration.ts';
 import { refreshMap } from '../../routing/refresh-map.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
+import { type AskedPop, kindWithoutMessages, planOf, probeSettings } from '../../routing/spread-pop/plan.ts';
+import { type PopAttempt, type Popped, RoutedPop } from '../../routing/spread-pop/pop.ts';
+import { beforePartitionPop } from '../../routing/spread-pop/registration.ts';
 import type { Call, Way } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { headerOf, prefersStrict } from '../exchange/client-request.ts';
@@ -37,7 +37,9 @@ function readQuery({ query, services, names, identity, request }: Call): AskedPo
       commitsOnDelivery: parameters.flag('autoAck') || parameters.flag('commitOnDelivery'),
       setsGroup: parameters.flag('conflation') || parameters.text('where') !== null,
       namesStart: (parameters.text('subscriptionMode') ?? parameters.text('subscriptionFrom')) !== null,
-      labels: labelKey({ namespace: parameters.name('namespace'), task: parameters.name('task') }) + (identity.grants?.plain.list ?? ''),
+      labels:
+        labelKey({ namespace: parameters.name('namespace'), task: parameters.name('task') }) +
+        (identity.grants?.plain.list ?? ''),
       isStrict: prefersStrict(request),
       isQueenMode: services.options.isQueenMode === true,
     };
@@ -60,7 +62,14 @@ export function poppedPartition(spread: SpreadRequest): Way {
   const query = readQuery(call);
   const registered =
     query &&
-    beforePartitionPop(routing, tenant, query, { partition, shard }, () => startOf(call), () => routedPop(spread, query));
+    beforePartitionPop(
+      routing,
+      tenant,
+      query,
+      { partition, shard },
+      () => startOf(call),
+      () => routedPop(spread, query),
+    );
   if (registered === null) return shard;
   const to = spread.destination(shard);
   return () =>

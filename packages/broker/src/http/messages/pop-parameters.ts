@@ -60,7 +60,9 @@ const popIdPattern = new RegExp(`^([\\w-]{16,64})(?:\\.([1-9]\\d{0,14}))?(?:${fi
 export function readPopId(text: string): PopId {
   const parts = popIdPattern.exec(text);
   if (parts !== null) return { key: parts[1], sequence: Number(parts[2] ?? 1) };
-  throw new BadParameter(`a pop's ID must be 16 to 64 random letters, digits, - or _, such as a UUID, got ${shown(text)}`);
+  throw new BadParameter(
+    `a pop's ID must be 16 to 64 random letters, digits, - or _, such as a UUID, got ${shown(text)}`,
+  );
 }
 
 export function readStart(

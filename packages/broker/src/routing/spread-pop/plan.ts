@@ -55,7 +55,11 @@ export function storesStart({ group, isQueenMode, isStrict }: AskedPop): boolean
  *
  * @param mayHaveCommitted it may have taken messages that cannot be returned
  */
-export function kindWithoutMessages(status: number, isStale: boolean, mayHaveCommitted: boolean): Popped<unknown>['kind'] {
+export function kindWithoutMessages(
+  status: number,
+  isStale: boolean,
+  mayHaveCommitted: boolean,
+): Popped<unknown>['kind'] {
   if (status < 400) return 'empty';
   return status < 500 || isStale || mayHaveCommitted ? 'refused' : 'unavailable';
 }

@@ -29,16 +29,16 @@ import {
 } from '../../core/mod.ts';
 import type { Caller, PopRequest, ReadReply, Reply, RequestNote, SentTransaction } from '../../engine/mod.ts';
 import { TransactionLinks } from '../links/transaction-links.ts';
+import { withoutLateClaims } from '../locks/late-grants.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
+import { HandBackOperation, PopOperation } from '../pops/pop-operation.ts';
 import { loadForResults, storeResults } from './ack-results.ts';
 import { withholdIfDeleted } from './erased-responses.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
-import { withoutLateClaims } from '../locks/late-grants.ts';
 import { groupNameRefusal } from './names.ts';
-import { HandBackOperation, PopOperation } from '../pops/pop-operation.ts';
 import { prepareTimers } from './prepare-timers.ts';
 import { storageFull } from './storage-refusals.ts';
 

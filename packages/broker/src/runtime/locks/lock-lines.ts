@@ -7,11 +7,11 @@ import { limits } from '@lanemq/protocol';
 import { kvPlace, lockKey } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
+import type { KeyListener } from '../changes/key-writes.ts';
 import type { Operation } from '../loop/operations.ts';
 import { ParkedRequests, type Wait } from '../loop/parked.ts';
 import type { Session } from '../loop/session.ts';
 import { FetchedFacts } from '../store/store-access.ts';
-import type { KeyListener } from '../changes/key-writes.ts';
 import type { LockCall } from './lock-call.ts';
 
 type LockWait = Wait<LockCall>;

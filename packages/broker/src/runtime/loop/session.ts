@@ -26,7 +26,6 @@ import { Deadlines } from '../changes/deadlines.ts';
 import { EphemeralDeclarations } from '../changes/ephemeral-declarations.ts';
 import { KeyWatchers } from '../changes/key-watchers.ts';
 import { KeyWrites } from '../changes/key-writes.ts';
-import { LockLines } from '../locks/lock-lines.ts';
 import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { contentComparer } from '../changes/same-content.ts';
@@ -37,7 +36,9 @@ import { JobKeys } from '../jobs/job-keys.ts';
 import { Backfills } from '../links/backfills.ts';
 import { pushFanOut } from '../links/push-fan-out.ts';
 import { RouteViews } from '../links/route-views.ts';
+import { LockLines } from '../locks/lock-lines.ts';
 import { ActiveLogs } from '../logs/active-logs.ts';
+import { Waiters } from '../pops/waiters.ts';
 import { FetchWaiters } from '../reads/fetch-waiters.ts';
 import { PollWaiters } from '../reads/poll-waiters.ts';
 import { StatusWaiters } from '../reads/status-waiters.ts';
@@ -66,7 +67,6 @@ import { Sealer } from './sealed-journal.ts';
 import { type ShardHost, type ShardOptions, type TenancyOptions, tenancyDefaults } from './shard-host.ts';
 import type { Tally } from './tally.ts';
 import { nobody, Turns } from './turns.ts';
-import { Waiters } from '../pops/waiters.ts';
 import { type Walk, WalkOperation } from './walk.ts';
 
 /** Parts that outlive a session, because they belong to the process and not to the store. */

@@ -49,11 +49,11 @@ import type {
   TenantEngine,
 } from '../../engine/mod.ts';
 import { OwnerMoved, StillConnecting } from '../../platform/ports/mod.ts';
-import { LeaseGrace } from '../pops/lease-grace.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
 import { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { ephemeralDefaults } from '../ephemeral/options.ts';
 import type { EphemeralHost } from '../ephemeral/queue-table.ts';
+import { LeaseGrace } from '../pops/lease-grace.ts';
 import { asError } from '../reads/failed-read.ts';
 import { fullLimits } from '../reads/full-limits.ts';
 import { Meter } from '../reads/measurements.ts';

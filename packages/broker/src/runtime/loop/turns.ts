@@ -23,6 +23,7 @@ import { Fifo } from '../../platform/base/fifo.ts';
 import type { ClockFacts } from '../../platform/ports/mod.ts';
 import { correctCronTimers } from '../changes/cron-correction.ts';
 import { LeaseGrace } from '../pops/lease-grace.ts';
+import { Waiter } from '../pops/waiters.ts';
 import { asError } from '../reads/failed-read.ts';
 import { decideNoted, tellNoted } from '../tenants/audited-decision.ts';
 import { BlockingWrites, stallUs } from './blocking-writes.ts';
@@ -32,7 +33,6 @@ import type { Session } from './session.ts';
 import { SlicedOperation } from './sliced-operation.ts';
 import { StartWindow } from './start-window.ts';
 import { TurnBudget } from './turn-budget.ts';
-import { Waiter } from '../pops/waiters.ts';
 
 const turnLimits = {
   operations: 4096,

@@ -39,8 +39,8 @@ import { backfillWaitMs } from '../links/backfills.ts';
 import { isRefusal, type Operation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
-import { Waiter } from './waiters.ts';
 import { FetchedFacts } from '../store/store-access.ts';
+import { Waiter } from './waiters.ts';
 
 /** Time before its timeout at which a parked pop stops taking work; at most a quarter of its wait. */
 const closingMs = 100;

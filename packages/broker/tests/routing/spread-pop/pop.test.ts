@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type PopAttempt, type Popped, RoutedPop } from '../../../src/routing/spread-pop/pop.ts';
 import { shardsWithLanes, unspreadTenant } from '../../../src/routing/shard-map.ts';
+import { type PopAttempt, type Popped, RoutedPop } from '../../../src/routing/spread-pop/pop.ts';
 import { ShardTurns } from '../../../src/routing/spread-pop/shard-turns.ts';
 
 const hot = 2;
