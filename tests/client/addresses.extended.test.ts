@@ -181,7 +181,7 @@ test('4xx and an abort move nobody to another address', async () => {
   const aborting = () => abort.abort();
   await withServers([aborting, aborting], {}, async (client, servers) => {
     await assert.rejects(client.queue('q').popResult({ signal: abort.signal }), { code: 'aborted', aborted: true });
-    assert.equal(servers[0].seen.length + servers[1].seen.length, 1);
+    assert.equal(servers.flatMap(({ seen }) => seen).filter(({ path }) => !path.endsWith('/cancel')).length, 1);
   });
 });
 

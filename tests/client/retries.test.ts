@@ -183,7 +183,7 @@ test('an abort ends a long poll at once and is not repeated', async () => {
     quick,
     async (client, server) => {
       await assert.rejects(client.queue('q').popResult({ signal: abort.signal }), isError('aborted', 0));
-      assert.equal(server.seen.length, 1);
+      assert.equal(server.seen.filter(({ path }) => !path.endsWith('/cancel')).length, 1);
     },
   );
 });

@@ -14,7 +14,6 @@ import pytest
 
 from lanemq import App, JobFailed, LaneError, Worker
 from lanemq._base.runtime import until
-from lanemq._client.start_window import CONFIRM_HEADERS
 from lanemq._transport.transport import Request, Transport
 from lanemq._values.encoding import path
 

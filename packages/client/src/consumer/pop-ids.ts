@@ -81,9 +81,11 @@ export class PopIds {
   /** Resolves false if another attempt may succeed. */
   #send(text: string): Promise<boolean> {
     const path = `/api/v1/pops/${text}/cancel`;
-    return this.#transport.send({ method: 'POST', path, hasKey: false, attempts: 1, timeoutMillis: cancelMillis }).then(
+    // A signal limits the time for all addresses together.
+    const signal = AbortSignal.timeout(cancelMillis);
+    return this.#transport.send({ method: 'POST', path, hasKey: false, attempts: 1, signal }).then(
       () => true,
-      (error: unknown) => !isOutage(error),
+      (error: unknown) => !isOutage(error) && !signal.aborted,
     );
   }
 }

@@ -146,8 +146,11 @@ export async function popMessages(
     } catch (error) {
       const mayHaveLease = error instanceof LaneError && (error.outcomeUnknown || error.code === 'bad_answer');
       const cancelled = id && (mayHaveLease ? ids?.cancel(id) : ids?.end(id));
-      // After a stop, the process may end.
-      if (stop.signal.aborted) await cancelled;
+      // After a stop, the process may end. A single pop rejects at once, and only `close` waits.
+      if (cancelled instanceof Promise && stop.signal.aborted) {
+        const awaited = context.transport.calls.add(cancelled);
+        if (isConsumer) await awaited;
+      }
       throw error;
     }
     if (ids && id?.take && answer?.messages.length) return { ...answer, take: () => ids.end(id) };
