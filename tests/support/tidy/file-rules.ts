@@ -17,6 +17,7 @@ const entryPoints: readonly string[] = [
   'packages/tasks/src/testing/test-broker.ts',
   'packages/tasks/src/testing/testing.ts',
   'packages/tasks/src/worker/child.ts',
+  'packages/tasks/src/worker/lease-thread-program.ts',
   'packages/tasks/src/worker/worker.ts',
   'packages/broker/tests/simulation/main.ts',
   'scripts/demo/main.ts',
