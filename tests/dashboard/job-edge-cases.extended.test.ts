@@ -247,7 +247,7 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
       async () => (await admin.workers()).workers[0]?.queues[0].unknownTasks?.[0]?.jobId === id,
       'the worker reports the job',
     );
-    await admin.tryNow(defaultGroupName, 'busy', decodeJobId(id).partition);
+    await admin.broker.tryNow(defaultGroupName, 'busy', decodeJobId(id).partition);
     await stage.show('#/overview', async (page) => {
       const alert = page.getByRole('row', { name: /removed.*At least 1 job cannot start: no worker has this task/ });
       await alert.waitFor();
