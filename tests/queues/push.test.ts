@@ -43,6 +43,7 @@ describe('push', () => {
         'index',
         'message_id',
         'offset',
+        'position',
         'queueName',
         'status',
         'transaction_id',

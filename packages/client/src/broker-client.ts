@@ -24,6 +24,7 @@ import {
 } from './consumer/ack.ts';
 import { AckSender } from './consumer/ack-sender.ts';
 import { LeaseBook } from './consumer/lease.ts';
+import { PopIds } from './consumer/pop-ids.ts';
 import type { ClientContext, LateWork } from './context.ts';
 import type { Conventions } from './conventions.ts';
 import { LaneError } from './errors.ts';
@@ -125,6 +126,7 @@ export abstract class BrokerClient {
       enqueuer: new Enqueuer(transport, track),
       buffers,
       leases: new LeaseBook(),
+      popIds: conventions.identifiesPops ? new PopIds(transport) : null,
       autopilotDefault: parseBoolean(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? '') ?? true,
       configured: new Set(),
       track,

@@ -294,7 +294,7 @@ export {
   type StatusPause,
   unfinishedPhases,
 } from './partitions.ts';
-export type { Delivery, WireMessage } from './pop.ts';
+export { type Delivery, firstCopyMark, popIdHeader, type WireMessage } from './pop.ts';
 export type { AppendBody, ConditionalMessage, MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';
 export {
   accountLimitOptions,
@@ -401,6 +401,7 @@ export type {
   TenantRow,
   TenantUse,
 } from './tenants.ts';
+export { type Ticket, type TicketPlace, type TicketRoute, Tickets } from './tickets.ts';
 export { durationMsOf, epochMsOf, type PointInTime, type TemporalDuration } from './time-values.ts';
 export type {
   FeatureSwitches,

@@ -32,6 +32,7 @@ export const corrections: readonly Correction[] = [
     request: /^POST \S*\/(push|transaction)/,
     accepts: /\/(position|shard): was absent/,
   },
+  { reason: 'A pop can be cancelled by its ID', request: /^\S+ \S*\/pops\// },
   {
     reason: 'A request that changes state is refused for input that its route does not declare',
     request: /^(POST|PUT|DELETE|GET \S*\/pop\b).*\[unknown (parameter|member)\]/,

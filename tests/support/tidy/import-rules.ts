@@ -170,6 +170,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
   delayed: [],
   diagnostics: ['browse', 'groups'],
   feed: ['fetch'],
+  pops: [],
   fetch: [],
   groups: [],
   jobs: ['accounts', 'browse', 'delayed', 'partitions'],

@@ -113,6 +113,7 @@ import {
   setPartitionRate,
   truncatePartition,
 } from '../features/partitions/http.ts';
+import { cancelPop } from '../features/pops/http.ts';
 import { configure, deleteQueue, listQueues, queueDepth, queueDetail, queueSizes } from '../features/queues/http.ts';
 import {
   claimStreamPartitions,
@@ -187,6 +188,7 @@ const rows: readonly Route[] = [
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
   guarded(rules.queuesPop, traffic(route('GET', '/api/v1/pop/queues', 'read-write', poppedQueues, popQueues))),
+  byId('consume', traffic(route('POST', '/api/v1/pops/*/cancel', 'read-write', 'all', cancelPop))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease))),

@@ -3,7 +3,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { limits, type MessageHeaders } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { decodeLines } from '../platform/config/mod.ts';
-import { withExactNumbers } from './exact-numbers.ts';
+import { ExactNumber } from './exact-numbers.ts';
 import { arrayFault, formatFault } from './history-input.ts';
 import { checkDepth, jsonRecords, parseJson, payloadDepthMax, textRecords } from './json-input.ts';
 import { withQuotedField } from './json-tokens.ts';
@@ -84,7 +84,7 @@ function fieldOf(payload: string, line: number, path: string, hasKey: boolean): 
   const value = path
     .split('.')
     .reduce((parent, name) => Object(parent)[name], parseJson(payload, line, payloadDepthMax));
-  if (typeof value === 'string' || typeof value === 'number') return withExactNumbers(`${value}`);
+  if (typeof value === 'string' || typeof value === 'number' || value instanceof ExactNumber) return `${value}`;
   const remedy = hasKey ? ' in the payload; without --partition-by, the key of kcat names the lane' : '';
   throw new UsageError(`line ${line}: the field ${path} must be a string or a number${remedy}`);
 }
