@@ -124,14 +124,17 @@ class Process:
 
 
 class Broker(Process):
+    """Returns once it listens, because an app gives up after five seconds of refused connections."""
+
     def __init__(self, data: Path, *options: object, port: int = 0) -> None:
         defaults = ["--segment-bytes", "1MiB", "--disk-full-share", "1"]
         super().__init__([*broker_command(), "serve", "--data", data, "--port", port, *defaults, *options])
         self.data = data
-
-    @property
-    def url(self) -> str:
-        return self.wait_for(r"listening on (\S+) ")[1]
+        try:
+            self.url = self.wait_for(r"listening on (\S+) ")[1]
+        except BaseException:
+            self.close()
+            raise
 
 
 class WorkerProgram(Process):

@@ -529,7 +529,7 @@ def test_a_stopping_worker_uses_its_grace_time_to_deliver_acks(tmp_path, own, mo
 
     def test():
         until(lambda: worker._acks)
-        assert own(Broker(broker.data, port=port)).url
+        own(Broker(broker.data, port=port))
         assert job.result(5) == "done"
 
     job, worker = last.enqueue(), Worker(app)
@@ -561,7 +561,7 @@ def test_a_job_and_those_who_wait_for_it_outlast_a_long_outage(tmp_path, own, ca
             with pytest.raises(LaneError):
                 await slow.aenqueue()
             await asyncio.to_thread(until, lambda: "lease_lost" in caplog.text)
-            own(Broker(broker.data, port=port))
+            own(await asyncio.to_thread(Broker, broker.data, port=port))
             assert (await waiting)[0] == "done"
 
     asyncio.run(main())
