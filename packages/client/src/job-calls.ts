@@ -186,8 +186,8 @@ export class JobCalls {
   }
 
   /** @internal For a `RetryLater`: begins its pause, and resolves with the fields of the nack. */
-  beginDelay(message: Delayed, delay: Delay): Promise<DelayNack> {
-    return beginDelay(this.#context, message, delay);
+  async beginDelay(message: Delayed, delay: Delay): Promise<DelayNack & { readonly deferred: true }> {
+    return { ...(await beginDelay(this.#context, message, delay)), deferred: true };
   }
 
   /** @internal Changes a job after the earlier pushes to its partition. The call's path continues that of the message. */

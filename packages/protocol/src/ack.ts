@@ -19,6 +19,8 @@ export interface AckItem {
   readonly error?: string;
   /** With `retry`: no handler has started on the message, so its delivery is not counted. */
   readonly unhandled?: true;
+  /** With `retry`: the handler has put off its work, so the job can still expire. Any other run may have left work half done. */
+  readonly deferred?: true;
   /** With `failed` or `retry`: milliseconds until the group's next delivery from this partition. Replaces the retry delay. */
   readonly delayMs?: number;
   /** With `failed`: the number of retries that this message may have, in place of the queue's `retryLimit`. It is not stored, so send it with each failure. */

@@ -65,6 +65,7 @@ const ackFields = [
   'offset',
   'result',
   'resultTtlSeconds',
+  'deferred',
   'consumerGroup',
   'acknowledgments',
   'answer',
@@ -86,9 +87,10 @@ const property = {
   offset: 11,
   result: 12,
   resultTtlSeconds: 13,
-  consumerGroup: 14,
-  acknowledgments: 15,
-  answer: 16,
+  deferred: 14,
+  consumerGroup: 15,
+  acknowledgments: 16,
+  answer: 17,
 } as const;
 
 /** The values in which the items of a batch usually differ. */
@@ -123,6 +125,7 @@ interface OpenItem {
   errorEnd: number;
   /** The client fetched the message and never began it. Only used for `retry`. */
   isUnhandled: boolean;
+  isDeferred: boolean;
   /** −1 = none. */
   delayMs: number;
   /** Position of `suspend` if it is true; −1 = it is not. */
@@ -151,6 +154,7 @@ function openItem(): OpenItem {
     errorStart: -1,
     errorEnd: 0,
     isUnhandled: false,
+    isDeferred: false,
     delayMs: -1,
     suspendAt: -1,
     untilEvents: -1,
@@ -172,6 +176,7 @@ function clearItem(item: OpenItem): void {
   item.errorStart = -1;
   item.errorEnd = 0;
   item.isUnhandled = false;
+  item.isDeferred = false;
   item.delayMs = -1;
   item.suspendAt = -1;
   item.untilEvents = -1;
@@ -217,6 +222,8 @@ export class AckScan {
   private waitsFor: (string | null)[] | null = null;
   /** Null until an item has a retry limit. */
   private retryLimits: number[] | null = null;
+  /** Null until an item is deferred. */
+  private deferrals: boolean[] | null = null;
   /** Null until an item has an offset. */
   private offsetHints: number[] | null = null;
   /** Null until an item has a result. */
@@ -341,6 +348,7 @@ export class AckScan {
       ...(this.suspensions !== null && { suspensions: this.suspensions }),
       ...(this.waitsFor !== null && { waitsFor: this.waitsFor }),
       ...(this.retryLimits !== null && { retryLimits: this.retryLimits }),
+      ...(this.deferrals !== null && { deferrals: this.deferrals }),
       ...(this.results !== null && { results: this.results }),
       ...(this.offsetHints !== null && { offsetHints: this.offsetHints }),
       offsets: null,
@@ -392,6 +400,9 @@ export class AckScan {
         break;
       case property.unhandled:
         item.isUnhandled = readFlag(bytes, from, 'unhandled');
+        break;
+      case property.deferred:
+        item.isDeferred = readFlag(bytes, from, 'deferred');
         break;
       case property.delayMs:
         item.delayMs = readDelay(bytes, from, to, itemAt);
@@ -507,6 +518,8 @@ export class AckScan {
     const hasLimit = item.retryLimit >= 0 && item.status === ackStatus.failed;
     if (hasLimit) this.retryLimits ??= new Array<number>(i).fill(-1);
     this.retryLimits?.push(hasLimit ? item.retryLimit : -1);
+    if (item.isDeferred) this.deferrals ??= new Array<boolean>(i).fill(false);
+    this.deferrals?.push(item.isDeferred);
     const hasResult = item.resultStart >= 0 && item.status === ackStatus.completed;
     if (hasResult) this.results ??= new Array<SentResult | null>(i).fill(null);
     this.results?.push(hasResult ? this.resultOf(item) : null);
@@ -607,6 +620,7 @@ export class AckScan {
     this.suspensions = null;
     this.waitsFor = null;
     this.retryLimits = null;
+    this.deferrals = null;
     this.offsetHints = null;
   }
 
@@ -632,6 +646,7 @@ function refuseMisplaced(item: OpenItem, at: number): void {
     const name = item.delayMs >= 0 ? 'delayMs' : item.isUnhandled ? 'unhandled' : 'retryLimit';
     throw new JsonError('field', at, `"${name}" needs the status failed or retry: a completed message does not return`);
   }
+  if (item.isDeferred && item.status !== ackStatus.retry) throw new JsonError('field', at, '"deferred" needs the status retry');
   if (item.suspendAt < 0 && (item.untilEvents >= 0 || item.waitsFor !== null))
     throw new JsonError('field', at, `"${item.waitsFor === null ? 'untilEvents' : 'waitsFor'}" needs "suspend"`);
 }

@@ -61,7 +61,7 @@ function ownPart(items: PushItems, places: readonly number[]): PushItems {
 
 /** Acks of some items alone. */
 function someAcked(items: AckItems, places: readonly number[]): AckItems {
-  const { offsets, offsetHints, delaysMs, suspensions, waitsFor, retryLimits, results } = items;
+  const { offsets, offsetHints, delaysMs, suspensions, waitsFor, retryLimits, deferrals, results } = items;
   const ends = new Int32Array(places.length + 1);
   places.forEach((place, i) => {
     ends[i + 1] = ends[i] + items.ends[place + 1] - items.ends[place];
@@ -82,6 +82,7 @@ function someAcked(items: AckItems, places: readonly number[]): AckItems {
     errors: places.map((place) => items.errors[place]),
     ...(delaysMs && { delaysMs: places.map((place) => delaysMs[place]) }),
     ...(offsetHints && { offsetHints: places.map((place) => offsetHints[place]) }),
+    ...(deferrals && { deferrals: places.map((place) => deferrals[place]) }),
     ...(retryLimits && { retryLimits: places.map((place) => retryLimits[place]) }),
     ...(waitsFor && { waitsFor: places.map((place) => waitsFor[place]) }),
     ...(suspensions && { suspensions: places.map((place) => suspensions[place]) }),

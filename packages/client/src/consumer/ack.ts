@@ -56,6 +56,8 @@ export interface AckContext {
   readonly retryLimit?: number | undefined;
   /** With `retry`: the delivery is not counted, because no handler has worked on the message. */
   readonly unhandled?: boolean;
+  /** @internal With `retry`: the handler has put off its work, so the job can still expire. */
+  readonly deferred?: boolean;
   /** With `retry`: suspends the message for `delayMs`, or until its log has `untilEvents` events. */
   readonly suspend?: boolean;
   /** With `suspend`: a number of entries from outside, counting those that the log has already. */
@@ -221,7 +223,7 @@ export function ackItems(
   log: Log,
   messages: readonly Ackable[],
   status: AckStatus | boolean,
-  { error, delayMs, retryLimit, unhandled, suspend, untilEvents, waitsFor, result, resultTtl }: AckContext,
+  { error, delayMs, retryLimit, unhandled, deferred, suspend, untilEvents, waitsFor, result, resultTtl }: AckContext,
 ): OutgoingAck[] {
   const settings = resultSettings(resultTtl === undefined ? {} : { ttl: resultTtl });
   const items = messages.map((message) => {
@@ -239,6 +241,7 @@ export function ackItems(
       };
     if (retryLimit !== undefined && item.status === 'failed') return { ...item, retryLimit };
     if (unhandled && item.status === 'retry') return { ...item, unhandled };
+    if (deferred && item.status === 'retry') return { ...item, deferred };
     if (item.status !== 'completed') return item;
     const value = message._result ?? result;
     const encode: ResultEncoder | undefined = value == null ? undefined : Reflect.get(message, resultEncoderKey);

@@ -8,6 +8,7 @@
  */
 
 import { assert } from '../assert.ts';
+import { endDeadline } from '../job-options/withdrawal.ts';
 import { keepsFailures, logFailure, storeLastError } from '../jobs/failures.ts';
 import type { GroupMessage } from '../jobs/job-records.ts';
 import { recordFailed } from '../jobs/outcomes.ts';
@@ -57,6 +58,8 @@ export class Settlement {
   #isCharged = false;
   /** The lease is returned whole, before a handler began. */
   #isUnused = false;
+  /** The nack has returned a message whose work may be half done. */
+  #isInterrupted = false;
 
   /** Works out the change; false when there is none to emit. */
   settle(context: DecisionContext, subscription: Subscription, statuses: AckStatuses): boolean {
@@ -88,6 +91,7 @@ export class Settlement {
     this.#nack = null;
     this.#isCharged = false;
     this.#isUnused = false;
+    this.#isInterrupted = false;
     if (this.letters.size > 0) this.letters.clear();
     this.move.begin(this.cursor.committed);
   }
@@ -142,6 +146,10 @@ export class Settlement {
       suspend(this.#context, cursor, offset, nack.suspension);
       return;
     }
+    // With `maxDeliveries`, workers return an interrupted job as unhandled.
+    this.#isInterrupted = isUnhandled
+      ? attempt > 1 && this.#subscription.queue.deliveriesMax > 0
+      : nack.status === ackStatus.retry && !nack.isDeferred;
     if (cursor.backoff) {
       this.#countFor(this.#next(offset));
       this.#isolate(statuses);
@@ -368,6 +376,7 @@ export class Settlement {
     if (this.#isUnused) refundRates(this.#context, this.#subscription, this.cursor, this.#leaseStamp);
     writeCursor(context, this.cursor, this.move);
     if (this.#nack !== null) this.#noteNack(this.#nack);
+    if (this.#isInterrupted) endDeadline(context, this.#subscription, this.#nackedMessage());
     if (this.#leaseStamp !== 0 && context.nowUs - this.#leaseStamp > assumedRunUs) this.#markEnd();
     return filed + this.letters.size;
   }

@@ -25,6 +25,8 @@ export interface MessageStatus {
   suspension?: Suspension | undefined;
   /** Replaces the queue's limit for this failure; −1 = none. */
   retryLimit: number;
+  /** The handler of a `retry` has put off its work. */
+  isDeferred: boolean;
 }
 
 export class AckStatuses {
@@ -89,6 +91,7 @@ export class AckStatuses {
     const delayMs = items.delaysMs?.[item] ?? -1;
     const events = items.suspensions?.[item] ?? -1;
     const retryLimit = items.retryLimits?.[item] ?? -1;
+    const isDeferred = items.deferrals?.[item] ?? false;
     const suspension = events < 0 ? undefined : { delayMs, events };
     if (suspension === undefined) this.delayMs = Math.max(this.delayMs, delayMs);
     if (known === undefined) {
@@ -99,11 +102,13 @@ export class AckStatuses {
         error,
         suspension,
         retryLimit,
+        isDeferred,
       });
     } else if (byStrength.indexOf(status) > byStrength.indexOf(known.status)) {
       known.status = status;
       known.suspension = suspension;
       known.retryLimit = retryLimit;
+      known.isDeferred = isDeferred;
       known.error = error ?? known.error;
     } else known.error ??= error;
   }

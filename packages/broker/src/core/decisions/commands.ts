@@ -151,6 +151,8 @@ export interface AckItems {
   readonly waitsFor?: readonly (string | null)[];
   /** `retryLimit` of each item; −1 = it has none. Absent if no item has one. */
   readonly retryLimits?: readonly number[];
+  /** `deferred` of each item. Absent if no item has it. */
+  readonly deferrals?: readonly boolean[];
   /** The `offset` that each item has beside its ID; −1 = none. Absent if no item has one. */
   readonly offsetHints?: readonly number[];
   /** The result of each item; null = it has none. Absent if no item has one. */

@@ -3,10 +3,6 @@ import type { DecisionContext } from '../decisions/decision.ts';
 import { unconfirmedLease } from '../decisions/write-cursor.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { defaultGroup, type Queue, type Subscription } from '../state/queue.ts';
-import { openError } from '../state/sealing.ts';
-
-/** Starts the error with which a worker of tasks returns a job that it has not let finish. */
-const interruptedPrefix = 'interrupted: ';
 
 /** `leased`: a worker has it for the first time, and may still return it without having begun. */
 const stages = ['unstarted', 'leased', 'started', 'ended'] as const;
@@ -68,8 +64,8 @@ export function progressIn(
 
 /**
  * As `progressOf`, for expiry. A job whose runs have only asked for a delay, as with `RetryLater`, has put off its work, so
- * it counts as unstarted between them. A failure, a lost lease, an interruption or a stored step may have left work half
- * done, and that job has to go on.
+ * it counts as unstarted between them. A failure, a lost lease or a stored step may have left work half done, and that
+ * job has to go on. So has one that a worker has interrupted, whose nack has removed the deadline.
  */
 export function progressForExpiry(context: Pick<DecisionContext, 'state' | 'nowUs'>, row: number): Progress {
   const progress = progressOf(context, row);
@@ -88,11 +84,8 @@ export function progressForExpiry(context: Pick<DecisionContext, 'state' | 'nowU
     (log >= 0 && jobs.logs.length[log] > jobs.logs.events[log]);
   if (hasWorked || cursors.attemptOffset[claim] !== offset || cursors.attemptCount[claim] === 0) return progress;
   if (cursors.leaseStamp[claim] !== 0) return cursors.hasLiveLease(cursor, nowUs) ? 'leased' : progress;
-  // A worker that stops may return a job with a delay too, which only its error tells from `RetryLater`.
-  const error = cursors.lastErrors.get(claim)?.error;
-  const isInterrupted = error !== undefined && openError(state, error).startsWith(interruptedPrefix);
-  // Any other returned job runs again. It keeps its deadline, since that run may ask for a delay.
-  return cursors.heldUntilUs[claim] > 0 && !isInterrupted ? 'unstarted' : 'leased';
+  // A job that was returned without a delay runs again. It keeps its deadline, since that run may ask for a delay.
+  return cursors.heldUntilUs[claim] > 0 ? 'unstarted' : 'leased';
 }
 
 /** True for a job that has not started by its deadline, but is not withdrawn yet. */

@@ -6,7 +6,7 @@ import { recordCancellation } from '../jobs/attempts.ts';
 import { endRetryDelays, type Place } from '../links/link-release.ts';
 import { readiness } from '../readiness/conditions.ts';
 import { CursorRecord } from '../record-kinds.ts';
-import { usPerSecond } from '../state/queue.ts';
+import { defaultGroup, type Subscription, usPerSecond } from '../state/queue.ts';
 import { isOverdue, progressForExpiry, workingGroups } from './job-progress.ts';
 import type { WithdrawalReason } from './option-records.ts';
 
@@ -40,6 +40,13 @@ function clearDeadline({ state, journal }: DecisionContext, row: number): void {
     ({ number }) => state.jobs.outcomes.at({ pid, subscription: number, offset }) === 'skipped',
   );
   if (!wasSkipped) journal.jobOptions({ ...record, expiresUs: 0 });
+}
+
+/** For a job whose run was interrupted, and which therefore has to go on. */
+export function endDeadline(context: DecisionContext, { queue, group }: Subscription, { pid, offset }: Place): void {
+  const { options } = context.state.jobs;
+  const row = queue.hasExpiringJobs && group === defaultGroup ? options.rowOf(pid, offset) : -1;
+  if (row >= 0 && options.expiresUs[row] > 0) clearDeadline(context, row);
 }
 
 /** Ends the overdue jobs at [from, to), which a pop is about to deliver. True if there were any. */

@@ -222,6 +222,8 @@ class Ack:
     """What `RetryLater` also pauses."""
     is_unhandled: bool = False
     """No handler has seen the message, so the delivery does not count."""
+    is_deferred: bool = False
+    """A task has put off its work, so the job can still expire."""
     exception: BaseException | None = None
     is_retriable: bool = True
     """False: the task's `retry_on` does not name the exception."""
@@ -283,6 +285,8 @@ class Ack:
             item["retryLimit"] = self.retry_limit
         if self.is_unhandled:
             item["unhandled"] = True
+        if self.is_deferred:
+            item["deferred"] = True
         if self.waits:
             item["suspend"], item["waitsFor"] = True, _waits_for(self.waits)
             if counts := [wait.until_events for wait in self.waits if wait.until_events is not None]:

@@ -303,7 +303,8 @@ class Scheduler:
             is_unhandled = ack.is_unhandled or self._is_uncounted(message)
             ack = Ack("retry", f"interrupted: {reason}", is_unhandled=is_unhandled, is_interrupted=True)
         elif ack.status == "retry" and ack.delay is not None and not (ack.waits or ack.is_unhandled):
-            ack = replace(ack, delay=with_backoff(ack.delay, message.attempt, pauses=ack.pause is not None))
+            delay = with_backoff(ack.delay, message.attempt, pauses=ack.pause is not None)
+            ack = replace(ack, delay=delay, is_deferred=self._confirms_starts)
         if lane.reporter is None and ack.status != "failed" and ack.pause is None and not message._step_pauses:
             self._finish(lane, message, ack)
         else:
