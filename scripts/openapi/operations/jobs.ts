@@ -22,6 +22,8 @@ export interface Jobs {
       where?: string;
       /** Only the jobs in this phase. */
       phase?: P.JobPhase;
+      /** With the phase `expired`: only the jobs that have missed their deadline at this ISO time or later. */
+      expiredFrom?: string;
       /** The most jobs of a page: 100 by default, and at most 1,000. */
       limit?: number;
       /** The `next` of the previous page. */

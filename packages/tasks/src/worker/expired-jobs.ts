@@ -1,9 +1,4 @@
-/**
- * Finds the expired jobs of a queue for `app.onFailure`. They leave no dead letter, so a sweep reads the list of jobs.
- *
- * That list is ordered by enqueue, not by expiry, so a sweep reads every expired job that the queue keeps. It therefore runs
- * only when the heartbeat's mark has changed, and rests nine times as long as it has taken.
- */
+/** Finds the expired jobs of a queue for `app.onFailure`. They leave no dead letter, so a sweep reads the list of jobs. */
 import type { LaneClient } from '@lanemq/client';
 import type { JobPage } from '@lanemq/protocol';
 import { askQueue } from '../tasks/job-lists.ts';
@@ -12,7 +7,7 @@ import { cursorAt, cursorLagMs, FailureCursors } from './failure-cursors.ts';
 
 /** The task that calls the handler, and the name of its cursor. */
 export const expiryTask = 'lanemq:app.on_expiry';
-const restFactor = 9;
+const pageJobs = 500;
 
 export type ExpiredJob = { id: string; partition: string; offset: number; failed_at: string };
 
@@ -22,7 +17,6 @@ export class ExpirySweep {
   readonly #target: string;
   readonly #cursors: FailureCursors;
   #idleMark: string | undefined;
-  #restUntilMs = 0;
 
   /** `target` is the queue of the handlers' jobs. */
   constructor(client: LaneClient, source: string, target: string) {
@@ -34,12 +28,11 @@ export class ExpirySweep {
 
   /** Without a hint, it always reads the list. */
   async sweep(hint?: { readonly expiryMark?: string }): Promise<void> {
-    const startedAtMs = performance.now();
-    if (hint && ((hint.expiryMark ?? this.#idleMark) === this.#idleMark || startedAtMs < this.#restUntilMs)) return;
+    if (hint && (hint.expiryMark ?? this.#idleMark) === this.#idleMark) return;
     const cursorMs = Date.parse(await this.#cursors.read(expiryTask));
     const safeMs = (await this.#cursors.brokerTimeMs()) - cursorLagMs;
     let newestMs = 0;
-    for await (const jobs of this.#pages()) {
+    for await (const jobs of this.#pages(cursorAt(cursorMs))) {
       const entries = jobs.flatMap(({ id, partition, offset, enqueuedAt = '', finishedAt = enqueuedAt }) => {
         if (!(Date.parse(finishedAt) > cursorMs)) return [];
         newestMs = Math.max(newestMs, Date.parse(finishedAt));
@@ -51,13 +44,13 @@ export class ExpirySweep {
     if (safeMs > cursorMs) await this.#cursors.write(expiryTask, cursorAt(safeMs));
     // The cursor must pass a job while its key still deduplicates, or a much later sweep would report it again.
     if (newestMs <= safeMs) this.#idleMark = hint?.expiryMark;
-    this.#restUntilMs = performance.now() + restFactor * (performance.now() - startedAtMs);
   }
 
-  async *#pages(): AsyncGenerator<JobPage['jobs']> {
+  async *#pages(expiredFrom: string): AsyncGenerator<JobPage['jobs']> {
     const queue = { name: this.#source, app: { client: this.#client } };
+    const filter = { phase: 'expired', expiredFrom, limit: pageJobs };
     for (let after = {}; ;) {
-      const { jobs, next } = await askQueue<JobPage>(queue, 'GET', ['jobs'], { phase: 'expired', ...after });
+      const { jobs, next } = await askQueue<JobPage>(queue, 'GET', ['jobs'], { ...filter, ...after });
       yield jobs;
       if (next === null) return;
       after = { after: next };

@@ -25,8 +25,9 @@ export function decideExpiredJobs(context: DecisionContext): void {
     if (progress === 'leased') options.deadlines.set(row, nowUs + recheckUs);
     if (progress === 'started' || progress === 'ended') clearDeadline(context, row);
     if (progress !== 'unstarted') continue;
+    const slot = state.slotOf(options.pid[row]);
     expire(context, row);
-    passWithdrawn(context, state.slotOf(options.pid[row]));
+    passWithdrawn(context, slot);
   }
 }
 
@@ -61,6 +62,8 @@ function expire(context: DecisionContext, row: number): void {
   const { pid, offset } = state.jobs.options.messageOf(row);
   state.queueOfSlot(state.slotOf(pid)).lastExpiryUs = context.nowUs;
   recordCancellation(context, state.slotOf(pid), offset);
+  // A job can expire long after its deadline, and lists filter by the time at which it did.
+  context.journal.jobOptions({ ...state.jobs.options.recordOf(row), expiresUs: context.nowUs });
   withdraw(context, { pid, offset }, 'expired');
 }
 

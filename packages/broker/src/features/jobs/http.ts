@@ -20,7 +20,7 @@ import { accountEndpoint } from '../accounts/http-names.ts';
 import { dueBody, dueOf } from '../delayed/http.ts';
 import { messageName, statusJson } from '../partitions/http.ts';
 import * as operations from './operations.ts';
-import type { ChangeRequest, Cursor, JobView, Period } from './views.ts';
+import type { ChangeRequest, Cursor, JobView, PageRequest, Period } from './views.ts';
 
 const pageJobs = { default: 100, max: 1000 } as const;
 
@@ -69,12 +69,20 @@ function phasesOf(name: string | null, allowed: readonly JobPhase[], byDefault =
   return phases;
 }
 
+function timeOf(name: string, text: string): number {
+  const us = parseIsoTime(text);
+  if (us === undefined) throw new BadParameter(`${name} must be an ISO-8601 time, got ${shown(text)}`);
+  return us;
+}
+
+function expiryOf({ services }: Call, query: QueryParameters): Pick<PageRequest, 'expiredFromUs'> {
+  const from = filterOf(query, 'expiredFrom');
+  if (from === null) return {};
+  if (query.text('phase') !== 'expired') throw new BadParameter('expiredFrom needs phase=expired');
+  return { expiredFromUs: services.times.stampFrom(timeOf('expiredFrom', from)) };
+}
+
 function periodOf({ services }: Call, from: string | null = null, to: string | null = null): Period {
-  const timeOf = (name: string, text: string): number => {
-    const us = parseIsoTime(text);
-    if (us === undefined) throw new BadParameter(`${name} must be an ISO-8601 time, got ${shown(text)}`);
-    return us;
-  };
   return {
     ...(from !== null && { fromUs: services.times.stampFrom(timeOf('from', from)) }),
     ...(to !== null && { toUs: services.times.stampFrom(timeOf('to', to) + 1) - 1 }),
@@ -101,6 +109,7 @@ export const listJobs = accountEndpoint({
     ...parseWhere(filterOf(query, 'where')),
     phases: phasesOf(filterOf(query, 'phase'), jobPhases),
     ...periodOf(exchange.call, filterOf(query, 'from'), filterOf(query, 'to')),
+    ...expiryOf(exchange.call, query),
     after: cursorOf(filterOf(query, 'after')),
     limit: Math.min(Math.max(query.integer('limit') ?? pageJobs.default, 1), pageJobs.max),
   }),

@@ -2,7 +2,7 @@
 
 import { accountOf, type FilterCondition, jobPhases, limits, matchesPattern } from '@lanemq/protocol';
 import type { BlockReader } from '../../codec/mod.ts';
-import { defaultGroup, findQueue, type Queue, type Refusal } from '../../core/mod.ts';
+import { defaultGroup, findQueue, type JobPlace, type Queue, type Refusal } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { type JobIndex, separatorOf } from '../../runtime/jobs/job-index.ts';
 import type { OrderedJob, Selection } from '../../runtime/jobs/job-table.ts';
@@ -95,6 +95,7 @@ export async function selectJobs(
   const position = request.after[shard];
   const opened = position === null ? null : await currentIndex(session, caller, request);
   if (opened === null) return { jobs: [], next: null, reachedUs: 0 };
+  const { expiredFromUs } = request;
   const isFiltered = conditionsOf(request).length > 0;
   const wanted = isFiltered ? scannedJobsMax : request.limit;
   const candidates = await opened.index.select({
@@ -103,6 +104,7 @@ export async function selectJobs(
     ...order,
     fromUs: request.fromUs,
     toUs: request.toUs,
+    includes: expiredFromUs === undefined ? undefined : (job) => expiredUsOf(session, job) >= expiredFromUs,
     after: position ? { stampUs: position[0], pid: position[1], offset: position[2] } : null,
     // One more tells whether there is another page.
     limit: wanted + 1,
@@ -114,6 +116,13 @@ export async function selectJobs(
       : { jobs: page.map((job) => ({ record: null, ...job })), seen: page.length };
   if (seen === candidates.length) return { jobs, next: null, reachedUs: 0 };
   return { jobs, next: { [shard]: positionOf(page[seen - 1]) }, reachedUs: page[seen - 1].position.stampUs };
+}
+
+/** Expiry moves a job's deadline to its own time. Nothing stores when a queue's `ttl` has ended a job, so that is its stamp. */
+function expiredUsOf({ state }: Session, { pid, offset, stampUs }: JobPlace): number {
+  const { options } = state.jobs;
+  const row = state.due.withdrawalAt(pid, offset) === 'expired' ? options.rowOf(pid, offset) : -1;
+  return row < 0 ? stampUs : options.expiresUs[row];
 }
 
 function conditionsOf({ task, where = [] }: PageRequest): readonly FilterCondition[] {

@@ -26,6 +26,8 @@ export interface PageRequest extends CountRequest, Period {
   readonly task: string | null;
   readonly where?: readonly FilterCondition[];
   readonly phases: readonly JobPhase[];
+  /** Only the jobs that have missed their deadline at this stamp or later. */
+  readonly expiredFromUs?: number;
   readonly after: Cursor;
   readonly limit: number;
 }

@@ -27,6 +27,8 @@ export interface Selection {
   /** Bounds of a job's stamp, both included. */
   readonly fromUs?: number | undefined;
   readonly toUs?: number | undefined;
+  /** A further condition, which must be cheap. */
+  readonly includes?: ((job: JobPlace) => boolean) | undefined;
   /** 1 = oldest first, −1 = newest first. */
   readonly direction: 1 | -1;
   /**
@@ -185,7 +187,7 @@ export class JobTable extends MessageRows {
   /** @param last the highest stamp that is wanted, times the direction */
   #matchesIn(
     chunk: Chunk,
-    { account, phases, direction, keepsLaneOrder, after, fromUs = 0, toUs = never }: Selection,
+    { account, phases, includes, direction, keepsLaneOrder, after, fromUs = 0, toUs = never }: Selection,
     last: number,
   ): OrderedJob[] {
     const first = after === null ? -never : direction * after.stampUs;
@@ -201,6 +203,7 @@ export class JobTable extends MessageRows {
       const at = direction * (isByFirstCall ? firstCall.stampUs : this.stampUs[row]);
       if (at < first || at > last || this.subscription[row] === 0) continue;
       const place = this.placeOf(row);
+      if (includes?.(place) === false) continue;
       const position = isByFirstCall ? firstCall : place;
       const { pid, offset, stampUs } = place;
       if (isAhead(position)) jobs.push({ pid, offset, stampUs, position, firstCall: firstCall ?? place });

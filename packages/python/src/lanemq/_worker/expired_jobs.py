@@ -1,8 +1,4 @@
-"""Finds the expired jobs of a queue for `app.on_failure`. They leave no dead letter, so a sweep reads the list of jobs.
-
-That list is ordered by enqueue, not by expiry, so a sweep reads every expired job that the queue keeps. It therefore
-runs only when the heartbeat's mark has changed, and rests nine times as long as it has taken.
-"""
+"""Finds the expired jobs of a queue for `app.on_failure`. They leave no dead letter, so a sweep lists the jobs."""
 
 from __future__ import annotations
 
@@ -11,7 +7,6 @@ from datetime import datetime, timedelta
 from typing import Any
 from urllib.parse import urlencode
 
-from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._client.client import Client
 from .._client.push import Push
@@ -22,7 +17,7 @@ from .failure_cursors import CURSOR_LAG_SECONDS, FailureCursors, cursor_at
 
 EXPIRY_TASK = "lanemq:app.on_expiry"
 """The task that calls the handler, and the name of its cursor."""
-_REST_FACTOR = 9
+_PAGE_JOBS = 500
 
 
 async def find_expired(queue: Queue, job_id: str, partition: str, offset: int) -> dict[str, Any] | None:
@@ -43,16 +38,15 @@ class ExpirySweeper:
         self._client, self._source, self._target = client, source, target
         self._cursors = FailureCursors(client, target)
         self._idle_mark: str | None = None
-        self._rest_until = 0.0
 
     async def sweep(self, hint: dict[str, Any] | None = None) -> None:
         """Without a hint, it always reads the list."""
-        started_at, mark = monotonic(), (hint or {}).get("expiryMark")
-        if hint and (mark in (None, self._idle_mark) or started_at < self._rest_until):
+        mark = (hint or {}).get("expiryMark")
+        if hint and mark in (None, self._idle_mark):
             return
         newest = cursor = datetime.fromisoformat(await self._cursors.read(EXPIRY_TASK))
         safe = await self._cursors.broker_time() - timedelta(seconds=CURSOR_LAG_SECONDS)
-        async for rows in self._pages():
+        async for rows in self._pages(cursor_at(cursor)):
             pushes = []
             for row in rows:
                 failed_at = row.get("finishedAt") or row["enqueuedAt"]
@@ -65,15 +59,15 @@ class ExpirySweeper:
         # The cursor must pass a job while its key still deduplicates, or a much later sweep would report it again.
         if newest <= safe:
             self._idle_mark = mark
-        self._rest_until = monotonic() + _REST_FACTOR * (monotonic() - started_at)
 
     def _push_of(self, row: dict[str, Any], failed_at: str) -> Push:
         args = {"id": row["id"], "partition": row["partition"], "offset": row["offset"], "failed_at": failed_at}
         partition = f"{escape_account(None)}{SEPARATOR}{row['id']}"
         return Push(self._target, {"task": EXPIRY_TASK, "args": args}, partition=partition, key=row["id"])
 
-    async def _pages(self) -> AsyncIterator[list[dict[str, Any]]]:
-        route, query = path("resources/queues/{}/jobs", self._source), {"phase": "expired"}
+    async def _pages(self, expired_from: str) -> AsyncIterator[list[dict[str, Any]]]:
+        route = path("resources/queues/{}/jobs", self._source)
+        query = {"phase": "expired", "expiredFrom": expired_from, "limit": _PAGE_JOBS}
         while True:
             page = await self._client.arequest("GET", f"{route}?{urlencode(query)}")
             yield page["jobs"]
