@@ -156,6 +156,39 @@ test('maxCrashes counts lost leases, and not the runs that ended in RetryLater',
   assert.equal(await refs[1].result(), 'done');
 });
 
+/** Takes the only job so many times, as a worker that dies. */
+async function crash(app: App, queue: string, times: number): Promise<void> {
+  const pop = () => app.client.queue(queue).wait(false).pop();
+  for (let count = 0; count < times; count++) await until(async () => (await pop()).length === 1, 'the job is back');
+}
+
+test('crashes that a job has shared with others do not end it, and its next run is alone', async (t) => {
+  const { app, start, name } = open(t);
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  const [events, gate] = [[], Promise.withResolvers()];
+  const long = queue.task({ name: 'long', retries: 0 }, async () => {
+    events.push('long starts');
+    await gate.promise;
+    events.push('long ends');
+  });
+  const quick = app.queue(`${name}-other`).task({ name: 'quick' }, () => void events.push('quick'));
+  await (await start()).stop();
+  const ref = await long.enqueue();
+  await crash(app, name, 3);
+  await queue.configure({ leaseTime: 60 });
+  await start();
+  await until(() => events.length > 0, 'the job runs');
+  const keys = app.client.kv.of({ queue: name, partition: ref.address.partition });
+  const isAlone = async () => (await keys.getPrefix('lanemq-crashes', '0')).rows.length > 0;
+  assert.ok(await isAlone());
+  // The other job waits for a limited time, and a crash after its start proves nothing.
+  await (await quick.enqueue()).result();
+  assert.ok(!(await isAlone()));
+  gate.resolve();
+  await ref.result();
+  assert.deepEqual(events, ['long starts', 'quick', 'long ends']);
+});
+
 test('refused connections end a call early, unless the app has retryAttempts', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');

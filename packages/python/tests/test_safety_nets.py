@@ -122,6 +122,37 @@ def test_max_crashes_counts_lost_leases_and_not_the_runs_that_ended_in_retry_lat
     beside([Worker(app)], check)
 
 
+def test_crashes_that_a_job_has_shared_with_others_do_not_end_it(app, lanemq, monkeypatch):
+    queue = app.queue("jobs", lease=1, options={"retryDelay": 1, "retryPolicy": "backoff"})
+    marks = []
+
+    def note_mark(job_id):
+        namespace = {"name": "lanemq-crashes", "queue": "jobs", "partition": "_:long"}
+        get = {"op": "get", "ns": namespace, "key": job_id}
+        marks.append(app.client.request("POST", "/api/v1/kv", {"operations": [get]})["results"][0]["found"])
+
+    @queue.task
+    def quick(job_id: str) -> None:
+        note_mark(job_id)
+
+    @queue.task(retries=0)
+    def long(job: Job) -> None:
+        note_mark(job._id)
+        # The other job waits for a limited time, and a crash after its start proves nothing.
+        worker._trials._trial.until = 0
+        quick.enqueue(job._id).result(60)
+
+    lanemq.drain(app)
+    job = long.using(lane="long").enqueue()
+    for _ in range(3):
+        # A worker takes the job, and dies.
+        until(lambda: (app.client.request("GET", "/api/v1/pop/queue/jobs") or {}).get("messages"))
+    app.client.configure("jobs", leaseTime=60)
+    worker = Worker(app)
+    beside([worker], lambda: job.result(60))
+    assert marks == [True, False]
+
+
 def test_refused_connections_end_a_call_early_but_not_that_of_a_job(monkeypatch):
     clock = [0.0]
 

@@ -108,9 +108,9 @@ export interface RunOptions {
   /**
    * A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
    *
-   * Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds, and
-   * the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs, as can any limit while
-   * new jobs keep crashing the worker. The broker itself stops at 10, unless the queue has `maxDeliveries`.
+   * Such runs use no retry, but the crash of a child process does. A crash hits every job that the worker holds, so the
+   * last one counts only if the job was running alone. For that, the worker holds back other jobs for up to 20 seconds.
+   * A limit of 1 counts any crash. The broker itself stops at 10, unless the queue has `maxDeliveries`.
    */
   readonly maxCrashes?: number;
   /** The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s. */

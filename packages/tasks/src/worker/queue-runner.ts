@@ -16,6 +16,7 @@ import { throughOutage } from '../tasks/outage.ts';
 import type { Runnable } from '../tasks/task.ts';
 import { isLaneError } from '../values/classes.ts';
 import { startTimer } from '../values/time.ts';
+import type { CrashTrials } from './crash-trials.ts';
 import type { JobLines } from './job-lines.ts';
 import { LateJobs } from './late-jobs.ts';
 import type { LeaseThread } from './lease-thread.ts';
@@ -36,6 +37,7 @@ export interface RunnerContext {
   readonly control: LaneClient;
   readonly stopping: AbortSignal;
   readonly parents: Parents;
+  readonly trials: CrashTrials;
   readonly unknownTasks: UnknownTasks;
   /** Null: every task runs in the worker's own process. */
   readonly processes: ProcessPool | null;
@@ -128,7 +130,7 @@ export class QueueRunner {
       .each()
       .keepResults({ ttl: `${this.resultSeconds}s`, asText: true })
       .abortOnCancel()
-      .consume((message, lease) => this.#handle(message, lease), {
+      .consume((message, lease) => this.#handle(message, lease).finally(() => this.#context.trials.leave(message)), {
         signal: stopping,
         onTrouble,
         pool: this.slots.pool,
@@ -159,10 +161,11 @@ export class QueueRunner {
     if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
     const isRedelivery = message.deliveryAttempt > 1;
     const failures = isRedelivery ? await this.retryPolicy.failuresOf(task, message) : 0;
-    const crashes = message.deliveryAttempt > task.maxCrashes ? await this.retryPolicy.crashesOf(message) : 0;
+    const crashes = isRedelivery ? await this.retryPolicy.crashesOf(task, message) : 0;
+    const isAdmitted = await this.#context.trials.admit(message, crashes, task.maxCrashes);
     // The client's consumer handles a cancellation or a lost lease.
     if (isRedelivery && lease.signal.aborted) throw new Settled(notStarted.error);
-    if (crashes >= task.maxCrashes) {
+    if (!isAdmitted) {
       const error = `its worker crashed or froze in ${counted(crashes, 'run')}, the limit of the task's maxCrashes`;
       return await this.#deadLetter(name, message, lease, error);
     }

@@ -77,8 +77,9 @@ export class RetryPolicy {
     return (await this.#stateOrGuess(task, message)).retryCount;
   }
 
-  /** The earlier runs whose lease has expired. In doubt 0, since the broker has a limit of its own. */
-  async crashesOf(message: Job['message']): Promise<number> {
+  /** The earlier runs whose lease has expired. 0 while they cannot matter, and in doubt: the broker has a limit of its own. */
+  async crashesOf({ maxCrashes }: Runnable, message: Job['message']): Promise<number> {
+    if (message.deliveryAttempt < maxCrashes) return 0;
     return (await this.#stateOf(message).catch(() => null))?.lostLeases ?? 0;
   }
 

@@ -13,6 +13,7 @@ import type { Runnable } from '../tasks/task.ts';
 import { checkOptions, wholeNumber } from '../values/options.ts';
 import { type Duration, millis, within } from '../values/time.ts';
 import { ChildSweep } from './child-sweep.ts';
+import { CrashTrials } from './crash-trials.ts';
 import { Crons } from './crons.ts';
 import { Declarations } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
@@ -327,6 +328,7 @@ export class Worker {
       jobLines: this.observer === null ? this.#jobLines : null,
       onOutage: (error) => void this.#watchOutage(error),
       parents,
+      trials: new CrashTrials(this.#control, this.#stopping.signal),
       onFatal: this.#fail,
       onRun: (runner, result, error) => {
         if (result === 'dead') {

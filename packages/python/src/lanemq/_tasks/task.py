@@ -100,9 +100,9 @@ class RunOptions(TypedDict, total=False):
     max_crashes: int
     """A job is dead-lettered once its worker has died, or lost its lease, in so many of its runs. Default: 3.
 
-    Such runs use no retry, but the crash of a child process does. A crash counts for every job that the worker holds,
-    and the broker keeps suspects apart only after two. So a limit below 3 also ends healthy jobs, as can any limit
-    while new jobs keep crashing the worker. The broker itself stops at 10, unless the queue has `maxDeliveries`.
+    Such runs use no retry, but the crash of a child process does. A crash hits every job that the worker holds, so the
+    last one counts only if the job was running alone. For that, the worker holds back other jobs for up to 20 seconds.
+    A limit of 1 counts any crash. The broker itself stops at 10, unless the queue has `maxDeliveries`.
     """
     backoff: Duration
     """The delay before the first retry, which then doubles. Default: the queue's delays, or else 1 s."""
@@ -628,16 +628,6 @@ class TaskHandler(Handler):
         """Raises TypeError if the function does not take the arguments that the task declares."""
         signature = inspect.Signature(list(parameters_of(self.function).values()))
         signature.bind(*[None] * self._takes_job, **dict.fromkeys(self._argument_names))
-
-    async def check_crashes(self, message: Message) -> Ack | None:
-        """The ack of a job that must not run again."""
-        if message.attempt <= self.max_crashes:
-            return None
-        crashes = await self.retry_policy.crashes_of(self.task.queue.app.client._transport, message)
-        if crashes < self.max_crashes:
-            return None
-        runs = "1 run" if crashes == 1 else f"{crashes} runs"
-        return Ack("dlq", f"its worker crashed or froze in {runs}, the limit of the task's max_crashes")
 
     def timeout_of(self, message: Message) -> float | None:
         given = message.headers.get(TIMEOUT_HEADER)

@@ -31,6 +31,7 @@ from .._tasks.queue import FORGET_SECONDS_DEFAULT, Queue
 from .._tasks.task import Task, TaskHandler
 from .._values.job_options import run_options_fault
 from .child_sweep import ChildSweep
+from .crash_trials import CrashTrials
 from .crons import Crons
 from .declarations import check_kind, declare_crons, declare_options
 from .expired_jobs import EXPIRY_TASK
@@ -130,6 +131,7 @@ class Worker(Consumer):
         self._child_sweep = ChildSweep(app.client, self._parents)
         self._app_queues = list(app.queues)
         self._late_jobs = LateJobs()
+        self._trials = CrashTrials(app.client, lambda: self._is_stopping)
         self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
         self._health_address = (health_host, health_port)
         self._health_server: asyncio.Server | None = None
@@ -250,27 +252,40 @@ class Worker(Consumer):
         return self._unknown_jobs.decide(message, monotonic(), may_dead_letter=may_dead_letter)
 
     def _start_handler(self, lane: Lane, message: Message) -> None:
-        if PARENT_HEADER in message.headers or message.attempt > 1:
+        if PARENT_HEADER in message.headers or message.attempt > 1 or not self._trials.admit_at_once(message):
             self._io.spawn(self._start_after_reads(lane, message))
         else:
             super()._start_handler(lane, message)
 
     async def _start_after_reads(self, lane: Lane, message: Message) -> None:
         ack = await self._parents.check(message) if PARENT_HEADER in message.headers else None
-        if ack is None and message.attempt > 1:
+        if ack is None:
             assert isinstance(lane.handler, TaskHandler)
-            message._wire["failures"] = await lane.handler.retry_policy.failures_of(self._transport, message)
-            ack = await lane.handler.check_crashes(message)
+            ack = await self._admit(lane.handler, message)
         if ack is None and message._stop_reason is None:
+            lane.started_at = monotonic()
             super()._start_handler(lane, message)
         else:
             self._handler_ended(message, ack or Ack("retry", is_unhandled=True))
+
+    async def _admit(self, handler: TaskHandler, message: Message) -> Ack | None:
+        """The ack of a job that must not run again."""
+        crashes = 0
+        if message.attempt > 1:
+            message._wire["failures"] = await handler.retry_policy.failures_of(self._transport, message)
+            if message.attempt >= handler.max_crashes:
+                crashes = await handler.retry_policy.crashes_of(self._transport, message)
+        if await self._trials.admit(message, crashes, handler.max_crashes):
+            return None
+        runs = "1 run" if crashes == 1 else f"{crashes} runs"
+        return Ack("dlq", f"its worker crashed or froze in {runs}, the limit of the task's max_crashes")
 
     async def _before_acks(self, acks: Iterable[tuple[Message, Ack]]) -> None:
         await self._parents.before_acks(acks)
 
     def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
         assert isinstance(message, Job)
+        self._trials.leave(message)
         if ack.is_unhandled:
             self._late_jobs.note_return(message)
         outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.effect]
