@@ -68,12 +68,13 @@ it('a job that a worker returns without starting it still expires', async (t) =>
 });
 
 const expiring = { transactionId: 'a', headers: { [jobHeaders.expiresIn]: '2000' } };
-const later = { status: 'retry', delayMs: 60_000 };
+const delayed = { status: 'retry', delayMs: 60_000 };
+const later = { ...delayed, deferred: true };
 
 it('a job expires while it waits after RetryLater, which frees its lane', async (t) => {
   const machine = await RecordsMachine.with(t, 1);
   await machine.enqueue(expiring, { transactionId: 'b' });
-  await machine.run(later);
+  await machine.run({ ...later, error: 'interrupted: by a reason of the task' });
   await machine.pass(3);
   assert.equal((await machine.record('a')).phase, 'expired');
   assert.equal((await machine.take()).transactionId, 'b');
@@ -106,9 +107,9 @@ it('a deferred job still expires if a worker has returned it unstarted at its de
 });
 
 for (const [what, ack] of Object.entries({
-  'has failed': { ...later, status: 'failed' },
+  'has failed': { ...delayed, status: 'failed' },
   'was returned at once': { status: 'retry' },
-  'was interrupted': { ...later, error: 'interrupted: the worker exited' },
+  'has failed while its worker was stopping': { ...delayed, error: 'Error: the pool is closed' },
 })) {
   it(`a job that ${what} does not expire`, async (t) => {
     const machine = await RecordsMachine.with(t, 1);
@@ -116,6 +117,22 @@ for (const [what, ack] of Object.entries({
     await machine.run(ack);
     await machine.pass(61);
     assert.equal((await machine.take()).transactionId, 'a');
+  });
+}
+
+for (const [maxDeliveries, phase] of [
+  [0, 'expired'],
+  [5, 'succeeded'],
+] as const) {
+  it(`a deferred job that is returned as unhandled ends as ${phase} with maxDeliveries ${maxDeliveries}`, async (t) => {
+    const machine = await RecordsMachine.with(t, 1, maxDeliveries > 0 ? { maxDeliveries } : {});
+    await machine.enqueue(expiring);
+    await machine.run({ ...later, delayMs: 100 });
+    await machine.pass(1);
+    await machine.run({ ...delayed, unhandled: true });
+    await machine.pass(61);
+    if (phase === 'succeeded') await machine.run({ status: 'completed' });
+    assert.equal((await machine.record('a')).phase, phase);
   });
 }
 
