@@ -207,6 +207,45 @@ test('refused connections end a call early, unless the app has retryAttempts', a
   assert.ok((await waitedMs({ retryAttempts: 5 }, (task) => task.enqueue())) >= 15_000);
 });
 
+test('a call from outside a job ends early while a job of the same process waits for the broker', async (t) => {
+  const own = await BrokerProcess.start();
+  const { app, start, name } = open(t, { url: own.url });
+  t.after(() => own.dispose());
+  const other = app.queue(`${name}-other`).declare({ name: 'other' });
+  const [started, isDown] = [Promise.withResolvers(), Promise.withResolvers()];
+  let hasJobGivenUp = false;
+  const work = app.queue(name).task({ name: 'work' }, async (_, job) => {
+    started.resolve();
+    await isDown.promise;
+    const giveUp = () => (hasJobGivenUp = true);
+    await Promise.race([other.enqueue(undefined, { lane: 'a' }).catch(giveUp), once(job.signal, 'abort')]);
+  });
+  await start({ grace: 0 });
+  await work.enqueue();
+  await started.promise;
+  await own.kill();
+  isDown.resolve();
+  await setImmediate();
+  await assert.rejects(other.enqueue(undefined, { lane: 'a' }), { code: 'network' });
+  assert.equal(hasJobGivenUp, false);
+});
+
+test('a job can ack itself through a client that was taken from the app outside it', async (t) => {
+  const warnings = [];
+  const note = (line) => warnings.push(line);
+  const { app, start, name } = open(t, { logger: { info() {}, warn: note, error: note } });
+  const { client } = app;
+  const task = app.queue(name).task({ name: 'work' }, async (_, job) => {
+    await client.transaction().ack(job.message, 'completed', { result: 'own' }).commit();
+    return 'returned';
+  });
+  const ref = await task.enqueue();
+  const worker = await start();
+  assert.equal(await ref.result(), 'own');
+  await worker.stop();
+  assert.deepEqual(warnings, []);
+});
+
 test('the app gives the account of each job that names none, and currentJob the running job', async (t) => {
   const customer = new AsyncLocalStorage();
   const { app, start, name } = open(t, { account: () => customer.getStore() ?? currentJob()?.account });

@@ -97,6 +97,11 @@ export class JobCalls {
     return (await ackMessages(this.#context, [message], status, context, false)).results[0];
   }
 
+  /** @internal Lets the other client ack a message that this one's consumer holds. Call it before any consumer starts. */
+  shareLeasesOf(other: JobCalls): void {
+    Object.assign(this.#context, { leases: other.#context.leases });
+  }
+
   /** @internal While `applies` returns true, calls give up within five seconds of refused connections. */
   failFastWhile(applies: () => boolean): void {
     this.#context.transport.failsFast = applies;

@@ -126,7 +126,7 @@ export class StepRunner {
     this.#sink = sink;
     this.#app = app;
     this.#job = job;
-    this.#log = new JobLog(app.client, job);
+    this.#log = new JobLog(app.jobClient, job);
     this.#endings = new Endings(this.#log);
     this.#caught = new CaughtErrors(this.#log, this.#endings, job);
     this.#waits = new BlockedWaits(this.#log, this.#endings, {

@@ -3,6 +3,7 @@ import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } f
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { BatchOrder } from './batch-order.ts';
+import { currentJob } from './current-job.ts';
 import { isPending } from './call-order.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
@@ -73,11 +74,6 @@ export class App {
   readonly calls = new OpenCalls();
   /** @internal One for each running worker: true if the worker would overlook a new handler or option of this queue. */
   readonly serving = new Set<(queue: string, isHandler: boolean) => boolean>();
-  /**
-   * @internal One for each worker or child process: true while it runs a job. A job should outlast an outage, and a web
-   * request should not wait for its end. Their calls share requests, so the client is patient with all while any job runs.
-   */
-  readonly runsJobs = new Set<() => boolean>();
   /** @internal */
   readonly batchOrder = new BatchOrder();
   /** @internal */
@@ -101,12 +97,13 @@ export class App {
   readonly #registrations = new Registrations();
   readonly #warnings = new Set<string>();
   #client: LaneClient | null = null;
+  #jobClient: LaneClient | null = null;
 
   /**
    * Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`.
    *
-   * A call gives up within five seconds if no broker accepts its connections. With `retryAttempts`, or while this process
-   * runs a job, it is retried as by a `LaneClient`.
+   * A call gives up within five seconds if no broker accepts its connections. With `retryAttempts`, or in a
+   * job, it is retried as by a `LaneClient`.
    */
   constructor(options: string | AppOptions = {}) {
     const { account, ...ofClient }: AppOptions = typeof options === 'string' ? { url: options } : { ...options };
@@ -118,11 +115,28 @@ export class App {
   }
 
   get client(): LaneClient {
+    return currentJob() === null ? this.#outsideClient : this.jobClient;
+  }
+
+  get #outsideClient(): LaneClient {
     if (this.#client === null) {
       this.#client = this.createClient();
-      this.#client.jobs.failFastWhile(() => ![...this.runsJobs].some((isRunning) => isRunning()));
+      // The application may keep this client, and use it in a job.
+      this.#client.jobs.failFastWhile(() => currentJob() === null);
     }
     return this.#client;
+  }
+
+  /**
+   * @internal For a worker and its jobs. They should outlast an outage, and a web request should not wait for its end. The
+   * calls of one client share requests and their retries, so the two cannot have the same client.
+   */
+  get jobClient(): LaneClient {
+    if (this.#jobClient === null) {
+      this.#jobClient = this.createClient();
+      this.#jobClient.jobs.shareLeasesOf(this.#outsideClient.jobs);
+    }
+    return this.#jobClient;
   }
 
   /** Declares a queue, or adds to its declaration. A worker applies the options when it starts. */
@@ -245,11 +259,12 @@ export class App {
   async close(): Promise<void> {
     const earlier = this.calls.ended();
     if (earlier !== null) await earlier;
-    const client = this.#client;
+    const clients = [this.#client, this.#jobClient];
     this.#client = null;
+    this.#jobClient = null;
     this.resultWaits = new ResultWaits();
     for (const { registrations } of this.queues.values()) registrations.endBoot();
-    await client?.close();
+    await Promise.all(clients.map((client) => client?.close()));
   }
 
   /** @internal For a mistake in the application's code, which would recur with each call. */

@@ -19,7 +19,6 @@ export async function loadApp(module: string | URL): Promise<App> {
   const owners = values.map((value) => (value instanceof Task ? value.queue : value));
   const apps = new Set(owners.map((value) => (value instanceof Queue ? value.app : value)));
   const [app, other] = [...apps].filter((value) => value instanceof App);
-  if (childMark in globalThis) app?.runsJobs.add(() => true);
   if (app !== undefined && other === undefined) return app;
   throw new TypeError(`${module} must export one App, or its queues or tasks, but has ${other ? 'several' : 'none'}`);
 }

@@ -223,7 +223,7 @@ export class ProcessPool {
   /** Rejects with a ChildProcessError if the child crashes, or is killed because the job is interrupted. */
   async run(child: Child, job: RunningJob): Promise<Outcome> {
     const message = stringifyJson({ ...job.message, queue: job.message.queue }) as string;
-    const log = new JobLog(this.#app.client, job);
+    const log = new JobLog(this.#app.jobClient, job);
     let writer: Promise<OutputSink> | undefined;
     child.output = () => (writer ??= log.load().then(() => new OutputWriter(log)));
     const reply = child.ask(

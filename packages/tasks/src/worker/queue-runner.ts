@@ -109,7 +109,7 @@ export class QueueRunner {
     this.isFailureQueue = isFailureQueue;
     this.tasks = new Map(tasks.map((task) => [task.name, { task, metrics: new TaskMetrics(name, task.name) }]));
     this.#context = context;
-    this.#client = context.app.client;
+    this.#client = context.app.jobClient;
     this.slots = slots;
     const hasDeclaredLimit = context.app.queues.get(name)?.options.retryLimit !== undefined;
     this.retryPolicy = new RetryPolicy(context.control, tasks, hasDeclaredLimit);

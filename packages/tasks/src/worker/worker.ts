@@ -225,7 +225,6 @@ export class Worker {
     this.#stopping.signal.throwIfAborted();
     this.#processes = this.#createPool([...queues.keys()]);
     this.#holdDeclarations([...queues.keys()]);
-    this.#app.runsJobs.add(this.#runsJobs);
     await this.#serveHealth();
     this.#stopping.signal.throwIfAborted();
     if (this.observer === null) this.#leaseThread = new LeaseThread(this.#log);
@@ -241,7 +240,7 @@ export class Worker {
     });
     for (const [queue, slots] of queues) await this.#declare(queue, slots, context, declarations);
     // Once the app's client has reached the broker, it takes a proxy's error page for an outage.
-    await this.#whenAvailable(() => this.#probe(this.#app.client)).catch(() => {});
+    await this.#whenAvailable(() => this.#probe(this.#app.jobClient)).catch(() => {});
     this.#stopping.signal.throwIfAborted();
     await this.#startHeartbeat(context, declarations, crons);
     await threadStarted;
@@ -313,7 +312,7 @@ export class Worker {
   }
 
   #runnerContext(): RunnerContext {
-    const parents = new Parents(this.#app.client, (text) => this.#log('warn', text));
+    const parents = new Parents(this.#app.jobClient, (text) => this.#log('warn', text));
     this.#childSweep = new ChildSweep(this.#control, parents);
     return {
       app: this.#app,
@@ -476,8 +475,6 @@ export class Worker {
     return this.runners.flatMap(({ running }) => [...running]);
   }
 
-  readonly #runsJobs = (): boolean => this.runners.some(({ running, settling }) => running.size + settling > 0);
-
   readonly #fail = (error: unknown): void => {
     if (this.#error === null) this.#log('error', `the worker stops: ${(error as Error).message}`);
     this.#error ??= error as Error;
@@ -495,7 +492,6 @@ export class Worker {
     for (const { task } of this.#running()) this.#log('error', `a job of task ${task} ignores its signal, and goes on`);
     this.#state = 'stopped';
     this.#jobLines.flush();
-    this.#app.runsJobs.delete(this.#runsJobs);
     clearTimeout(this.#timer);
     this.#reaper?.close(this.#running().length > 0);
     await within(tickMs, Promise.resolve(this.#leaseThread?.stop()));
