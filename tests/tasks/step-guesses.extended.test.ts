@@ -221,26 +221,31 @@ test('hooks and retryOn get the original of a copy that leaves the task, with wh
   assert.equal(original.message, 'order 7: busy');
 });
 
-test('with frozen intrinsics, instanceof gives one answer in all runs, and the worker warns', async () => {
+test('with frozen intrinsics, no catch acts on an error whose class instanceof cannot find', async () => {
   const program = `
     import { App } from 'lanemq/tasks';
     import { startTestBroker } from 'lanemq/tasks/testing';
-    const app = new App({ logger: { warn: console.log, error: console.log, info() {} } });
+    const app = new App({ logger: null });
     const broker = await startTestBroker(app);
     class Declined extends RangeError {}
-    const task = app.queue('frozen').task({ name: 'job', retries: 1 }, async (_, job) => {
-      const error = await job.step('a', () => Promise.reject(new Declined('no'))).catch((each) => each);
-      console.log(error instanceof Declined, error instanceof RangeError, error.message);
-      await job.step('fallback', () => {});
-      if (job.attempt === 1) throw new Error('again');
+    const errors = { own: new Declined('no'), cause: new Error('no', { cause: new Declined() }), plain: new RangeError('no') };
+    const task = app.queue('frozen').task({ name: 'job', retries: 1 }, async ({ kind, then, failures }, job) => {
+      const step = job.step('a', () => (job.attempt <= failures ? Promise.reject(errors[kind]) : 'paid'));
+      if (then === 'throw') return await step;
+      const result = await step.catch((error) => (error instanceof RangeError ? 'caught' : 'missed'));
+      return then === 'step' ? await job.step('fallback', () => result) : result;
     });
-    await task.enqueue();
+    const cases = [['own', 'step', 2], ['own', 'return', 2], ['cause', 'step', 2], ['own', 'throw', 1], ['own', 'step', 1], ['plain', 'step', 2]];
+    const refs = await Promise.all(cases.map(([kind, then, failures]) => task.enqueue({ kind, then, failures })));
     await broker.drain();
+    const statuses = await Promise.all(refs.map((ref) => ref.status()));
+    console.log(JSON.stringify(statuses.map(({ result, error }) => result ?? error)));
     await broker.stop();`;
   const flags = ['--frozen-intrinsics', '--input-type=module', '-e', program];
-  const { stdout } = await promisify(execFile)(process.execPath, flags);
-  assert.deepEqual(stdout.match(/^(true|false).*/gm), ['false true no', 'false true no']);
-  assert.match(stdout, /with frozen intrinsics, instanceof finds only the built-in classes/);
+  const outcomes = JSON.parse((await promisify(execFile)(process.execPath, flags)).stdout);
+  for (const error of outcomes.slice(0, 3))
+    assert.match(error, /Error: no\nWith frozen intrinsics, .* Move the catch inside the step/);
+  assert.deepEqual(outcomes.slice(3), ['paid', 'paid', 'caught']);
 });
 
 test('a step that polls after a caught error does not fill the log', async () => {

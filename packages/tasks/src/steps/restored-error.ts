@@ -102,7 +102,7 @@ function assignClass(copy: object, types: readonly string[], stored: Copied, ori
       hide(gaps, key, (...args: unknown[]) => callMethod(copy, known, owner, key, args));
   }
   if (prototype === builtIn) return;
-  // Under `--frozen-intrinsics` this has no effect, so the copy is only of its built-in classes, in every run.
+  // Under `--frozen-intrinsics` this has no effect: see `hidesClass`.
   hide(Error, Symbol.hasInstance, hasInstance);
   hide(copy, classTestKey, (tested: object): boolean => {
     if (!Object.prototype.isPrototypeOf.call(known, tested) || !isStoredClass(tested, types, _bodies)) return false;
@@ -112,6 +112,13 @@ function assignClass(copy: object, types: readonly string[], stored: Copied, ori
     known = tested;
     return Reflect.setPrototypeOf(gaps ?? copy, tested);
   });
+}
+
+/** True if `instanceof` cannot find the class of a copy, or of an error in it, because `Error` is frozen. */
+export function hidesClass(value: unknown, depth = 5): boolean {
+  if (!Object.isFrozen(Error) || typeof value !== 'object' || value === null || depth === 0) return false;
+  const parts = Object.values(Object.getOwnPropertyDescriptors(value));
+  return Object.hasOwn(value, classTestKey) || parts.some((part) => hidesClass(part.value, depth - 1));
 }
 
 /** `owner` names the class whose method the original has. That of a base class could give another result. */

@@ -43,6 +43,7 @@ import { JobLog } from './job-log.ts';
 import type { JobRun } from './job-run.ts';
 import { withOriginals } from './original-errors.ts';
 import { chunkText, type OutputSink, OutputWriter } from './output-writer.ts';
+import { hidesClass } from './restored-error.ts';
 import { StepOutput } from './step-output.ts';
 import { decoded, storable } from './stored-values.ts';
 import { claimRejection } from './stray-errors.ts';
@@ -67,8 +68,8 @@ interface StepContext {
 export const current: AsyncLocalStorage<StepContext> = Reflect.get(globalThis, storageKey) ?? new AsyncLocalStorage();
 Reflect.set(globalThis, storageKey, current);
 
-const frozenWarning =
-  "with frozen intrinsics, instanceof finds only the built-in classes of a step's error: test its name, or move the catch inside the step";
+const frozenNote =
+  "With frozen intrinsics, instanceof cannot find the class of a step's error, so no catch can handle it. Move the catch inside the step.";
 const never = (): Promise<never> => new Promise(() => {});
 
 async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unknown>): Promise<unknown> {
@@ -106,7 +107,7 @@ export class StepRunner {
   readonly #caught: CaughtErrors;
   readonly #stepOutput = new StepOutput(() => this.#writer());
   /** The first misuse of a call, with the steps around it. */
-  #misuse: { readonly error: DeadLetter; readonly steps: readonly string[] } | null = null;
+  #misuse: { readonly error: unknown; readonly steps: readonly string[] } | null = null;
   /** What the run has failed with, and after how many calls. */
   #failure: { readonly error: unknown; readonly place: number } | null = null;
   /** The errors of calls that the handler may never have seen. */
@@ -282,7 +283,7 @@ export class StepRunner {
     this.#failure = null;
     const verdict = await this.#caught.allowRetry(error, place, this.#job.message.deliveryAttempt);
     if (verdict instanceof DeadLetter) this.#misuse ??= { error: verdict, steps: [] };
-    else this.errorNote = verdict;
+    else this.errorNote ??= verdict;
   }
 
   get isInStep(): boolean {
@@ -402,7 +403,12 @@ export class StepRunner {
     if (call.isInStep || this.#job.interruption !== null || this.#misuse !== null) return error;
     if (!isWait && !call.isStored && (this.#calls > 1 || this.#waits.size > 0)) this.#waits.allowCleanup();
     const copy = this.#caught.add(call, error);
-    if (copy !== error && Object.isFrozen(Error)) this.#app.warnOnce(frozenWarning);
+    if (hidesClass(copy)) {
+      // A catch could take the wrong branch, so the run fails as if there were none. An error that was kept stays kept.
+      if (!call.isStored) this.noteFailure(copy);
+      this.#misuse = { error: copy, steps: [] };
+      this.errorNote = frozenNote;
+    }
     return copy;
   }
 
