@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import bisect
 import contextlib
 import hashlib
@@ -630,12 +631,14 @@ class Backend(BaseTaskBackend):
         self._has_imported_tasks = True
 
     def _parse_id(self, result_id: str) -> tuple[tasks.Task[Any, Any], JobAddress, str]:
-        digest, rest = str(result_id)[:8], str(result_id)[8:]
+        forms = [str(result_id), _unpacked_id(str(result_id))]
         for queue in self.queues or {*self.app.queues, *self.options.get("queue_options", {})}:
             for task in list(_declared.values()):
                 for name in (_name_of(task), *getattr(task, "former_names", ())):
-                    if _digest(queue, name) == digest and (address := _address_in(queue, rest)):
-                        return task.using(queue_name=queue, backend=self.alias), address, name
+                    digest = _digest(queue, name)
+                    for form in forms:
+                        if form.startswith(digest) and (address := _address_in(queue, form.removeprefix(digest))):
+                            return task.using(queue_name=queue, backend=self.alias), address, name
         raise TaskResultDoesNotExist(result_id)
 
 
@@ -861,7 +864,21 @@ def _result_id(name: str, address: JobAddress) -> str:
     partition = "" if address.partition == _own_partition(address.key) else address.partition
     if level := re.fullmatch(f"{_PRIORITY_ACCOUNT}([+-][0-9]+){SEPARATOR}{address.key}", partition):
         partition = str(int(level[1]))
-    return f"{digest}{address.key}{address.outbox_until:08x}{partition}"
+    digits = f"{digest}{address.key}{address.outbox_until:08x}"
+    if len(digits + partition) < 64:
+        return digits + partition
+    # This leaves 36 characters for the account, as a UUID needs.
+    account, _, lane = partition.partition(SEPARATOR)
+    packed = base64.urlsafe_b64encode(bytes.fromhex(digits)).decode().rstrip("=")
+    return packed + (account if lane == address.key else partition)
+
+
+def _unpacked_id(result_id: str) -> str:
+    """The long form of an ID that `_result_id` has packed."""
+    if not (found := re.fullmatch(r"([A-Za-z0-9_-]{27})(.+)", result_id, re.DOTALL)):
+        return ""
+    digits, place = base64.urlsafe_b64decode(found[1] + "=").hex(), found[2]
+    return digits + (place if SEPARATOR in place else f"{place}{SEPARATOR}{digits[8:32]}")
 
 
 def _address_in(queue: str, text: str) -> JobAddress | None:

@@ -23,7 +23,7 @@ from django.utils import timezone
 from django.utils.safestring import SafeString
 
 from lanemq import Debounce, Every, JobFailed, LaneError, Unique, Worker
-from lanemq.django import worker_app
+from lanemq.django import _digest, worker_app
 
 from . import tasks
 from .models import Book
@@ -336,3 +336,17 @@ def test_an_enqueue_hook_gets_the_arguments_by_name(lanemq, monkeypatch):
 def test_the_failure_of_a_unique_job_has_the_id_of_its_result(lanemq, backend):
     result = finished(lanemq, tasks.locate.using(backend=backend).enqueue("Emma"))
     assert Book.objects.get().title == result.id
+
+
+@pytest.mark.parametrize("backend", ["direct", "default"])
+@pytest.mark.parametrize("account", [7, "a:b", "0b9e6f0c-6d0e-4c39-9d5c-3f1f6f6a2b11", "x" * 50])
+def test_the_id_of_a_result_has_room_for_an_account(lanemq, backend, account):
+    task = tasks.note.using(backend=backend, account=account)
+    result = task.enqueue()
+    assert len(result.id) < 64 or len(str(account)) > 36
+    assert task.job(result.id).account == str(account)
+    assert task.get_result(result.id).id == result.id
+    # As release 0.10 writes it.
+    address = task.job(result.id)._address
+    earlier = f"{_digest('default', task.module_path)}{address.key}{address.outbox_until:08x}{address.partition}"
+    assert task.get_result(earlier).id == result.id
