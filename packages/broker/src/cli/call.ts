@@ -224,3 +224,12 @@ export async function isWanted({ given, printer, target, terminal }: Call, loss:
 export function countText(total: number, isExact: boolean, noun: string): string {
   return `${isExact ? '' : 'at least '}${count(total, noun)}`;
 }
+
+/** True if the output is for people, and the queue has tasks. The token need not be allowed to read the queue. */
+export async function showsJobs(
+  { client, printer }: Pick<Call, 'client' | 'printer'>,
+  queue: string,
+): Promise<boolean> {
+  if (!printer.isForPeople) return false;
+  return (await client.admin.getQueue(queue, { partitionsLimit: 1 }).catch(() => null))?.isTaskQueue === true;
+}

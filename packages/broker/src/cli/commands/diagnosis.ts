@@ -3,7 +3,16 @@
 import type { ConsumerRow, LaneSort, LaneStanding, RankedLane } from '@lanemq/client';
 import { JobAdmin, type LaneError, lacksHandler, type ShownJob } from '@lanemq/client/operator';
 import { decodeJobId, defaultGroupName, taskOf } from '@lanemq/protocol';
-import { type Call, callCommand, countText, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
+import {
+  type Call,
+  callCommand,
+  countText,
+  groupFlag,
+  laneOperand,
+  limitFlag,
+  queueOperand,
+  showsJobs,
+} from '../call.ts';
 import { age, count, groupText } from '../printer.ts';
 import { escapeWord } from '../shell-words.ts';
 import { exitCode } from '../terminal.ts';
@@ -47,8 +56,11 @@ export const why = callCommand({
       enqueuedAs,
     } = await client.admin.why(given.required('queue'), given.required('lane'), given.text('--group'));
     const groups = await Promise.all(standings.map((each) => withUnknownTask(client, queue, partition, each)));
-    if (groups.length + unmatched.length === 0) printer.say(`no group reads ${queue}`);
-    if (printer.isForPeople) for (const standing of groups) sayStanding(standing, (text) => printer.say(text));
+    const isOfJobs = await showsJobs({ client, printer }, queue);
+    if (groups.length + unmatched.length === 0)
+      printer.say(isOfJobs ? `no worker has served ${queue} yet` : `no group reads ${queue}`);
+    if (printer.isForPeople)
+      for (const standing of groups) sayStanding(standing, (text) => printer.say(text), isOfJobs);
     else
       printer.rows(
         [...groups, ...unmatched.map((row) => ({ ...row, unmatched: true }))].map((row) => ({
@@ -73,8 +85,9 @@ export const why = callCommand({
 export function sayStanding(
   { group, verdict, text, reasons, deadLetters, where, catchingUp }: LaneStanding,
   say: Say,
+  isOfJobs = false,
 ): void {
-  say(`${groupText(group)}: ${verdict.replace('_', ' ')}. ${text}`);
+  say(`${isOfJobs && group === defaultGroupName ? '' : `${groupText(group)}: `}${verdict.replace('_', ' ')}. ${text}`);
   for (const reason of reasons.slice(1)) say(`  also: ${reason.text}`);
   if (where !== undefined) say(`  offsets and lag count only matches of ${where}${catchingUp ? backfilling : ''}`);
   if (deadLetters > 0) say(`  ${count(deadLetters, 'dead letter')} of this lane`);
@@ -128,7 +141,10 @@ export const lanes = callCommand({
     });
     const state = prefix === undefined ? ` ${ranking.sort}` : `, their names beginning with ${prefix}`;
     printer.say(`${countText(ranking.total, ranking.totalIsExact, 'lane')}${state}`);
-    printer.rows(ranking.lanes, laneColumns);
+    const hasGroups = ranking.lanes.some(({ standing }) => standing && standing.group !== defaultGroupName);
+    const isOfJobs = !hasGroups && (await showsJobs({ client, printer }, given.required('queue')));
+    const { LANE, STATE, OLDEST, LAG: JOBS, WHY } = laneColumns;
+    printer.rows(ranking.lanes, isOfJobs ? { LANE, STATE, OLDEST, JOBS, WHY } : laneColumns);
   },
 });
 

@@ -1,7 +1,7 @@
 /** Messages: pop, ack; look at them without taking them. */
 
 import type { Ackable, Message } from '@lanemq/client';
-import { limits, type MessageRow, type PeekRecord } from '@lanemq/protocol';
+import { defaultGroupName, limits, type MessageRow, type PeekRecord, type PeekState } from '@lanemq/protocol';
 import {
   type Call,
   callCommand,
@@ -9,6 +9,7 @@ import {
   laneOperand,
   limitFlag,
   queueOperand,
+  showsJobs,
   startFlag,
   startOf,
 } from '../call.ts';
@@ -137,6 +138,17 @@ async function search({ client, given, printer }: Call): Promise<undefined> {
   });
 }
 
+/** A state is coarser than a job's phase, which `lanemq jobs` shows. */
+const jobStates: Readonly<Record<PeekState, string>> = {
+  consumed: 'ended',
+  dead: 'failed',
+  leased: 'with a worker',
+  held: 'waiting',
+  delayed: 'delayed',
+  cancelled: 'cancelled',
+  ready: 'queued',
+};
+
 export const peek = callCommand({
   name: 'peek',
   topic: 'messages',
@@ -161,13 +173,17 @@ export const peek = callCommand({
         limit: given.number('--limit', 1, 1000) ?? 20,
       },
     );
+    const isOfJobs = await showsJobs(call, given.required('queue'));
+    const items = isOfJobs ? 'jobs' : 'messages';
     printer.say(
-      records.length === 0 ? `${partition} has no messages there` : `${partition} has messages up to ${nextOffset - 1}`,
+      records.length === 0 ? `${partition} has no ${items} there` : `${partition} has ${items} up to ${nextOffset - 1}`,
     );
-    printer.rows(records, {
-      OFFSET: ({ offset }: PeekRecord) => offset,
-      PUSHED: ({ createdAt }) => createdAt,
-      STATE: ({ states }) => states.map(({ group, state }) => `${groupText(group)}: ${state}`).join(', ') || '-',
+    const stateText = ({ group, state }: PeekRecord['states'][number]): string =>
+      isOfJobs && group === defaultGroupName ? jobStates[state] : `${groupText(group)}: ${state}`;
+    printer.rows<PeekRecord>(records, {
+      OFFSET: ({ offset }) => offset,
+      [isOfJobs ? 'ENQUEUED' : 'PUSHED']: ({ createdAt }: PeekRecord) => createdAt,
+      STATE: ({ states }) => states.map(stateText).join(', ') || '-',
       ...taskColumn(records),
       PAYLOAD: ({ data }) => data,
     });

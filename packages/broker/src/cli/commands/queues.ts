@@ -12,6 +12,7 @@ import {
   laneOperand,
   limitFlag,
   queueOperand,
+  showsJobs,
 } from '../call.ts';
 import { count, groupText, lengthText } from '../printer.ts';
 import { readingOptionNames, routeLines, sourcesIn } from '../queue-route.ts';
@@ -169,11 +170,7 @@ export const configure = callCommand({
       : await client
           .queue(queue)
           .configure({ ...(Object.fromEntries(changes) as QueueOptionChanges), ...sourcesIn(changes) });
-    // A token that may configure a queue need not be allowed to read it.
-    const found = printer.isForPeople
-      ? await client.admin.getQueue(queue, { partitionsLimit: 1 }).catch(() => null)
-      : null;
-    const rows = effectiveOptions(options, setOptions, found?.isTaskQueue);
+    const rows = effectiveOptions(options, setOptions, await showsJobs({ client, printer }, queue));
     const effective = Object.fromEntries(rows.map(({ option, value }) => [option, value]));
     for (const line of route === undefined ? [] : routeLines(route)) printer.say(line);
     if (!printer.isForPeople) printer.result({ queue, options, setOptions, effective, route }, '');

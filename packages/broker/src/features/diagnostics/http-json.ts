@@ -75,10 +75,11 @@ function standingJson(place: Place, standing: StandingView, times: Times): Json.
   };
 }
 
-function standingText({ group, head, behind }: StandingView, reasons: readonly Json.WaitReason[]): string {
-  if (head < 0) return sentence(`${groupText(group)} has acked every message`);
-  const waiting = behind === 0 ? '' : ` ${counted(behind, 'message')} ${behind === 1 ? 'is' : 'are'} behind it.`;
-  return `${reasons[0]?.text ?? sentence(`message ${head} is not acked`)}${waiting}`;
+function standingText({ group, runsJobs, head, behind }: StandingView, reasons: readonly Json.WaitReason[]): string {
+  if (head < 0) return sentence(runsJobs ? 'every job has ended' : `${groupText(group)} has acked every message`);
+  const [item, state] = runsJobs ? ['job', 'has not ended'] : ['message', 'is not acked'];
+  const waiting = behind === 0 ? '' : ` ${counted(behind, item)} ${behind === 1 ? 'is' : 'are'} behind it.`;
+  return `${reasons[0]?.text ?? sentence(`${item} ${head} ${state}`)}${waiting}`;
 }
 
 function inflowText({ queue }: Place, { inflow, verdict, head }: StandingView): string {
@@ -88,8 +89,12 @@ function inflowText({ queue }: Place, { inflow, verdict, head }: StandingView): 
   return head < 0 && verdict === 'stuck' ? ' The backfill is stalled: see the log.' : ' The backfill has not finished.';
 }
 
-function reasonText(place: Place, { group, head }: StandingView, reason: ReasonView, times: Times): string {
-  const who = groupText(group);
+function reasonText(place: Place, { group, runsJobs, head }: StandingView, reason: ReasonView, times: Times): string {
+  const who = runsJobs ? `queue ${place.queue}` : groupText(group);
+  const item = runsJobs ? 'job' : 'message';
+  const worker = runsJobs ? 'a worker' : `a worker of ${who}`;
+  const leases = (count: number | null, of = ''): string =>
+    runsJobs ? `${counted(count ?? 0, 'running job')}${of}` : `${counted(count ?? 0, 'lane')}${of} under lease`;
   const { sinceUs, untilUs } = reason;
   const since = sinceUs > 0 ? ` since ${clockText(sinceUs, times)}` : '';
   const until = untilUs > 0 ? clockText(untilUs, times) : '';
@@ -100,7 +105,7 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
     case 'partition_paused': {
       const what = {
         queue_paused: `queue ${place.queue}`,
-        group_paused: `${who} on queue ${place.queue}`,
+        group_paused: runsJobs ? who : `${who} on queue ${place.queue}`,
         account_paused: `the account of lane ${place.partition}`,
         partition_paused: `lane ${place.partition}`,
       }[reason.kind];
@@ -110,9 +115,10 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
     }
     case 'leased': {
       const { from, to, attempt } = reason;
-      const range = from === to ? `message ${from}` : `messages ${from} to ${to}`;
-      const messages = to < from ? 'a lease without messages' : range;
+      const range = from === to ? `${item} ${from}` : `${item}s ${from} to ${to}`;
+      const messages = to < from ? `a lease without ${item}s` : range;
       const again = attempt !== null && attempt > 1 ? `, attempt ${attempt}` : '';
+      if (runsJobs) return sentence(`${workerText(reason)} has ${messages}${since}${again}`);
       return sentence(`${who} waits for ${workerText(reason)}, which has ${messages}${since}, until ${until}${again}`);
     }
     case 'retrying': {
@@ -122,11 +128,11 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       const next = until === '' ? '' : `; next retry at ${until}`;
       const end =
         failuresMax === null ? '' : `; it will be dead-lettered if it reaches ${counted(failuresMax, 'failure')}`;
-      return sentence(`message ${offset} failed ${often} for ${who}${since}${last}${next}${end}`);
+      return sentence(`${item} ${offset} failed ${often}${runsJobs ? '' : ` for ${who}`}${since}${last}${next}${end}`);
     }
     case 'damaged': {
       const { from, to } = reason;
-      const [messages, them] = from === to ? [`message ${from} is`, 'it'] : [`messages ${from} to ${to} are`, 'them'];
+      const [messages, them] = from === to ? [`${item} ${from} is`, 'it'] : [`${item}s ${from} to ${to} are`, 'them'];
       return sentence(
         `${messages} damaged on disk, and ${who} does not skip unreadable data: seek it to offset ${to + 1} to ` +
           `continue without ${them}, run \`lanemq repair\`, or restore a backup`,
@@ -134,36 +140,34 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
     }
     case 'bucket_unreadable':
       return sentence(
-        `message ${reason.offset} is in tiered storage, whose bucket is unreadable${since}: the lane resumes by ` +
+        `${item} ${reason.offset} is in tiered storage, whose bucket is unreadable${since}: the lane resumes by ` +
           'itself, and `lanemq status` shows an operator the cause',
       );
     case 'deferred': {
       const why = reason.lastError === null ? '' : `, after ${JSON.stringify(reason.lastError)}`;
-      return sentence(`a worker of ${who} deferred message ${reason.offset} until ${until}${why}`);
+      return sentence(`${worker} deferred ${item} ${reason.offset} until ${until}${why}`);
     }
     case 'suspended': {
       const { offset, events, untilEvents } = reason;
       const sooner =
         untilEvents === null ? '' : `, or until its log has ${counted(untilEvents, 'event')} (it has ${events})`;
-      return sentence(`a worker of ${who} suspended message ${offset} until ${until}${sooner}`);
+      return sentence(`${worker} suspended ${item} ${offset} until ${until}${sooner}`);
     }
     case 'throttled':
       return sentence(`lane ${place.partition} is at its rate limit of ${reason.limit} per second until ${until}`);
     case 'due':
-      return sentence(`message ${reason.offset} is due at ${until}`);
+      return sentence(`${item} ${reason.offset} is due at ${until}`);
     case 'delayed':
       return sentence(
-        `the option ${reason.option} of queue ${place.queue} holds message ${reason.offset} until ${until}`,
+        `the option ${reason.option} of queue ${place.queue} holds ${item} ${reason.offset} until ${until}`,
       );
     case 'leased_partitions':
-      return sentence(
-        `${who} has ${counted(reason.used ?? 0, 'lane')} under lease, and maxLeasedPartitions is ${reason.limit}`,
-      );
+      return sentence(`${who} has ${leases(reason.used)}, and maxLeasedPartitions is ${reason.limit}`);
     case 'rate':
-      return sentence(`${who} has reached its rate limit (maxPerSecond) of ${counted(reason.limit, 'message')}`);
+      return sentence(`${who} has reached its rate limit (maxPerSecond) of ${counted(reason.limit, item)}`);
     case 'account_leased_partitions':
       return sentence(
-        `${who} has ${counted(reason.used ?? 0, 'lane')} of this account under lease, and the account's limit is ${reason.limit}`,
+        `${who} has ${leases(reason.used, ' of this account')}, and the account's limit is ${reason.limit}`,
       );
     case 'account_rate':
       return sentence(
@@ -171,27 +175,27 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       );
     case 'no_worker':
       return sentence(
-        `message ${head} is ready, but no worker of ${who} has polled${since || ' since the broker was started'}`,
+        `${item} ${head} is ready, but no worker of ${who} has polled${since || ' since the broker was started'}`,
       );
     case 'in_line': {
       const { lanesBefore, outrankedBy } = reason;
       if (reason.suspect) {
-        return sentence(`message ${head} may crash its worker, so it waits for one that has no other such message`);
+        return sentence(`${item} ${head} may crash its worker, so it waits for one that has no other such ${item}`);
       }
       if (outrankedBy !== undefined) {
-        return sentence(`message ${head} is ready, but queue ${outrankedBy} has a higher priority and is served first`);
+        return sentence(`${item} ${head} is ready, but queue ${outrankedBy} has a higher priority and is served first`);
       }
       if (reason.otherAccounts === 'higher_priority') {
-        return sentence(`message ${head} is ready, but accounts of a higher priority are served first`);
+        return sentence(`${item} ${head} is ready, but accounts of a higher priority are served first`);
       }
       if (reason.behindPriority !== undefined) {
         return sentence(
-          `message ${head} is ready, but jobs of a higher priority (up to ${reason.behindPriority}) are served first`,
+          `${item} ${head} is ready, but jobs of a higher priority (up to ${reason.behindPriority}) are served first`,
         );
       }
       const where = reason.otherAccounts === undefined ? '' : ' in its account, which takes turns with others';
       const when = lanesBefore === 0 ? 'comes next' : `comes after at most ${counted(lanesBefore, 'other lane')}`;
-      return sentence(`message ${head} is ready and ${when}${where}`);
+      return sentence(`${item} ${head} is ready and ${when}${where}`);
     }
   }
 }

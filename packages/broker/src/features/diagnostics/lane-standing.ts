@@ -1,7 +1,7 @@
 /** Why a group has not acked the next message of a partition: the holds that apply (core/readiness/holds.ts), and a verdict. */
 
 import { limits, type Verdict } from '@lanemq/protocol';
-import { type Head, type HoldKind, holds, nextRecord, type Subscription } from '../../core/mod.ts';
+import { defaultGroup, type Head, type HoldKind, holds, nextRecord, type Subscription } from '../../core/mod.ts';
 import { filterView, inflowOf } from '../../runtime/links/route-views.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { headOf, holdsOn, isHealthyJob, standingOf } from '../../runtime/reads/group-standing.ts';
@@ -60,6 +60,7 @@ export function viewStanding(
     : standing.pending + standing.processing;
   return {
     group,
+    ...(queue.isTaskQueue && group === defaultGroup && { runsJobs: true }),
     ...(inflow && { inflow }),
     ...(queue.group !== null && { filter: { ...filterView(queue), partitionId: String(pid) } }),
     verdict: hasWork ? verdictOf(lane, reasons) : idle,

@@ -13,6 +13,8 @@ export interface StandingView {
   readonly filter?: FilteredGroup & { readonly partitionId: string };
   readonly inflow?: NonNullable<Why['groups'][number]['inflow']>;
   readonly group: string;
+  /** The default group of a task queue. */
+  readonly runsJobs?: true;
   readonly verdict: Verdict;
   /** The reason to clear first is the first. */
   readonly reasons: readonly ReasonView[];
