@@ -175,7 +175,7 @@ test('crashes that a job has shared with others do not end it, and its next run 
   await (await start()).stop();
   const ref = await long.enqueue();
   await crash(app, name, 3);
-  await queue.configure({ leaseTime: 60 });
+  await app.client.queue(name).configure({ leaseTime: 60 });
   await start();
   await until(() => events.length > 0, 'the job runs');
   const keys = app.client.kv.of({ queue: name, partition: ref.address.partition });
@@ -274,6 +274,14 @@ test('the app gives the account of each job that names none, and currentJob the 
   assert.deepEqual([child.account, await child.result(), currentJob()], ['acme', child.id, null]);
 });
 
+test('a job expires after RetryLater, whatever its reason says', async (t) => {
+  const { app, start, name } = open(t);
+  const task = app.queue(name).task({ name: 'work' }, () => Promise.reject(new RetryLater('1h', 'interrupted: busy')));
+  await start();
+  const ref = await task.enqueue(undefined, { expires: '1s' });
+  await until(async () => (await ref.status()).phase === 'expired', 'the job has expired');
+});
+
 test('a task takes over the jobs, failures, schedules and cron job of its former names', async (t) => {
   const [old, { app, start, name }] = [open(t), open(t)];
   const before = old.app.queue(name).declare({ name: 'old' });
@@ -364,7 +372,20 @@ test('the logs, errors and commands of tasks use the words of tasks', async (t) 
   const worker = await start();
   await assert.rejects(ref.result());
   await worker.stop();
-  await task.enqueue();
+  const { partition } = (await task.enqueue(undefined, { lane: 'a' })).address;
+  await task.enqueue(undefined, { lane: 'a' });
+  const reads = [
+    ['why', name, partition],
+    ['why', name, ref.address.partition],
+    ['lanes', name, '--waiting'],
+    ['peek', name, partition],
+  ];
+  const texts = (await Promise.all(reads.map((args) => lanemq(broker.url, ...args)))).map(({ text }) => text);
+  assert.match(texts[0], /Job 0 is ready.* 1 job is behind it/);
+  assert.match(texts[1], /^caught up\. Every job has ended/);
+  assert.match(texts[2], /LANE +STATE +OLDEST +JOBS +WHY/);
+  assert.match(texts[3], /has jobs up to 1\n.*ENQUEUED.*\n.* queued /);
+  assert.doesNotMatch(texts.join(), /message|group|partition|\back/i);
   const commands = [
     ['jobs', 'show', ref.id],
     ['delete', name, '--dry-run'],
@@ -374,7 +395,7 @@ test('the logs, errors and commands of tasks use the words of tasks', async (t) 
   const [show, deletion, help, options] = await Promise.all(commands.map((args) => lanemq(broker.url, ...args)));
   assert.match(show.text, /attempt 1 failed: its worker crashed or froze/);
   assert.match(lines.join('\n'), / in lane _:\S+ of queue /);
-  assert.match(deletion.text, /default group has not read 1/);
+  assert.match(deletion.text, /default group has not read 2/);
   assert.doesNotMatch([...lines, show.text, deletion.text].join('\n'), /__QUEUE_MODE__|partition|\back\b/);
   assert.doesNotMatch(help.text, /__QUEUE_MODE__/);
   assert.match(options.text, /^retryLimit +20$/m);

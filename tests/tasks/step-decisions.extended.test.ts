@@ -216,7 +216,7 @@ test('ten times the waits read at most fifteen times the bytes', async (t) => {
       }
       return turns.length;
     });
-    const reads = t.mock.method(app.client.jobs, 'readLog');
+    const reads = t.mock.method(app.jobClient.jobs, 'readLog');
     assert.deepEqual(await results(refs, { timeout: '5m' }), [waits]);
     assert.ok(reads.mock.callCount() >= waits);
     return JSON.stringify(await Promise.all(reads.mock.calls.map(({ result }) => result))).length;

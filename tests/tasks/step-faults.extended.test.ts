@@ -209,7 +209,7 @@ test('a parent that fails halfway through enqueueing adds only the missing child
     const children = range(1100).map((n) => child.prepare({ n }));
     return (await job.gather('all', children)).every((result, n) => result === n);
   });
-  const pushes = t.mock.method(app.client.jobs, 'pushAwaited');
+  const pushes = t.mock.method(app.jobClient.jobs, 'pushAwaited');
   pushes.mock.mockImplementationOnce(() => Promise.reject(new Error('the worker has died')), 1);
   const ref = await parent.enqueue();
   const startMs = performance.now();

@@ -122,6 +122,18 @@ def test_max_crashes_counts_lost_leases_and_not_the_runs_that_ended_in_retry_lat
     beside([Worker(app)], check)
 
 
+def test_a_job_expires_after_retry_later_whatever_its_reason_says(app):
+    @app.queue("jobs").task(expires=1)
+    def work() -> None:
+        raise RetryLater("1h", "interrupted: busy")
+
+    def check():
+        job = work.enqueue()
+        until(lambda: job.status().phase == "expired")
+
+    beside([Worker(app)], check)
+
+
 def test_crashes_that_a_job_has_shared_with_others_do_not_end_it(app, lanemq, monkeypatch):
     queue = app.queue("jobs", lease=1, options={"retryDelay": 1, "retryPolicy": "backoff"})
     marks = []

@@ -646,7 +646,8 @@ function refuseMisplaced(item: OpenItem, at: number): void {
     const name = item.delayMs >= 0 ? 'delayMs' : item.isUnhandled ? 'unhandled' : 'retryLimit';
     throw new JsonError('field', at, `"${name}" needs the status failed or retry: a completed message does not return`);
   }
-  if (item.isDeferred && item.status !== ackStatus.retry) throw new JsonError('field', at, '"deferred" needs the status retry');
+  if (item.isDeferred && item.status !== ackStatus.retry)
+    throw new JsonError('field', at, '"deferred" needs the status retry');
   if (item.suspendAt < 0 && (item.untilEvents >= 0 || item.waitsFor !== null))
     throw new JsonError('field', at, `"${item.waitsFor === null ? 'untilEvents' : 'waitsFor'}" needs "suspend"`);
 }

@@ -43,7 +43,7 @@ export const queryParameters: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/ephemeral/pop': ['queue', 'partition', 'group', 'batch', 'wait', 'timeout', 'autoAck', 'commitOnDelivery'],
   'GET /api/v1/ephemeral/queues/*/depth': ['group'],
   'GET /api/v1/resources/queues/*/jobs/counts': ['account'],
-  'GET /api/v1/resources/queues/*/jobs': ['account', 'task', 'where', 'phase', 'limit', 'after', 'from', 'to'],
+  'GET /api/v1/resources/queues/*/jobs': ['account', 'task', 'where', 'phase', 'expiredFrom', 'limit', 'after', 'from', 'to'],
   'POST /api/v1/resources/queues/*/partitions/*/messages/*/retry': ['phase'],
   'GET /api/v1/resources/locks': ['prefix', 'after', 'limit'],
   'GET /api/v1/pop/queue/*': ['consumerGroup', 'namespace', 'task', 'batch', 'partitions', 'perPartition', 'wait', 'timeout', 'leaseSeconds', 'subscriptionMode', 'subscriptionFrom', 'where', 'autoAck', 'commitOnDelivery', 'conflation', 'retryPolicy', 'autopilot', 'consumer', 'tellLease', 'each', 'frames', 'continues'],

@@ -3,8 +3,8 @@ import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } f
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { BatchOrder } from './batch-order.ts';
-import { currentJob } from './current-job.ts';
 import { isPending } from './call-order.ts';
+import { currentJob } from './current-job.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import type { JobKey } from './job-options.ts';

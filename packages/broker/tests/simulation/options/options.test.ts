@@ -125,7 +125,7 @@ for (const [maxDeliveries, phase] of [
   [5, 'succeeded'],
 ] as const) {
   it(`a deferred job that is returned as unhandled ends as ${phase} with maxDeliveries ${maxDeliveries}`, async (t) => {
-    const machine = await RecordsMachine.with(t, 1, maxDeliveries > 0 ? { maxDeliveries } : {});
+    const machine = await RecordsMachine.with(t, 1, { forgetAfterSeconds: 3600, maxDeliveries });
     await machine.enqueue(expiring);
     await machine.run({ ...later, delayMs: 100 });
     await machine.pass(1);
@@ -133,6 +133,27 @@ for (const [maxDeliveries, phase] of [
     await machine.pass(61);
     if (phase === 'succeeded') await machine.run({ status: 'completed' });
     assert.equal((await machine.record('a')).phase, phase);
+  });
+}
+
+for (const shards of [1, 3]) {
+  it(`a list has only the jobs that have expired since a time, however early their deadline (${shards})`, async (t) => {
+    const machine = await RecordsMachine.with(t, shards, { forgetAfterSeconds: 3600 });
+    await machine.enqueue(expiring);
+    const running = await machine.take();
+    await machine.enqueue({ ...expiring, transactionId: 'early', partition: 'other' });
+    await machine.pass(30);
+    await machine.settle(running, later);
+    await machine.pass(6);
+    const ends = (await machine.jobs({ phase: 'expired' })).map(({ finishedAt }) => Date.parse(finishedAt as string));
+    const since = async (ms: number) =>
+      (await machine.jobs({ phase: 'expired', expiredFrom: new Date(ms).toISOString() })).map(
+        (job) => job.transactionId,
+      );
+    assert.deepEqual(await since(ends[0]), ['early', 'a']);
+    assert.deepEqual(await since(ends[1]), ['a']);
+    assert.deepEqual(await since(ends[1] + 1), []);
+    await assert.rejects(machine.jobs({ expiredFrom: new Date(0).toISOString() }), /needs phase=expired/);
   });
 }
 
