@@ -1,4 +1,5 @@
 import contextlib
+import gc
 import os
 import shlex
 
@@ -10,6 +11,17 @@ from lanemq import App, Worker
 for name in [name for name in os.environ if name.startswith("LANEMQ_") and name != "LANEMQ_COMMAND"]:
     del os.environ[name]
 os.environ.setdefault("LANEMQ_COMMAND", shlex.join(["node", str(ROOT / "bin/lanemq.js")]))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """The imported libraries stay, and every full garbage collection would walk them again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.fixture

@@ -29,10 +29,12 @@ IS_SOAK = bool(os.environ.get("SOAK"))
 
 
 def until(condition: Callable[[], object], describe: Callable[[], object] = lambda: ""):
-    deadline = time.monotonic() + 60
+    started_at = time.monotonic()
     while not (found := condition()):
-        assert time.monotonic() < deadline, f"timed out\n{describe()}"
-        time.sleep(0.01)
+        waited = time.monotonic() - started_at
+        assert waited < 60, f"timed out\n{describe()}"
+        # Most conditions make requests, which would take the CPU from what they wait for.
+        time.sleep(min(0.01 + waited / 10, 0.2))
     return found
 
 

@@ -2,14 +2,16 @@
 
 import base64
 import contextlib
+import functools
 import hmac
 import json
+import secrets
 import sys
 import time
 from typing import Any
 
 import pytest
-from servers import PROGRAMS, Broker, Process, until
+from servers import IS_SOAK, PROGRAMS, Broker, Process, until
 
 from lanemq import App, Client, JobFailed, LaneError
 from lanemq.testing import broker_command
@@ -21,11 +23,11 @@ both = pytest.mark.parametrize("language", ["python", "typescript"])
 OTHER = {"python": "typescript", "typescript": "python"}
 
 
-def token(grants=None, seconds=600):
+def token(grants=None, tenant="acme"):
     def encode(data):
         return base64.urlsafe_b64encode(data).rstrip(b"=")
 
-    claims = {"sub": "test", "tenant": "acme", "exp": int(time.time() + seconds)}
+    claims = {"sub": "test", "tenant": tenant, "exp": int(time.time() + 600)}
     claims |= {"role": "admin"} if grants is None else {"grants": grants}
     text = b".".join(encode(json.dumps(part).encode()) for part in ({"alg": "HS256", "typ": "JWT"}, claims))
     return (text + b"." + encode(hmac.digest(SECRET.encode(), text, "sha256"))).decode()
@@ -37,25 +39,29 @@ def worker_command(language):
     return [sys.executable, "-m", "lanemq", "worker", "deployed:app"]
 
 
+def secured_broker(folder, *flags):
+    (folder / "secret").write_text(SECRET)
+    access = ["--auth", "tokens", "--jwt-secret-file", folder / "secret", "--jwt-grants-claim", "grants"]
+    return Broker(folder / "data", *access, "--encryption-key-file", folder / "secret", *flags)
+
+
 class Site:
-    def __init__(self, own, folder, *flags):
-        self.own, self.folder, self.workers = own, folder, []
-        (folder / "secret").write_text(SECRET)
-        access = ["--auth", "tokens", "--jwt-secret-file", folder / "secret", "--jwt-grants-claim", "grants"]
-        self.url = own(Broker(folder / "data", *access, "--encryption-key-file", folder / "secret", *flags)).url
-        self.admin = Client(self.url, token=token())
+    def __init__(self, own, broker, tenant="acme"):
+        self.own, self.data, self.url, self.workers = own, broker.data, broker.url, []
+        self.token = functools.partial(token, tenant=tenant)
+        self.admin = Client(self.url, token=self.token())
 
     def work(self, language, queue, grants):
         command = worker_command(language)
         # Without the manage grant, the worker cannot apply its defaults.
         is_spread = self.admin.configure(queue, forgetAfterSeconds=3600)["options"].get("spread")
         self.admin.configure(queue, **{} if is_spread else {"accountSeparator": ":"})
-        env = {"LANEMQ_URL": self.url, "LANEMQ_TOKEN": token(grants)}
+        env = {"LANEMQ_URL": self.url, "LANEMQ_TOKEN": self.token(grants)}
         self.workers.append(self.own(Process([*command, "--queues", queue, "--concurrency", 50], env, cwd=PROGRAMS)))
         return self.workers[-1]
 
     def task(self, bearer=None):
-        @App(self.url, token=bearer or token()).queue("parents").declare
+        @App(self.url, token=bearer or self.token()).queue("parents").declare
         def parent(count: int, pad: int = 0, waits: bool = False, outcomes: bool = False, args: Any = None) -> Any: ...
 
         return parent
@@ -68,9 +74,20 @@ class Site:
             raise
 
 
+@pytest.fixture(scope="module")
+def shared_broker(tmp_path_factory):
+    with contextlib.ExitStack() as stack:
+        yield functools.cache(
+            lambda *flags: stack.enter_context(
+                contextlib.closing(secured_broker(tmp_path_factory.mktemp("site"), *flags))
+            )
+        )
+
+
 @pytest.fixture
-def site(own, tmp_path):
-    return lambda *flags: Site(own, tmp_path, *flags)
+def site(own, shared_broker):
+    """A new tenant. Tests that give the same flags share a broker."""
+    return lambda *flags: Site(own, shared_broker(*flags), f"test-{secrets.token_hex(8)}")
 
 
 @both
@@ -80,8 +97,8 @@ def test_minimal_grants_on_encrypted_spread_queues(site, language):
         at.admin.configure(queue, spread=3, encryptionEnabled=True)
     at.work(language, "parents", PARENT_GRANTS)
     at.work(OTHER[language], "children", CHILD_GRANTS)
-    producer, admin = at.task(token(["push:parents"])), at.task()
-    refs = [producer.enqueue(20, waits=True, args={"size": 3}) for _ in range(9)]
+    producer, admin = at.task(at.token(["push:parents"])), at.task()
+    refs = [producer.enqueue(20, waits=True, args={"size": 3}) for _ in range(9 if IS_SOAK else 3)]
     failing = producer.enqueue(20, outcomes=True, args={"fails": True})
     for ref in refs:
         assert ref.send("review", "yes")
@@ -91,7 +108,7 @@ def test_minimal_grants_on_encrypted_spread_queues(site, language):
         browser = at.task(at.admin.request("POST", "/api/v1/tokens", body)["token"]).job(ref.id)
         assert [chunk for update in browser.output() for chunk in update.chunks] == ["draft", "gathered"]
     assert at.result(admin.job(failing.id)) == ["failed"] * 20
-    assert not any(b"secret-x" in path.read_bytes() for path in (at.folder / "data").rglob("*") if path.is_file())
+    assert not any(b"secret-x" in path.read_bytes() for path in at.data.rglob("*") if path.is_file())
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from lanemq import App, LaneError
 from lanemq.testing import broker_command
 
 SEEDS = range(*map(int, os.environ.get("STEP_SEEDS", "0:1").split(":")))
-JOBS = 30
+JOBS = 30 if IS_SOAK else 10
 DAYS = 4
 
 
@@ -84,7 +84,7 @@ class World:
             client.request("POST", route, {"toAllGroups": False})
 
     def disturb(self):
-        for _ in range(self.rng.randint(20, 60)):
+        for _ in range(self.rng.randint(JOBS * 2 // 3, JOBS * 2)):
             job, fault = self.rng.randrange(JOBS), self.rng.random()
             if fault < 0.05:
                 if job in self.unfinished and self.app.job(self.unfinished[job]).cancel():

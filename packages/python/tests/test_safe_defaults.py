@@ -13,7 +13,7 @@ from uuid import UUID
 import pytest
 from pydantic import BaseModel
 from servers import beside
-from test_deployed_steps import Site, token
+from test_deployed_steps import Site, secured_broker, token
 
 from lanemq import App, Every, Job, LaneError, Limits, Worker
 
@@ -92,7 +92,7 @@ def test_the_arguments_of_a_child_are_encrypted_in_a_plain_queue_too(lanemq):
 
 
 def test_a_queue_that_is_declared_as_encrypted_is_so_before_each_job(own, tmp_path):
-    site = Site(own, tmp_path)
+    site = Site(own, own(secured_broker(tmp_path)))
     ways = {
         "enqueue": lambda task: task.enqueue(),
         "schedule": lambda task: task.schedule("a", Every("1h")),
@@ -116,7 +116,7 @@ def test_a_queue_that_is_declared_as_encrypted_is_so_before_each_job(own, tmp_pa
 
 
 def test_a_worker_without_the_manage_grant_starts_only_if_the_queue_has_its_options(own, tmp_path):
-    site = Site(own, tmp_path)
+    site = Site(own, own(secured_broker(tmp_path)))
 
     def app_with(**declared):
         app = App(site.url, token=token(["consume:docs", "push:docs"]))

@@ -18,7 +18,6 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import aiohttp
-import openai
 import pytest
 from pydantic import TypeAdapter
 
@@ -389,6 +388,8 @@ def test_an_except_block_reads_the_same_from_the_copy_of_an_error(lanemq, app, e
 
     def refuse():
         raise Refused(data=[{1: {"a"}}, timedelta(3), list(range(150)), [[[[[["deep"]]]]]], "x" * 100_000 + "end"])
+
+    import openai
 
     async def fetch():
         async with aiohttp.ClientSession(raise_for_status=True) as session:

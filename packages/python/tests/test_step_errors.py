@@ -10,10 +10,8 @@ from types import SimpleNamespace
 from typing import Any
 
 import aiohttp
-import anthropic
 import asyncpg
 import httpx
-import openai
 import psycopg
 import pytest
 import requests
@@ -64,6 +62,10 @@ def test_real_errors(lanemq: LaneMQ, app: App, url: str, database: str) -> None:
             closed.bind(("127.0.0.1", 0))
             async with aiohttp.ClientSession() as session:
                 await session.get(f"http://127.0.0.1:{closed.getsockname()[1]}")
+
+    # Every process that collects the tests would spend seconds on these.
+    import anthropic
+    import openai
 
     payments = stripe.StripeClient(KEY, base_addresses={"api": url}, max_network_retries=0)
     cases = {
