@@ -156,6 +156,39 @@ test('maxCrashes counts lost leases, and not the runs that ended in RetryLater',
   assert.equal(await refs[1].result(), 'done');
 });
 
+/** Takes the only job so many times, as a worker that dies. */
+async function crash(app: App, queue: string, times: number): Promise<void> {
+  const pop = () => app.client.queue(queue).wait(false).pop();
+  for (let count = 0; count < times; count++) await until(async () => (await pop()).length === 1, 'the job is back');
+}
+
+test('crashes that a job has shared with others do not end it, and its next run is alone', async (t) => {
+  const { app, start, name } = open(t);
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  const [events, gate] = [[], Promise.withResolvers()];
+  const long = queue.task({ name: 'long', retries: 0 }, async () => {
+    events.push('long starts');
+    await gate.promise;
+    events.push('long ends');
+  });
+  const quick = app.queue(`${name}-other`).task({ name: 'quick' }, () => void events.push('quick'));
+  await (await start()).stop();
+  const ref = await long.enqueue();
+  await crash(app, name, 3);
+  await app.client.queue(name).configure({ leaseTime: 60 });
+  await start();
+  await until(() => events.length > 0, 'the job runs');
+  const keys = app.client.kv.of({ queue: name, partition: ref.address.partition });
+  const isAlone = async () => (await keys.getPrefix('lanemq-crashes', '0')).rows.length > 0;
+  assert.ok(await isAlone());
+  // The other job waits for a limited time, and a crash after its start proves nothing.
+  await (await quick.enqueue()).result();
+  assert.ok(!(await isAlone()));
+  gate.resolve();
+  await ref.result();
+  assert.deepEqual(events, ['long starts', 'quick', 'long ends']);
+});
+
 test('refused connections end a call early, unless the app has retryAttempts', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -172,6 +205,45 @@ test('refused connections end a call early, unless the app has retryAttempts', a
   assert.equal(await waitedMs({}, (task) => task.enqueue()), 4500);
   assert.equal(await waitedMs({}, (task) => task.queue.counts()), 4500);
   assert.ok((await waitedMs({ retryAttempts: 5 }, (task) => task.enqueue())) >= 15_000);
+});
+
+test('a call from outside a job ends early while a job of the same process waits for the broker', async (t) => {
+  const own = await BrokerProcess.start();
+  const { app, start, name } = open(t, { url: own.url });
+  t.after(() => own.dispose());
+  const other = app.queue(`${name}-other`).declare({ name: 'other' });
+  const [started, isDown] = [Promise.withResolvers(), Promise.withResolvers()];
+  let hasJobGivenUp = false;
+  const work = app.queue(name).task({ name: 'work' }, async (_, job) => {
+    started.resolve();
+    await isDown.promise;
+    const giveUp = () => (hasJobGivenUp = true);
+    await Promise.race([other.enqueue(undefined, { lane: 'a' }).catch(giveUp), once(job.signal, 'abort')]);
+  });
+  await start({ grace: 0 });
+  await work.enqueue();
+  await started.promise;
+  await own.kill();
+  isDown.resolve();
+  await setImmediate();
+  await assert.rejects(other.enqueue(undefined, { lane: 'a' }), { code: 'network' });
+  assert.equal(hasJobGivenUp, false);
+});
+
+test('a job can ack itself through a client that was taken from the app outside it', async (t) => {
+  const warnings = [];
+  const note = (line) => warnings.push(line);
+  const { app, start, name } = open(t, { logger: { info() {}, warn: note, error: note } });
+  const { client } = app;
+  const task = app.queue(name).task({ name: 'work' }, async (_, job) => {
+    await client.transaction().ack(job.message, 'completed', { result: 'own' }).commit();
+    return 'returned';
+  });
+  const ref = await task.enqueue();
+  const worker = await start();
+  assert.equal(await ref.result(), 'own');
+  await worker.stop();
+  assert.deepEqual(warnings, []);
 });
 
 test('the app gives the account of each job that names none, and currentJob the running job', async (t) => {
@@ -200,6 +272,14 @@ test('the app gives the account of each job that names none, and currentJob the 
   await start();
   const child = inner.job(await refs[0].result());
   assert.deepEqual([child.account, await child.result(), currentJob()], ['acme', child.id, null]);
+});
+
+test('a job expires after RetryLater, whatever its reason says', async (t) => {
+  const { app, start, name } = open(t);
+  const task = app.queue(name).task({ name: 'work' }, () => Promise.reject(new RetryLater('1h', 'interrupted: busy')));
+  await start();
+  const ref = await task.enqueue(undefined, { expires: '1s' });
+  await until(async () => (await ref.status()).phase === 'expired', 'the job has expired');
 });
 
 test('a task takes over the jobs, failures, schedules and cron job of its former names', async (t) => {
@@ -292,7 +372,20 @@ test('the logs, errors and commands of tasks use the words of tasks', async (t) 
   const worker = await start();
   await assert.rejects(ref.result());
   await worker.stop();
-  await task.enqueue();
+  const { partition } = (await task.enqueue(undefined, { lane: 'a' })).address;
+  await task.enqueue(undefined, { lane: 'a' });
+  const reads = [
+    ['why', name, partition],
+    ['why', name, ref.address.partition],
+    ['lanes', name, '--waiting'],
+    ['peek', name, partition],
+  ];
+  const texts = (await Promise.all(reads.map((args) => lanemq(broker.url, ...args)))).map(({ text }) => text);
+  assert.match(texts[0], /Job 0 is ready.* 1 job is behind it/);
+  assert.match(texts[1], /^caught up\. Every job has ended/);
+  assert.match(texts[2], /LANE +STATE +OLDEST +JOBS +WHY/);
+  assert.match(texts[3], /has jobs up to 1\n.*ENQUEUED.*\n.* queued /);
+  assert.doesNotMatch(texts.join(), /message|group|partition|\back/i);
   const commands = [
     ['jobs', 'show', ref.id],
     ['delete', name, '--dry-run'],
@@ -302,7 +395,7 @@ test('the logs, errors and commands of tasks use the words of tasks', async (t) 
   const [show, deletion, help, options] = await Promise.all(commands.map((args) => lanemq(broker.url, ...args)));
   assert.match(show.text, /attempt 1 failed: its worker crashed or froze/);
   assert.match(lines.join('\n'), / in lane _:\S+ of queue /);
-  assert.match(deletion.text, /default group has not read 1/);
+  assert.match(deletion.text, /default group has not read 2/);
   assert.doesNotMatch([...lines, show.text, deletion.text].join('\n'), /__QUEUE_MODE__|partition|\back\b/);
   assert.doesNotMatch(help.text, /__QUEUE_MODE__/);
   assert.match(options.text, /^retryLimit +20$/m);

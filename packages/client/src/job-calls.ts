@@ -97,6 +97,11 @@ export class JobCalls {
     return (await ackMessages(this.#context, [message], status, context, false)).results[0];
   }
 
+  /** @internal Lets the other client ack a message that this one's consumer holds. Call it before any consumer starts. */
+  shareLeasesOf(other: JobCalls): void {
+    Object.assign(this.#context, { leases: other.#context.leases });
+  }
+
   /** @internal While `applies` returns true, calls give up within five seconds of refused connections. */
   failFastWhile(applies: () => boolean): void {
     this.#context.transport.failsFast = applies;
@@ -186,8 +191,8 @@ export class JobCalls {
   }
 
   /** @internal For a `RetryLater`: begins its pause, and resolves with the fields of the nack. */
-  beginDelay(message: Delayed, delay: Delay): Promise<DelayNack> {
-    return beginDelay(this.#context, message, delay);
+  async beginDelay(message: Delayed, delay: Delay): Promise<DelayNack & { readonly deferred: true }> {
+    return { ...(await beginDelay(this.#context, message, delay)), deferred: true };
   }
 
   /** @internal Changes a job after the earlier pushes to its partition. The call's path continues that of the message. */

@@ -29,10 +29,12 @@ IS_SOAK = bool(os.environ.get("SOAK"))
 
 
 def until(condition: Callable[[], object], describe: Callable[[], object] = lambda: ""):
-    deadline = time.monotonic() + 60
+    started_at = time.monotonic()
     while not (found := condition()):
-        assert time.monotonic() < deadline, f"timed out\n{describe()}"
-        time.sleep(0.01)
+        waited = time.monotonic() - started_at
+        assert waited < 60, f"timed out\n{describe()}"
+        # Most conditions make requests, which would take the CPU from what they wait for.
+        time.sleep(min(0.01 + waited / 10, 0.2))
     return found
 
 
@@ -124,14 +126,17 @@ class Process:
 
 
 class Broker(Process):
+    """Returns once it listens, because an app gives up after five seconds of refused connections."""
+
     def __init__(self, data: Path, *options: object, port: int = 0) -> None:
         defaults = ["--segment-bytes", "1MiB", "--disk-full-share", "1"]
         super().__init__([*broker_command(), "serve", "--data", data, "--port", port, *defaults, *options])
         self.data = data
-
-    @property
-    def url(self) -> str:
-        return self.wait_for(r"listening on (\S+) ")[1]
+        try:
+            self.url = self.wait_for(r"listening on (\S+) ")[1]
+        except BaseException:
+            self.close()
+            raise
 
 
 class WorkerProgram(Process):

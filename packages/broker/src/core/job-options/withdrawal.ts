@@ -6,7 +6,7 @@ import { recordCancellation } from '../jobs/attempts.ts';
 import { endRetryDelays, type Place } from '../links/link-release.ts';
 import { readiness } from '../readiness/conditions.ts';
 import { CursorRecord } from '../record-kinds.ts';
-import { usPerSecond } from '../state/queue.ts';
+import { defaultGroup, type Subscription, usPerSecond } from '../state/queue.ts';
 import { isOverdue, progressForExpiry, workingGroups } from './job-progress.ts';
 import type { WithdrawalReason } from './option-records.ts';
 
@@ -25,8 +25,9 @@ export function decideExpiredJobs(context: DecisionContext): void {
     if (progress === 'leased') options.deadlines.set(row, nowUs + recheckUs);
     if (progress === 'started' || progress === 'ended') clearDeadline(context, row);
     if (progress !== 'unstarted') continue;
+    const slot = state.slotOf(options.pid[row]);
     expire(context, row);
-    passWithdrawn(context, state.slotOf(options.pid[row]));
+    passWithdrawn(context, slot);
   }
 }
 
@@ -42,6 +43,13 @@ function clearDeadline({ state, journal }: DecisionContext, row: number): void {
   if (!wasSkipped) journal.jobOptions({ ...record, expiresUs: 0 });
 }
 
+/** For a job whose run was interrupted, and which therefore has to go on. */
+export function endDeadline(context: DecisionContext, { queue, group }: Subscription, { pid, offset }: Place): void {
+  const { options } = context.state.jobs;
+  const row = queue.hasExpiringJobs && group === defaultGroup ? options.rowOf(pid, offset) : -1;
+  if (row >= 0 && options.expiresUs[row] > 0) clearDeadline(context, row);
+}
+
 /** Ends the overdue jobs at [from, to), which a pop is about to deliver. True if there were any. */
 export function expireWithin(context: DecisionContext, pid: number, from: number, to: number): boolean {
   const overdue = [...context.state.jobs.options.within(pid, from, to)].filter((row) => isOverdue(context, row));
@@ -54,6 +62,8 @@ function expire(context: DecisionContext, row: number): void {
   const { pid, offset } = state.jobs.options.messageOf(row);
   state.queueOfSlot(state.slotOf(pid)).lastExpiryUs = context.nowUs;
   recordCancellation(context, state.slotOf(pid), offset);
+  // A job can expire long after its deadline, and lists filter by the time at which it did.
+  context.journal.jobOptions({ ...state.jobs.options.recordOf(row), expiresUs: context.nowUs });
   withdraw(context, { pid, offset }, 'expired');
 }
 

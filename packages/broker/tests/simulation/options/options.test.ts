@@ -68,12 +68,13 @@ it('a job that a worker returns without starting it still expires', async (t) =>
 });
 
 const expiring = { transactionId: 'a', headers: { [jobHeaders.expiresIn]: '2000' } };
-const later = { status: 'retry', delayMs: 60_000 };
+const delayed = { status: 'retry', delayMs: 60_000 };
+const later = { ...delayed, deferred: true };
 
 it('a job expires while it waits after RetryLater, which frees its lane', async (t) => {
   const machine = await RecordsMachine.with(t, 1);
   await machine.enqueue(expiring, { transactionId: 'b' });
-  await machine.run(later);
+  await machine.run({ ...later, error: 'interrupted: by a reason of the task' });
   await machine.pass(3);
   assert.equal((await machine.record('a')).phase, 'expired');
   assert.equal((await machine.take()).transactionId, 'b');
@@ -106,9 +107,9 @@ it('a deferred job still expires if a worker has returned it unstarted at its de
 });
 
 for (const [what, ack] of Object.entries({
-  'has failed': { ...later, status: 'failed' },
+  'has failed': { ...delayed, status: 'failed' },
   'was returned at once': { status: 'retry' },
-  'was interrupted': { ...later, error: 'interrupted: the worker exited' },
+  'has failed while its worker was stopping': { ...delayed, error: 'Error: the pool is closed' },
 })) {
   it(`a job that ${what} does not expire`, async (t) => {
     const machine = await RecordsMachine.with(t, 1);
@@ -116,6 +117,43 @@ for (const [what, ack] of Object.entries({
     await machine.run(ack);
     await machine.pass(61);
     assert.equal((await machine.take()).transactionId, 'a');
+  });
+}
+
+for (const [maxDeliveries, phase] of [
+  [0, 'expired'],
+  [5, 'succeeded'],
+] as const) {
+  it(`a deferred job that is returned as unhandled ends as ${phase} with maxDeliveries ${maxDeliveries}`, async (t) => {
+    const machine = await RecordsMachine.with(t, 1, { forgetAfterSeconds: 3600, maxDeliveries });
+    await machine.enqueue(expiring);
+    await machine.run({ ...later, delayMs: 100 });
+    await machine.pass(1);
+    await machine.run({ ...delayed, unhandled: true });
+    await machine.pass(61);
+    if (phase === 'succeeded') await machine.run({ status: 'completed' });
+    assert.equal((await machine.record('a')).phase, phase);
+  });
+}
+
+for (const shards of [1, 3]) {
+  it(`a list has only the jobs that have expired since a time, however early their deadline (${shards})`, async (t) => {
+    const machine = await RecordsMachine.with(t, shards, { forgetAfterSeconds: 3600 });
+    await machine.enqueue(expiring);
+    const running = await machine.take();
+    await machine.enqueue({ ...expiring, transactionId: 'early', partition: 'other' });
+    await machine.pass(30);
+    await machine.settle(running, later);
+    await machine.pass(6);
+    const ends = (await machine.jobs({ phase: 'expired' })).map(({ finishedAt }) => Date.parse(finishedAt as string));
+    const since = async (ms: number) =>
+      (await machine.jobs({ phase: 'expired', expiredFrom: new Date(ms).toISOString() })).map(
+        (job) => job.transactionId,
+      );
+    assert.deepEqual(await since(ends[0]), ['early', 'a']);
+    assert.deepEqual(await since(ends[1]), ['a']);
+    assert.deepEqual(await since(ends[1] + 1), []);
+    await assert.rejects(machine.jobs({ expiredFrom: new Date(0).toISOString() }), /needs phase=expired/);
   });
 }
 
