@@ -8,7 +8,6 @@ import { appendFile, chmod, mkdir, readdir, readFile, symlink, writeFile } from 
 import { dirname, join, resolve } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
-import { soakTest } from '../support/broker-process.ts';
 import {
   checkClient,
   checkCommand,
@@ -169,7 +168,7 @@ describe('the release', { skip }, () => {
     await assert.rejects(relay, /lanemq outbox: .*ENOENT/);
   });
 
-  soakTest('has a Linux archive that runs without Node, through a link and as the systemd unit starts it', async () => {
+  it('has a Linux archive that runs without Node, through a link and as the systemd unit starts it', async () => {
     const [cwd, home] = [await sandbox.directory(), join(await sandbox.directory(), 'with space')];
     await mkdir(home);
     await run(home, ['tar', '-xf', artifact(`lanemq-${version}-linux-${process.arch}.tar.gz`), '--strip-components=1']);
@@ -187,7 +186,7 @@ describe('the release', { skip }, () => {
     for (const name of ['LICENSE', 'LICENSE.node']) assert.ok(existsSync(join(home, name)), name);
   });
 
-  soakTest('has an archive and a server wheel that need only glibc and libstdc++', async (t) => {
+  it('has an archive and a server wheel that need only glibc and libstdc++', async (t) => {
     const cwd = await sandbox.directory();
     const env = await createImageStore(await sandbox.directory());
     const container = await createMinimalContainer(await sandbox.directory(), env);
@@ -220,7 +219,7 @@ describe('the release', { skip }, () => {
     }
   });
 
-  soakTest('has wheels that PyPI accepts, and a platform tag that covers every symbol version', async () => {
+  it('has wheels that PyPI accepts, and a platform tag that covers every symbol version', async () => {
     const cwd = await sandbox.directory();
     await run(cwd, ['python3', '-m', 'venv', '.']);
     await run(cwd, ['bin/pip', 'install', '--quiet', '--no-compile', 'twine', 'auditwheel']);
@@ -274,7 +273,7 @@ describe('the release', { skip }, () => {
 
   if (given !== undefined) return;
 
-  soakTest('installs the dependencies of the image again only when a manifest has changed', async () => {
+  it('installs the dependencies of the image again only when a manifest has changed', async () => {
     await appendFile(join(sandbox.source, 'packages/broker/src/cli/main.ts'), '// Changed.\n');
     const build = ['podman', 'build', '--format=docker', '--target=dependencies', '.'];
     assert.match(await run(sandbox.source, build, builder), /RUN npm ci .*\n--> Using cache/);
