@@ -160,6 +160,21 @@ test('copies stand in for a lost snapshot and lost sidecars, and order holds acr
   await assertResponses((await serve()).url, [...reads, ...writes]);
 });
 
+test('the feed has all of a push that the migration has divided among packs', async (t) => {
+  const pagesAfter = async (packBytes?: number) => {
+    const { folder, serve } = await legacy(t, 'compacted');
+    await migrate(folder, packBytes);
+    await using client = new LaneClient({ url: (await serve()).url, handleSignals: false });
+    const pages = await Array.fromAsync(client.feed({ follow: false, maxRecords: 1 }));
+    return pages
+      .map(({ entries }) => entries.map(({ queue, partition, offset }) => `${queue}/${partition}/${offset}`))
+      .filter(({ length }) => length > 0);
+  };
+  const whole = await pagesAfter();
+  assert.equal(whole.flat().length, 82);
+  assert.deepEqual(await pagesAfter(1), whole);
+});
+
 test('the backup of a migrated directory takes more shards, and the client acks old and new messages', async (t) => {
   const { folder, serve, reads, nodeArgs } = await legacy(t, 'compacted');
   await migrate(folder);

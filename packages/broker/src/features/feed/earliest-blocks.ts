@@ -25,6 +25,7 @@ export function countBefore(sorted: Float64Array, value: number): number {
 export class EarliestBlocks implements BlockScan {
   readonly fromUs: number;
   endUs: number;
+  readonly migratedUs: number;
   readonly queues: readonly number[];
   count = 0;
   /** Of the blocks and their rows. */
@@ -41,6 +42,7 @@ export class EarliestBlocks implements BlockScan {
   constructor(state: BrokerState, selection: Selection, fromUs: number, endUs: number, budgetBytes: number) {
     this.fromUs = fromUs;
     this.endUs = endUs;
+    this.migratedUs = state.identity.legacyIdsBeforeUs ?? 0;
     this.queues = selection.queues.map(({ number }) => number);
     this.#state = state;
     this.#selection = selection;

@@ -1,7 +1,7 @@
 /**
  * Brings blocks into the order of their stamps.
  *
- * Segments and packs each cover one range of the log, so their stamps do not overlap. But a pack is sorted by partition, and the
+ * Segments and packs each cover one range of the log, so their stamps follow each other. But a pack is sorted by partition, and the
  * blocks of one page lie in as many chunks as it has partitions. Reading page by page would unpack a chunk for every message.
  * So pages are cut from a **window**: a copy of all selected blocks of one segment or pack between two stamps. A reader's first
  * window is as small as its page, and each further one is larger, so that a long read unpacks each chunk only a few times.
@@ -91,8 +91,9 @@ class Windows {
     const scan = new EarliestBlocks(state, selection, fromUs, endUs, budgetBytes);
     const scannedEndUs = await store.index.scan(scan, () => reads.pause());
     if (scannedEndUs === undefined) return this.#read(selection, fromUs, endUs, budgetBytes);
+    scan.endBefore(scannedEndUs);
     scan.trim();
-    let readEndUs = Math.min(scan.endUs, scannedEndUs);
+    let readEndUs = scan.endUs;
     const bytes = new Uint8Array(Math.ceil(scan.bytes / waveLimits.denseShare));
     /** By row; −1 = the block was removed during the read. */
     const startOf = new Int32Array(scan.count).fill(-1);

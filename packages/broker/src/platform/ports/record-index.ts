@@ -14,6 +14,8 @@ export interface BlockLocation {
 /** Looks for the blocks that follow a stamp. It may also be given earlier ones, and those of other queues. */
 export interface BlockScan {
   readonly fromUs: number;
+  /** Before this stamp, the blocks of one stamp may lie in several packs, because the migration from 0.1 cuts packs by size. */
+  readonly migratedUs: number;
   /** Queue numbers, ascending. */
   readonly queues: readonly number[];
   /** False if `take` would ignore the block, and the earlier ones of its partition. */
@@ -64,8 +66,8 @@ export interface RecordIndex {
   /** The result of `loadByTime`, if sidecar pages in memory tell it; else `unread`. The result is reused by the next call. */
   peekByTime(slot: number, pid: number, stampUs: number): BlockLocation | undefined | 'unread';
   /**
-   * Scans the oldest segment or pack that has a stamp from `scan.fromUs` on, in any order, and resolves with the stamp at which
-   * the next one may begin. Undefined: it was replaced meanwhile, and the scan is incomplete.
+   * Scans the oldest segment or pack that has a stamp from `scan.fromUs` on, in any order, and resolves with the stamp before
+   * which no block is missing. Undefined: it was replaced meanwhile, and the scan is incomplete.
    */
   scan(scan: BlockScan, pause: () => Promise<void>): Promise<number | undefined>;
 

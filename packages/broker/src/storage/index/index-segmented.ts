@@ -346,26 +346,45 @@ export class SegmentedIndex implements RecordIndex {
 
   async scan(scan: BlockScan, pause: () => Promise<void>): Promise<number | undefined> {
     const isRecent = ({ maxStampUs }: BlockSource | MemorySegment): boolean => maxStampUs >= scan.fromUs;
-    const onDisk = (): BlockSource[] => [
-      ...this.packs,
-      ...[...this.sidecars.values()].filter(({ blocks }) => blocks).map(({ sidecar }) => sidecar),
-    ];
-    const [source] = [...this.memory, ...onDisk()].filter(isRecent).sort((a, b) => a.base - b.base);
-    if (source === undefined) return Number.POSITIVE_INFINITY;
+    const sources = [...this.memory, ...this.sourcesOnDisk()].filter(isRecent).sort((a, b) => a.base - b.base);
+    const [first] = sources;
+    if (first === undefined) return Number.POSITIVE_INFINITY;
+    const endUs = first === this.memory.at(-1) ? Number.POSITIVE_INFINITY : first.maxStampUs + 1;
+    for (const [place, source] of sources.entries()) {
+      // A segment can be both in memory and on disk.
+      if (source.base === sources[place - 1]?.base) continue;
+      if (!(await this.scanSource(source, scan, pause))) return undefined;
+      if (endUs > scan.migratedUs || source.maxStampUs >= endUs) break;
+    }
+    return endUs;
+  }
+
+  private sourcesOnDisk(): BlockSource[] {
+    return [...this.packs, ...[...this.sidecars.values()].filter(({ blocks }) => blocks).map(({ sidecar }) => sidecar)];
+  }
+
+  /** False: the source was replaced meanwhile. */
+  private async scanSource(
+    source: BlockSource | MemorySegment,
+    scan: BlockScan,
+    pause: () => Promise<void>,
+  ): Promise<boolean> {
     if (source instanceof MemorySegment) {
+      if (!this.memory.includes(source)) return false;
       const mark = source.marks.findLastIndex((stampUs) => stampUs < scan.fromUs);
       const end = this.rows.indexOf(source.endRow);
       let row = this.rows.indexOf(source.firstRow) + mark * rowsPerMark;
       while (row < end && scan.take(this.rows.pidAt(row), this.fillFound(row))) row++;
-      return source === this.memory.at(-1) ? Number.POSITIVE_INFINITY : source.maxStampUs + 1;
+      return true;
     }
+    if (!this.sourcesOnDisk().includes(source)) return false;
     const take = (listed: ListedBlock): boolean => scan.take(listed.pid, listed);
     let tries = 0;
     // A second try would pass blocks twice, so that is left to the caller.
     await this.repaired(async () => {
       if (++tries === 1) await (source instanceof Sidecar ? source.visitBlocks(take, pause) : source.scan(scan, pause));
     });
-    return tries === 1 && onDisk().includes(source) ? source.maxStampUs + 1 : undefined;
+    return tries === 1 && this.sourcesOnDisk().includes(source);
   }
 
   peekByTime(slot: number, pid: number, stampUs: number): BlockLocation | undefined | 'unread' {
