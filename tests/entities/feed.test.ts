@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import { hasPassed, LaneClient } from '@lanemq/client';
 import { freshName } from '../support/broker-client.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
+import { untilParked } from '../support/long-polls.ts';
 import { clock } from '../support/manual-clock.ts';
 import '../support/documented-responses.ts';
 
@@ -113,6 +114,16 @@ for (const spread of [false, true]) {
     });
   });
 }
+
+it('ends a wait for a queue that is then spread, since its messages may go to another shard', async () => {
+  const queue = freshName('late');
+  await untilParked(broker, 0);
+  const waiting = post({ queues: [queue], maxWaitMs: 30_000 });
+  await untilParked(broker, 1);
+  await client.queue(queue).configure({ spread: true });
+  await untilParked(broker, 0);
+  assert.equal((await waiting).status, 200);
+});
 
 it('shows a link with its source, and the messages of a reading queue only there', async () => {
   const [source, target, reader] = ['source', 'target', 'reader'].map((name) => client.queue(freshName(name)));

@@ -111,7 +111,8 @@ export class FeedRead implements FetchWaiter {
     const { entries, isFull } = this.#page;
     const isReady = entries.length > 0 || isFull || this.#windows >= windowsMax;
     if (!isIdle && !isReady) return { selection, endUs };
-    if (isIdle && !isReady && this.#missed.size === 0 && this.#mayWait) return this.#park();
+    const mayWait = this.#mayWait && !this.#session.placements.isStale(this.caller);
+    if (isIdle && !isReady && this.#missed.size === 0 && mayWait) return this.#park();
     // A page that has caught up with the first decision need not chase later pushes.
     const isCaughtUp = isIdle || this.#position >= this.#readEndUs;
     return {

@@ -114,6 +114,11 @@ export class FetchWaiters {
     for (const waiter of [...this.#all]) if (waiter.caller.tenant === tenant) waiter.end();
   }
 
+  /** After a change of placement, they may wait in too few shards. */
+  endFeedsOf(tenant: number): void {
+    for (const waiter of [...(this.#feeds.get(tenant)?.waiters ?? [])]) waiter.end();
+  }
+
   refuseAll(refusal: Refusal): void {
     for (const waiter of [...this.#all]) waiter.release(refusal);
   }
