@@ -267,6 +267,20 @@ it('refuses offsets with a gap or a repeat, unless it is to renumber', async () 
   );
 });
 
+it('exports the links of a reading queue, also after it has become a plain queue', async () => {
+  const [source, reader] = ['source', 'reader'].map((name) => client.queue(freshName(name)));
+  const exported = async () =>
+    (await lanemq(['export', reader.name])).out.split('\n').flatMap((line) => (line ? JSON.parse(line).payload : []));
+  await source.create();
+  await reader.configure({ from: [source.name] });
+  await source.partition('a').push([1, 2]);
+  await source.partition('b').push(4);
+  assert.deepEqual((await exported()).sort(), [1, 2, 4]);
+  await reader.configure({ from: null });
+  await reader.partition('a').push(3);
+  assert.deepEqual(await exported(), [1, 2, 3, 4]);
+});
+
 it('reads a pipe, and names a format that it does not read', async () => {
   const queue = freshName('orders');
   const piped = (input, ...flags) => lanemq(['import', queue, ...flags], broker.url, input);

@@ -1,7 +1,8 @@
 /** `lanemq export` and `lanemq import`: a queue's records as JSON Lines. */
 import { createHash } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
-import { limits } from '@lanemq/protocol';
+import { LaneError } from '@lanemq/client';
+import { type FetchedRecord, limits } from '@lanemq/protocol';
 import { terminalJson } from '../../platform/config/mod.ts';
 import { type Call, callCommand, queueOperand } from '../call.ts';
 import { type HistoryFormat, importHeader, originalTimeHeader, readHistory } from '../history-file.ts';
@@ -19,7 +20,46 @@ const batchBytesMax = 768 * 1024;
 const itemBytes = 160;
 const linesPerWrite = 1000;
 
-async function exportQueue({ client, given, terminal }: Call): Promise<undefined> {
+/** The offsets that a partition had when the export began, and that it still lacks. */
+type Unread = Map<string, { next: number; readonly last: number }>;
+
+/** In the order of the feed. It lacks the links that a queue has got as a reading queue, so those are fetched. */
+async function* recordsOf(
+  { client, terminal }: Call,
+  queue: string,
+  unread: Unread,
+): AsyncGenerator<Iterable<readonly [string, FetchedRecord<string>]>> {
+  const onMissed = (): void => terminal.err('lanemq export: retention has removed records before they were exported');
+  try {
+    for await (const { entries } of client.feedExactly({ queues: [queue], follow: false, onMissed })) {
+      const page: [string, FetchedRecord<string>][] = [];
+      for (const entry of entries) {
+        // The feed takes `*` and `?` in the name for a pattern.
+        if (entry.queue !== queue) continue;
+        const { partition, offset } = entry;
+        const range = unread.get(partition);
+        if (range !== undefined && range.next < offset) {
+          yield page.splice(0);
+          for await (const fetched of client.records(queue, new Map([[partition, range.next]]))) {
+            if (fetched[1].offset >= offset) break;
+            yield [fetched];
+          }
+        }
+        if (range !== undefined && offset < range.last) range.next = offset + 1;
+        else unread.delete(partition);
+        page.push([partition, entry]);
+      }
+      yield page;
+    }
+  } catch (error) {
+    if (!(error instanceof LaneError && error.code === 'reading_queue')) throw error;
+  }
+  const offsets = new Map(unread.entries().map(([partition, { next }]) => [partition, next]));
+  for await (const fetched of client.records(queue, offsets)) yield [fetched];
+}
+
+async function exportQueue(call: Call): Promise<undefined> {
+  const { client, given, terminal } = call;
   const queue = given.required('queue');
   const lines: string[] = [];
   let [total, characters] = [0, 0];
@@ -31,18 +71,18 @@ async function exportQueue({ client, given, terminal }: Call): Promise<undefined
     if (terminal.columns === null) terminal.progress?.(`${count(total, 'record')} exported`);
     return (await terminal.flush?.()) ?? true;
   };
-  // A partition that was truncated to nothing has no record that would carry its offset.
+  const unread: Unread = new Map();
   for await (const partitions of client.partitionPages(queue)) {
-    for (const { name, logStart, lastOffset } of partitions)
-      if (logStart > 0 && logStart > lastOffset)
-        lines.push(JSON.stringify({ partition: name, logStartOffset: logStart }));
+    for (const { name, logStart, lastOffset } of partitions) {
+      if (logStart <= lastOffset) unread.set(name, { next: logStart, last: lastOffset });
+      // A partition that was truncated to nothing has no record that would carry its offset.
+      else if (logStart > 0) lines.push(JSON.stringify({ partition: name, logStartOffset: logStart }));
+    }
     if (!(await write())) return;
   }
-  const onMissed = (): void => terminal.err('lanemq export: retention has removed records before they were exported');
-  for await (const { entries } of client.feedExactly({ queues: [queue], follow: false, onMissed })) {
-    for (const { partition, offset, transactionId, ts, dueAt, headers, payload, ...entry } of entries) {
-      // The feed takes `*` and `?` in the name for a pattern.
-      if (entry.cancelled || entry.queue !== queue) continue;
+  for await (const records of recordsOf(call, queue, unread)) {
+    for (const [partition, { offset, transactionId, ts, dueAt, headers, payload, cancelled }] of records) {
+      if (cancelled) continue;
       const record = { offset, transactionId, ts, dueAt };
       const { [importHeader]: _, ...own } = headers ?? {};
       const fields = JSON.stringify({ partition, ...record, ...(Object.keys(own).length > 0 && { headers: own }) });
