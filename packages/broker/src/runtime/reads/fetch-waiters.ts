@@ -109,14 +109,9 @@ export class FetchWaiters {
     for (const waiter of [...this.#all]) waiter.end();
   }
 
-  /** Ends the fetches of a tenant that was deleted. */
+  /** Ends the fetches of a tenant that was deleted, or whose partitions may now be in other shards. */
   endOf(tenant: number): void {
     for (const waiter of [...this.#all]) if (waiter.caller.tenant === tenant) waiter.end();
-  }
-
-  /** After a change of placement, they may wait in too few shards. */
-  endFeedsOf(tenant: number): void {
-    for (const waiter of [...(this.#feeds.get(tenant)?.waiters ?? [])]) waiter.end();
   }
 
   refuseAll(refusal: Refusal): void {

@@ -40,7 +40,7 @@ export class PlacementOperations implements PlacementEngine {
   #write(record: PlacementRecord): void {
     const { journal, parkedFetches, parkedPops, readyWatches } = this.#session;
     journal.write.placement(record);
-    parkedFetches.endFeedsOf(record.tenant);
+    parkedFetches.endOf(record.tenant);
     if (record.state !== 'changing') return;
     readyWatches.endOf(record.tenant, record.queue);
     for (const pop of parkedPops.all())
