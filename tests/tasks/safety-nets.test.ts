@@ -189,6 +189,52 @@ test('crashes that a job has shared with others do not end it, and its next run 
   assert.deepEqual(events, ['long starts', 'quick', 'long ends']);
 });
 
+/** A job whose next run is a trial, and a task of another queue. */
+async function withSuspect(t: TestContext, run: (signal: AbortSignal) => unknown) {
+  const { app, start, name } = open(t);
+  const runs: string[] = [];
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  const suspect = queue.task({ name: 'suspect' }, (_, job) => {
+    runs.push('suspect');
+    return run(job.signal);
+  });
+  const other = app.queue(`${name}-other`).task({ name: 'other' }, () => void runs.push('other'));
+  await (await start()).stop();
+  const ref = await suspect.enqueue();
+  await crash(app, name, 2);
+  await app.client.queue(name).configure({ leaseTime: 60 });
+  const keys = app.client.kv.of({ queue: name, partition: ref.address.partition });
+  const isAlone = async () => (await keys.getPrefix('lanemq-crashes', '0')).rows.length > 0;
+  return { start, runs, ref, other, isAlone };
+}
+
+test('a job that waits for a trial does not start after the stop', async (t) => {
+  const { start, runs, other } = await withSuspect(t, (signal) => once(signal, 'abort'));
+  const worker = await start({ grace: '200ms' });
+  await until(() => runs.length > 0, 'the trial has begun');
+  const ref = await other.enqueue();
+  await until(async () => (await ref.status()).state !== 'pending', 'the worker has the job');
+  const before = [...runs];
+  await worker.stop();
+  assert.deepEqual(runs, before);
+  assert.notEqual((await ref.status()).state, 'leased');
+});
+
+test('a job that keeps coming back after two crashes does not hold its worker each time', async (t) => {
+  const [marks, now] = [[], performance.now.bind(performance)];
+  let skippedMs = 0;
+  const { start, ref, isAlone } = await withSuspect(t, async () => {
+    marks.push(await isAlone());
+    if (marks.length > 1) return;
+    skippedMs = 8000;
+    throw new RetryLater(1);
+  });
+  t.mock.method(performance, 'now', () => now() + skippedMs);
+  await start();
+  await ref.result();
+  assert.deepEqual(marks, [true, false]);
+});
+
 test('refused connections end a call early, unless the app has retryAttempts', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -165,6 +165,55 @@ def test_crashes_that_a_job_has_shared_with_others_do_not_end_it(app, lanemq, mo
     assert marks == [True, False]
 
 
+def suspect_of(app, lanemq, function):
+    """A job whose next run is a trial."""
+    task = app.queue("jobs", lease=1, options={"retryDelay": 1, "retryPolicy": "backoff"}).task(function)
+    lanemq.drain(app)
+    job = task.using(lane="suspect").enqueue()
+    for _ in range(2):
+        until(lambda: (app.client.request("GET", "/api/v1/pop/queue/jobs") or {}).get("messages"))
+    app.client.configure("jobs", leaseTime=60)
+    return job
+
+
+def test_a_job_that_waits_for_a_trial_does_not_start_after_the_stop(app, lanemq, monkeypatch):
+    monkeypatch.setattr("lanemq._worker.crash_trials._HOLD_SECONDS", 600)
+    runs = []
+
+    @app.queue("other").task
+    def other() -> None:
+        runs.append("other")
+
+    def suspect() -> None:
+        runs.append("suspect")
+        until(lambda: worker._is_stopping)
+
+    def check():
+        until(lambda: runs)
+        other.enqueue()
+        until(lambda: len(worker._running) == 2)
+
+    suspect_of(app, lanemq, suspect)
+    worker = Worker(app)
+    beside([worker], check)
+    assert runs == ["suspect"]
+
+
+def test_a_job_that_keeps_coming_back_after_two_crashes_does_not_hold_its_worker_each_time(app, lanemq, monkeypatch):
+    trials = []
+    monkeypatch.setattr("lanemq._worker.crash_trials.monotonic", lambda: 8.0 if trials else 0.0)
+
+    def suspect() -> None:
+        trials.append(worker._trials._trial is not None)
+        if len(trials) == 1:
+            raise RetryLater(0.001)
+
+    job = suspect_of(app, lanemq, suspect)
+    worker = Worker(app)
+    beside([worker], lambda: job.result(60))
+    assert trials == [True, False]
+
+
 def test_refused_connections_end_a_call_early_but_not_that_of_a_job(monkeypatch):
     clock = [0.0]
 
