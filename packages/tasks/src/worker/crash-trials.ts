@@ -3,7 +3,7 @@
  * cannot tell. A job's last run before `maxCrashes` is therefore a trial: the worker lets its other jobs end, starts no
  * new ones, and stores a key for as long as the job is alone. Only a crash that leaves this key dead-letters the job.
  *
- * Other jobs wait for a limited time, so a long job that is on trial cannot stall its worker.
+ * Other jobs wait for a limited time, and trials get a limited share of the worker's time, so they cannot stall it.
  */
 import type { LaneClient, Message } from '@lanemq/client';
 import { sleep } from '../values/time.ts';
@@ -12,9 +12,13 @@ const namespace = 'lanemq-crashes';
 /** How long a trial waits for the running jobs, and then for how long it keeps others waiting. */
 const holdMs = 10_000;
 const pollMs = 20;
+/** Over time, trials hold the worker for at most one part in so many. They may be ahead of that share by `burstMs`. */
+const shareParts = 10;
+const burstMs = 60_000;
 
 interface Trial {
   readonly message: Message;
+  readonly beganMs: number;
   untilMs: number;
   stored?: Promise<unknown>;
   ended?: Promise<void>;
@@ -30,6 +34,8 @@ export class CrashTrials {
   readonly #stopping: AbortSignal;
   readonly #admitted = new Set<Message>();
   #trial: Trial | null = null;
+  /** When the past trials are within their share again. */
+  #withinShareAtMs = 0;
 
   constructor(client: LaneClient, stopping: AbortSignal) {
     this.#client = client;
@@ -42,7 +48,8 @@ export class CrashTrials {
     if (crashes >= maxCrashes && (maxCrashes === 1 || (await this.#hasCrashedAlone(message, crashes)))) return false;
     while (this.#trial !== null) await (this.#holds(this.#trial) ? sleep(pollMs) : this.#end(this.#trial));
     this.#admitted.add(message);
-    if (crashes > 0 && crashes >= maxCrashes - 1) await this.#begin(message, crashes);
+    const isLastRun = crashes > 0 && crashes >= maxCrashes - 1;
+    if (isLastRun && this.#withinShareAtMs < performance.now() + burstMs) await this.#begin(message, crashes);
     return true;
   }
 
@@ -57,7 +64,8 @@ export class CrashTrials {
   }
 
   async #begin(message: Message, crashes: number): Promise<void> {
-    const trial: Trial = { message, untilMs: performance.now() + holdMs };
+    const beganMs = performance.now();
+    const trial: Trial = { message, beganMs, untilMs: beganMs + holdMs };
     this.#trial = trial;
     while (this.#admitted.size > 1 && this.#holds(trial)) await sleep(pollMs);
     if (!this.#holds(trial)) return;
@@ -72,10 +80,12 @@ export class CrashTrials {
   }
 
   #end(trial: Trial): Promise<void> {
-    const { message, stored } = trial;
+    const { message, stored, beganMs, untilMs } = trial;
     trial.ended ??= Promise.resolve(stored?.then(() => this.#keysOf(message).delete(namespace, message.id)))
       .catch(ignore)
       .then(() => {
+        const heldMs = Math.min(performance.now(), untilMs) - beganMs;
+        this.#withinShareAtMs = Math.max(this.#withinShareAtMs, beganMs) + shareParts * heldMs;
         this.#trial = null;
       });
     return trial.ended;

@@ -180,7 +180,7 @@ export class QueueRunner {
 
   /** Resolves with the job's result. The client's consumer completes a job that was not acked here. */
   async #handle(message: Message, lease: Lease): Promise<string | undefined> {
-    const { app, processes } = this.#context;
+    const { app, processes, stopping } = this.#context;
     const name = (message.data as { readonly task?: unknown } | null)?.task;
     const known = this.tasks.get(name as string);
     if (known === undefined) return await this.#handleUnknown(name, message, lease);
@@ -195,7 +195,8 @@ export class QueueRunner {
       await nextCheck(message, mayStart);
       mayStart = lease.mayStart();
     }
-    if (!mayStart || this.#isLate(message)) return await this.#returnUnstarted(message, lease, child);
+    if (!mayStart || stopping.aborted || this.#isLate(message))
+      return await this.#returnUnstarted(message, lease, child);
 
     const current = this.#begin(task, known.metrics, message, lease, failures, child);
     const { job } = current;

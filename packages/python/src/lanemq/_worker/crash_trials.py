@@ -4,7 +4,7 @@ A crash expires every lease of the process, so a count of lost leases cannot tel
 is therefore a trial: the worker lets its other jobs end, starts no new ones, and stores a key for as long as the job is
 alone. Only a crash that leaves this key dead-letters the job.
 
-Other jobs wait for a limited time, so a long job that is on trial cannot stall its worker.
+Other jobs wait for a limited time, and trials get a limited share of the worker's time, so they cannot stall it.
 """
 
 from __future__ import annotations
@@ -23,12 +23,16 @@ from .._client.message import Message
 # How long a trial waits for the running jobs, and then for how long it keeps others waiting.
 _HOLD_SECONDS = 10.0
 _POLL_SECONDS = 0.02
+# Over time, trials hold the worker for at most one part in so many. They may be ahead of that share by a burst.
+_SHARE_PARTS = 10
+_BURST_SECONDS = 60.0
 _KEY_SECONDS = 7 * 86400
 
 
 @dataclass
 class _Trial:
     message: Message
+    began_at: float
     until: float
     stored: asyncio.Task[Any] | None = None
     is_ending: bool = False
@@ -44,6 +48,8 @@ class CrashTrials:
         self._client, self._is_stopping = client, is_stopping
         self._admitted: set[int] = set()
         self._trial: _Trial | None = None
+        # When the past trials are within their share again.
+        self._within_share_at = 0.0
 
     def admit_at_once(self, message: Message) -> bool:
         """False while another job is on trial."""
@@ -61,7 +67,8 @@ class CrashTrials:
                 self._end(trial)
             await asyncio.sleep(_POLL_SECONDS)
         self._admitted.add(id(message))
-        if crashes > 0 and crashes >= max_crashes - 1:
+        is_last_run = crashes > 0 and crashes >= max_crashes - 1
+        if is_last_run and self._within_share_at < monotonic() + _BURST_SECONDS:
             await self._begin(message, crashes)
         return True
 
@@ -74,7 +81,7 @@ class CrashTrials:
         return (await self._call("get", message)).get("value") == _run_name(message.attempt - 1, crashes - 1)
 
     async def _begin(self, message: Message, crashes: int) -> None:
-        trial = self._trial = _Trial(message, monotonic() + _HOLD_SECONDS)
+        trial = self._trial = _Trial(message, monotonic(), monotonic() + _HOLD_SECONDS)
         while len(self._admitted) > 1 and self._holds(trial):
             await asyncio.sleep(_POLL_SECONDS)
         if self._holds(trial):
@@ -93,6 +100,8 @@ class CrashTrials:
                     await trial.stored
                     await self._call("delete", trial.message)
             finally:
+                held = min(monotonic(), trial.until) - trial.began_at
+                self._within_share_at = max(self._within_share_at, trial.began_at) + _SHARE_PARTS * held
                 self._trial = None
 
         if not trial.is_ending:

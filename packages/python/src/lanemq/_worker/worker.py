@@ -262,7 +262,7 @@ class Worker(Consumer):
         if ack is None:
             assert isinstance(lane.handler, TaskHandler)
             ack = await self._admit(lane.handler, message)
-        if ack is None and message._stop_reason is None:
+        if ack is None and message._stop_reason is None and not self._is_stopping:
             lane.started_at = monotonic()
             super()._start_handler(lane, message)
         else:
