@@ -60,7 +60,9 @@ class JobAddress(NamedTuple):
     @staticmethod
     def decode(job_id: str) -> JobAddress:
         try:
-            match json.loads(base64.urlsafe_b64decode(job_id + "==")):
+            # With a "+" or "/", the decoder would warn.
+            is_url_safe = "+" not in job_id and "/" not in job_id
+            match is_url_safe and json.loads(base64.urlsafe_b64decode(job_id + "==")):
                 case [str(queue), str(partition), str(key), int(until)] if queue and partition and key:
                     return JobAddress(queue, partition, key, until)
         except ValueError, RecursionError:

@@ -339,7 +339,8 @@ def test_the_failure_of_a_unique_job_has_the_id_of_its_result(lanemq, backend):
 
 
 @pytest.mark.parametrize("backend", ["direct", "default"])
-@pytest.mark.parametrize("account", [7, "a:b", "0b9e6f0c-6d0e-4c39-9d5c-3f1f6f6a2b11", "x" * 50])
+@pytest.mark.filterwarnings("error::FutureWarning")
+@pytest.mark.parametrize("account", [7, "a:b", "a+b/c", "0b9e6f0c-6d0e-4c39-9d5c-3f1f6f6a2b11", "x" * 50])
 def test_the_id_of_a_result_has_room_for_an_account(lanemq, backend, account):
     task = tasks.note.using(backend=backend, account=account)
     result = task.enqueue()
