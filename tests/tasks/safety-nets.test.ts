@@ -272,7 +272,7 @@ test('a call from outside a job ends early while a job of the same process waits
   await own.kill();
   isDown.resolve();
   await setImmediate();
-  await assert.rejects(other.enqueue(undefined, { lane: 'a' }), { code: 'network' });
+  await assert.rejects(other.enqueue(undefined, { lane: 'b' }), { code: 'network' });
   assert.equal(hasJobGivenUp, false);
 });
 
@@ -446,4 +446,24 @@ test('the logs, errors and commands of tasks use the words of tasks', async (t) 
   assert.doesNotMatch(help.text, /__QUEUE_MODE__/);
   assert.match(options.text, /^retryLimit +20$/m);
   assert.doesNotMatch(options.text, /immediate/);
+});
+
+test("a job's enqueues keep their order with the pushes of a client that was taken outside it", async (t) => {
+  const { app, start, name } = open(t);
+  const other = new App({ url: broker.url, logger: null });
+  t.after(() => other.close());
+  const later = other.queue(`${name}-later`).declare({ name: 'later' });
+  const { partition } = (await later.enqueue(0, { lane: 'a' })).address;
+  const lane = other.client.queue(`${name}-later`).partition(partition);
+  const numbers = [1, 2, 3, 4, 5, 6];
+  const mixed = app.queue(name).task({ name: 'mixed' }, async () => {
+    await Promise.all(numbers.map((n) => (n % 2 === 0 ? lane.push([n]) : later.enqueue(n, { lane: 'a' }))));
+  });
+  await start();
+  await (await mixed.enqueue()).result();
+  const { records } = (await lane.fetch(partition)).get(partition);
+  assert.deepEqual(
+    records.map(({ payload }) => Number(/\d+/.exec(JSON.stringify(payload))[0])),
+    [0, ...numbers],
+  );
 });

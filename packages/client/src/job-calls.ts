@@ -97,9 +97,10 @@ export class JobCalls {
     return (await ackMessages(this.#context, [message], status, context, false)).results[0];
   }
 
-  /** @internal Lets the other client ack a message that this one's consumer holds. Call it before any consumer starts. */
-  shareLeasesOf(other: JobCalls): void {
+  /** @internal The two clients then keep one order of calls, and each can ack the other's messages. Call it before any other call. */
+  join(other: JobCalls): void {
     Object.assign(this.#context, { leases: other.#context.leases });
+    this.#context.lanes.join(other.#context.lanes);
   }
 
   /** @internal While `applies` returns true, calls give up within five seconds of refused connections. */

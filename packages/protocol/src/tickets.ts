@@ -5,7 +5,7 @@
  * The head of a lane is its first place, and those after it that take the same route:
  *
  * - A push joins the head as soon as the push before it has been handed over to the merger or the buffer, so the two can share a
- *   request.
+ *   request. That takes one issuer, because another has a merger of its own.
  * - Transactions have no order among themselves, because one that waits for a full queue would block one that drains it.
  * - Any other call, such as a deletion, is at the head alone.
  *
@@ -40,10 +40,12 @@ export interface Ticket {
   onEnd: (() => void)[] | null;
 }
 
-function reachesHead({ previous, ticket: { route } }: TicketPlace): boolean {
+function reachesHead({ previous, ticket: { route, issuer } }: TicketPlace): boolean {
   if (previous === null) return true;
   if (previous.ticket.route !== route) return false;
-  return route === 'transaction' ? previous.isAtHead : previous.ticket.isHandedOver;
+  return route === 'transaction'
+    ? previous.isAtHead
+    : previous.ticket.isHandedOver && previous.ticket.issuer === issuer;
 }
 
 /** Extends the head of a lane from this place on, as far as it goes. */
@@ -57,7 +59,7 @@ function advance(first: TicketPlace | null): void {
 
 export class Tickets {
   /** The last place of each lane that has any, by queue and partition. */
-  protected readonly tails = new Map<string, Map<string, TicketPlace>>();
+  protected tails = new Map<string, Map<string, TicketPlace>>();
 
   /** A ticket without places. The caller must `end` it, whatever becomes of its call. */
   open(route: TicketRoute): Ticket {

@@ -10,12 +10,20 @@ type Buffers = Pick<BufferManager, 'holds' | 'flushPartitions' | 'leaveCallback'
 type Includes = (partition: string) => boolean;
 
 export class Lanes extends Tickets {
-  readonly #buffers: Buffers;
+  /** Its own, and that of a client which shares its lanes. */
+  #buffers: readonly Buffers[];
   readonly #open = new Set<Ticket>();
 
   constructor(buffers: Buffers) {
     super();
-    this.#buffers = buffers;
+    this.#buffers = [buffers];
+  }
+
+  /** Orders the calls of two clients as if they were one's. Call it before this one has any ticket. */
+  join(other: Lanes): void {
+    this.tails = other.tails;
+    this.#buffers = [...other.#buffers, ...this.#buffers];
+    other.#buffers = this.#buffers;
   }
 
   /** The caller must `end` the ticket, whatever becomes of its call. */
@@ -30,7 +38,7 @@ export class Lanes extends Tickets {
   override turn(ticket: Ticket): Promise<unknown> | undefined {
     const turn = super.turn(ticket);
     if (turn === undefined) return this.#flushBefore(ticket);
-    if (ticket.route !== 'buffer') for (const { queue } of ticket.places) this.#buffers.leaveCallback(queue);
+    if (ticket.route !== 'buffer') for (const { queue } of ticket.places) this.#leaveCallback(queue);
     return turn.then(() => this.#flushBefore(ticket));
   }
 
@@ -58,9 +66,9 @@ export class Lanes extends Tickets {
     const tickets = new Set<Ticket>();
     for (const name of typeof partitions === 'string' ? [partitions] : [...tails.keys()].filter(includes))
       for (let place = tails.get(name) ?? null; place !== null; place = place.previous) tickets.add(place.ticket);
-    if (tickets.size > 0) this.#buffers.leaveCallback(queue);
+    if (tickets.size > 0) this.#leaveCallback(queue);
     await Promise.all([...tickets].map(this.endOf));
-    await this.#buffers.flushPartitions(queue, includes);
+    await this.#flush(queue, includes);
   }
 
   /** Resolves when the tickets taken so far have ended. */
@@ -68,11 +76,20 @@ export class Lanes extends Tickets {
     return Promise.all([...this.#open].map(this.endOf));
   }
 
+  #leaveCallback(queue: string): void {
+    for (const each of this.#buffers) each.leaveCallback(queue);
+  }
+
+  #flush(queue: string, includes: Includes): Promise<unknown> {
+    return Promise.all(this.#buffers.map((each) => each.flushPartitions(queue, includes)));
+  }
+
   #flushBefore({ route, places }: Ticket): Promise<unknown> | undefined {
-    if (route === 'buffer' || !places.some(({ queue }) => this.#buffers.holds(queue))) return undefined;
+    if (route === 'buffer' || !places.some(({ queue }) => this.#buffers.some((each) => each.holds(queue))))
+      return undefined;
     const flushes = [...new Set(places.map(({ queue }) => queue))].map((queue) => {
       const partitions = new Set(places.flatMap((place) => (place.queue === queue ? place.partition : [])));
-      return this.#buffers.flushPartitions(queue, (name) => partitions.has(name));
+      return this.#flush(queue, (name) => partitions.has(name));
     });
     return Promise.all(flushes);
   }

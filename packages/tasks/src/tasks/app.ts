@@ -103,7 +103,7 @@ export class App {
    * Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`.
    *
    * A call gives up within five seconds if no broker accepts its connections. With `retryAttempts`, or in a
-   * job, it is retried as by a `LaneClient`.
+   * job, it is retried as by a `LaneClient`, and later calls for its lane wait for it.
    */
   constructor(options: string | AppOptions = {}) {
     const { account, ...ofClient }: AppOptions = typeof options === 'string' ? { url: options } : { ...options };
@@ -134,7 +134,7 @@ export class App {
   get jobClient(): LaneClient {
     if (this.#jobClient === null) {
       this.#jobClient = this.createClient();
-      this.#jobClient.jobs.shareLeasesOf(this.#outsideClient.jobs);
+      this.#jobClient.jobs.join(this.#outsideClient.jobs);
     }
     return this.#jobClient;
   }
