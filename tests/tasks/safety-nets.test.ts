@@ -453,11 +453,11 @@ test("a job's enqueues keep their order with the pushes of a client that was tak
   const other = new App({ url: broker.url, logger: null });
   t.after(() => other.close());
   const later = other.queue(`${name}-later`).declare({ name: 'later' });
-  const { partition } = (await later.enqueue(0, { lane: 'a' })).address;
+  const { partition } = (await later.enqueue({ n: 0 }, { lane: 'a' })).address;
   const lane = other.client.queue(`${name}-later`).partition(partition);
   const numbers = [1, 2, 3, 4, 5, 6];
   const mixed = app.queue(name).task({ name: 'mixed' }, async () => {
-    await Promise.all(numbers.map((n) => (n % 2 === 0 ? lane.push([n]) : later.enqueue(n, { lane: 'a' }))));
+    await Promise.all(numbers.map((n) => (n % 2 === 0 ? lane.push([n]) : later.enqueue({ n }, { lane: 'a' }))));
   });
   await start();
   await (await mixed.enqueue()).result();
