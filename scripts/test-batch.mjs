@@ -22,6 +22,8 @@ for (const file of process.argv.splice(2)) {
   void describe(file, () => import(`../${compiled(file)}`).finally(() => process.emit('test file loading', false)));
   await ended;
   mock.reset();
+  // A test broker has set this, which makes the SDK ignore the virtual time of later files.
+  Reflect.deleteProperty(globalThis, 'lanemqRealTime');
   // Node reports an unhandled rejection of the last test only after the current turn.
   await setImmediate();
   // A file that has failed may have left anything behind, even a handle that keeps this process alive.

@@ -65,7 +65,7 @@ async function fireSchedules({ app: { client }, name, crons, tasks }: Queue): Pr
 /** Starts a broker in a child process, and connects the app to it, whatever the app's own URL is. */
 export async function startTestBroker(app: App): Promise<TestBroker> {
   // The SDK then ignores mocked timers, with which `drain` would never return.
-  Object.defineProperty(globalThis, 'lanemqRealTime', { value: true });
+  Object.defineProperty(globalThis, 'lanemqRealTime', { value: true, configurable: true });
   const secret = randomUUID();
   const main = programPath('./test-broker.js');
   const env = { ...process.env, NODE_OPTIONS: '', LANEMQ_JWT_SECRET: secret };
