@@ -5,6 +5,7 @@ import math
 import socket
 import traceback
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -330,3 +331,26 @@ def test_a_class_that_is_created_on_first_use_costs_a_retry(lanemq: LaneMQ, app:
     # As in a new process.
     classes.pop().__qualname__ = "Gone"
     assert (lanemq.drain(app, skip_sleeps=True).retried, ref.result(0)) == (1, "missing")
+
+
+@dataclass(frozen=True)
+class Declined(Exception):
+    code: int
+
+
+def test_the_copy_of_a_frozen_error_has_its_class(lanemq: LaneMQ, app: App) -> None:
+    def charge() -> None:
+        raise Declined(402)
+
+    @app.queue("docs").task(retries=0)
+    def pay(job: Job) -> int:
+        try:
+            job.sync.step("charge", charge)
+        except Declined as error:
+            job.sync.sleep("nap", 60)
+            return error.code
+        return 0
+
+    ref = pay.enqueue()
+    lanemq.drain(app, skip_sleeps=True)
+    assert ref.result(0) == 402

@@ -142,7 +142,8 @@ def _create(kind: Any, args: list[Any]) -> Any:
     while base.__module__ != "builtins":
         base = base.__base__
     error = base.__new__(kind, *args)
-    error.args = tuple(args)
+    # The class may be frozen.
+    object.__setattr__(error, "args", tuple(args))
     return error
 
 
