@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inspect, promisify } from 'node:util';
+import { inherits, inspect, promisify } from 'node:util';
 import { App, type Job, type JobRef, RetryLater } from 'lanemq/tasks';
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker } from 'lanemq/tasks/worker';
@@ -101,6 +101,8 @@ class APIError extends Error {
   options = { key: 'secret' };
   request = { id: 4, pass: 'secret' };
   text = 'x'.repeat(20_000);
+  limits = [Number.NaN, Number.POSITIVE_INFINITY];
+  url = new URL('https://user:secret@a.test/b');
   isRetryable() {
     return false;
   }
@@ -135,6 +137,8 @@ test('a catch reads the same in every run', async () => {
     [(e) => [e.request.id, e.config.url.includes('a.test/b'), e.text.length], [4, true, 16_003]],
     [(e) => [JSON.parse(e.config.data).card.pin, e.config.agent()], ['[redacted]', '[redacted]']],
     [(e) => new URL(e.config.url).searchParams.get('key'), '[redacted]'],
+    [(e) => e.limits, [Number.NaN, Number.POSITIVE_INFINITY]],
+    [(e) => String(e.url).endsWith('a.test/b'), true],
     [(e) => /step-guesses/.test(e.stack.split('\n')[1]), true],
     [(e) => [inspect(e), JSON.stringify(e, Object.getOwnPropertyNames(e))].join().includes('secret'), false],
     [(e) => Object.assign(e, { options: 1 }).options, 1],
@@ -179,6 +183,21 @@ test('a catch that needs what the copy lacks fails in its first run, before it t
   const [ref] = await enqueue([inside]);
   await broker.drain();
   assert.equal(await ref.result({ timeout: 0 }), 'funds');
+});
+
+test('instanceof fails in the first run for a class that only inherits the prototype of Error', async () => {
+  function TokenError() {}
+  function Expired() {}
+  inherits(TokenError, Error);
+  inherits(Expired, TokenError);
+  const handlerOf = (test) => (job: Job) => job.step('call', () => Promise.reject(new Expired())).catch(test);
+  const tests = [Expired, TokenError, Ours, Error].map((type) => handlerOf((error) => error instanceof type));
+  const [expired, token, ...others] = await enqueue(tests, { retries: 0 });
+  await broker.drain();
+  await assert.rejects(expired.result({ timeout: 0 }), /lacks its class Expired. Move the catch inside the step/);
+  await assert.rejects(token.result({ timeout: 0 }), /lacks its class TokenError/);
+  assert.deepEqual(await Promise.all(others.map((ref) => ref.result({ timeout: 0 }))), [false, true]);
+  assert.deepEqual([new Expired() instanceof TokenError, new TokenError() instanceof Expired], [true, false]);
 });
 
 test('a task may return the copy of an error, or throw it from a later step', async () => {

@@ -4,7 +4,7 @@
  */
 import { noteOriginal } from './original-errors.ts';
 import { hide, restoredRequest } from './request-shape.ts';
-import { bodyHash, type Copied, conversions, type StoredError, typesOf } from './stored-error.ts';
+import { bodyHash, type Copied, classPrototypes, conversions, type StoredError, typesOf } from './stored-error.ts';
 
 /** Decides `instanceof` for a copy whose prototypes lack the class. */
 const classTestKey = Symbol.for('lanemq.errorClassTest');
@@ -19,6 +19,18 @@ const lacking = (what: string, options?: ErrorOptions): TypeError =>
 function hasInstance(this: { readonly prototype: object }, value: unknown): boolean {
   if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
   return Object.getOwnPropertyDescriptor(Object(value), classTestKey)?.value(this.prototype) ?? false;
+}
+
+/** True for the prototype of a class that inherits no static method of `Error`, as after `util.inherits`. */
+const isUnlinked = ({ constructor: type }: object): boolean => !Object.prototype.isPrototypeOf.call(Error, type);
+
+/** A later run would not notice an `instanceof` with one of these, so the first run must refuse it. */
+function unlinkedClasses(original: unknown, builtIn: object): object[] {
+  const isOurs = (type: object): boolean =>
+    [hasInstance, Function.prototype[Symbol.hasInstance]].includes(Reflect.get(type, Symbol.hasInstance));
+  return classPrototypes(original).filter(
+    (each) => Object.prototype.isPrototypeOf.call(builtIn, each) && isUnlinked(each) && isOurs(each.constructor),
+  );
 }
 
 /** Two libraries may each have a `DatabaseError`, with other base classes. But a deploy may also change a base class. */
@@ -104,7 +116,11 @@ function assignClass(copy: object, types: readonly string[], stored: Copied, ori
   if (prototype === builtIn) return;
   // Under `--frozen-intrinsics` this has no effect, so the copy is only of its built-in classes, in every run.
   hide(Error, Symbol.hasInstance, hasInstance);
+  const unlinked = unlinkedClasses(original, builtIn);
+  for (const { constructor: type } of unlinked) hide(type, Symbol.hasInstance, hasInstance);
   hide(copy, classTestKey, (tested: object): boolean => {
+    if (unlinked.includes(tested)) throw lacking(`lacks its class ${typesOf(tested)[0]}`);
+    if (isUnlinked(tested)) return false;
     if (!Object.prototype.isPrototypeOf.call(known, tested) || !isStoredClass(tested, types, _bodies)) return false;
     // The original may itself be a copy, which a later step has thrown.
     if (original !== undefined && !hasInstance.call(tested.constructor, original))

@@ -45,7 +45,7 @@ export interface Copied {
   _bodies?: string[];
 }
 
-function classPrototypes(value: unknown): object[] {
+export function classPrototypes(value: unknown): object[] {
   const prototypes: object[] = [];
   for (let each = Object(value); each !== null; each = Object.getPrototypeOf(each))
     if (Object.hasOwn(each, 'constructor')) prototypes.push(each);
@@ -82,6 +82,8 @@ export const conversions = new Map<
 >([
   ['Date', [(date: Date) => ({ ms: String(date.getTime()) }), ({ ms }) => new Date(Number(ms))]],
   ['BigInt', [(number: bigint) => ({ text: String(number) }), ({ text }) => text && BigInt(text)]],
+  ['Number', [(number: number) => ({ text: String(number) }), ({ text }) => Number(text)]],
+  ['URL', [(url: URL) => ({ href: withoutCredentials(url.href) }), ({ href }) => URL.parse(href)]],
   ['Set', [(set: Set<unknown>) => ({ ...[...set] }), (fields) => new Set(Object.values(fields))]],
   [
     'Map',
@@ -95,7 +97,9 @@ export const conversions = new Map<
 ]);
 
 const conversionOf = (value: unknown) =>
-  [...conversions].find(([name]) => Object(value) instanceof Reflect.get(globalThis, name));
+  Number.isFinite(value)
+    ? undefined
+    : [...conversions].find(([name]) => Object(value) instanceof Reflect.get(globalThis, name));
 
 /** The output of a program often has the reason at its end. */
 const shortened = (text: string, max: number): string =>
