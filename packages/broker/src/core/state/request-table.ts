@@ -266,7 +266,8 @@ export class RequestTable {
         }
         this.#delete(entry);
         if (entry.sequence === 0) old.push({ tenant, callerId, key: sentKey(entry), fingerprint, usedUs });
-        else this.#advanceHorizons(entry);
+        // A pop states no time, and says nothing about the writes that are still known.
+        else if (entry.issuedMs > 0) this.#advanceHorizons(entry);
       }
     }
     this.#changeRuns(Math.max(0, this.oldKeys.runs.length - 1), () => this.oldKeys.add(old, stampUs));

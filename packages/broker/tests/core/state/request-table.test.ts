@@ -180,3 +180,14 @@ for (const [title, fields] of Object.entries({
     for (let n = 0; n < 200; n++) assert.ok(!offer(table, idOf(n), momentOf(200)));
   });
 }
+
+it('accepts the late retry of a forwarded write, although a flood of pops has been evicted since', () => {
+  const table = new RequestTable();
+  const momentOf = (n: number): Moment => ({ nowUs: (startMs + n) * 1000, timeMs: startMs + n });
+  const result = { kind: 'applied', status: 0, body: '' } as const;
+  for (let n = 0; n < 100; n++)
+    table.add(requestRecord({ ...plain, key: `pop.0.${n}`, sequence: 1, issuedMs: 0 }, 0, momentOf(n), result));
+  table.evict({ isPinned: false, keptBytes: 1000, stampUs: momentOf(100).nowUs });
+  const write = { ...plain, key: 'write', sequence: 1, issuedMs: startMs, isInternal: true };
+  assert.deepEqual([table.count, checkRequest(table, write, 0, momentOf(100))], [3, null]);
+});
