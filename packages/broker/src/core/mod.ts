@@ -166,7 +166,14 @@ export {
 export { endPools } from './decisions/pools.ts';
 export { decidePop, decideRegistration } from './decisions/pop.ts';
 export type { MissingRow, PopCommand, PopDecision, PopTarget } from './decisions/pop-command.ts';
-export { decidePopCancel, leaseOfPop, type PopId, recordPop } from './decisions/pop-ids.ts';
+export {
+  decidePopCancel,
+  isRepeated,
+  leaseOfPop,
+  type PopId,
+  recordPop,
+  recordRepetition,
+} from './decisions/pop-ids.ts';
 export { PushDecider } from './decisions/push.ts';
 export { addPart, newOutcome, somePushed, type WholeOutcome } from './decisions/push-parts.ts';
 export { storageRefusal, tooManyRefusal } from './decisions/quota.ts';

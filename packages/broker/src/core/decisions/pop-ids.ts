@@ -27,13 +27,17 @@ export function leaseOfPop({ state, tenant }: DecisionContext, id: PopId): numbe
 
 /** By default, records that the current decision has taken a lease for the pop. */
 export function recordPop(context: DecisionContext, id: PopId, kind: RequestResult['kind'] = 'applied'): void {
+  record(context, keyOf(context.tenant, id), id.sequence, kind);
+}
+
+function record(context: DecisionContext, key: string, sequence: number, kind: RequestResult['kind']): void {
   const { tenant, nowUs: stampUs } = context;
   // All pops count as one caller, so that they evict each other first. Without a time, they move no horizon for writes.
   context.journal.request({
     tenant,
     callerId: 0,
-    key: keyOf(tenant, id),
-    sequence: id.sequence,
+    key,
+    sequence,
     issuedMs: 0,
     aheadMs: 0,
     fingerprint: 0,
@@ -43,6 +47,18 @@ export function recordPop(context: DecisionContext, id: PopId, kind: RequestResu
     status: 0,
     body: '',
   });
+}
+
+/** It has no tenant, because a broker that hands a lease back may not know that. */
+const repetitionKey = (leaseStamp: number): string => `${popKeyPrefix}repeated.${leaseStamp}`;
+
+/** Records that a second copy of its pop has got a lease. */
+export function recordRepetition(context: DecisionContext, leaseStamp: number): void {
+  record(context, repetitionKey(leaseStamp), 1, 'applied');
+}
+
+export function isRepeated({ state }: DecisionContext, leaseStamp: number): boolean {
+  return state.requests.has(repetitionKey(leaseStamp));
 }
 
 /** Ends a pop, even one that has not arrived, and hands back its lease. */

@@ -26,8 +26,6 @@ export class ClaimNotes {
   readonly #triedSinceUs: number[] = [];
   /** True: the record had been delivered before the first delivery that was noted. */
   readonly #isOlder: boolean[] = [];
-  /** The latest lease that a repeated pop has got. */
-  readonly #repeatedLeases: number[] = [];
 
   constructor(cursors: CursorTable, toClear: (stored: string) => string) {
     this.#toClear = toClear;
@@ -45,18 +43,6 @@ export class ClaimNotes {
       this.#workers[claim] = worker;
       row = cursors.nextOfLease[claim];
     }
-  }
-
-  /** Notes that a second copy of its pop has got a lease. */
-  repeated(leaseStamp: number): void {
-    const { claim, nextOfLease } = this.#cursors;
-    for (let row = this.#cursors.firstOfLease(leaseStamp); row >= 0; row = nextOfLease[claim[row]])
-      this.#repeatedLeases[claim[row]] = leaseStamp;
-  }
-
-  isRepeated(leaseStamp: number): boolean {
-    const row = this.#cursors.firstOfLease(leaseStamp);
-    return row >= 0 && this.#repeatedLeases[this.#cursors.claim[row]] === leaseStamp;
   }
 
   /** True when the record at the head was delivered before the lease of the claim. */

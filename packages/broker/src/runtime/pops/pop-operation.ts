@@ -20,6 +20,7 @@ import {
   decideRegistration,
   findQueue,
   handBack,
+  isRepeated,
   leaseOfPop,
   type PopCommand,
   type PopDecision,
@@ -29,6 +30,7 @@ import {
   queuesWith,
   type Refusal,
   recordPop,
+  recordRepetition,
   repeatPop,
   type Subscription,
   skipRefusal,
@@ -143,13 +145,14 @@ export class PopOperation extends Waiter implements Operation {
 
   /** Responds with the lease of an earlier copy, which this one never hands back. Null: that lease has ended. */
   #repeat(leaseStamp: number): Step | null {
-    const { context, schedule, turns } = this.#session;
+    const { context, idempotency, turns } = this.#session;
     const { commitOnDelivery, confirms, isTrial, anyOf } = this.#request;
     if (commitOnDelivery || isTrial) return null;
     const command = this.#command ?? commandOf(this.#session, this.#request, this.queueName);
     const outcome = repeatPop(context, command, leaseStamp, anyOf);
     if (outcome === null || outcome === 'needs-load') return outcome;
-    schedule.notes.repeated(leaseStamp);
+    idempotency.trim();
+    recordRepetition(context, leaseStamp);
     if (confirms) turns.startWindow.open();
     this.#phase = 'answered';
     this.#reply.encode(outcome);
@@ -451,8 +454,8 @@ export class HandBackOperation implements Operation {
   }
 
   decide(): 'done' {
-    const { context, schedule } = this.#session;
-    if (!schedule.notes.isRepeated(this.#leaseStamp)) handBack(context, this.#leaseStamp);
+    const { context } = this.#session;
+    if (!isRepeated(context, this.#leaseStamp)) handBack(context, this.#leaseStamp);
     return 'done';
   }
 
