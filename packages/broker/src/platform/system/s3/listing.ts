@@ -59,6 +59,8 @@ async function listBucket(
       async run(attempt) {
         const received = await (wantsVersions ? pageOfVersions : pageOfObjects)(attempt, input);
         if (attempt.abortSignal.aborted || received.isTruncated === undefined) return foreignResponse(200);
+        const isStuck = received.isTruncated && JSON.stringify(received.next) === JSON.stringify(page.next);
+        if (isStuck) return { fault: 'unavailable', text: 'the listing is incomplete, but names no further page' };
         page = received;
         return null;
       },

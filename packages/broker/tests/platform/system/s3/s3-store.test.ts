@@ -295,6 +295,13 @@ it('takes no other document for an empty listing', async (t) => {
   }
 });
 
+it('gives up a listing that never advances', async (t) => {
+  const { mock, store } = await setUp(t);
+  const body = '<ListVersionsResult><IsTruncated>true</IsTruncated></ListVersionsResult>';
+  mock.inject({ status: 200, body }, always);
+  await assert.rejects((store as ListableStore).list(''), { fault: 'unavailable', message: /names no further page/ });
+});
+
 describe('corrections', () => {
   it('skips to the range if the server ignores it, and warns once', async (t) => {
     const { mock, store, logged } = await setUp(t);
