@@ -5,7 +5,6 @@ import math
 import socket
 import traceback
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -333,22 +332,26 @@ def test_a_class_that_is_created_on_first_use_costs_a_retry(lanemq: LaneMQ, app:
     assert (lanemq.drain(app, skip_sleeps=True).retried, ref.result(0)) == (1, "missing")
 
 
-@dataclass(frozen=True)
-class Declined(Exception):
-    code: int
+class Frozen(Exception):
+    """Like a frozen class of attrs."""
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if not name.startswith("__"):
+            raise AttributeError(name)
+        super().__setattr__(name, value)
 
 
 def test_the_copy_of_a_frozen_error_has_its_class(lanemq: LaneMQ, app: App) -> None:
     def charge() -> None:
-        raise Declined(402)
+        raise Frozen(402)
 
     @app.queue("docs").task(retries=0)
     def pay(job: Job) -> int:
         try:
             job.sync.step("charge", charge)
-        except Declined as error:
+        except Frozen as error:
             job.sync.sleep("nap", 60)
-            return error.code
+            return int(error.args[0])
         return 0
 
     ref = pay.enqueue()

@@ -38,11 +38,11 @@ it('a late hand-back spares a lease that a second copy of its pop has got, even 
   );
   const [repeated, lost] = [await pop(first, 'repeated', 'a'), await pop(first, 'lost', 'b')];
   assert.equal(await pop(first, 'repeated', 'a'), repeated);
-  await first.close();
+  await first.stop();
 
   const second = await openShard(folder.path);
   for (const stamp of [repeated, lost]) second.handBack(stamp, defaultCaller);
   const isFree = [(await pop(second, 'repeated', 'c')) > 0, (await pop(second, 'lost', 'd')) > 0];
-  await second.close();
+  await second.stop();
   assert.deepEqual(isFree, [false, true]);
 });
