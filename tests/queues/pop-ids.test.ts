@@ -165,6 +165,23 @@ describe('the SDK', () => {
     });
   }
 
+  it('leaves no lease to a first copy that arrives late at another shard, and keeps its own', async (t) => {
+    const [{ queue, pop }, { proxy, client }] = [await create({ spread: true }), await connect(t)];
+    await push(queue, 'abcdefghijkl');
+    proxy.faultOf = ({ method }) => (method === 'GET' && proxy.count('/pop/') === 1 ? 'hold' : 'none');
+    const own = await client.queue(queue).pop();
+    await proxy.deliverHeld();
+    await until(async () => proxy.count('/cancel') > 0, 'the other copies are cancelled');
+    let count = own.length;
+    await until(async () => {
+      count += (await pop()).length;
+      return count >= 12;
+    }, 'all partitions are delivered');
+    const [{ path }] = proxy.seen.filter(({ path }) => path.includes('/cancel'));
+    assert.equal((await broker.client.request('POST', path)).status, 200);
+    assert.deepEqual([count, await pop()], [12, []]);
+  });
+
   it('cancels a pop that has no response, after an outage too', async (t) => {
     const [{ queue }, { proxy, client }] = [await create(), await connect(t, { retryAttempts: 1 })];
     await push(queue, 'a');

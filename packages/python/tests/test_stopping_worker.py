@@ -85,6 +85,31 @@ def test_a_lost_response_does_not_hold_its_lane(app: App, monkeypatch, is_cancel
     assert (asyncio.run(main()), losses) == (1, [])
 
 
+def test_a_repeated_pop_cancels_its_other_copies_and_keeps_its_lease(app: App, monkeypatch):
+    is_cancelled, exchange = asyncio.Event(), _Sender._exchange
+
+    async def repeat(self, request, *rest):
+        response = await exchange(self, request, *rest)
+        if "/cancel?keep=" in request.path and response[0] == 200:
+            loop.call_soon_threadsafe(is_cancelled.set)
+        return await exchange(self, request, *rest) if request.pop_id and response[0] == 200 else response
+
+    @app.queue("mail", lease=3600).task
+    async def send() -> None:
+        runs.append(await is_cancelled.wait())
+
+    async def main():
+        ref = await send.aenqueue()
+        async with asyncio.timeout(120), Worker(app):
+            await ref.aresult()
+
+    monkeypatch.setattr(_Sender, "_exchange", repeat)
+    with asyncio.Runner() as runner:
+        loop, runs = runner.get_loop(), []
+        runner.run(main())
+    assert runs == [True]
+
+
 def test_a_worker_that_was_created_before_a_fork_pops_under_its_listed_name(own, tmp_path):
     program = """
 import asyncio, os, sys

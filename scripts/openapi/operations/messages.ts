@@ -106,7 +106,14 @@ export interface Pop {
   /** Leases messages from the first of several queues that has any. It registers the group on all of them, always waits, and counts as one waiting pop per queue. */
   popAnyQueue: PopResponses & { route: 'GET pop/queues'; query: PopQuery & AnyOf };
   /** Ends the pop with this ID, even if it has not arrived, and returns its messages without counting an attempt. */
-  cancelPop: { route: 'POST pops/{popId}/cancel'; 200: { success: true } };
+  cancelPop: {
+    route: 'POST pops/{popId}/cancel';
+    query: {
+      /** The ID of a lease that is not returned. */
+      keep?: string;
+    };
+    200: { success: true };
+  };
 }
 
 export interface Ack {

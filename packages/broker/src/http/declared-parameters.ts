@@ -50,6 +50,7 @@ export const queryParameters: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/pop/queue/*/partition/*': ['consumerGroup', 'namespace', 'task', 'batch', 'partitions', 'perPartition', 'wait', 'timeout', 'leaseSeconds', 'subscriptionMode', 'subscriptionFrom', 'where', 'autoAck', 'commitOnDelivery', 'conflation', 'retryPolicy', 'autopilot', 'consumer', 'tellLease', 'each', 'frames', 'continues'],
   'GET /api/v1/pop': ['consumerGroup', 'namespace', 'task', 'batch', 'partitions', 'perPartition', 'wait', 'timeout', 'leaseSeconds', 'subscriptionMode', 'subscriptionFrom', 'where', 'autoAck', 'commitOnDelivery', 'conflation', 'retryPolicy', 'autopilot', 'consumer', 'tellLease', 'each', 'frames', 'continues'],
   'GET /api/v1/pop/queues': ['consumerGroup', 'namespace', 'task', 'batch', 'partitions', 'perPartition', 'wait', 'timeout', 'leaseSeconds', 'subscriptionMode', 'subscriptionFrom', 'where', 'autoAck', 'commitOnDelivery', 'conflation', 'retryPolicy', 'autopilot', 'consumer', 'tellLease', 'each', 'frames', 'continues', 'anyOf'],
+  'POST /api/v1/pops/*/cancel': ['keep'],
   'POST /api/v1/resources/queues/*/partitions/*/messages/*/log': ['group'],
   'GET /api/v1/resources/queues/*/partitions/*/messages/*/log': ['from', 'logId', 'kind', 'group', 'waitIfUnknown', 'waitMs'],
   'GET /api/v1/resources/queues/*/partitions/*/messages/*/log/events': ['from', 'logId', 'kind', 'group', 'waitIfUnknown'],

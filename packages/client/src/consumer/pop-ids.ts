@@ -16,7 +16,7 @@ export class PopId {
   readonly text: string;
   /** See `LeaseKeeper.expect`. */
   readonly take: (() => boolean) | undefined;
-  #isSent = false;
+  copies = 0;
 
   constructor(session: ClientSession, keeper: LeaseKeeper | undefined) {
     this.session = session;
@@ -26,17 +26,18 @@ export class PopId {
 
   /** The header for the next copy of the pop. */
   nextCopy(): string {
-    if (this.#isSent) return this.text;
-    this.#isSent = true;
-    return this.text + firstCopyMark;
+    return this.copies++ === 0 ? this.text + firstCopyMark : this.text;
   }
 }
+
+const cancelPath = ({ text }: PopId, keptLeaseId?: string): string =>
+  `/api/v1/pops/${text}/cancel${keptLeaseId === undefined ? '' : `?keep=${keptLeaseId}`}`;
 
 export class PopIds {
   readonly #transport: Transport;
   /** The broker keeps one entry per key, so keys are reused. */
   readonly #sessions = new SessionPool(randomKey);
-  /** Pops that are still to be cancelled. */
+  /** The paths of the cancellations that are still to be sent. */
   readonly #lost = new Set<string>();
   #isCancelling = false;
 
@@ -50,37 +51,38 @@ export class PopIds {
   }
 
   /** For a pop whose outcome is known. False: the keeper has cancelled it, so its messages must not be handled. */
-  end(id: PopId): boolean {
+  end(id: PopId, leaseId?: string): boolean {
     const isTaken = id.take?.() !== false;
-    if (isTaken) this.#sessions.release(id.session, false);
     // The keeper's request may have failed.
-    else void this.#cancelOrKeep(id.text);
+    if (!isTaken) void this.#cancelOrKeep(cancelPath(id));
+    // Another copy may have a lease in another shard, or still be on its way.
+    else if (id.copies > 1) void this.#cancelOrKeep(cancelPath(id, leaseId));
+    else this.#sessions.release(id.session, false);
     return isTaken;
   }
 
   /** For a pop that may have got a lease. Resolves after one attempt; each later pop makes another. */
   cancel(id: PopId): Promise<void> {
     id.take?.();
-    return this.#cancelOrKeep(id.text);
+    return this.#cancelOrKeep(cancelPath(id));
   }
 
-  async #cancelOrKeep(text: string): Promise<void> {
-    if (!(await this.#send(text)) && this.#lost.size < lostMax) this.#lost.add(text);
+  async #cancelOrKeep(path: string): Promise<void> {
+    if (!(await this.#send(path)) && this.#lost.size < lostMax) this.#lost.add(path);
   }
 
   async #cancelLost(): Promise<void> {
     if (this.#isCancelling) return;
     this.#isCancelling = true;
-    for (const text of this.#lost) {
-      if (!(await this.#send(text))) break;
-      this.#lost.delete(text);
+    for (const path of this.#lost) {
+      if (!(await this.#send(path))) break;
+      this.#lost.delete(path);
     }
     this.#isCancelling = false;
   }
 
   /** Resolves false if another attempt may succeed. */
-  #send(text: string): Promise<boolean> {
-    const path = `/api/v1/pops/${text}/cancel`;
+  #send(path: string): Promise<boolean> {
     // A signal limits the time for all addresses together.
     const signal = AbortSignal.timeout(cancelMillis);
     return this.#transport.send({ method: 'POST', path, hasKey: false, attempts: 1, signal }).then(

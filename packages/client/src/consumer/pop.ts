@@ -153,8 +153,9 @@ export async function popMessages(
       }
       throw error;
     }
-    if (ids && id?.take && answer?.messages.length) return { ...answer, take: () => ids.end(id) };
-    if (id) ids?.end(id);
+    const leaseId = answer?.messages[0]?.leaseId;
+    if (ids && id?.take && answer?.messages.length) return { ...answer, take: () => ids.end(id, leaseId) };
+    if (id) ids?.end(id, leaseId);
     if (answer !== null) return answer;
   }
 }

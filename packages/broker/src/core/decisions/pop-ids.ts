@@ -61,13 +61,13 @@ export function isRepeated({ state }: DecisionContext, leaseStamp: number): bool
   return state.requests.has(repetitionKey(leaseStamp));
 }
 
-/** Ends a pop, even one that has not arrived, and hands back its lease. */
-export function decidePopCancel(context: DecisionContext, id: PopId): void {
+/** Ends a pop, even one that has not arrived, and hands back its lease unless that is to be kept. */
+export function decidePopCancel(context: DecisionContext, id: PopId, isKept: (leaseStamp: number) => boolean): void {
   const { state } = context;
   const leaseStamp = leaseOfPop(context, id);
   if (leaseStamp === 'over') return;
   const row = state.cursors.firstOfLease(leaseStamp);
   if (row >= 0 && !isReachable(context, state.subscriptionOf(row)?.queue)) return;
-  if (row >= 0) handBack(context, leaseStamp);
+  if (row >= 0 && !isKept(leaseStamp)) handBack(context, leaseStamp);
   recordPop(context, id, 'undone');
 }

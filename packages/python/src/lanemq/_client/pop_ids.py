@@ -37,7 +37,7 @@ class PopIds:
         self._open: set[asyncio.Task[Any] | None] = set()
         """The tasks that wait for a response."""
         self._lost: list[str] = []
-        """Pops whose cancellation has failed. Each later pop makes another attempt."""
+        """The paths of cancellations that have failed. Each later pop makes another attempt."""
         self._cancellations: set[asyncio.Task[None]] = set()
         self._is_stopped = False
 
@@ -49,19 +49,25 @@ class PopIds:
         key = self._idle.pop() if self._idle else _Key(secrets.token_urlsafe(12))
         key.sequence += 1
         request.pop_id = pop_id = f"{key.name}.{key.sequence}"
-        request.is_sent = False
+        request.copies = 0
+        cancel_path = f"/api/v1/pops/{pop_id}/cancel"
         self._open.add(task := asyncio.current_task())
         try:
             response = await self._transport.send(request)
         except BaseException as error:
             if isinstance(error, LaneError) and not error.outcome_unknown and error.code != "bad_response":
                 self._idle.append(key)
-            elif request.is_sent:
-                self._cancel(pop_id)
+            elif request.copies:
+                self._cancel(cancel_path)
             raise
         finally:
             self._open.discard(task)
-        self._idle.append(key)
+        if request.copies > 1:
+            # Another copy may have a lease in another shard, or still be on its way.
+            messages = response["messages"] if response else ()
+            self._cancel(f"{cancel_path}?keep={messages[0]['leaseId']}" if messages else cancel_path)
+        else:
+            self._idle.append(key)
         return response
 
     def stop(self) -> None:
@@ -80,17 +86,17 @@ class PopIds:
         if self._lost:
             self._cancel(self._lost.pop(0))
 
-    def _cancel(self, pop_id: str) -> None:
-        cancellation = runtime().spawn(self._send_cancellation(pop_id))
+    def _cancel(self, path: str) -> None:
+        cancellation = runtime().spawn(self._send_cancellation(path))
         self._cancellations.add(cancellation)
         cancellation.add_done_callback(self._cancellations.discard)
 
-    async def _send_cancellation(self, pop_id: str) -> None:
-        request = Request("POST", f"/api/v1/pops/{pop_id}/cancel", timeout=_CANCEL_SECONDS, is_background=True)
+    async def _send_cancellation(self, path: str) -> None:
+        request = Request("POST", path, timeout=_CANCEL_SECONDS, is_background=True)
         try:
             await self._transport.send(request)
         except LaneError as error:
             if error.retriable and len(self._lost) < _LOST_MAX:
-                self._lost.append(pop_id)
+                self._lost.append(path)
         else:
             self._cancel_lost()

@@ -72,8 +72,8 @@ class Request:
     has_lost_response: bool = False
     """Set by the transport if an attempt had an unknown outcome."""
     pop_id: str | None = None
-    is_sent: bool = False
-    """Set by the transport with the first copy of a pop."""
+    copies: int = 0
+    """How often the transport has sent a pop."""
     headers: Mapping[str, str] | None = None
     response_headers: Mapping[str, str] | None = None
     """Set by the transport."""
@@ -437,8 +437,8 @@ class _Sender:
         if key is not None:
             lines["idempotency-key"] = f"Idempotency-Key: {key}\r\n"
         if request.pop_id is not None:
-            lines["lanemq-pop-id"] = f"LaneMQ-Pop-Id: {request.pop_id}{'' if request.is_sent else ';first'}\r\n"
-            request.is_sent = True
+            lines["lanemq-pop-id"] = f"LaneMQ-Pop-Id: {request.pop_id}{'' if request.copies else ';first'}\r\n"
+            request.copies += 1
         if body or request.method not in ("GET", "HEAD"):
             lines["content-length"] = f"Content-Length: {len(body)}\r\n"
         target = address.path_prefix + request.path
