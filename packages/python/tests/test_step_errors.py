@@ -332,3 +332,30 @@ def test_a_class_that_is_created_on_first_use_costs_a_retry(lanemq: LaneMQ, app:
     # As in a new process.
     classes.pop().__qualname__ = "Gone"
     assert (lanemq.drain(app, skip_sleeps=True).retried, ref.result(0)) == (1, "missing")
+
+
+class Frozen(Exception):
+    """Like a frozen class of attrs."""
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if not name.startswith("__"):
+            raise AttributeError(name)
+        super().__setattr__(name, value)
+
+
+def test_the_copy_of_a_frozen_error_has_its_class(lanemq: LaneMQ, app: App) -> None:
+    def charge() -> None:
+        raise Frozen(402)
+
+    @app.queue("docs").task(retries=0)
+    def pay(job: Job) -> int:
+        try:
+            job.sync.step("charge", charge)
+        except Frozen as error:
+            job.sync.sleep("nap", 60)
+            return int(error.args[0])
+        return 0
+
+    ref = pay.enqueue()
+    lanemq.drain(app, skip_sleeps=True)
+    assert ref.result(0) == 402
