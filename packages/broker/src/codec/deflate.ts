@@ -10,7 +10,8 @@ export function inflate(bytes: Uint8Array, length: number): Uint8Array | undefin
   try {
     // With a spare byte, zlib neither allocates a second buffer nor joins two.
     const plain = inflateRawSync(bytes, { chunkSize: Math.max(length + 1, constants.Z_MIN_CHUNK) });
-    return plain.length === length ? plain : undefined;
+    // The output may lie in the pool that Node shares, and the caller may free the result.
+    return plain.length === length ? new Uint8Array(plain) : undefined;
   } catch {
     return undefined;
   }

@@ -67,5 +67,5 @@ export {
 } from './transaction-items.ts';
 export { textOf, utf8BytesMax, writeUtf8 } from './utf8.ts';
 export { uuidBytes } from './uuid.ts';
-export { packZstd, unpackWholeZstd, unpackZstd } from './zstd.ts';
+export { discard, packZstd, unpackWholeZstd, unpackZstd } from './zstd.ts';
 export { type ZstdSize, zstdSize } from './zstd-size.ts';

@@ -220,6 +220,7 @@ export class FeedRead implements FetchWaiter {
   #send(page: FeedPage): void {
     this.cancel();
     this.#reply.encode(page);
+    this.#page.discard();
     this.#reply.send(null);
   }
 }

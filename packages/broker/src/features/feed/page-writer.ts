@@ -1,6 +1,6 @@
 /** Writes the entries of a page as JSON, one position at a time. */
 import { Times, writeUuid } from '../../answers/mod.ts';
-import { BlockReader, ByteWriter, literal, recordFlag } from '../../codec/mod.ts';
+import { BlockReader, ByteWriter, discard, literal, recordFlag } from '../../codec/mod.ts';
 import { isGone, isListed, partitionIdIndex, type Viewer } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8Text } from '../../runtime/loop/text.ts';
@@ -20,6 +20,8 @@ const partitionIs = literal(',"partition":');
 const partitionIdIs = literal(',"partitionId":"');
 const entryEnd = literal('"},');
 
+/** A guess, for the first size of a page's memory. */
+const entryBytes = 1024;
 /** Messages after which the loop may serve other work. */
 const messagesPerStep = 4096;
 /** Messages after which a page ends although its filter has dropped them, so that the reader can store its progress. */
@@ -34,7 +36,7 @@ export class PageWriter {
   readonly #matches: ReturnType<typeof recordFilter> | null;
   readonly #block = new BlockReader();
   /** Each entry is followed by a comma. */
-  readonly #writer = new ByteWriter(0);
+  #writer = new ByteWriter(0);
   #count = 0;
   #payloadBytes = 0;
   #examined = 0;
@@ -53,10 +55,18 @@ export class PageWriter {
     return this.#count === 0 ? [] : [this.#writer.bytes.subarray(0, this.#writer.length - 1)];
   }
 
+  /** Frees the entries at once. Left to the garbage collector, the pages of a long read cause many full collections. */
+  discard(): void {
+    discard(this.#writer.bytes);
+    this.#writer = new ByteWriter(0);
+    this.#count = 0;
+  }
+
   /** Adds the positions from `fromUs` to before `endUs` until the page is full. Resolves with the first one that it lacks. */
   async add({ bytes, view, stamps, starts }: Window, fromUs: number, endUs: number): Promise<number> {
     const { maxRecords, maxBytes } = this.#request;
     const block = this.#block;
+    this.#writer.ensure(Math.min(2 * bytes.length, maxBytes, maxRecords * entryBytes));
     const pidAt = (start: number): number => (start < 0 ? 0 : block.open(bytes, view, start).pid);
     for (let next = countBefore(stamps, fromUs); next < stamps.length && stamps[next] < endUs;) {
       const stampUs = stamps[next];

@@ -18,7 +18,7 @@ export interface FeedRequest {
 
 /** A page of one shard, or of several. */
 export interface FeedPage {
-  /** The entries as JSON. Commas are missing only between the pieces. */
+  /** The entries as JSON, valid during `encode`. Commas are missing only between the pieces. */
   readonly entries: readonly Uint8Array[];
   /** For the shards that were read. */
   readonly cursor: readonly ShardCursor[];

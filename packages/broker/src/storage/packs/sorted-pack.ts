@@ -3,6 +3,7 @@
  * memory. A block's address is `address` plus its position in the sorted data.
  */
 import { block, readU64 } from '../../codec/format.ts';
+import { discard } from '../../codec/zstd.ts';
 import { type BlockLocation, type BlockScan, type LogAddress, packRow } from '../../platform/ports/mod.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { type PackFacts, packPath, type SortedFacts } from '../segments/pack-format.ts';
@@ -179,6 +180,7 @@ export class SortedPack {
       const skipped = Math.max(0, -at);
       if (content === null) part.fill(damagedByte);
       else part.fill(0, Math.max(0, content.length - skipped)).set(content.subarray(skipped, skipped + part.length));
+      if (content !== null && content.buffer !== stored.buffer) discard(content);
     }
   }
 

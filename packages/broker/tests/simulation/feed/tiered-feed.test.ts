@@ -12,7 +12,7 @@ async function idsIn(machine: TierMachine, queue: string): Promise<string[]> {
     const request = { ...all, queues: [queue], maxRecords: 95, from: page?.cursor ?? ('earliest' as const) };
     page = await machine.call<FeedPage, FeedPage>(
       (reply) => void machine.shard.run(readFeed, request, reply),
-      (read) => read,
+      (read) => structuredClone(read),
     );
     ids.push(...JSON.parse(`[${Buffer.concat(page.entries)}]`).map(({ transactionId }) => transactionId));
   }
