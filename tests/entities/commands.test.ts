@@ -102,10 +102,14 @@ it('reports a repeated command as a duplicate, whatever it decides the second ti
   const [mine, stale] = [lists(queue), lists(queue)];
   await stale.load('a');
   const options = { transactionId: 'command' };
-  assert.deepEqual(await mine.execute('a', () => [1, 2], options), { state: [1, 2], nextOffset: 2, duplicate: false });
+  const { position, ...first } = await mine.execute('a', () => [1, 2], options);
+  assert.deepEqual(first, { state: [1, 2], nextOffset: 2, duplicate: false });
   for (const decide of [() => [1, 2], () => [3, 4], () => [], refuse])
-    for (const entities of [stale, mine, lists(queue)])
-      assert.deepEqual(await entities.execute('a', decide, options), { state: [1, 2], nextOffset: 2, duplicate: true });
+    for (const entities of [stale, mine, lists(queue)]) {
+      // A repeat that sends no events learns no position.
+      const repeat = { position, ...(await entities.execute('a', decide, options)) };
+      assert.deepEqual(repeat, { ...first, position, duplicate: true });
+    }
 });
 
 it('stores a command once when its response is lost', async () => {
@@ -216,4 +220,13 @@ it('forgets an event that a restore has lost, although another has its offset', 
   own = await BrokerProcess.start({ dataFolder: join(root, 'data'), port });
   await queue.partition('a').push('other');
   await check(['first', 'other']);
+});
+
+it('refuses an evolve or initial that is async, and stores nothing', async () => {
+  const queue = await history();
+  for (const options of [{ evolve: async () => [] }, { evolve: async () => refuse() }, { initial: async () => [] }]) {
+    const command = lists(queue, options).execute('a', () => [1]);
+    await assert.rejects(command, { code: 'bad_argument', message: /cannot be async/ });
+  }
+  assert.equal((await lists(queue).load('a')).nextOffset, 0);
 });

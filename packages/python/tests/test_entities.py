@@ -351,3 +351,34 @@ def test_a_state_that_a_copy_would_change_is_not_cached(lanemq):
     entities = Client().entities("q", initial=lambda: missing, evolve=lambda *_: closed)
     entities.execute("a", lambda state: ["closed"] if state is missing else [])
     assert entities.load("a").state is closed
+
+
+def test_an_async_evolve_or_initial_is_refused(lanemq):
+    async def late(*_):
+        return 0
+
+    for options in ({"initial": 0, "evolve": late}, {"initial": late, "evolve": lambda _, event: event}):
+        with pytest.raises(TypeError, match="cannot be async"):
+            Client().entities("q", **options).execute("a", lambda _: [1])
+    assert Client().entities("q", initial=0, evolve=max).load("a").next_offset == 0
+
+
+def test_every_read_awaits_an_async_on_missed(lanemq):
+    client, told = lanemq.client, []
+    client.configure("q", retentionEnabled=True, retentionSeconds=1)
+    client.push("q", "unread", partition="a")
+    until(lambda: client.fetch("q", "a")["a"].log_start_offset == 1)
+    client.configure("q", retentionEnabled=True, retentionSeconds=3600)
+    client.push("q", "kept", partition="a")
+
+    async def note(fact, *_):
+        await asyncio.sleep(0)
+        told.append(fact)
+
+    async def main():
+        await client.afetch("q", "a", offsets={"a": 0}, on_missed=note)
+        await anext(aiter(client.follow("q", "a", start=0, on_missed=note)))
+        await anext(aiter(client.feed("q", start="1", on_missed=note)))
+
+    asyncio.run(main())
+    assert told == ["removed", "removed", ["q"]]
