@@ -10,6 +10,7 @@ import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { checkMessageOptions, type OutgoingItem, outgoingItem, validateOutgoing } from '../producer/push.ts';
+import { isPromise } from '../streams/steps.ts';
 import { badArgument, checkName, shown } from '../transport/answers.ts';
 import { endOrAbort } from '../transport/end-or-abort.ts';
 import { fetchBytesDefault } from './fetch-sender.ts';
@@ -97,8 +98,11 @@ export class Entities<State, Event> {
     if (first === null) throw badArgument('initial is not plain data, so pass a function that creates it');
     this.#context = context;
     this.#queue = queue;
-    this.#initial = first === undefined ? (initial as () => State) : () => plainCopy(first.value)?.value as State;
-    this.#evolve = evolve;
+    this.#initial =
+      first === undefined
+        ? () => unlessPromise('initial', (initial as () => State)())
+        : () => plainCopy(first.value)?.value as State;
+    this.#evolve = (state, event) => unlessPromise('evolve', evolve(state, event));
     this.#cacheSize = cacheSize;
   }
 
@@ -252,6 +256,13 @@ export class Entities<State, Event> {
   }
 }
 checkMethods(Entities, signatures.Entities);
+
+/** `decide` would take a promise for a state whose fields are all undefined. */
+function unlessPromise<State>(source: string, state: State): State {
+  if (!isPromise(state)) return state;
+  state.then(undefined, () => undefined);
+  throw badArgument(`${source} must return the state, so it cannot be async`);
+}
 
 function nameOf(id: string | number): string {
   if (typeof id === 'number') return String(id);

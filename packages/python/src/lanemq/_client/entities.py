@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import functools
+import inspect
 import json
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
@@ -63,6 +64,14 @@ def _equal_copy[S](state: S) -> tuple[S] | None:
     return None
 
 
+def _plain[S](source: str, state: S) -> S:
+    """`decide` would take a coroutine for the state."""
+    if inspect.iscoroutine(state):
+        state.close()
+        raise TypeError(f"{source} must return the state, so it cannot be async")
+    return state
+
+
 class Entities[S]:
     """Made by `Client.entities`. Keep it, because it holds the cache. Threads and event loops can share it."""
 
@@ -73,12 +82,13 @@ class Entities[S]:
         reads.check_offset("cache_size", cache_size)
         self._initial: Callable[[], S]
         if callable(initial):
-            self._initial = initial
+            self._initial = lambda: _plain("initial", initial())
         elif first := _equal_copy(initial):
             self._initial = functools.partial(copy.deepcopy, first[0])
         else:
             raise TypeError("initial does not equal its copy, so pass a function that creates it")
-        self._client, self._queue, self._evolve, self._cache_size = client, queue, evolve, cache_size
+        self._evolve: Callable[[S, Any], S] = lambda state, event: _plain("evolve", evolve(state, event))
+        self._client, self._queue, self._cache_size = client, queue, cache_size
         # The least recently used comes first. Each use is one call, so it needs no lock, which a fork could copy held.
         self._cache: OrderedDict[str, _Version[S]] = OrderedDict()
 
