@@ -280,7 +280,7 @@ class Client:
         if lost := await reads.lost_positions(self._transport, queue, known):
             for name, found in (await reads.fetch(self._transport, queue, lost, lost, last)).items():
                 read[name], found.restarted = found, True
-        reads.report_gaps(queue, read, on_missed)
+        await reads.report_gaps(queue, read, on_missed)
         return read
 
     async def achanged_since(self, queue: str, since: datetime | str | None = None) -> reads.Changes:

@@ -13,7 +13,7 @@ from .._base.errors import LaneError, Position
 from .._transport.resend import through_outage
 from .._transport.transport import Request, Transport
 from .._values.encoding import to_json
-from .reads import Record
+from .reads import Record, tell_gap
 
 _WAIT_SECONDS = 20
 
@@ -103,6 +103,6 @@ class Feed:
             if self._on_missed is None:
                 text = f"retention has removed messages of {', '.join(missed)} that feed() had not read"
                 raise LaneError(f"{text}: pass on_missed to continue after a gap", "messages_missed")
-            self._on_missed(missed)
+            await tell_gap(self._on_missed, missed)
         self._cursor = page["cursor"]
         return FeedPage([_entry(row) for row in page["entries"]], page["cursor"], page["caughtUp"])

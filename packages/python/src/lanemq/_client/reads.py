@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import inspect
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -145,7 +146,13 @@ def _take(entry: dict[str, Any], into: FetchedPartition, first: int, is_position
             into.next_offset = record.offset + 1
 
 
-def report_gaps(
+async def tell_gap(on_missed: Callable[..., object], *facts: object) -> None:
+    """The read goes on only when the handler has ended, also if that is `async def`."""
+    if inspect.isawaitable(result := on_missed(*facts)):
+        await result
+
+
+async def report_gaps(
     queue: str, read: Mapping[str, FetchedPartition], on_missed: Callable[[str, str], object] | None
 ) -> None:
     for name, found in read.items():
@@ -157,7 +164,7 @@ def report_gaps(
                 fault = f"ends before the offset, at {found.high_watermark}"
             advice = "Pass on_missed to continue at its oldest record"
             raise LaneError(f"fetch() has missed messages: {queue}/{name} {fault}. {advice}", "messages_missed")
-        on_missed(found._missed, name)
+        await tell_gap(on_missed, found._missed, name)
 
 
 async def lost_positions(transport: Transport, queue: str, after: Mapping[str, Record]) -> dict[str, int]:
@@ -245,18 +252,18 @@ class Follower:
         offset = self._next_offset
         page = (await read({name: offset}, None, page_wait=_FOLLOW_WAIT_SECONDS))[name]
         if lost := await lost_positions(self._transport, self._queue, {name: self._last} if self._last else {}):
-            self._missed("restarted", lost[name])
+            await self._missed("restarted", lost[name])
         elif page.log_start_offset > offset:
-            self._missed("removed", page.log_start_offset)
+            await self._missed("removed", page.log_start_offset)
         elif page.high_watermark < offset:
-            self._missed("restarted", page.log_start_offset)
+            await self._missed("restarted", page.log_start_offset)
         else:
             return page.records
         return []
 
-    def _missed(self, reason: str, next_offset: int) -> None:
+    async def _missed(self, reason: str, next_offset: int) -> None:
         if self._on_missed is None:
             text = f"follow() has missed messages of {self._queue}/{self._partition} ({reason})"
             raise LaneError(f"{text}: pass on_missed to continue after a gap", "messages_missed")
-        self._on_missed(reason)
+        await tell_gap(self._on_missed, reason)
         self._next_offset, self._last = next_offset, None
