@@ -378,7 +378,7 @@ export class Ephemeral {
       // In a cluster, the event's ID has the message's ID before the first tilde.
       if (event === 'message')
         yield { id: id.split('~', 1)[0], ...(this.#context.transport.parse(data) as EphemeralEvent<T>) };
-      else if (event === 'missed') reportMissed(data, queue, onMissed);
+      else if (event === 'missed') await reportMissed(data, queue, onMissed);
     }
   }
 

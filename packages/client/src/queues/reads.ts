@@ -123,7 +123,7 @@ export async function fetchPartitions<T>(
   for (const [name, { missed, ...partition }] of read) {
     if (missed !== null) {
       if (options.onMissed === undefined) throw missedError(queue, partition, missed);
-      options.onMissed(missed, name);
+      await options.onMissed(missed, name);
     }
     found.set(name, lost.has(name) ? { ...partition, restarted: true } : partition);
   }
@@ -359,14 +359,14 @@ export async function* followPartition<T>(
   const lane = `/api/v1/resources/queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}`;
   for await (const { event, data } of serverEvents(context, `${lane}/events${queryOf({ from })}`, signal)) {
     if (event === 'message') yield context.transport.parse(data) as FetchedRecord<T>;
-    else if (event === 'missed') reportMissed(data, `${queue}/${partition}`, onMissed);
+    else if (event === 'missed') await reportMissed(data, `${queue}/${partition}`, onMissed);
   }
 }
 
 /** @throws LaneError `messages_missed` without `onMissed` */
-export function reportMissed(event: string, place: string, onMissed: FollowOptions['onMissed']): void {
+export function reportMissed(event: string, place: string, onMissed: FollowOptions['onMissed']): unknown {
   const { reason } = JSON.parse(event) as MissedEvent;
   const message = `follow() has missed messages of ${place} (${reason}): pass onMissed to continue after a gap`;
   if (onMissed === undefined) throw new LaneError({ code: 'messages_missed', message });
-  onMissed(reason);
+  return onMissed(reason);
 }
