@@ -235,6 +235,25 @@ test('a job that keeps coming back after two crashes does not hold its worker ea
   assert.deepEqual(marks, [true, false]);
 });
 
+test('a long trial of one job does not cost the next job its trial', async (t) => {
+  const { app, start, name } = open(t);
+  const [marks, now] = [[], performance.now.bind(performance)];
+  let skippedMs = 0;
+  const queue = app.queue(name, { lease: '1s', options: { retryDelay: 1 } });
+  const suspect = queue.task({ name: 'suspect', maxCrashes: 2 }, async (_, { message: { partition, id } }) => {
+    marks.push((await app.client.kv.of({ queue: name, partition }).get('lanemq-crashes', id))?.value === '2:1');
+    skippedMs = 8000;
+  });
+  await (await start()).stop();
+  const refs = [await suspect.enqueue(), await suspect.enqueue()];
+  assert.equal((await app.client.queue(name).batch(2).partitions(2).pop()).length, 2);
+  await app.client.queue(name).configure({ leaseTime: 60 });
+  t.mock.method(performance, 'now', () => now() + skippedMs);
+  await start({ concurrency: 1 });
+  await Promise.all(refs.map((ref) => ref.result()));
+  assert.deepEqual(marks, [true, true]);
+});
+
 test('refused connections end a call early, unless the app has retryAttempts', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');

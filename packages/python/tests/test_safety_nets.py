@@ -214,6 +214,23 @@ def test_a_job_that_keeps_coming_back_after_two_crashes_does_not_hold_its_worker
     assert trials == [True, False]
 
 
+def test_a_long_trial_of_one_job_does_not_cost_the_next_job_its_trial(app, lanemq, monkeypatch):
+    trials = []
+    monkeypatch.setattr("lanemq._worker.crash_trials.monotonic", lambda: 8.0 if trials else 0.0)
+
+    @app.queue("jobs", lease=1, options={"retryDelay": 1, "retryPolicy": "backoff"}).task(max_crashes=2)
+    def suspect() -> None:
+        trials.append(worker._trials._trial is not None)
+
+    lanemq.drain(app)
+    jobs = [suspect.using(lane=lane).enqueue() for lane in "ab"]
+    assert len(app.client.request("GET", "/api/v1/pop/queue/jobs?batch=2&partitions=2")["messages"]) == 2
+    app.client.configure("jobs", leaseTime=60)
+    worker = Worker(app)
+    beside([worker], lambda: [job.result(60) for job in jobs])
+    assert trials == [True, True]
+
+
 def test_refused_connections_end_a_call_early_but_not_that_of_a_job(monkeypatch):
     clock = [0.0]
 
