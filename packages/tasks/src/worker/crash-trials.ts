@@ -3,7 +3,7 @@
  * cannot tell. A job's last run before `maxCrashes` is therefore a trial: the worker lets its other jobs end, starts no
  * new ones, and stores a key for as long as the job is alone. Only a crash that leaves this key dead-letters the job.
  *
- * Other jobs wait for a limited time, and trials get a limited share of the worker's time, so they cannot stall it.
+ * Other jobs wait for a limited time, and a job's further trials get a limited share of the worker's time.
  */
 import type { LaneClient, Message } from '@lanemq/client';
 import { sleep } from '../values/time.ts';
@@ -33,6 +33,8 @@ export class CrashTrials {
   readonly #client: LaneClient;
   readonly #stopping: AbortSignal;
   readonly #admitted = new Set<Message>();
+  /** The IDs of the jobs that were on trial since the trials were last within their share. */
+  readonly #tried = new Set<string>();
   #trial: Trial | null = null;
   /** When the past trials are within their share again. */
   #withinShareAtMs = 0;
@@ -49,13 +51,20 @@ export class CrashTrials {
     while (this.#trial !== null) await (this.#holds(this.#trial) ? sleep(pollMs) : this.#end(this.#trial));
     this.#admitted.add(message);
     const isLastRun = crashes > 0 && crashes >= maxCrashes - 1;
-    if (isLastRun && this.#withinShareAtMs < performance.now() + burstMs) await this.#begin(message, crashes);
+    if (isLastRun && this.#mayTry(message)) await this.#begin(message, crashes);
     return true;
   }
 
   leave(message: Message): void {
     this.#admitted.delete(message);
     if (this.#trial?.message === message) void this.#end(this.#trial);
+  }
+
+  /** A job's first trial is never skipped: it could crash the worker again, and with it the jobs that wait for theirs. */
+  #mayTry({ id }: Message): boolean {
+    const aheadMs = this.#withinShareAtMs - performance.now();
+    if (aheadMs <= 0) this.#tried.clear();
+    return aheadMs < burstMs || !this.#tried.has(id);
   }
 
   async #hasCrashedAlone(message: Message, crashes: number): Promise<boolean> {
@@ -67,6 +76,7 @@ export class CrashTrials {
     const beganMs = performance.now();
     const trial: Trial = { message, beganMs, untilMs: beganMs + holdMs };
     this.#trial = trial;
+    this.#tried.add(message.id);
     while (this.#admitted.size > 1 && this.#holds(trial)) await sleep(pollMs);
     if (!this.#holds(trial)) return;
     trial.untilMs = performance.now() + holdMs;

@@ -4,7 +4,7 @@ A crash expires every lease of the process, so a count of lost leases cannot tel
 is therefore a trial: the worker lets its other jobs end, starts no new ones, and stores a key for as long as the job is
 alone. Only a crash that leaves this key dead-letters the job.
 
-Other jobs wait for a limited time, and trials get a limited share of the worker's time, so they cannot stall it.
+Other jobs wait for a limited time, and a job's further trials get a limited share of the worker's time.
 """
 
 from __future__ import annotations
@@ -47,6 +47,8 @@ class CrashTrials:
     def __init__(self, client: Client, is_stopping: Callable[[], bool]) -> None:
         self._client, self._is_stopping = client, is_stopping
         self._admitted: set[int] = set()
+        # The IDs of the jobs that were on trial since the trials were last within their share.
+        self._tried: set[str] = set()
         self._trial: _Trial | None = None
         # When the past trials are within their share again.
         self._within_share_at = 0.0
@@ -68,7 +70,7 @@ class CrashTrials:
             await asyncio.sleep(_POLL_SECONDS)
         self._admitted.add(id(message))
         is_last_run = crashes > 0 and crashes >= max_crashes - 1
-        if is_last_run and self._within_share_at < monotonic() + _BURST_SECONDS:
+        if is_last_run and self._may_try(message):
             await self._begin(message, crashes)
         return True
 
@@ -77,11 +79,19 @@ class CrashTrials:
         if self._trial is not None and self._trial.message is message:
             self._end(self._trial)
 
+    def _may_try(self, message: Message) -> bool:
+        """A job's first trial is never skipped: it could crash the worker again, and the jobs that wait for theirs."""
+        ahead = self._within_share_at - monotonic()
+        if ahead <= 0:
+            self._tried.clear()
+        return ahead < _BURST_SECONDS or message._wire["id"] not in self._tried
+
     async def _has_crashed_alone(self, message: Message, crashes: int) -> bool:
         return (await self._call("get", message)).get("value") == _run_name(message.attempt - 1, crashes - 1)
 
     async def _begin(self, message: Message, crashes: int) -> None:
         trial = self._trial = _Trial(message, monotonic(), monotonic() + _HOLD_SECONDS)
+        self._tried.add(message._wire["id"])
         while len(self._admitted) > 1 and self._holds(trial):
             await asyncio.sleep(_POLL_SECONDS)
         if self._holds(trial):
