@@ -1,6 +1,7 @@
 """An `except` reads the same from the errors of real clients and from their copies."""
 
 import asyncio
+import dataclasses
 import math
 import socket
 import traceback
@@ -20,6 +21,8 @@ import stripe
 from servers import responding
 
 from lanemq import App, Job, RetryLater
+from lanemq._base import orm
+from lanemq._client import tracing
 from lanemq._client.message import leaves
 from lanemq._steps.job_log import log_route
 from lanemq.testing import LaneMQ
@@ -359,3 +362,46 @@ def test_the_copy_of_a_frozen_error_has_its_class(lanemq: LaneMQ, app: App) -> N
     ref = pay.enqueue()
     lanemq.drain(app, skip_sleeps=True)
     assert ref.result(0) == 402
+
+
+def test_a_list_that_does_not_fit_refuses_to_be_used(lanemq: LaneMQ, app: App) -> None:
+    def check() -> None:
+        raise ValueError(list(range(5000)))
+
+    @app.queue("docs").task(retries=0)
+    def find(job: Job) -> bool:
+        try:
+            job.sync.step("check", check)
+        except ValueError as error:
+            return 4999 in error.args[0]
+        return True
+
+    ref = find.enqueue()
+    lanemq.drain(app)
+    with pytest.raises(Exception, match="Move the except inside the step"):
+        ref.result(0)
+
+
+@dataclasses.dataclass(frozen=True)
+class Overdrawn(Exception):
+    code: int
+
+
+def test_a_frozen_error_keeps_its_class_in_a_span_and_with_a_note(lanemq: LaneMQ, app: App) -> None:
+    for context in (tracing.step_span("charge"), orm.refusing_uncommitted_writes("charge")):
+        with pytest.raises(Overdrawn), context:
+            raise Overdrawn(402)
+
+    @app.queue("docs").task(retries=0)
+    def pay(job: Job) -> None:
+        try:
+            job.sync.step("parse", lambda: int("x"))
+        except ValueError:
+            job.sync.step("fallback", lambda: 1)
+        raise Overdrawn(402)
+
+    ref = pay.enqueue()
+    lanemq.drain(app)
+    with pytest.raises(Exception, match="Overdrawn") as failure:
+        ref.result(0)
+    assert "FrozenInstanceError" not in str(failure.value)

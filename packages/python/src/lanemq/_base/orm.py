@@ -12,6 +12,7 @@ from contextvars import ContextVar
 from typing import Any
 
 from .errors import DeadLetter
+from .frozen_errors import around_user_code
 from .runtime import executor_class, executor_with, log
 
 type Scope = Callable[[], AbstractContextManager[object]]
@@ -36,7 +37,7 @@ def pool_scope() -> Scope:
     return _closing_stale if is_in_use() else contextlib.nullcontext
 
 
-@contextlib.contextmanager
+@around_user_code
 def _closing_stale() -> Iterator[None]:
     _close_stale()
     try:
@@ -54,7 +55,7 @@ def _close_stale() -> None:
         log.warning("a database connection could not be closed: %s", error)
 
 
-@contextlib.contextmanager
+@around_user_code
 def refusing_uncommitted_writes(step: str) -> Iterator[None]:
     """A wait or an error would roll back a transaction around the step, which would still count as done."""
 
@@ -104,7 +105,7 @@ def coroutine_scope() -> AbstractContextManager[object]:
     return _own_thread() if is_in_use() else contextlib.nullcontext()
 
 
-@contextlib.contextmanager
+@around_user_code
 def _own_thread() -> Iterator[None]:
     from asgiref.sync import SyncToAsync, ThreadSensitiveContext
 

@@ -11,6 +11,7 @@ from typing import Any
 from opentelemetry import context, propagate, trace
 
 from .._base.errors import LaneError, RetryLater, Suspended
+from .._base.frozen_errors import around_user_code
 from .._transport.transport import Transport
 from .._values.job_format import address_of
 from .message import DEFAULT_GROUP, Message, class_name, leaves
@@ -48,7 +49,7 @@ def _span(
     return _recording_errors(name, kind, common | attributes, links)
 
 
-@contextmanager
+@around_user_code
 def step_span(name: str) -> Iterator[Callable[[BaseException], None]]:
     """Yields a function that records an error which the step does not raise."""
     with _recording_errors(f"step {name}", trace.SpanKind.INTERNAL, {"lanemq.step": name}, []) as span:
@@ -98,7 +99,7 @@ def send_span(transport: Transport, pushes: Sequence[Push]) -> Iterator[dict[str
             span.set_attributes(_attributes(pushes[0], pushes[0]._task_name, pushes[0]._id))
 
 
-@contextmanager
+@around_user_code
 def process_span(transport: Transport, message: Message) -> Iterator[None]:
     """Continues the producer's trace, and also links to its span."""
     token = context.attach(propagate.extract(message.headers))

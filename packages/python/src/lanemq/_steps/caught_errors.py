@@ -13,6 +13,7 @@ from .._base.clock import monotonic
 from .._base.drivers import driver
 from .._base.entry_names import Prefix
 from .._base.errors import DeadLetter, RetryLater
+from .._base.frozen_errors import add_note
 from .._client.message import leaves
 from .._values.conversion import well_formed
 from .endings import POLL_SECONDS, Call, Endings, kept_failures
@@ -162,14 +163,14 @@ class CaughtErrors:
         delays = [each.delay for each in leaves(thrown) if isinstance(each, RetryLater)]
         if len(delays) < len(leaves(thrown)):
             note += " To repeat failed calls, raise from the error, or raise an ExceptionGroup of them."
-            thrown.add_note(f"{note} {_OPT_OUT}")
+            add_note(thrown, f"{note} {_OPT_OUT}")
             return None
         if any(id(self._errors[seq][1]) in causes for seq in repeated):
             return None
         note += " To repeat that call, raise RetryLater from the error."
         note += f" To poll without a limit, raise RetryLater inside a step. {_OPT_OUT}"
         if await self._may_poll(place, attempt, max(delays)):
-            thrown.add_note(note)
+            add_note(thrown, note)
             return None
         return DeadLetter(f"RetryLater has made no progress. {note} Then redrive the job.")
 

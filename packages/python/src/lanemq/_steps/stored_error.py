@@ -171,6 +171,8 @@ class _Encoder:
             return {"bytes": self._value(value.decode("latin-1"), depth)}
         if isinstance(value, list | tuple | set | frozenset):
             items = [self._value(each, depth + 1) for each in self._while_fitting(value)]
+            if len(items) < len(value):
+                return _MISSING
             if isinstance(value, tuple) and len(names := getattr(value, "_fields", ())) == len(items) > 0:
                 return {"tuple": items, "names": names}
             return items if isinstance(value, list) else {"tuple" if isinstance(value, tuple) else "set": items}
