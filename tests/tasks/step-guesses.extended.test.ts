@@ -200,6 +200,32 @@ test('instanceof fails in the first run for a class that only inherits the proto
   assert.deepEqual([new Expired() instanceof TokenError, new TokenError() instanceof Expired], [true, false]);
 });
 
+test('the copy of a long list, a text or a class is right, or refuses to be used', async () => {
+  class Refusal {}
+  const ids = Array.from({ length: 1500 }, (_, n) => n);
+  const rows = ids.slice(0, 900).map((id) => ({ id, text: 'x'.repeat(100) }));
+  const errorWith = (fields: object) => Object.assign(new Error('no'), fields);
+  const custom = errorWith({ toString: () => 'E42', toJSON: () => ({ code: 42, password: 'p' }) });
+  const cases: [thrown: unknown, read: (error) => unknown, expected: RegExp][] = [
+    [errorWith({ ids }), (e) => [e.ids.length, e.ids[3]], /^1500,3$/],
+    [errorWith({ ids }), (e) => e.ids.includes(1400), /lacks item/],
+    [errorWith({ rows }), (e) => e.rows[899].id, /lacks item/],
+    [errorWith({ ids: new Set(ids) }), (e) => e.ids.has(1400), /lacks ids/],
+    [custom, (e) => `${e} ${JSON.stringify(e)}`, /^E42 {"code":42}$/],
+    [errorWith({ query: new URLSearchParams('a=1') }), (e) => `${e.query}`, /lacks toString/],
+    [new Refusal(), (e) => e instanceof Refusal, /lacks its class Refusal/],
+    [new AggregateError(ids, 'many'), (e) => Promise.reject(e), /many/],
+  ];
+  const handlerOf =
+    ([thrown, read]: (typeof cases)[0]) =>
+    (job: Job) =>
+      job.step('call', () => Promise.reject(thrown)).catch(read);
+  const refs = await enqueue(cases.map(handlerOf), { retries: 0 });
+  await broker.drain();
+  for (const [n, ref] of refs.entries())
+    assert.match(await ref.result({ timeout: 0 }).then(String, String), cases[n][2]);
+});
+
 test('a task may return the copy of an error, or throw it from a later step', async () => {
   const refs = await enqueue([
     (job) => caught(job).then(({ name, request }) => ({ name, id: request.id })),

@@ -11,7 +11,7 @@ const causesMax = 10;
 
 export function withCauses(error: unknown, depth = causesMax): unknown[] {
   const { cause, errors } = Object(error);
-  const causes = depth === 0 ? [] : [cause, ...(Array.isArray(errors) ? errors : [])].filter(Boolean);
+  const causes = depth === 0 ? [] : [cause, ...(Array.isArray(errors) ? Object.values(errors) : [])].filter(Boolean);
   return [error, ...causes.flatMap((each) => withCauses(each, depth - 1))];
 }
 
@@ -42,6 +42,6 @@ export function withOriginals(thrown: unknown, depth = causesMax): unknown {
   if (depth === 0 || error !== Object(error)) return error;
   replace(Object(error), 'cause');
   const errors = Object.getOwnPropertyDescriptor(error, 'errors')?.value;
-  if (Array.isArray(errors)) for (const index of errors.keys()) replace(errors, index);
+  if (Array.isArray(errors)) for (const index of Object.keys(errors)) replace(errors, index);
   return error;
 }

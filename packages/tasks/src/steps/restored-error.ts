@@ -75,7 +75,8 @@ const partOf = (original: unknown, key: PropertyKey): unknown =>
   Object.getOwnPropertyDescriptor(Object(original), key)?.value;
 
 function assignFields(copy: object, stored: Copied, original: unknown): object {
-  const { _types, _bodies, _lacks, _methods, _marks = [], _requests = {}, _predicates = {}, ...fields } = stored;
+  const { _types, _bodies, _lacks, _methods, _marks = [], _requests = {}, _predicates = {}, _json, ...fields } = stored;
+  if (_json !== undefined) hide(copy, 'toJSON', () => restoredValue(_json, undefined));
   for (const [key, field] of Object.entries(fields))
     Reflect.set(copy, key, restoredValue(field, partOf(original, key)));
   for (const mark of _marks) Reflect.set(copy, Symbol.for(mark), true);
@@ -87,9 +88,26 @@ function assignFields(copy: object, stored: Copied, original: unknown): object {
   return copy;
 }
 
+/** The items that were not copied are holes, so reading one reaches the prototype. */
+function restoredList(stored: readonly unknown[], original: unknown): unknown[] {
+  const { _listLength: length }: Copied = Object(stored.at(-1));
+  const items = length === undefined ? stored : stored.slice(0, -1);
+  const list = items.map((each, index) => restoredValue(each, partOf(original, index)));
+  if (length === undefined) return list;
+  const isLacking = (key: string | symbol): boolean => /^\d+$/.test(String(key)) && Number(key) < length;
+  const rest = new Proxy([], {
+    has: (target, key) => isLacking(key) || key in target,
+    get(target, key): unknown {
+      if (isLacking(key)) throw lacking(`lacks item ${String(key)} of a list`);
+      return Reflect.get(target, key);
+    },
+  });
+  return Object.setPrototypeOf(Object.assign(list, { length }), rest);
+}
+
 function restoredValue(value: unknown, original: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map((each, index) => restoredValue(each, partOf(original, index)));
+  if (Array.isArray(value)) return restoredList(value, original);
   const { _types: types = [], _lacks } = value as Copied;
   if (types.includes('Error')) return restoredError({ types, fields: value }, original);
   const fields = assignFields({}, value, original);
@@ -148,9 +166,24 @@ function callMethod(copy: object, known: object, owner: string, key: string, arg
   }
 }
 
+/** The copy of a thrown value that is no error is a plain object. */
+function refuseClasses(copy: unknown, original: unknown): unknown {
+  if (typeof copy !== 'object' || copy === null) return copy;
+  const classes = unlinkedClasses(original, Object.prototype).filter(
+    ({ constructor: type }) => Reflect.get(globalThis, type.name) !== type,
+  );
+  if (classes.length === 0) return copy;
+  for (const { constructor: type } of classes) hide(type, Symbol.hasInstance, hasInstance);
+  hide(copy, classTestKey, (tested: object): boolean => {
+    if (classes.includes(tested)) throw lacking(`lacks its class ${typesOf(tested)[0]}`);
+    return false;
+  });
+  return copy;
+}
+
 /** @param original known in the run in which the step has failed. It decides no branch. */
 export function restoredError({ types, marks, stack, fields }: StoredError, original?: unknown): unknown {
-  if (types === undefined) return noteOriginal(restoredValue(fields, original), original);
+  if (types === undefined) return noteOriginal(refuseClasses(restoredValue(fields, original), original), original);
   const copy = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, original);
   if (stack !== undefined) hide(copy, 'stack', stack);
   assignClass(copy, types, Object(fields), original);

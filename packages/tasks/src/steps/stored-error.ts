@@ -36,7 +36,11 @@ export interface Copied {
   readonly _types?: readonly string[];
   readonly _marks?: readonly string[];
   _requests?: Record<string, object>;
-  _predicates?: Record<string, boolean>;
+  _predicates?: Record<string, boolean | string>;
+  /** What its own `toJSON` has returned. */
+  readonly _json?: unknown;
+  /** Of the last item of a list, which stands for all the rest: the length of the original. */
+  readonly _listLength?: number;
   /** The members of the original that were not copied. */
   _lacks?: string[];
   /** Of an error: its methods, each with the name of the class that defines it. */
@@ -125,12 +129,15 @@ const isCopied = (value: object, depth: number): boolean =>
   !ArrayBuffer.isView(value) &&
   depth < (Array.isArray(value) || value instanceof Error || typesOf(value).length <= 1 ? depthMax : instanceDepthMax);
 
+const hasOwnText = ({ toString: method }: object): boolean =>
+  typeof method === 'function' && method !== Object.prototype.toString && method !== Error.prototype.toString;
+
 /** Names what the copy of an object lacks, so that reading it can throw instead of giving `undefined`. */
 function gapsOf(value: object, copy: Copied): Copied {
   const types = typesOf(value);
   const classes = classPrototypes(value).slice(0, Math.max(0, types.indexOf('Error')));
   const methods = new Map<string, string>();
-  const lacks: string[] = [];
+  const lacks = hasOwnText(value) && !Object.hasOwn(copy._predicates ?? {}, 'toString') ? ['toString'] : [];
   for (const key of new Set([...Object.getOwnPropertyNames(value), ...publicKeys(Object.getPrototypeOf(value))])) {
     if (probedKey.test(key) || Object.hasOwn(copy, key) || copy._requests?.[key]) continue;
     const owner = [value, ...classPrototypes(value)].find((each) => Object.hasOwn(each, key));
@@ -145,14 +152,48 @@ function gapsOf(value: object, copy: Copied): Copied {
   };
 }
 
-function noteGaps(copies: readonly (readonly [value: object, copy: Copied])[]): void {
+/** Returns the copies for whose gaps there is no space. */
+function noteGaps(copies: readonly (readonly [value: object, copy: Copied])[]): object[] {
+  const unnoted: object[] = [];
   let length = 0;
   for (const [value, copy] of copies) {
     const gaps = gapsOf(value, copy);
     const added = JSON.stringify(gaps).length - 2;
-    if (length + added > gapsLengthMax) continue;
-    length += added;
-    Object.assign(copy, gaps);
+    if (length + added > gapsLengthMax) unnoted.push(copy);
+    else {
+      length += added;
+      Object.assign(copy, gaps);
+    }
+  }
+  return unnoted;
+}
+
+/** Where a copy is, and what it stands for. */
+interface Place {
+  readonly parent: object;
+  readonly key: string;
+  readonly value: object;
+  /** The outermost `Set` or `Map` that it is, or that it is in. */
+  readonly collection?: object;
+}
+
+/** Leaves no part that seems whole but is not. A list ends at its first gap, and a `Set` or `Map` with one is left out. */
+function markGaps(places: ReadonlyMap<object, Place>, copies: Parameters<typeof noteGaps>[0]): void {
+  const remove = (place?: Place) => place && Reflect.deleteProperty(place.parent, place.key);
+  const firstGap = (copy: object, value: object) => Object.keys(value).find((key) => !Object.hasOwn(copy, key));
+  for (const [copy, { value, collection }] of places) {
+    const isList = copy === collection || Array.isArray(copy);
+    if (collection && isList && firstGap(copy, value)) remove(places.get(collection));
+  }
+  for (const copy of noteGaps(copies)) {
+    let place = places.get(copy);
+    while (place && !Array.isArray(place.parent)) place = places.get(place.parent);
+    if (!place?.collection) remove(place);
+  }
+  for (const [copy, { value }] of places) {
+    if (!Array.isArray(copy)) continue;
+    const index = Number(firstGap(copy, value));
+    if (index >= 0) copy.splice(0, copy.length, ...copy.slice(0, index), { _listLength: Object(value).length });
   }
 }
 
@@ -161,6 +202,7 @@ function fieldsOf(thrown: unknown): unknown {
   const root: { value?: unknown } = {};
   const todo: [target: object, key: string, value: unknown, depth: number][] = [[root, 'value', thrown, 0]];
   const copies: [value: object, copy: Copied][] = [];
+  const places = new Map<object, Place>();
   let requests = 0;
   let length = 0;
   for (const [target, key, original, depth] of todo) {
@@ -178,6 +220,8 @@ function fieldsOf(thrown: unknown): unknown {
     if (length > fieldsLengthMax) break;
     Reflect.set(target, key, copy);
     if (!isObject) continue;
+    const collection = places.get(target)?.collection ?? (type === 'Set' || type === 'Map' ? empty : undefined);
+    places.set(empty, { parent: target, key, value, ...(collection && { collection }) });
     if (!type && !Array.isArray(value)) copies.push([value, empty as Copied]);
     // Zod's classes have their own `instanceof`, which reads this.
     if (value instanceof Error && '_zod' in value)
@@ -203,8 +247,20 @@ function fieldsOf(thrown: unknown): unknown {
         // A getter has thrown.
       }
     }
+    if (type || Array.isArray(value) || key === '_json') continue;
+    try {
+      // The text of any other object, such as headers, could have credentials.
+      if (hasOwnText(value) && (depth === 0 || value instanceof Error)) {
+        const [stored, text] = [empty as Copied, shortened(String(value), textLengthMax)];
+        stored._predicates = { ...stored._predicates, toString: text };
+        length += text.length;
+      }
+      if (typeof Object(value).toJSON === 'function') todo.push([empty, '_json', Object(value).toJSON(), depth]);
+    } catch {
+      // The method has thrown.
+    }
   }
-  noteGaps(copies);
+  markGaps(places, copies);
   return root.value;
 }
 

@@ -63,7 +63,9 @@ const resultDepthMax = limits.jsonDepthMax / 2;
 
 /** A failed connection is an AggregateError without a message. */
 const causeOf = (error: unknown): unknown =>
-  Object(error).name === 'AggregateError' ? (Object(error).cause ?? Object(error).errors?.[0]) : Object(error).cause;
+  Object(error).name === 'AggregateError'
+    ? (Object(error).cause ?? Object.values(Object(error).errors ?? [])[0])
+    : Object(error).cause;
 
 /** An error and its causes, each with the words that introduce it. */
 function* chainOf(error: unknown, label = '', depth = 0): Generator<[label: string, error: unknown]> {
