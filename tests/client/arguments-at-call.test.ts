@@ -109,9 +109,15 @@ function overwrite(object): void {
 let server: ScriptedServer;
 before(async () => {
   // Each request is refused once, so that it is retried, and then for good.
-  server = await ScriptedServer.start((_, response, number) =>
-    answer(response, number % 2 === 1 ? 503 : 400, { code: number % 2 === 1 ? 'retry' : 'bad_request', error: 'no' }),
-  );
+  server = await ScriptedServer.start(({ path }, response) => {
+    // A failed pop is cancelled in the background.
+    if (path.startsWith('/api/v1/pops/')) {
+      server.seen.pop();
+      return answer(response, 200, {});
+    }
+    const isFirst = server.seen.length % 2 === 1;
+    answer(response, isFirst ? 503 : 400, { code: isFirst ? 'retry' : 'bad_request', error: 'no' });
+  });
 });
 after(() => server[Symbol.asyncDispose]());
 

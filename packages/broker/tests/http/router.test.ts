@@ -33,7 +33,7 @@ describe('the table of routes', () => {
 
   it('lets those who may only read change nothing, and those who may only write read nothing', () => {
     const readingPosts =
-      /\/(fetch|fetch\/offsets|partitions\/changed|messages\/status|consumer-groups\/positions|kv\/list|kv\/watch|edges\/get|state\/(get|partitions))$/;
+      /\/(feed|fetch|fetch\/offsets|partitions\/changed|messages\/status|consumer-groups\/positions|kv\/list|kv\/watch|edges\/get|state\/(get|partitions))$/;
     for (const { method, path, access } of routes) {
       if (access === 'read-only') assert.ok(method === 'GET' || readingPosts.test(path), `${method} ${path}`);
       if (access === 'write-only') assert.equal(method, 'POST', path);
