@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import type * as Json from '@lanemq/protocol';
 import { createHasher } from '../../../src/codec/mod.ts';
 import type { Store } from '../../../src/runtime/mod.ts';
+import { forkHistory } from '../../../src/storage/backup/fork-history.ts';
 import { DamagedLog } from '../../../src/storage/folder/repair/damaged-log.ts';
 import type { Losses, LostMessages } from '../../../src/storage/folder/repair/losses.ts';
 import { planFiles, writeFiles } from '../../../src/storage/folder/repair/rewrite.ts';
@@ -144,6 +145,18 @@ export class HttpMachine {
   async deadLetters(queue: string, consumerGroup = 'g'): Promise<(Delivery & { readonly id: string })[]> {
     const path = `dlq?${new URLSearchParams({ queue, consumerGroup, limit: '1000' })}`;
     return (await this.call<{ messages: (Delivery & { id: string })[] }>('GET', path)).messages;
+  }
+
+  /** Stops, and starts a new history from copies of the disks, as a restore or repair does. The default loses nothing. */
+  async fork(backups?: readonly SimulatedDisk[]): Promise<void> {
+    await this.scheduler.runUntil(this.#broker.stop());
+    for (const [shard, backup] of (backups ?? this.#disks).entries()) {
+      const [forked, disk] = [backup.copy(), new SimulatedDisk({ scheduler: this.scheduler, latencyMsMax: 0.01 })];
+      await forkHistory(forked);
+      for (const path of forked.paths()) disk.place(path, forked.contents(path));
+      this.#disks[shard] = disk;
+    }
+    await this.start();
   }
 
   /** Stops, overwrites the texts where the log holds them, and starts again from a later snapshot. */
