@@ -38,12 +38,17 @@ export class EarliestBlocks implements BlockScan {
   /** The last partition, and its first offset that is wanted. */
   #pid = 0;
   #start = 0;
+  /** No repair has placed a block with this stamp or a later one. */
+  readonly #forkedUs: number;
+  /** The stamp after the newest block before `#forkedUs` that is certainly no placeholder. */
+  #originalsEndUs: number | undefined;
 
   constructor(state: BrokerState, selection: Selection, fromUs: number, endUs: number, budgetBytes: number) {
     this.fromUs = fromUs;
     this.endUs = endUs;
     this.migratedUs = state.identity.legacyIdsBeforeUs ?? 0;
     this.queues = selection.queues.map(({ number }) => number);
+    this.#forkedUs = state.resets.forkedUs ?? Number.POSITIVE_INFINITY;
     this.#state = state;
     this.#selection = selection;
     this.#budgetBytes = budgetBytes;
@@ -52,6 +57,11 @@ export class EarliestBlocks implements BlockScan {
 
   wants(pid: number, { firstOffset, count, stampUs }: BlockLocation): boolean {
     if (stampUs < this.fromUs) return false;
+    if (stampUs < this.#forkedUs && stampUs >= (this.#originalsEndUs ?? 0)) {
+      const [state, last] = [this.#state, firstOffset + count - 1];
+      if (state.isKept(state.slotOf(pid), pid, last) && !state.due.isCancelledAt(pid, last))
+        this.#originalsEndUs = stampUs + 1;
+    }
     if (pid !== this.#pid) {
       const slot = this.#state.slotOf(pid);
       const isSelected = slot >= 0 && this.#selection.has(slot);
@@ -76,6 +86,11 @@ export class EarliestBlocks implements BlockScan {
     this.bytes += block.length + rowBytes;
     if (this.bytes >= this.#trimsAtBytes) this.trim();
     return true;
+  }
+
+  /** A repair stamps a placeholder just before the next message of its partition, which may lie many files later. */
+  endOfSource(maxStampUs: number): number | undefined {
+    return maxStampUs < this.#forkedUs ? this.#originalsEndUs : maxStampUs + 1;
   }
 
   /** Lowers `endUs` until the blocks fit, or all have one stamp. */

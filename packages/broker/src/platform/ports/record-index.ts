@@ -22,6 +22,8 @@ export interface BlockScan {
   wants(pid: number, block: BlockLocation): boolean;
   /** `block` is reused. False: this block is too new, and so is every one that was written after it. */
   take(pid: number, block: BlockLocation): boolean;
+  /** Once a segment or pack is scanned: the stamp before which the later ones have no block. Undefined: scan the next too. */
+  endOfSource(maxStampUs: number): number | undefined;
 }
 
 export interface FoundId {

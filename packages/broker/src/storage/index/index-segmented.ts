@@ -347,16 +347,17 @@ export class SegmentedIndex implements RecordIndex {
   async scan(scan: BlockScan, pause: () => Promise<void>): Promise<number | undefined> {
     const isRecent = ({ maxStampUs }: BlockSource | MemorySegment): boolean => maxStampUs >= scan.fromUs;
     const sources = [...this.memory, ...this.sourcesOnDisk()].filter(isRecent).sort((a, b) => a.base - b.base);
-    const [first] = sources;
-    if (first === undefined) return Number.POSITIVE_INFINITY;
-    const endUs = first === this.memory.at(-1) ? Number.POSITIVE_INFINITY : first.maxStampUs + 1;
+    const current = this.memory.at(-1);
+    let endUs: number | undefined;
     for (const [place, source] of sources.entries()) {
       // A segment can be both in memory and on disk.
       if (source.base === sources[place - 1]?.base) continue;
       if (!(await this.scanSource(source, scan, pause))) return undefined;
-      if (endUs > scan.migratedUs || source.maxStampUs >= endUs) break;
+      if (endUs !== undefined && source.maxStampUs >= endUs) break;
+      endUs ??= source === current ? Number.POSITIVE_INFINITY : scan.endOfSource(source.maxStampUs);
+      if (endUs !== undefined && endUs > scan.migratedUs) break;
     }
-    return endUs;
+    return endUs ?? Number.POSITIVE_INFINITY;
   }
 
   private sourcesOnDisk(): BlockSource[] {
