@@ -30,9 +30,8 @@ export class FeedLosses {
    */
   readonly expiries = new Map<number, Expiry[]>();
 
-  /** @param nowUs keeps versions above those of a history that a restore has replaced */
-  expired(queue: number, throughUs: number, nowUs: number): void {
-    this.version = Math.max(this.version + 1, nowUs);
+  expired(queue: number, throughUs: number): void {
+    this.version++;
     const list = this.expiries.getOrInsertComputed(queue, () => []);
     while (list.length > 0 && list[list.length - 1][1] <= throughUs) list.pop();
     list.push([this.version, throughUs]);
@@ -46,7 +45,10 @@ export class FeedLosses {
 }
 
 /** Call it before `Resets` learns of the fork. */
-export function noteFork({ feedLosses: { forks }, resets, lastStampUs }: BrokerState, history: number): void {
+export function noteFork({ feedLosses, kv, resets, lastStampUs }: BrokerState, history: number): void {
+  const { forks } = feedLosses;
+  // Cursors may have versions of the replaced history. Like those of keys, they are below the time of the fork.
+  feedLosses.version = Math.max(feedLosses.version, kv.nextVersion);
   if (forks.length > 0) forks[forks.length - 1].resumedUs = resets.forkedUs ?? lastStampUs;
   forks.push({ history, keptUs: lastStampUs });
 }

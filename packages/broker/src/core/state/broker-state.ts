@@ -807,7 +807,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   logStart(record: LogStartRecord): void {
     this.#moveLogStart(record, true);
     if (!record.expiredUs) return;
-    this.feedLosses.expired(this.partitions.queueNumber[this.slotOf(record.pid)], record.expiredUs, this.lastStampUs);
+    this.feedLosses.expired(this.partitions.queueNumber[this.slotOf(record.pid)], record.expiredUs);
   }
 
   /** `isExpiry`: groups that had not reached the records have missed them. */
