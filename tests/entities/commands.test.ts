@@ -222,6 +222,17 @@ it('forgets an event that a restore has lost, although another has its offset', 
   await check(['first', 'other']);
 });
 
+it('does not evolve the placeholder of an event that a repair has lost', async () => {
+  const queue = client.queue(freshName('repaired'));
+  const lane = queue.partition('a');
+  for (const event of [0, 'kept']) await lane.push(event);
+  // This is how a repair leaves it.
+  await lane.push(0, { transactionId: 'lost' });
+  await lane.cancel('lost');
+  assert.deepEqual(await lists(queue).load('a'), { state: [0, 'kept'], nextOffset: 3 });
+  assert.deepEqual((await lists(queue).execute('a', () => ['new'])).state, [0, 'kept', 'new']);
+});
+
 it('refuses an evolve or initial that is async, and stores nothing', async () => {
   const queue = await history();
   for (const options of [{ evolve: async () => [] }, { evolve: async () => refuse() }, { initial: async () => [] }]) {

@@ -224,7 +224,9 @@ export class Entities<State, Event> {
       isChecked = fresh.length === 0;
       const last = fresh.at(-1);
       if (last === undefined) continue;
-      const state = fresh.reduce((each, { payload }) => this.#evolve(each, payload), version.state);
+      // A repair leaves a cancelled 0 in place of a lost event.
+      const events = fresh.filter(({ cancelled, payload }) => !(cancelled && payload === 0));
+      const state = events.reduce((each, { payload }) => this.#evolve(each, payload), version.state);
       version = { state, nextOffset: last.offset + 1, logStartOffset, ts: last.ts };
     }
     this.#remember(id, version);

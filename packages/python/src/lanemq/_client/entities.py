@@ -179,7 +179,9 @@ class Entities[S]:
             # The known record may be so large that no other fits beside it.
             is_checked = not fresh
             if fresh:
-                state = functools.reduce(self._evolve, (row["payload"] for row in fresh), version.state)
+                # A repair leaves a cancelled 0 in place of a lost event.
+                events = (row["payload"] for row in fresh if not ("cancelled" in row and repr(row["payload"]) == "0"))
+                state = functools.reduce(self._evolve, events, version.state)
                 version = _Version(state, fresh[-1]["offset"] + 1, start, fresh[-1]["ts"])
         self._remember(entity, version)
         return version
