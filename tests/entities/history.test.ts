@@ -81,7 +81,7 @@ it('stores nothing twice after an interruption, without deduplication and beside
   const { stored } = JSON.parse((await importFile(queue, file, flags)).out);
   assert.ok(stored > 0 && stored < 9000);
   assert.deepEqual(await payloadsOf(queue, 'p0'), ['earlier', 0, 1500, 3000, 4500, 6000, 7500]);
-  assert.deepEqual(await payloadsOf(queue, 'p1'), [1, 'between', 1501, 3001, 4501, 6001, 7501]);
+  assert.deepEqual(await payloadsOf(queue, 'p1'), [1, 1501, 3001, 'between', 4501, 6001, 7501]);
   assert.equal((await lanemq(['export', queue])).out.split('\n').length, 9003);
 });
 

@@ -69,7 +69,7 @@ export interface FeedResponse<T = unknown> {
   readonly next: number | string;
   /** True if the page reaches the end of the log. */
   readonly caughtUp: boolean;
-  /** The queues in which retention has removed messages that this reader had not read. Absent if there are none. */
+  /** The queues in which retention has removed messages that this reader had not read, and the histories in which a repair has lost some. Absent if there are none. */
   readonly missed?: readonly string[];
   /** The newest position in the log. */
   readonly applied: number;

@@ -12,7 +12,7 @@ import {
 } from '../../src/answers/mod.ts';
 import { createHasher } from '../../src/codec/hasher.ts';
 import { ByteWriter, hashPushItems, recordWriters, scanAckBody, scanPushBody } from '../../src/codec/mod.ts';
-import { type DeliveredPiece, idText, shardOf, type PopOutcome, type PushItems, Timeline } from '../../src/core/mod.ts';
+import { type DeliveredPiece, idText, type PopOutcome, type PushItems, shardOf, Timeline } from '../../src/core/mod.ts';
 import { readFramedPop } from './framed-pop.ts';
 
 const identity = { shard: 0, saltHigh: 0xab, saltLow: 0x1234_5678, seedHigh: 5, seedLow: 6 };
@@ -95,7 +95,9 @@ describe('the answer of a push', () => {
             transaction_id: row.item.transactionId || messageId,
             queueName: row.item.queue,
             status: ['queued', 'duplicate', 'error'][row.status],
-            ...(row.status === 2 ? {} : { offset: row.offset, position: row.stamp, shard: shardOf(row.pid) || undefined }),
+            ...(row.status === 2
+              ? {}
+              : { offset: row.offset, position: row.stamp, shard: shardOf(row.pid) || undefined }),
           };
         });
         assert.equal(answer, JSON.stringify(expected));

@@ -118,6 +118,6 @@ export async function* feedPages<T>(
 }
 
 function throwMissed(queues: readonly string[]): never {
-  const message = `retention has removed messages of ${queues.join(', ')} that feed() had not read: pass onMissed to continue after a gap`;
+  const message = `retention or a repair has removed messages of ${queues.join(', ')} that feed() had not read: pass onMissed to continue after a gap`;
   throw new LaneError({ code: 'messages_missed', message, body: { queues } });
 }

@@ -29,7 +29,8 @@ async function* recordsOf(
   queue: string,
   unread: Unread,
 ): AsyncGenerator<Iterable<readonly [string, FetchedRecord<string>]>> {
-  const onMissed = (): void => terminal.err('lanemq export: retention has removed records before they were exported');
+  const onMissed = (): void =>
+    terminal.err('lanemq export: retention or a repair has removed records before they were exported');
   try {
     for await (const { entries } of client.feedExactly({ queues: [queue], follow: false, onMissed })) {
       const page: [string, FetchedRecord<string>][] = [];

@@ -53,7 +53,6 @@ export class FeedRead implements FetchWaiter {
   #checkedUs = 0;
   /** The end of the log when the disk was last read. */
   #readEndUs = 0;
-  readonly #missed = new Set<string>();
   #windows = 0;
   #mayWait: boolean;
   #isOver = false;
@@ -102,7 +101,7 @@ export class FeedRead implements FetchWaiter {
     const sinceUs = state.timeline.stampFrom(this.#request.sinceTimeUs);
     for (const { number, name } of selection.queues) {
       if (state.feedLosses.hasExpired(number, this.#expiries, Math.max(this.#checkedUs, sinceUs)))
-        this.#missed.add(name);
+        this.#page.missed.add(name);
     }
     this.#expiries = state.feedLosses.version;
     const isIdle = selection.queues.every(({ lastWriteUs }) => lastWriteUs < Math.max(this.#position, sinceUs));
@@ -112,7 +111,7 @@ export class FeedRead implements FetchWaiter {
     const isReady = entries.length > 0 || isFull || this.#windows >= windowsMax;
     if (!isIdle && !isReady) return { selection, endUs };
     const mayWait = this.#mayWait && !this.#session.placements.isStale(this.caller);
-    if (isIdle && !isReady && this.#missed.size === 0 && mayWait) return this.#park();
+    if (isIdle && !isReady && this.#page.missed.size === 0 && mayWait) return this.#park();
     // A page that has caught up with the first decision need not chase later pushes.
     const isCaughtUp = isIdle || this.#position >= this.#readEndUs;
     return {
@@ -120,7 +119,7 @@ export class FeedRead implements FetchWaiter {
         entries,
         cursor: [this.#cursor()],
         isCaughtUp,
-        missed: [...this.#missed],
+        missed: [...this.#page.missed],
         applied: state.lastStampUs,
         resolvedTimeUs: state.timeline.timeOf((isIdle ? context.nowUs : this.#position) - 1),
       },

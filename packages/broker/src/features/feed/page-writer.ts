@@ -29,6 +29,8 @@ const examinedMax = 100_000;
 
 export class PageWriter {
   isFull = false;
+  /** See `FeedResponse.missed`. */
+  readonly missed = new Set<string>();
   readonly #session: Session;
   readonly #request: FeedRequest;
   readonly #viewer: Viewer;
@@ -125,12 +127,17 @@ export class PageWriter {
       let { bytes, payloadStart: start, payloadEnd: end } = block.select(index);
       // A link with the stamp of its origin is left from the time when its queue was a reading queue.
       if (block.originPid !== 0 && (isGone(state, block) || block.originUs === stampUs)) continue;
+      const dueUs = due.shownUs(pid, firstOffset + index, state.lastStampUs);
+      // Nothing in a history can be cancelled, so this is what a repair has left of a lost event.
+      if (dueUs < 0 && state.queueOfSlot(slot).isHistory) {
+        this.missed.add(state.queueOfSlot(slot).name);
+        continue;
+      }
       if ((block.flags & recordFlag.encrypted) !== 0) {
         bytes = offsetReads(this.#session).decrypt(bytes, start, end);
         [start, end] = [0, bytes.length];
       }
       if (this.#matches?.(this.#searched(block, slot, index, bytes.subarray(start, end))) === false) continue;
-      const dueUs = due.shownUs(pid, firstOffset + index, state.lastStampUs);
       writeFetchedRecord(writer, identity, this.#times, block, index, bytes, start, end, dueUs);
       // The entry continues where the fetched record has its closing brace.
       writer.length--;

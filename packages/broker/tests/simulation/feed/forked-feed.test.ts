@@ -58,3 +58,17 @@ it('reports what retention removes after a restore to a cursor that is newer tha
   assert.equal((await read(page.cursor)).missed, undefined);
   machine.cutPower();
 });
+
+it('reports an event of a history that a repair has lost, and shows no placeholder for it', async () => {
+  const machine = await new HttpMachine().start();
+  await machine.configure('wallets', { kind: 'history' });
+  for (const id of ['first', 'lost', ...'abcdefghij']) await push(machine, 'wallets', 'a', id);
+  assert.equal((await machine.damageAndRepair('payload of lost', () => 0)).length, 1);
+  await machine.fork();
+  const page = await machine.call<Json.FeedResponse>('POST', 'feed', { from: 'earliest' });
+  assert.deepEqual(
+    [page.entries.map(({ transactionId }) => transactionId), page.missed],
+    [['first', ...'abcdefghij'], ['wallets']],
+  );
+  machine.cutPower();
+});

@@ -101,7 +101,7 @@ class Feed:
             page = await through_outage(send)
         if missed := page.get("missed"):
             if self._on_missed is None:
-                text = f"retention has removed messages of {', '.join(missed)} that feed() had not read"
+                text = f"retention or a repair has removed messages of {', '.join(missed)} that feed() had not read"
                 raise LaneError(f"{text}: pass on_missed to continue after a gap", "messages_missed")
             await tell_gap(self._on_missed, missed)
         self._cursor = page["cursor"]
