@@ -368,3 +368,22 @@ it('registers a pool only on the later queues that its token may consume', async
   const rows = (await admin.admin.listConsumerGroups()).filter(({ name }) => name === 'scoped-pool');
   assert.deepEqual(rows.map(({ queueName }) => queueName).sort(), ['pooled.mine-1', 'pooled.mine-2']);
 });
+
+it("lets no scoped token end another's pop, and lets a rotated token repeat and cancel its own", async () => {
+  const tokenFor = (queue: string, jti: string) => jwt({ sub: 'worker', jti, scope: `consume:${queue}` });
+  const [own, rotated, other] = [tokenFor('pop-own', 'a'), tokenFor('pop-own', 'b'), tokenFor('pop-other', 'c')];
+  const key = 'k'.repeat(16);
+  async function send(token: string, method: string, path: string, sequence = 2) {
+    const headers = { authorization: `Bearer ${token}`, 'lanemq-pop-id': `${key}.${sequence}` };
+    const response = await fetch(`${broker.url}/api/v1/${path}`, { method, headers });
+    assert.ok(response.ok, path);
+    return response.status === 204 ? undefined : (await response.json()).messages?.[0];
+  }
+  for (const queue of ['pop-own', 'pop-other']) await admin.queue(queue).push([1]);
+  const first = await send(own, 'GET', 'pop/queue/pop-own');
+  assert.ok(await send(other, 'GET', 'pop/queue/pop-other'));
+  for (const sequence of [2, 9]) await send(other, 'POST', `pops/${key}.${sequence}/cancel`);
+  assert.equal((await send(rotated, 'GET', 'pop/queue/pop-own'))?.leaseId, first.leaseId);
+  await send(rotated, 'POST', `pops/${key}.2/cancel`);
+  assert.equal((await send(own, 'GET', 'pop/queue/pop-own', 3))?.deliveryAttempt, 1);
+});

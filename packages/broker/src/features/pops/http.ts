@@ -7,7 +7,7 @@ import * as operations from './operations.ts';
 /** POST …/{popId}/cancel */
 export const cancelPop = endpoint({
   query: 'reject',
-  input: ({ names: [id], query }) => ({ ...readPopId(id), keep: query.text('keep') }),
+  input: ({ names: [id], query, exchange }) => ({ ...readPopId(id, exchange.call.identity), keep: query.text('keep') }),
   operation: operations.cancel,
   respond: () => ok({ success: true }),
 });

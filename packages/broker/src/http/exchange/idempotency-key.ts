@@ -50,6 +50,13 @@ function callerIdOf(identity: Identity): number {
   return callerId;
 }
 
+/** A hash of the key and its owner. A scoped token may be in the hands of an end user, who must not reach the keys of others. */
+export function ownedKey({ subject, grants }: Identity, key: string): string {
+  // Short-lived tokens all have the subject of their issuer, so only their grants tell them apart.
+  const owner = grants === undefined ? null : [subject, grants.plain.partition, ...[...grants.plain.list].sort()];
+  return digestOf(JSON.stringify([owner, key])).toString('base64url', 0, 16);
+}
+
 function sessionId([, key, sequence, issuedMs, strict]: RegExpExecArray, callerId: number): RequestId {
   return {
     key,
@@ -79,12 +86,8 @@ export function requestIdOf(call: Call, body?: Uint8Array): RequestId | null {
   };
   const session = sessionForm.exec(key);
   if (session !== null) return Object.assign(sessionId(session, callerId), marks);
-  // A scoped token may be in the hands of an end user, who must not use up the keys of others.
-  // Short-lived tokens all have the subject of their issuer, so only their grants tell them apart.
-  const { subject, grants } = call.identity;
-  const owner = grants === undefined ? null : [subject, grants.plain.partition, ...[...grants.plain.list].sort()];
   // The IETF draft quotes the key, and most clients do not. A hash of it is stored, since it may hold personal data.
-  const digest = digestOf(JSON.stringify([owner, unquoted(key)])).toString('base64url', 0, 16);
+  const digest = ownedKey(call.identity, unquoted(key));
   const fingerprint = Number(/;hash=(\d+)/.exec(flags)?.[1] ?? fingerprintOf(call, body)) >>> 0;
   return { key: digest, callerId, sequence: 0, issuedMs: 0, fingerprint, step: '', ...marks };
 }

@@ -4,7 +4,9 @@ import { firstCopyMark, limits } from '@lanemq/protocol';
 import { parseIsoTime, type Times } from '../../answers/mod.ts';
 import { defaultGroup, type PopId, readConditions } from '../../core/mod.ts';
 import type { PopRequest } from '../../engine/mod.ts';
+import type { Identity } from '../access/identity.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
+import { ownedKey } from '../exchange/idempotency-key.ts';
 import { QueryParameters, shown } from '../exchange/query-parameters.ts';
 
 /** A pop's request to the engine and the options for its answer. */
@@ -57,9 +59,12 @@ function subscriptionFrom(text: string | null, times: Times): number | 'now' | n
 const popIdPattern = new RegExp(`^([\\w-]{16,64})(?:\\.([1-9]\\d{0,14}))?(?:${firstCopyMark})?$`);
 
 /** Throws BadParameter. */
-export function readPopId(text: string): PopId {
+export function readPopId(text: string, identity: Identity): PopId {
   const parts = popIdPattern.exec(text);
-  if (parts !== null) return { key: parts[1], sequence: Number(parts[2] ?? 1) };
+  if (parts !== null) {
+    const key = identity.grants === undefined ? parts[1] : ownedKey(identity, parts[1]);
+    return { key, sequence: Number(parts[2] ?? 1) };
+  }
   throw new BadParameter(
     `a pop's ID must be 16 to 64 random letters, digits, - or _, such as a UUID, got ${shown(text)}`,
   );

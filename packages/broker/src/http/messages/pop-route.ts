@@ -85,7 +85,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       const asQueen = asksAsQueen(this.call);
       request = readPopRequest(target, this.call.query, options.defaultSubscriptionMode, times, address, asQueen);
       const id = headerOf(this.call.request, popIdHeader);
-      if (id !== undefined) request.id = readPopId(id);
+      if (id !== undefined) request.id = readPopId(id, this.call.identity);
       if (id !== undefined && headerOf(this.call.request, repeatsOnlyName) !== undefined) request.repeatsOnly = true;
     } catch (error) {
       this.send(
