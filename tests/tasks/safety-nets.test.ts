@@ -486,3 +486,26 @@ test("a job's enqueues keep their order with the pushes of a client that was tak
     [0, ...numbers],
   );
 });
+
+test('a job or hook that closes its app waits for its calls, and leaves the worker running', async (t) => {
+  const { app, start, name } = open(t);
+  const later = app.queue(name).task({ name: 'later' }, () => {});
+  app.hook((_, next) => next().finally(() => app.close()));
+  const closing = app.queue(name).task({ name: 'closing', retries: 0 }, async (_, job) => {
+    const events: string[] = [];
+    const other = new App({ url: broker.url, logger: null });
+    const { client } = other;
+    await other.close();
+    await assert.rejects(client.queue(name).push([1]), { code: 'closed' });
+    void later.enqueue().then(() => events.push('enqueued'));
+    await app.close();
+    await setImmediate();
+    events.push('closed');
+    return await job.step('after', () => events);
+  });
+  const worker = await start();
+  for (const _ of [1, 2]) {
+    const result = (await closing.enqueue()).result();
+    assert.deepEqual(await Promise.race([result, worker.stopped]), ['enqueued', 'closed']);
+  }
+});

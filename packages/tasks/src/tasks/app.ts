@@ -3,7 +3,7 @@ import { LaneClient, type LaneClientOptions, type PushEntry, type PushResult } f
 import type { WorkerList } from '@lanemq/protocol';
 import { shareClass } from '../values/classes.ts';
 import { isPending } from '../values/pending.ts';
-import { currentJob } from './current-job.ts';
+import { currentJob, isInJobOf } from './current-job.ts';
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId, idHeaders } from './job-format.ts';
 import type { JobKey } from './job-options.ts';
@@ -265,11 +265,17 @@ export class App {
     return prepared.map(({ ref }) => ref);
   }
 
-  /** Waits for earlier calls that change something, and closes the client. A later call opens a new one. */
+  /**
+   * Waits for earlier calls that change something, and closes the client. A later call opens a new one.
+   *
+   * In one of the app's own jobs, it sends the buffers and leaves the client open, because the worker needs it.
+   */
   async close(): Promise<void> {
+    const isInJob = isInJobOf(this);
     const earlier = this.calls.ended();
     if (earlier !== null) await earlier;
     const clients = [this.#client, this.#jobClient];
+    if (isInJob) return void (await Promise.all(clients.map((client) => client?.flushAllBuffers())));
     this.#client = null;
     this.#jobClient = null;
     this.resultWaits = new ResultWaits();

@@ -9,6 +9,8 @@ export interface RunningIn {
   readonly message: Pick<Message, 'id' | 'queue' | 'partition' | 'transactionId' | 'headers'>;
   /** True if the job cannot end before this lane has moved on. */
   holdsLane(address: JobAddress): boolean;
+  /** True until the job has ended, for its own app. An older copy of the package lacks it. */
+  needsApp?(app: object): boolean;
 }
 
 /** Shared by all copies of the package. */
@@ -23,6 +25,9 @@ function runningIn(key: symbol = storageKey): RunningIn | undefined {
 
 /** The job whose handler or hook has called this code, however indirectly. Null outside a job. */
 export const currentJob = (): Job | null => ((runningIn() ?? runningIn(hookStorageKey)) as Job | undefined) ?? null;
+
+/** True if this code runs in an unfinished job of the app. */
+export const isInJobOf = (app: object): boolean => (runningIn() ?? runningIn(hookStorageKey))?.needsApp?.(app) === true;
 
 /** True if waiting for an unfinished job of this lane would never end. */
 export function holdsLane(address: JobAddress): boolean {

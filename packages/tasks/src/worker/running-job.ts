@@ -150,6 +150,10 @@ export class RunningJob implements Job {
     return !this.hasEnded && heldLanes(this.message).includes(laneHash(address));
   }
 
+  needsApp(app: object): boolean {
+    return app === this.#app && (!this.hasEnded || this.isInHooks);
+  }
+
   /** Stores what is left of the run's steps and output. Undefined if there is nothing. */
   end(hasSucceeded: boolean): Promise<void> | undefined {
     const hasSteps = this.steps !== null;
