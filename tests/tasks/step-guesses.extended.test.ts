@@ -202,6 +202,8 @@ test('instanceof fails in the first run for a class that only inherits the proto
 
 test('the copy of a long list, a text or a class is right, or refuses to be used', async () => {
   class Refusal {}
+  class Redirect extends Response {}
+  const gone = () => new Response('no', { status: 410 });
   const ids = Array.from({ length: 1500 }, (_, n) => n);
   const rows = ids.slice(0, 900).map((id) => ({ id, text: 'x'.repeat(100) }));
   const errorWith = (fields: object) => Object.assign(new Error('no'), fields);
@@ -214,6 +216,15 @@ test('the copy of a long list, a text or a class is right, or refuses to be used
     [custom, (e) => `${e} ${JSON.stringify(e)}`, /^E42 {"code":42}$/],
     [errorWith({ query: new URLSearchParams('a=1') }), (e) => `${e.query}`, /lacks toString/],
     [new Refusal(), (e) => e instanceof Refusal, /lacks its class Refusal/],
+    [gone(), (e) => [e instanceof Response, e instanceof Request, e.status, e.ok], /^true,false,410,false$/],
+    [gone(), (e) => inspect(e), /^Response {.*status: 410/s],
+    [gone(), (e) => e.text(), /lacks text/],
+    [gone(), (e) => Promise.reject(e), /status: 410/],
+    [new Redirect(), (e) => e instanceof Response, /^true$/],
+    [new Redirect(), (e) => e instanceof Redirect, /lacks its class Redirect/],
+    [errorWith({ response: gone() }), (e) => e.response instanceof Response, /^true$/],
+    [errorWith({ response: gone() }), (e) => e, /^Error: no$/],
+    [errorWith({ byId: { ...Array(5000).fill(1) } }), (e) => e.byId[4999], /lacks byId/],
     [new AggregateError(ids, 'many'), (e) => Promise.reject(e), /many/],
   ];
   const handlerOf =

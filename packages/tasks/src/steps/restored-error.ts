@@ -4,7 +4,15 @@
  */
 import { noteOriginal } from './original-errors.ts';
 import { hide, restoredRequest } from './request-shape.ts';
-import { bodyHash, type Copied, classPrototypes, conversions, type StoredError, typesOf } from './stored-error.ts';
+import {
+  bodyHash,
+  type Copied,
+  classPrototypes,
+  conversions,
+  isGlobalClass,
+  type StoredError,
+  typesOf,
+} from './stored-error.ts';
 
 /** Decides `instanceof` for a copy whose prototypes lack the class. */
 const classTestKey = Symbol.for('lanemq.errorClassTest');
@@ -112,7 +120,13 @@ function restoredValue(value: unknown, original: unknown): unknown {
   if (types.includes('Error')) return restoredError({ types, fields: value }, original);
   const fields = assignFields({}, value, original);
   refuseReads(fields, _lacks);
-  return conversions.get(types[0])?.[1](Object(fields)) ?? fields;
+  const conversion = conversions.get(types[0]);
+  if (conversion !== undefined) return conversion[1](Object(fields)) ?? fields;
+  const prototype = types.length === 0 ? undefined : Reflect.get(globalThis, types[0])?.prototype;
+  if (prototype === undefined) return fields;
+  // The method of the class needs a real instance.
+  hide(fields, Symbol.for('nodejs.util.inspect.custom'), undefined);
+  return Object.setPrototypeOf(fields, prototype);
 }
 
 /**
@@ -166,12 +180,10 @@ function callMethod(copy: object, known: object, owner: string, key: string, arg
   }
 }
 
-/** The copy of a thrown value that is no error is a plain object. */
+/** The copy of a thrown value that is no error has only its global classes. */
 function refuseClasses(copy: unknown, original: unknown): unknown {
   if (typeof copy !== 'object' || copy === null) return copy;
-  const classes = unlinkedClasses(original, Object.prototype).filter(
-    ({ constructor: type }) => Reflect.get(globalThis, type.name) !== type,
-  );
+  const classes = unlinkedClasses(original, Object.prototype).filter((each) => !isGlobalClass(each));
   if (classes.length === 0) return copy;
   for (const { constructor: type } of classes) hide(type, Symbol.hasInstance, hasInstance);
   hide(copy, classTestKey, (tested: object): boolean => {

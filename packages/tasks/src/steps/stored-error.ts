@@ -59,6 +59,16 @@ export function classPrototypes(value: unknown): object[] {
 export const typesOf = (value: unknown): string[] =>
   classPrototypes(value).map((each) => String(each.constructor?.name));
 
+/** True for the prototype of a class such as `Response`, which every run can find by its name. */
+export const isGlobalClass = ({ constructor: type }: object): boolean => Reflect.get(globalThis, type?.name) === type;
+
+/** The classes that the copy of a value stands for. Of a value that is no error, that is only its nearest global class. */
+function copiedTypes(value: unknown, depth: number): string[] | false {
+  if (value instanceof Error) return depth > 0 && typesOf(value);
+  const global = typeof value === 'object' && classPrototypes(value).find(isGlobalClass);
+  return global && global !== Object.prototype ? typesOf(global).slice(0, 1) : false;
+}
+
 /** Identifies the source of a class, apart from its name and base class. */
 export const bodyHash = (prototype: object): string =>
   createHash('sha256')
@@ -177,6 +187,14 @@ interface Place {
   readonly collection?: object;
 }
 
+/** Leaves out an object, and names it among the gaps of its parent. */
+function markLacking(places: ReadonlyMap<object, Place>, copy: object): void {
+  const { parent, key } = places.get(copy) as Place;
+  if (!places.has(parent) || probedKey.test(key)) return;
+  Reflect.deleteProperty(parent, key);
+  Object.assign(parent, { _lacks: [...((parent as Copied)._lacks ?? []), key] });
+}
+
 /** Leaves no part that seems whole but is not. A list ends at its first gap, and a `Set` or `Map` with one is left out. */
 function markGaps(places: ReadonlyMap<object, Place>, copies: Parameters<typeof noteGaps>[0]): void {
   const remove = (place?: Place) => place && Reflect.deleteProperty(place.parent, place.key);
@@ -188,7 +206,8 @@ function markGaps(places: ReadonlyMap<object, Place>, copies: Parameters<typeof 
   for (const copy of noteGaps(copies)) {
     let place = places.get(copy);
     while (place && !Array.isArray(place.parent)) place = places.get(place.parent);
-    if (!place?.collection) remove(place);
+    if (place === undefined) markLacking(places, copy);
+    else if (!place.collection) remove(place);
   }
   for (const [copy, { value }] of places) {
     if (!Array.isArray(copy)) continue;
@@ -211,7 +230,7 @@ function fieldsOf(thrown: unknown): unknown {
     const isObject = typeof value === 'object' && value !== null;
     if (isObject ? !isCopied(value, depth) : /^(function|symbol)$/.test(typeof value)) continue;
     if (isSecret(key, original)) continue;
-    const types = type ? [type] : depth > 0 && value instanceof Error && typesOf(value);
+    const types = type ? [type] : copiedTypes(value, depth);
     const empty = Array.isArray(value) ? [] : { ...(types && { _types: types, _marks: marksOf(value) }) };
     // A long text leaves space for the fields after it.
     const textLengthMax = Math.min(textMax, Math.max(100, (fieldsLengthMax - length) / 2));
