@@ -509,3 +509,20 @@ test('a job or hook that closes its app waits for its calls, and leaves the work
     assert.deepEqual(await Promise.race([result, worker.stopped]), ['enqueued', 'closed']);
   }
 });
+
+test('buffered pushes keep their order across the clients of a job and of its app', async (t) => {
+  const { app, start, name } = open(t);
+  const laneOf = ({ client }: App) => client.queue(`${name}-out`).partition('a');
+  const outside = laneOf(app);
+  const mixed = app.queue(name).task({ name: 'mixed' }, async () => {
+    const inside = laneOf(app);
+    await outside.buffer({ messageCount: 100, timeMillis: 600_000 }).push([1]);
+    await inside.buffer({ messageCount: 100, timeMillis: 600_000 }).push([2]);
+    await app.client.flushAllBuffers();
+    await inside.push([3]);
+  });
+  await start();
+  await (await mixed.enqueue()).result();
+  const { records } = (await outside.fetch('a')).get('a');
+  assert.equal(records.map(({ payload }) => payload).join(), '1,2,3');
+});

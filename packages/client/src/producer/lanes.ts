@@ -12,6 +12,8 @@ type Includes = (partition: string) => boolean;
 export class Lanes extends Tickets {
   /** Its own, and that of a client which shares its lanes. */
   #buffers: readonly Buffers[];
+  /** Only that of the other client. */
+  #otherBuffers: readonly Buffers[] = [];
   readonly #open = new Set<Ticket>();
 
   constructor(buffers: Buffers) {
@@ -22,6 +24,8 @@ export class Lanes extends Tickets {
   /** Orders the calls of two clients as if they were one's. Call it before this one has any ticket. */
   join(other: Lanes): void {
     this.tails = other.tails;
+    this.#otherBuffers = other.#buffers;
+    other.#otherBuffers = this.#buffers;
     this.#buffers = [...other.#buffers, ...this.#buffers];
     other.#buffers = this.#buffers;
   }
@@ -68,7 +72,7 @@ export class Lanes extends Tickets {
       for (let place = tails.get(name) ?? null; place !== null; place = place.previous) tickets.add(place.ticket);
     if (tickets.size > 0) this.#leaveCallback(queue);
     await Promise.all([...tickets].map(this.endOf));
-    await this.#flush(queue, includes);
+    await this.#flush(this.#buffers, queue, includes);
   }
 
   /** Resolves when the tickets taken so far have ended. */
@@ -80,16 +84,17 @@ export class Lanes extends Tickets {
     for (const each of this.#buffers) each.leaveCallback(queue);
   }
 
-  #flush(queue: string, includes: Includes): Promise<unknown> {
-    return Promise.all(this.#buffers.map((each) => each.flushPartitions(queue, includes)));
+  #flush(buffers: readonly Buffers[], queue: string, includes: Includes): Promise<unknown> {
+    return Promise.all(buffers.map((each) => each.flushPartitions(queue, includes)));
   }
 
   #flushBefore({ route, places }: Ticket): Promise<unknown> | undefined {
-    if (route === 'buffer' || !places.some(({ queue }) => this.#buffers.some((each) => each.holds(queue))))
-      return undefined;
+    // A buffer keeps the order of its own messages.
+    const buffers = route === 'buffer' ? this.#otherBuffers : this.#buffers;
+    if (!buffers.some((each) => places.some(({ queue }) => each.holds(queue)))) return undefined;
     const flushes = [...new Set(places.map(({ queue }) => queue))].map((queue) => {
       const partitions = new Set(places.flatMap((place) => (place.queue === queue ? place.partition : [])));
-      return this.#flush(queue, (name) => partitions.has(name));
+      return this.#flush(buffers, queue, (name) => partitions.has(name));
     });
     return Promise.all(flushes);
   }
