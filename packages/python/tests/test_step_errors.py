@@ -14,6 +14,7 @@ import aiohttp
 import asyncpg
 import httpx
 import psycopg
+import pydantic
 import pytest
 import requests
 import sqlalchemy
@@ -364,22 +365,54 @@ def test_the_copy_of_a_frozen_error_has_its_class(lanemq: LaneMQ, app: App) -> N
     assert ref.result(0) == 402
 
 
-def test_a_list_that_does_not_fit_refuses_to_be_used(lanemq: LaneMQ, app: App) -> None:
-    def check() -> None:
-        raise ValueError(list(range(5000)))
+def invalid(count: int) -> Exception:
+    with pytest.raises(pydantic.ValidationError) as failure:
+        pydantic.TypeAdapter(list[int]).validate_python(["x"] * count)
+    return failure.value
+
+
+def group(count: int) -> Exception:
+    last = [KeyError("k"), ExceptionGroup("inner", [FileNotFoundError(2, "gone"), invalid(2)])]
+    return ExceptionGroup("many", [*map(ValueError, range(count)), *last])
+
+
+def test_the_copy_of_a_large_error_is_right_or_refuses_to_be_used(lanemq: LaneMQ, app: App) -> None:
+    keyed = {"__all__": 1, None: 2, b"k": 3}
+    refused = "refused"
+    cases: list[tuple[Exception, Callable[[Any], Any], Any]] = [
+        (ValueError(list(range(5000))), lambda e: 4999 in e.args[0], refused),
+        (ValueError(dict.fromkeys(map(str, range(5000)), 1)), lambda e: e.args[0].get("4999"), refused),
+        (ValueError({(1, 2): 3}), lambda e: (1, 2) in e.args[0], refused),
+        (ValueError({"k" * 101: 3}), lambda e: "k" * 101 in e.args[0], refused),
+        (ValueError(keyed), lambda e: e.args[0] == keyed, True),
+        (ValueError(httpx.Headers([("Vary", "a"), ("Vary", "b")])), lambda e: e.args[0]["vary"], "a, b"),
+        (group(150), lambda e: e.exceptions[150].args[0], "k"),
+        (group(3000), lambda e: len(e.exceptions), 3002),
+        (group(3000), lambda e: len(e.subgroup((KeyError, FileNotFoundError)).exceptions), 2),
+        (group(3000), lambda e: e.exceptions[2999].args[0] == 2999, refused),
+        (group(3000), lambda e: e.exceptions[-1].exceptions[0].errno == 2, refused),
+        (group(3000), lambda e: e.exceptions[-1].exceptions[1].errors(), refused),
+        (invalid(150), lambda e: e.errors()[149]["loc"][0], 149),
+        (invalid(3000), lambda e: [isinstance(e, pydantic.ValidationError), e.error_count()], [True, 3000]),
+        (invalid(3000), lambda e: e.errors(), refused),
+    ]
+
+    def check(index: int) -> None:
+        raise cases[index][0]
 
     @app.queue("docs").task(retries=0)
-    def find(job: Job) -> bool:
+    def read(job: Job, index: int) -> Any:
         try:
-            job.sync.step("check", check)
-        except ValueError as error:
-            return 4999 in error.args[0]
-        return True
+            job.sync.step("check", check, index)
+        except Exception as error:
+            try:
+                return cases[index][1](error)
+            except TypeError as refusal:
+                return refused if "Move the except inside the step" in str(refusal) else str(refusal)
 
-    ref = find.enqueue()
+    refs = [read.enqueue(index) for index in range(len(cases))]
     lanemq.drain(app)
-    with pytest.raises(Exception, match="Move the except inside the step"):
-        ref.result(0)
+    assert [ref.result(0) for ref in refs] == [expected for _, _, expected in cases]
 
 
 @dataclasses.dataclass(frozen=True)

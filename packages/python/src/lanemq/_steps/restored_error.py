@@ -106,6 +106,20 @@ class _Response(_Object):
         return getattr(self, "ok", True)
 
 
+class _PartialValidationError(ValidationError):
+    """Stands for a `ValidationError` whose lines did not all fit."""
+
+    count = 0
+
+    def error_count(self) -> int:
+        return self.count
+
+    def errors(self, **options: Any) -> NoReturn:
+        raise TypeError(lacking("some items of errors()"))
+
+    json = errors
+
+
 def _find_classes(name: str, base: type) -> list[Any]:
     module, _, qualified = name.partition(":")
     found: Any = sys.modules.get(module)
@@ -132,12 +146,16 @@ def _error_class(name: str) -> Any:
     return _joined(*kinds) if len(kinds) > 1 else next(iter(kinds), None)
 
 
-def _create(kind: Any, args: list[Any]) -> Any:
+def _create(kind: Any, args: list[Any], count: int | None) -> Any:
     if kind is ValidationError:
         lines: Any = [
             {"type": PydanticCustomError(code, text), "loc": (*loc,), "input": None} for code, text, loc in args[1]
         ]
-        return ValidationError.from_exception_data(args[0], lines)
+        if count is None:
+            return ValidationError.from_exception_data(args[0], lines)
+        partial = _PartialValidationError.from_exception_data(args[0], lines)
+        partial.count = count
+        return partial
     base = kind
     while base.__module__ != "builtins":
         base = base.__base__
@@ -158,11 +176,13 @@ class Restorer:
     def error(self, stored: dict[str, Any]) -> Exception:
         """An instance of the error's class, or of its nearest base class that exists."""
         args = self._value(stored.get("args", []))
+        if rest := stored.get("rest"):
+            args[1] += [self.error(rest["outlines"][index]) for index in rest["order"]]
         error = Exception(*args)
         for name in stored.get("types", ()):
             with contextlib.suppress(TypeError, AttributeError):
                 if kind := _error_class(name):
-                    error = cast(Exception, _create(kind, args))
+                    error = cast(Exception, _create(kind, args, stored.get("count")))
                     break
                 self._absent.append(name)
         fields = stored.get("fields")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -11,7 +12,7 @@ from decimal import Decimal
 from email.message import Message
 from enum import Enum
 from pathlib import Path
-from types import MemberDescriptorType
+from types import MemberDescriptorType, NoneType
 from typing import Any
 from uuid import UUID
 
@@ -27,6 +28,7 @@ _INSTANCE_DEPTH_MAX = 4
 _INSTANCE_LENGTH_MAX = 32_000
 _ITEMS_MAX = 100
 _TEXT_MAX = 16_000
+_KEY_LENGTH_MAX = 100
 _CHILD_ERRORS_LENGTH_MAX = 100_000
 # The errors of HTTP clients hold their requests, with the credentials.
 _SKIPPED = re.compile(r"_?(config|connection|raw|auth(orization)?|(set-)?cookies?)", re.I)
@@ -56,6 +58,8 @@ FROM_TEXT: dict[type, Any] = {
     datetime: datetime.fromisoformat,
     date: date.fromisoformat,
 }
+# Beside strings.
+_KEY_TYPES: tuple[type, ...] = (int, bytes, NoneType, Enum, *FROM_TEXT)
 # Stands for a value that is not copied.
 _MISSING = {"missing": True}
 
@@ -89,25 +93,68 @@ def _slots(owner: object) -> list[str]:
     return [name for name in names if name not in ("obj", "exceptions") and not name.startswith("_")]
 
 
+def _types(error: BaseException) -> list[str]:
+    return [name_of(kind) for kind in type(error).__mro__[:-3] or [Exception]]
+
+
+def _outline(error: BaseException) -> dict[str, Any]:
+    """A copy that has the class of the error, and lacks all its values."""
+    names = [name for name in _COMMON_FIELDS if getattr(error, name, None) is not None]
+    names += [name for name in _attributes(error) if not name.startswith("__")]
+    outline = {"types": _types(error), "fields": dict.fromkeys(names[:_ITEMS_MAX], _MISSING)}
+    if isinstance(error, BaseExceptionGroup):
+        return outline | {"args": [error.message[:100], []], "rest": _outlines(error.exceptions)}
+    if isinstance(error, ValidationError):
+        return outline | {"args": [error.title, []], "count": error.error_count()}
+    return outline | {"args": [_MISSING] * min(len(error.args), _ITEMS_MAX)}
+
+
+def _outlines(errors: Iterable[BaseException]) -> dict[str, Any]:
+    """`except*` needs the class of every member of a group. Equal outlines are stored once."""
+    indexes: dict[str, int] = {}
+    order = [indexes.setdefault(json.dumps(_outline(each)), len(indexes)) for each in errors]
+    return {"outlines": [json.loads(each) for each in indexes], "order": order}
+
+
+def _has_storable_keys(mapping: Mapping[Any, Any]) -> bool:
+    """A key is stored as its text."""
+    keys = set(mapping)
+    texts = {str(key) for key in keys if isinstance(key, (str, *_KEY_TYPES)) and len(str(key)) <= _KEY_LENGTH_MAX}
+    return len(texts) == len(keys)
+
+
 class _Encoder:
     """Makes a copy of limited size, in which each JSON object says what it stands for."""
 
     _length = 0
 
     def error(self, error: BaseException, depth: int) -> dict[str, Any]:
-        stored: dict[str, Any] = {"types": [name_of(kind) for kind in type(error).__mro__[:-3] or [Exception]]}
+        self._length += len(str(types := _types(error)))
+        stored: dict[str, Any] = {"types": types}
         with contextlib.suppress(Exception):
-            stored["args"] = [self._value(each, depth) for each in error.args[:_ITEMS_MAX]]
-            stored["fields"] = self._fields(error, depth)
+            args = error.args[:1] if isinstance(error, BaseExceptionGroup) else error.args[:_ITEMS_MAX]
+            stored["args"] = [self._value(each, depth) for each in args]
             if isinstance(error, BaseExceptionGroup):
-                stored["args"] = [error.message, [self.error(each, depth) for each in error.exceptions[:_ITEMS_MAX]]]
+                members = [self.error(each, depth) for each in self._while_fitting(error.exceptions)]
+                stored["args"] = [error.message, members]
+                if rest := error.exceptions[len(members) :]:
+                    stored["rest"] = _outlines(rest)
             elif isinstance(error, ValidationError):
-                lines = [[each["type"], each["msg"][:200], each["loc"]] for each in error.errors()[:_ITEMS_MAX]]
+                # The error may itself be a copy.
+                lines = [self._line(each) for each in self._while_fitting(ValidationError.errors(error))]
                 stored["args"] = [error.title, lines]
+                if len(lines) < error.error_count():
+                    stored["count"] = error.error_count()
+            stored["fields"] = self._fields(error, depth)
             stored["cause"] = self._value(error.__cause__, depth)
             if not error.__suppress_context__:
                 stored["context"] = self._value(error.__context__, depth)
         return stored
+
+    def _line(self, details: Mapping[str, Any]) -> list[Any]:
+        line = [details["type"], details["msg"][:200], details["loc"]]
+        self._length += len(str(line))
+        return line
 
     def _fields(self, owner: object, depth: int) -> dict[str, Any]:
         fields = {name: value for name in _COMMON_FIELDS if (value := getattr(owner, name, None)) is not None}
@@ -124,11 +171,17 @@ class _Encoder:
         return self._items(fields, depth)
 
     def _items(self, items: Mapping[Any, Any], depth: int, *, is_mapping: bool = False) -> dict[str, Any]:
-        """A mapping, such as headers, just loses its credentials, so that the rest can still be turned into JSON."""
+        """A mapping, such as headers, just loses its credentials, so that the rest can still be turned into JSON.
+
+        Raises OverflowError for a mapping that does not fit.
+        """
         stored: dict[str, Any] = {}
-        for key, value in self._while_fitting(items.items()):
-            name = str(key)[:100]
-            if name.startswith("__"):
+        # The length of httpx's headers counts repeated names, and their items do not.
+        left = len(entries := list(items.items()))
+        for key, value in self._while_fitting(entries):
+            left -= 1
+            name = str(key)[:_KEY_LENGTH_MAX]
+            if name.startswith("__") and not is_mapping:
                 continue
             self._length += len(name)
             is_secret = _SKIPPED.fullmatch(name) or (isinstance(value, str | bytes) and _SECRET.search(str(key)))
@@ -141,6 +194,8 @@ class _Encoder:
                     stored[name] = _MISSING
             else:
                 stored[name] = self._value(value, depth)
+        if is_mapping and left > 0:
+            raise OverflowError
         return stored
 
     def _while_fitting(self, items: Iterable[Any]) -> Iterator[Any]:
@@ -178,7 +233,7 @@ class _Encoder:
             return items if isinstance(value, list) else {"tuple" if isinstance(value, tuple) else "set": items}
         with contextlib.suppress(Exception):
             if isinstance(value, Mapping):
-                return self._mapping(value, depth + 1)
+                return self._mapping(value, depth + 1) if _has_storable_keys(value) else _MISSING
             if depth < _INSTANCE_DEPTH_MAX and (depth == 0 or self._length < _INSTANCE_LENGTH_MAX):
                 return self._instance(value, depth + 1)
         return _MISSING
@@ -188,8 +243,9 @@ class _Encoder:
         items = self._items(value, depth, is_mapping=True)
         if swapped in value and swapped not in list(value):
             return {"headers": items}
-        keys = (key for key in value if isinstance(key, (int, Enum, *FROM_TEXT)) and str(key) in items)
-        return {"dict": items, "keys": {str(key): self._value(key, depth) for key in keys}}
+        keys = (key for key in value if isinstance(key, _KEY_TYPES) and str(key) in items)
+        stored_keys = {str(key): self._value(key, depth) for key in keys}
+        return _MISSING if _MISSING in stored_keys.values() else {"dict": items, "keys": stored_keys}
 
     def _instance(self, value: Any, depth: int) -> dict[str, Any]:
         if isinstance(value, BaseException):
