@@ -486,3 +486,43 @@ test("a job's enqueues keep their order with the pushes of a client that was tak
     [0, ...numbers],
   );
 });
+
+test('a job or hook that closes its app waits for its calls, and leaves the worker running', async (t) => {
+  const { app, start, name } = open(t);
+  const later = app.queue(name).task({ name: 'later' }, () => {});
+  app.hook((_, next) => next().finally(() => app.close()));
+  const closing = app.queue(name).task({ name: 'closing', retries: 0 }, async (_, job) => {
+    const events: string[] = [];
+    const other = new App({ url: broker.url, logger: null });
+    const { client } = other;
+    await other.close();
+    await assert.rejects(client.queue(name).push([1]), { code: 'closed' });
+    void later.enqueue().then(() => events.push('enqueued'));
+    await app.close();
+    await setImmediate();
+    events.push('closed');
+    return await job.step('after', () => events);
+  });
+  const worker = await start();
+  for (const _ of [1, 2]) {
+    const result = (await closing.enqueue()).result();
+    assert.deepEqual(await Promise.race([result, worker.stopped]), ['enqueued', 'closed']);
+  }
+});
+
+test('buffered pushes keep their order across the clients of a job and of its app', async (t) => {
+  const { app, start, name } = open(t);
+  const laneOf = ({ client }: App) => client.queue(`${name}-out`).partition('a');
+  const outside = laneOf(app);
+  const mixed = app.queue(name).task({ name: 'mixed' }, async () => {
+    const inside = laneOf(app);
+    await outside.buffer({ messageCount: 100, timeMillis: 600_000 }).push([1]);
+    await inside.buffer({ messageCount: 100, timeMillis: 600_000 }).push([2]);
+    await app.client.flushAllBuffers();
+    await inside.push([3]);
+  });
+  await start();
+  await (await mixed.enqueue()).result();
+  const { records } = (await outside.fetch('a')).get('a');
+  assert.equal(records.map(({ payload }) => payload).join(), '1,2,3');
+});
