@@ -54,7 +54,11 @@ VALUES = {
     "options": {"ttl": 7},
     **dict.fromkeys(["since", "until"], PAST),
     **dict.fromkeys(["last", "expected_offset"], 7),
-    "partitions": "x",
+    **dict.fromkeys(["queues", "partitions"], "x"),
+    "start": "now",
+    "where": "data exists",
+    "shard": (0, 2),
+    "max_records": 7,
     "pushes": [Push("x", "x")],
     "offsets": {"x": 1},
     "after": {"x": Record(0, "x", None, {}, PAST, False)},
@@ -89,6 +93,7 @@ def schedule(app, call):
 USES = {
     **dict.fromkeys(methods(Client), lambda app, call: call(app.client)),
     **dict.fromkeys(methods(Transaction), lambda app, call: call(app.client.transaction()).commit()),
+    Client.feed: lambda app, call: next(iter(call(app.client))),
     Push: lambda app, call: app.client.push_many([call()]),
     Limits: lambda app, call: declare(app.queue("x", limits=call())),
     App.queue: lambda app, call: declare(call(app)),
@@ -123,8 +128,8 @@ def test_each_option_of_a_call_changes_a_request_that_the_broker_understands(lan
     lanemq.client.push("x", "x", partition="x")
     monkeypatch.setattr(Transport, "send", record)
     plain = requests_with() | requests_with()
-    # test_outbox.py covers `database`, and test_entities.py `on_missed`.
-    options = [name for name in parameters(function, optional=True) if name not in ("database", "on_missed")]
+    # test_outbox.py covers `database`, test_entities.py `on_missed`, and test_feed.py `follow`.
+    options = [name for name in parameters(function, optional=True) if name not in ("database", "on_missed", "follow")]
     assert [name for name in options if requests_with(name) <= plain] == []
     assert [each.message for each in caplog.records if each.levelno >= logging.WARNING] == []
 

@@ -240,8 +240,11 @@ const ignored = /^(spread|bytes|partitionId|ts|timestamp|.*[aA]ge(Seconds|Ms)|.*
 const varying = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}|\d{4}-\d\d-\d\dT[\d:.]+Z/g;
 
 function text(value: unknown): string {
-  const kept = (name: string, each: unknown): unknown =>
-    ignored.test(name) ? undefined : Array.isArray(each) ? each.filter((item) => item !== 'spread') : each;
+  function kept(this: object, name: string, each: unknown): unknown {
+    const isInFeed = /^(position|shard)$/.test(name) && ('message_id' in this || 'results' in this);
+    if (ignored.test(name) || isInFeed) return undefined;
+    return Array.isArray(each) ? each.filter((item) => item !== 'spread') : each;
+  }
   return JSON.stringify(value ?? null, kept).replace(varying, '…');
 }
 
