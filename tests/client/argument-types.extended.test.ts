@@ -20,7 +20,12 @@ const integer = 2 + (seed % 50);
 let sent: unknown[] = [];
 let warnings: string[] = [];
 const logger = { info() {}, error() {}, warn: (...parts: unknown[]) => warnings.push(JSON.stringify(parts)) };
-globalThis.fetch = async (address, { method, headers: { 'idempotency-key': key, ...headers }, body }) => {
+globalThis.fetch = async (
+  address,
+  { method, headers: { 'idempotency-key': key, 'lanemq-pop-id': _popId, ...headers }, body },
+) => {
+  // The SDK cancels a failed pop in the background.
+  if (address.includes('/pops/')) return Response.json({});
   if (method === 'GET' && key !== undefined) return Response.json({ alive: true });
   const text = typeof body === 'string' ? JSON.stringify(sorted(JSON.parse(body))) : body;
   const request = JSON.stringify([method, address.slice(url.length).split(/[?&]/).sort(), headers, text]);
@@ -244,7 +249,9 @@ test('every option changes the request, or is refused or warned of', async () =>
     // The samples name another partition than the one that is fetched.
     /fetch: options\.(offsets|after)/,
     // Only a retry has a delivery to count.
-    /\.unhandled$/,
+    /\.(unhandled|deferred)$/,
+    // It decides whether a second request follows.
+    /feed: options\.follow/,
   ];
   assert.deepEqual(
     dropped.filter((each) => !expected.some((pattern) => pattern.test(each))),

@@ -24,7 +24,8 @@ type Scenario = (name: string, random: SeededRandom) => Promise<{ calls: Call[];
 
 const partitions = ['a', 'b', 'c'];
 const times = <Item>(count: number, make: (n: number) => Item) => Array.from({ length: count }, (_, n) => make(n));
-const assigned = /^(id|message_id|version|ts|updatedAt|expiresAt|createdAt|dueAt|newExpiresAt|leaseId|partitionId)$/;
+const assigned =
+  /^(id|message_id|version|ts|updatedAt|expiresAt|createdAt|dueAt|newExpiresAt|leaseId|partitionId|position)$/;
 
 /** Without the names, IDs and times that differ between two runs. */
 function masked(value: unknown, name: string): unknown {

@@ -91,6 +91,7 @@ function bodiesOf({ queue, group, message }: Place): Record<string, object | nul
   return {
     '/api/v1/messages/status': { entries: [ids[0], message.id].map((id) => ({ ...lane, id, group })) },
     '/api/v1/consumer-groups/positions': { consumerGroup: group, entries: [lane] },
+    '/api/v1/feed': { from: 'earliest', queues: [queue] },
     '/api/v1/fetch': { entries: [{ ...lane, offset: 0 }] },
     '/api/v1/fetch/offsets': { entries: [{ ...lane, timestamp: 1 }] },
     '/api/v1/partitions/changed': { entries: [{ queue }] },

@@ -46,7 +46,7 @@ export function membersWithoutExample(folder: string): string[] {
 /** Declarations that the examples assume. `client` is connected to the test's broker. */
 const prelude = `import { subscribe } from 'node:diagnostics_channel';
 import {
-  LaneClient, LaneError, newTransactionId, Queen, RetryLater, slidingWindowGate, type StandardSchema, Stream, tokenBucketGate, TransactionError,
+  hasPassed, LaneClient, LaneError, newTransactionId, Queen, RetryLater, slidingWindowGate, type StandardSchema, Stream, tokenBucketGate, TransactionError,
 } from '@lanemq/client';
 import { OperatorClient } from '@lanemq/client/operator';
 

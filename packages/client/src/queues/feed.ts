@@ -49,7 +49,7 @@ const waitGraceMillis = 10_000;
  * @throws LaneError `bad_argument` if the write has no position, because it stored no message.
  *
  * @example
- * const [written] = await client.queue('wallets').partition('w-1').push([{ cents: 5 }]);
+ * const written = await client.queue('wallets').partition('w-1').push({ cents: 5 });
  * for await (const { cursor } of client.feed({ queues: ['wallets'] })) if (hasPassed(cursor, written)) break;
  */
 export function hasPassed(cursor: string | null, { position, shard = 0 }: Partial<FeedPosition>): boolean {
