@@ -109,7 +109,7 @@ describe('connections that send no HTTP', () => {
       for (let n = 0; n < 1000; n++) {
         const answer = await connection.nextAnswer();
         assert.equal(answer?.status, 201);
-        assert.ok(answer.body.includes(`"offset":${n}}`), `answer ${n}: ${answer.body}`);
+        assert.ok(answer.body.includes(`"offset":${n},`), `answer ${n}: ${answer.body}`);
       }
       connection.destroy();
     });
@@ -305,7 +305,7 @@ describe('clients that send ahead', () => {
       for (const [n, offset] of offsets.entries()) {
         const answer = await connection.nextAnswer();
         assert.equal(answer?.status, offset === null ? 200 : 201, `answer ${n}: ${answer?.body.slice(0, 200)}`);
-        if (offset !== null) assert.ok(answer.body.includes(`"offset":${offset}}`), `answer ${n}: ${answer.body}`);
+        if (offset !== null) assert.ok(answer.body.includes(`"offset":${offset},`), `answer ${n}: ${answer.body}`);
       }
       connection.destroy();
     });

@@ -77,6 +77,7 @@ const waits: Record<string, readonly [target: string, body?: object]> = {
   'GET /queue/v1/namespaces/*/queues/*/partitions/*/poll': [`${edgeQueues}/polled/partitions/0/poll?waitMs=20000`],
   'POST /api/v1/messages/status': ['/api/v1/messages/status', { entries: [{ ...lane, id: 'm' }], waitMs: 60_000 }],
   'POST /api/v1/fetch': ['/api/v1/fetch', { entries: [{ ...lane, offset: 1 }], maxWaitMs: 20_000 }],
+  'POST /api/v1/feed': ['/api/v1/feed', { from: 'now', queues: ['empty'], maxWaitMs: 20_000 }],
   'POST /api/v1/kv/watch': ['/api/v1/kv/watch', { ns: 'n', prefix: 'k', after: 0, waitMs: 20_000 }],
   'POST /api/v1/locks': [
     '/api/v1/locks',
@@ -129,6 +130,7 @@ for (const shards of [1, 2]) {
     for (const [route, [target, json]] of Object.entries({
       ...waits,
       'POST /api/v1/fetch': ['/api/v1/fetch', { entries: [{ ...lane, offset: 0 }], maxWaitMs: 20_000 }],
+      'POST /api/v1/feed': ['/api/v1/feed', { from: 'earliest', queues: ['q'], maxWaitMs: 20_000 }],
       'POST /api/v1/locks': ['/api/v1/locks', lock('free')],
     } as typeof waits)) {
       if (/pop|events$/.test(route)) continue;
