@@ -262,8 +262,13 @@ export {
   type EphemeralPushOptions,
   type FollowedMessage,
 } from './queues/ephemeral.ts';
-/** @internal For the CLI, which keeps the text of payloads. */
-export { type FeedOptions, type FeedPage, feedPages, hasPassed } from './queues/feed.ts';
+export {
+  type FeedOptions,
+  type FeedPage,
+  /** @internal For the CLI, which keeps the text of payloads. */
+  feedPages,
+  hasPassed,
+} from './queues/feed.ts';
 export type {
   FieldValue,
   FilterField,

@@ -14,7 +14,7 @@ export class OffsetCheck {
 
   /** @throws UsageError */
   start({ partition, logStartOffset }: PartitionStart, line: number): void {
-    const start = this.#startOf(partition, logStartOffset);
+    const start = this.starts.getOrInsert(partition, logStartOffset);
     if (start !== logStartOffset) refuse(line, partition, `starts both at ${start} and at ${logStartOffset}`);
   }
 
@@ -22,17 +22,12 @@ export class OffsetCheck {
   record(partition: string, offset: number | undefined, line: number): void {
     if (offset === undefined) this.#hasUnnumbered = true;
     else {
-      const expected = this.#next.get(partition) ?? this.#startOf(partition, offset);
+      const expected = this.#next.get(partition) ?? this.starts.getOrInsert(partition, offset);
       const fault = offset > expected ? 'has a gap' : 'repeats an offset';
       if (offset !== expected) refuse(line, partition, `${fault}: ${offset} is in the place of ${expected}`);
       this.#next.set(partition, offset + 1);
     }
     if (this.#hasUnnumbered && this.starts.size > 0)
       refuse(line, partition, 'is in a file where only some records have offsets');
-  }
-
-  #startOf(partition: string, offset: number): number {
-    if (!this.starts.has(partition)) this.starts.set(partition, offset);
-    return this.starts.get(partition) as number;
   }
 }

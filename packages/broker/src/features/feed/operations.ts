@@ -3,7 +3,7 @@ import { refusal } from '../../core/mod.ts';
 import { type AskedShards, type Pending, Refused, refusalOf } from '../../routing/merge/asked-shards.ts';
 import { type Operation, read } from '../operation.ts';
 import { FeedRead } from './feed-read.ts';
-import { isPattern } from './selection.ts';
+import { areNames } from './selection.ts';
 import { type FeedPage, type FeedRequest, hasNews } from './views.ts';
 
 const needsCursor = refusal(
@@ -50,8 +50,7 @@ async function readShards(
   ask: (shard: number, request: FeedRequest) => Promise<FeedPage>,
 ): Promise<FeedPage> {
   const { queues, from, maxRecords, maxBytes, waitMs } = request;
-  const isNamed = queues.length > 0 && !queues.some(isPattern);
-  const all = [...new Set(isNamed ? queues.flatMap((queue) => shards.of(queue)) : shards.of(null))];
+  const all = [...new Set(areNames(queues) ? queues.flatMap((queue) => shards.of(queue)) : shards.of(null))];
   if (all.length === 1) return await ask(all[0], request);
   if (typeof from === 'number' && from > 1) throw new Refused(needsCursor);
   const share = { maxRecords: Math.ceil(maxRecords / all.length), maxBytes: Math.ceil(maxBytes / all.length) };

@@ -5,6 +5,9 @@ import type { FeedRequest } from './views.ts';
 
 export const isPattern = (name: string): boolean => /[*?]/.test(name);
 
+/** False if the list selects all queues, or has a pattern. */
+export const areNames = (queues: readonly string[]): boolean => queues.length > 0 && !queues.some(isPattern);
+
 /** `*` matches any run of characters, and `?` one. Unlike a regular expression, this backtracks only to the last `*`. */
 export function matchesGlob(glob: string, name: string): boolean {
   if (!isPattern(glob)) return glob === name;
@@ -51,8 +54,9 @@ export class Selection {
   constructor(state: BrokerState, request: FeedRequest, viewer: Viewer) {
     const { queues, partitions, shard } = request;
     const all = state.queues.of(viewer.tenant);
-    const isNamed = queues.length > 0 && !queues.some(isPattern);
-    const candidates = isNamed ? [...new Set(queues)].flatMap((name) => all.get(name) ?? []) : [...all.values()];
+    const candidates = areNames(queues)
+      ? [...new Set(queues)].flatMap((name) => all.get(name) ?? [])
+      : [...all.values()];
     this.queues = candidates
       .filter((queue) => selectsQueue(request, viewer, queue))
       .sort((a, b) => a.number - b.number);
