@@ -59,9 +59,10 @@ function readDeclarations() {
   );
 }
 
-/** @returns {{ file: string, name: string }[]} the exports that the SDK declares itself */
+/** @returns {{ file: string, name: string }[]} the public exports that the SDK declares itself */
 function readExports() {
-  const lists = readFileSync(new URL('mod.d.ts', dist), 'utf8').matchAll(/\{([^}]*)\} from '\.\/(.*)\.ts'/g);
+  const text = readFileSync(new URL('mod.d.ts', dist), 'utf8').replace(/\/\*\* @internal .*\*\/\s*\w+,/g, '');
+  const lists = text.matchAll(/\{([^}]*)\} from '\.\/(.*)\.ts'/g);
   return [...lists].flatMap(([, names, file]) => names.match(/\w+(?=\s*(,|$))/g).map((name) => ({ file, name })));
 }
 
