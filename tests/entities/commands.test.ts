@@ -222,15 +222,22 @@ it('forgets an event that a restore has lost, although another has its offset', 
   await check(['first', 'other']);
 });
 
-it('does not evolve the placeholder of an event that a repair has lost', async () => {
+it('gives no state that lacks an event which a repair has lost', async () => {
   const queue = client.queue(freshName('repaired'));
   const lane = queue.partition('a');
   for (const event of [0, 'kept']) await lane.push(event);
   // This is how a repair leaves it.
   await lane.push(0, { transactionId: 'lost' });
   await lane.cancel('lost');
-  assert.deepEqual(await lists(queue).load('a'), { state: [0, 'kept'], nextOffset: 3 });
-  assert.deepEqual((await lists(queue).execute('a', () => ['new'])).state, [0, 'kept', 'new']);
+  const lost = { code: 'messages_missed', message: /lost its event at offset 2/ };
+  await assert.rejects(lists(queue).load('a'), lost);
+  await assert.rejects(
+    lists(queue).execute('a', () => ['new']),
+    lost,
+  );
+  await lane.push('snapshot');
+  await lane.truncate({ before: 3 });
+  assert.deepEqual(await lists(queue).load('a'), { state: ['snapshot'], nextOffset: 4 });
 });
 
 it('refuses an evolve or initial that is async, and stores nothing', async () => {

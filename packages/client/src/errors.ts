@@ -31,7 +31,7 @@ export const clientErrorTable = {
     retriable: false,
     meaning: 'The broker, or a proxy in front of it, does not support ephemeral queues.',
   },
-  messages_missed: { retriable: false, meaning: 'A fetch(), follow() or feed() without onMissed has met a gap.' },
+  messages_missed: { retriable: false, meaning: 'An entity, or a read without onMissed, has a gap.' },
   removed: { retriable: false, meaning: 'The route was removed; the message names its replacement.' },
   bad_argument: { retriable: false, meaning: 'Invalid arguments; nothing was sent.' },
 } as const satisfies Record<string, { retriable: boolean; meaning: string }>;

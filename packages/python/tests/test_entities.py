@@ -353,14 +353,16 @@ def test_a_state_that_a_copy_would_change_is_not_cached(lanemq):
     assert entities.load("a").state is closed
 
 
-def test_the_placeholder_of_an_event_that_a_repair_has_lost_is_not_evolved(lanemq):
+def test_no_state_lacks_an_event_that_a_repair_has_lost(lanemq):
     client = Client()
     client.push("q", 0, partition="a")
     # This is how a repair leaves it.
     client.push("q", 0, partition="a", key="lost")
     assert client.cancel("q", "a", "lost")
-    assert event_lists(client).load("a") == Entity([0], 2)
-    assert event_lists(client).execute("a", lambda _: ["new"]) == Entity([0, "new"], 3)
+    with pytest.raises(LaneError, match="lost its event at offset 1"):
+        event_lists(client).load("a")
+    with pytest.raises(LaneError, match="lost its event at offset 1"):
+        event_lists(client).execute("a", lambda _: ["new"])
 
 
 def test_an_async_evolve_or_initial_is_refused(lanemq):

@@ -109,6 +109,8 @@ export class Entities<State, Event> {
   /**
    * The current state of an entity. It fetches only the events that the cache lacks.
    *
+   * @throws LaneError `messages_missed` if a repair has lost one of those events.
+   *
    * @example
    * const counters = client.queue<number>('counters').entities({ initial: 0, evolve: (sum, n) => sum + n });
    * const { state, nextOffset } = await counters.load('visits');
@@ -224,9 +226,13 @@ export class Entities<State, Event> {
       isChecked = fresh.length === 0;
       const last = fresh.at(-1);
       if (last === undefined) continue;
-      // A repair leaves a cancelled 0 in place of a lost event.
-      const events = fresh.filter(({ cancelled, payload }) => !(cancelled && payload === 0));
-      const state = events.reduce((each, { payload }) => this.#evolve(each, payload), version.state);
+      // A repair leaves a cancelled 0 in place of a lost event. Only a state that was cached before it is still right.
+      const lost = fresh.find(({ cancelled, payload }) => cancelled && payload === 0);
+      if (lost !== undefined) {
+        const message = `${this.#queue.name}/${id} has lost its event at offset ${lost.offset}: push a snapshot of the entity, and truncate before it`;
+        throw new LaneError({ code: 'messages_missed', message });
+      }
+      const state = fresh.reduce((each, { payload }) => this.#evolve(each, payload), version.state);
       version = { state, nextOffset: last.offset + 1, logStartOffset, ts: last.ts };
     }
     this.#remember(id, version);

@@ -178,10 +178,13 @@ class Entities[S]:
             fresh = records[overlaps:]
             # The known record may be so large that no other fits beside it.
             is_checked = not fresh
+            for row in fresh:
+                # A repair leaves a cancelled 0 in place of a lost event. Only a state cached before it is still right.
+                if "cancelled" in row and repr(row["payload"]) == "0":
+                    lost = f"{self._queue}/{entity} has lost its event at offset {row['offset']}"
+                    raise LaneError(f"{lost}: push a snapshot of the entity, and truncate before it", "messages_missed")
             if fresh:
-                # A repair leaves a cancelled 0 in place of a lost event.
-                events = (row["payload"] for row in fresh if not ("cancelled" in row and repr(row["payload"]) == "0"))
-                state = functools.reduce(self._evolve, events, version.state)
+                state = functools.reduce(self._evolve, (row["payload"] for row in fresh), version.state)
                 version = _Version(state, fresh[-1]["offset"] + 1, start, fresh[-1]["ts"])
         self._remember(entity, version)
         return version
