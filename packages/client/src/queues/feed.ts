@@ -10,8 +10,10 @@ import {
 } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
+import { afterTurn } from '../host.ts';
+import { errorText } from '../log.ts';
 import { arrayIn, badArgument, objectIn } from '../transport/answers.ts';
-import type { Call } from '../transport/transport.ts';
+import type { Answer, Call } from '../transport/transport.ts';
 import { withConditions } from './filters.ts';
 import { isoTime } from './reads.ts';
 
@@ -63,7 +65,7 @@ export function hasPassed(cursor: string | null, { position, shard = 0 }: Partia
 export async function* feedPages<T>(
   { transport, track }: ClientContext,
   { from, since, where, follow = true, onMissed, signal, ...selection }: FeedOptions,
-  parse?: Call['parse'],
+  parse: NonNullable<Call['parse']> = transport.parse,
 ): AsyncGenerator<FeedPage<T>, void, undefined> {
   // The broker takes an empty list for all, but here it is more likely a list that came out empty.
   for (const name of ['queues', 'partitions'] as const)
@@ -75,20 +77,17 @@ export async function* feedPages<T>(
   };
   const stop = new AbortController();
   const stopped = signal === undefined ? stop.signal : AbortSignal.any([signal, stop.signal]);
-  const request = async (cursor: string, maxWaitMs: number): Promise<FeedResponse<T>> => {
+  const request = (cursor: string, maxWaitMs: number): Promise<Answer> => {
     const shortened = (ms: number) => ({ body: { ...asked, from: cursor, maxWaitMs: ms } });
-    const answer = await transport.send({
+    return transport.send({
       method: 'POST',
       path: '/api/v1/feed',
       ...shortened(maxWaitMs),
-      ...(parse && { parse }),
+      parse: withoutEntries,
       signal: stopped,
       waiting: true,
       ...(maxWaitMs > 0 && { timeoutMillis: maxWaitMs + waitGraceMillis, longPoll: { waitMillis, shortened } }),
     });
-    const page = objectIn<FeedResponse<T>>(answer);
-    arrayIn(answer, page.entries);
-    return page;
   };
   // The program may close the client in the body of its loop, so `close` does not wait for the loop.
   const end = (): void => {
@@ -100,11 +99,14 @@ export async function* feedPages<T>(
   try {
     let last: string | null = null;
     for (let next = request(from ?? 'earliest', 0); ;) {
-      const { entries, cursor, caughtUp, missed } = await next;
-      if (missed !== undefined) await (onMissed ?? throwMissed)(missed);
-      // A backlog is read ahead while the program handles this page.
-      const ahead = caughtUp ? null : request(cursor, 0);
+      const answer = await next;
+      // In a backlog, the broker writes the next page while this one is parsed and handled.
+      const head = objectIn<Partial<FeedResponse>>(answer);
+      const ahead = head.caughtUp === false && head.cursor !== undefined ? request(head.cursor, 0) : null;
       ahead?.catch(() => undefined);
+      if (ahead !== null) await new Promise<void>((resolve) => afterTurn(resolve));
+      const { entries, cursor, caughtUp, missed } = pageIn<T>(answer, parse);
+      if (missed !== undefined) await (onMissed ?? throwMissed)(missed);
       if (cursor !== last || caughtUp !== follow) yield { entries, cursor, caughtUp };
       if (follow ? stopped.aborted : caughtUp) return;
       last = caughtUp ? cursor : null;
@@ -115,6 +117,25 @@ export async function* feedPages<T>(
   } finally {
     end();
   }
+}
+
+/** Parses the fields before the entries, which the broker writes last. */
+function withoutEntries(json: string): unknown {
+  const at = json.indexOf(',"entries":[');
+  return JSON.parse(at < 0 ? json : `${json.slice(0, at)},"entries":[]}`);
+}
+
+function pageIn<T>(answer: Answer, parse: (json: string) => unknown): FeedResponse<T> {
+  let body: unknown;
+  try {
+    body = parse(answer.text);
+  } catch (cause) {
+    const message = `a page of the feed cannot be read: ${errorText(cause)}`;
+    throw new LaneError({ code: 'bad_answer', status: answer.status, message, cause });
+  }
+  const page = objectIn<FeedResponse<T>>({ ...answer, body });
+  arrayIn(answer, page.entries);
+  return page;
 }
 
 function throwMissed(queues: readonly string[]): never {

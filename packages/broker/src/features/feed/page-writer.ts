@@ -1,5 +1,6 @@
 /** Writes the entries of a page as JSON, one position at a time. */
 import { Times, writeUuid } from '../../answers/mod.ts';
+import { block as header, readU64 } from '../../codec/format.ts';
 import { BlockReader, ByteWriter, discard, literal, recordFlag } from '../../codec/mod.ts';
 import { isGone, isListed, partitionIdIndex, type Viewer } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -69,14 +70,15 @@ export class PageWriter {
     const { maxRecords, maxBytes } = this.#request;
     const block = this.#block;
     this.#writer.ensure(Math.min(2 * bytes.length, maxBytes, maxRecords * entryBytes));
-    const pidAt = (start: number): number => (start < 0 ? 0 : block.open(bytes, view, start).pid);
+    const pidAt = (start: number): number => (start < 0 ? 0 : readU64(view, start + header.pidAt));
     for (let next = countBefore(stamps, fromUs); next < stamps.length && stamps[next] < endUs;) {
       const stampUs = stamps[next];
       if (this.isFull) return stampUs;
       const first = next;
-      while (stamps[next] === stampUs) next++;
+      let isSorted = true;
+      while (stamps[++next] === stampUs) isSorted &&= pidAt(starts[next - 1]) <= pidAt(starts[next]);
       // Segments and packs order the blocks of a position differently.
-      if (next - first > 1) starts.subarray(first, next).sort((a, b) => pidAt(a) - pidAt(b));
+      if (!isSorted) starts.subarray(first, next).sort((a, b) => pidAt(a) - pidAt(b));
       const count = this.#count;
       const { length } = this.#writer;
       for (let row = first; row < next; row++) {
@@ -160,7 +162,6 @@ export class PageWriter {
     const { state } = this.#session;
     const { identity, partitions } = state;
     const writer = this.#writer;
-    const name = partitions.nameBytes(slot);
     writer.literal(positionIs);
     writer.integer(stampUs);
     if (identity.shard > 0) {
@@ -170,7 +171,7 @@ export class PageWriter {
     writer.literal(queueIs);
     writer.jsonText(state.queueOfSlot(slot).name);
     writer.literal(partitionIs);
-    writer.jsonBytes(name, 0, name.length);
+    writer.jsonBytes(partitions.names, partitions.nameStart(slot), partitions.nameEnd(slot));
     writer.literal(partitionIdIs);
     writer.id(identity, partitions.createdAtUs[slot], partitions.pid[slot], partitionIdIndex);
     writer.literal(entryEnd);

@@ -6,7 +6,7 @@
 import type { EntryError } from '@lanemq/protocol';
 import { parseIsoTime } from '@lanemq/protocol';
 import { isoTime, type Times, writeUuid } from '../../answers/mod.ts';
-import { asciiBytes, type BlockReader, type ByteWriter } from '../../codec/mod.ts';
+import { asciiBytes, type BlockReader, type ByteWriter, literal } from '../../codec/mod.ts';
 import { type BrokerIdentity, partitionIdIndex } from '../../core/mod.ts';
 import type { ChangedPartition, FoundOffset, OffsetsEntry, PartitionBounds } from './views.ts';
 
@@ -18,13 +18,13 @@ const highWatermarkIs = asciiBytes('],"highWatermark":');
 const nextHighWatermarkIs = asciiBytes(',"highWatermark":');
 const logStartOffsetIs = asciiBytes(',"logStartOffset":');
 const errorIs = asciiBytes(',"error":"');
-const offsetIs = asciiBytes('{"offset":');
+const offsetIs = literal('{"offset":');
 const nextOffsetIs = asciiBytes(',"offset":');
 const nullText = asciiBytes('null');
-const transactionIdIs = asciiBytes(',"transactionId":');
-const payloadIs = asciiBytes(',"payload":');
-const headersAre = asciiBytes(',"headers":');
-const tsIs = asciiBytes(',"ts":"');
+const transactionIdIs = literal(',"transactionId":');
+const payloadIs = literal(',"payload":');
+const headersAre = literal(',"headers":');
+const tsIs = literal(',"ts":"');
 const dueAtIs = asciiBytes('","dueAt":"');
 const cancelledCloseBrace = asciiBytes('","cancelled":true}');
 const nextTsIs = asciiBytes(',"ts":');
@@ -88,9 +88,9 @@ export function writeFetchedRecord(
   end: number,
   dueUs: number,
 ): void {
-  writer.raw(offsetIs);
+  writer.literal(offsetIs);
   writer.integer(block.firstOffset + index);
-  writer.raw(transactionIdIs);
+  writer.literal(transactionIdIs);
   if (block.idStart >= 0) {
     writer.jsonBytes(block.bytes, block.idStart, block.idEnd);
   } else {
@@ -99,13 +99,13 @@ export function writeFetchedRecord(
     else writer.id(identity, block.stampUs, block.pid, index);
     writer.byte(quote);
   }
-  writer.raw(payloadIs);
+  writer.literal(payloadIs);
   writer.copy(bytes, start, end);
   if (block.headersStart >= 0) {
-    writer.raw(headersAre);
+    writer.literal(headersAre);
     writer.copy(block.bytes, block.headersStart, block.headersEnd);
   }
-  writer.raw(tsIs);
+  writer.literal(tsIs);
   writer.timestamp(times.of(block.stampUs));
   if (dueUs > 0) {
     writer.raw(dueAtIs);
