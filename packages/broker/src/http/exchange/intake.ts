@@ -9,8 +9,11 @@ import { FairQueue } from '../../platform/base/fair-queue.ts';
 const bytesPerTurn = 512 * 1024;
 /** Enough to keep a disk or a cluster busy while earlier entries become durable. */
 const bytesInFlightMax = 2 * 1024 * 1024;
-/** Pushes may also wait for something of their own, such as a shard without a leader. After this time, they hold up no others. */
-const timeoutMs = 100;
+/**
+ * Pushes may also wait for something of their own, such as a shard without a leader. After this time, they hold up no others.
+ * It must outlast the commits of an overloaded cluster, or each timeout adds more to the log than leaves it.
+ */
+const timeoutMs = 1000;
 /** A smaller push never waits: most of its cost has been paid when its request is read. */
 const waitingBytesMin = 4096;
 
