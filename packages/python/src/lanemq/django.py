@@ -11,10 +11,13 @@ import inspect
 import json
 import re
 import sys
-from collections.abc import Callable, Mapping, Sequence
+import time
+from collections import OrderedDict
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Annotated, Any, Literal, Self, Unpack, overload
+from uuid import UUID
 
 import django
 
@@ -46,11 +49,12 @@ from ._base.process_name import process_name
 from ._base.runtime import log
 from ._client.client import ClientOptions
 from ._client.message import RESULT_BYTES_MAX, Ack, Handler, within
+from ._client.reads import partitions_written_since
 from ._tasks.app import App
 from ._tasks.errors import Failure
 from ._tasks.job import Job, without_own_options
 from ._tasks.job_ref import JobRef
-from ._tasks.outbox import OnCommit, lacks_job
+from ._tasks.outbox import OnCommit, partitions_in_outbox
 from ._tasks.queue import CronJob, Queue
 from ._tasks.schedules import Cron, Every
 from ._tasks.signature import parameters_of
@@ -102,6 +106,12 @@ _PRIORITY_ACCOUNT = "lanemq-priority"
 _PRIORITY_LEVELS = (0, 1, 2, 3, 4, 5, 10, 25, 50, 75, 100)
 _PRIORITY_HEADER = "lanemq-django-priority"
 _RUN_AFTER_HEADER = "lanemq-django-run-after"
+_ENQUEUED_HEADER = "lanemq-django-enqueued"
+"""The Unix time in hexadecimal, for the ID of a result. Jobs of release 0.10 lack it, and keep their long IDs."""
+_ID_LENGTH_MAX = 63
+_KEY = re.compile("[0-9a-f]{24}")
+_CLOCK_ERROR_SECONDS = 5
+_PARTITIONS_MAX = 10_000
 _RUNS_NAMESPACE = "lanemq-django-runs"
 _STATUSES = {
     "leased": TaskResultStatus.RUNNING,
@@ -132,6 +142,8 @@ _apps: dict[tuple[str, str], _DjangoApp] = {}
 # By the name of their jobs. A worker runs only these, and never imports what a message names.
 _declared: dict[str, tasks.Task[Any, Any]] = {}
 _failure_handlers: dict[str, Callable[[Failure], object]] = {}
+# The latest partitions that the ID of a result names by their hash.
+_partitions: OrderedDict[str, str] = OrderedDict()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -234,7 +246,9 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
         with contextlib.suppress(ValueError):
             if JobAddress.decode(str(result_id)).queue in backend.app.queues:
                 return backend.app.job(result_id)
-        return backend.app.job(backend._parse_id(result_id)[1].encode())
+        if not (address := backend._parse_id(result_id)[1]).partition:
+            raise TaskResultDoesNotExist(result_id)
+        return backend.app.job(address.encode())
 
     def _backend(self) -> Backend:
         backend = self.get_backend()
@@ -296,7 +310,7 @@ class _WrappedTask(Task[..., Any]):
         return [*_account_and_lane(*call), headers.get(UNIQUE_HEADER)]
 
     def _id_of(self, job: Job) -> str:
-        return _result_id(job.task or self.name, _result_address(job))
+        return _result_id(job.task or self.name, _result_address(job), job.headers.get(_ENQUEUED_HEADER))
 
 
 class _DjangoApp(App):
@@ -321,6 +335,9 @@ class Backend(BaseTaskBackend):
 
     The priorities 6 to 10 count as equal, as do 11 to 25, 26 to 50, 51 to 75 and 76 to 100. Negative ones are grouped
     in the same way. A UUID arrives as its text where `str` is declared.
+
+    If a job's account and lane together exceed 36 characters, its ID has their hash. Another process then searches the
+    names of the queue's lanes once: the recent ones, and all only if the job is not among those.
     """
 
     task_class = DjangoTask
@@ -475,7 +492,9 @@ class Backend(BaseTaskBackend):
     def enqueue(self, task: tasks.Task[Any, Any], args: Any, kwargs: Any) -> TaskResult[Any, Any]:
         args, kwargs = _json_arguments(task, args, kwargs)
         database = self._database()
-        enqueuer = self._enqueuer(task, database, args, kwargs)
+        enqueuer, now = self._enqueuer(task, database, args, kwargs), f"{int(time.time()):08x}"
+        if enqueuer._account or enqueuer._lane or self.app._default_account:
+            enqueuer = replace(enqueuer, _headers=(*enqueuer._headers, (_ENQUEUED_HEADER, now)))
         if database is None:
             prepared = enqueuer.prepare(args, kwargs)
             # The ID of a result has the call's own key, which is shorter than a message ID.
@@ -483,7 +502,8 @@ class Backend(BaseTaskBackend):
             [job] = self.app.enqueue_many([prepared])
         else:
             job = enqueuer.enqueue(args, kwargs)
-        result = self._result(task, job._address, TaskResultStatus.READY, args, kwargs, timezone.now())
+        result_id = _result_id(_name_of(task), job._address, now)
+        result = self._result(task, result_id, TaskResultStatus.READY, args, kwargs, timezone.now())
         object.__setattr__(result, "is_new", job.is_new)
         task_enqueued.send(type(self), task_result=result)
         return result
@@ -520,12 +540,14 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> TaskResult[Any, Any]:
         self._import_tasks()
-        task, address, name = self._parse_id(result_id)
+        task, address = self._parse_id(result_id)
+        # A job whose partition was not found is unknown in any other too.
+        address = address._replace(partition=address.partition or _own_partition(address.key))
         client = self.app.client
         status = self.app.job(address.encode()).status()
         is_final = status.final
-        if status.state == "unknown" and not is_final and (alias := self.options.get("database")):
-            is_final = lacks_job(connections[alias], address.queue, address.key)
+        if status.state == "unknown" and not is_final:
+            is_final = self._partitions_in_outbox(address) == []
             # The relay may have moved the job meanwhile.
             status = self.app.job(address.encode()).status() if is_final else status
         if status.state == "unknown" and is_final:
@@ -541,7 +563,7 @@ class Backend(BaseTaskBackend):
         is_lost = status.state == "completed" and not status.succeeded
         state = _STATUSES.get("dead" if is_lost or status.result_error else status.state, TaskResultStatus.READY)
         enqueued_at = _time(record["createdAt"]) if record else self._outbox_time(address)
-        result = self._result(task, address, state, given["args"], given["kwargs"], enqueued_at, name)
+        result = self._result(task, str(result_id), state, given["args"], given["kwargs"], enqueued_at)
         result.worker_ids.extend(["unknown"] * max(status.attempts, status.succeeded))
         result = replace(result, finished_at=status.finished_at and _local(status.finished_at))
         if status.started_at:
@@ -579,6 +601,10 @@ class Backend(BaseTaskBackend):
         object.__setattr__(result, "_return_value", status.result)
         return result
 
+    def _partitions_in_outbox(self, address: JobAddress) -> list[str] | None:
+        alias = self.options.get("database")
+        return partitions_in_outbox(connections[alias], address.queue, address.key) if alias else None
+
     def _outbox_time(self, address: JobAddress) -> datetime | None:
         """When a job was written to the outbox, to the second."""
         if not address.outbox_until:
@@ -592,17 +618,15 @@ class Backend(BaseTaskBackend):
     def _result(
         self,
         task: tasks.Task[Any, Any],
-        address: JobAddress,
+        result_id: str,
         status: TaskResultStatus,
         args: list[Any],
         kwargs: dict[str, Any],
         enqueued_at: datetime | None,
-        name: str | None = None,
     ) -> TaskResult[Any, Any]:
-        """`name` is that of a stored job, which may be a former one."""
         return Result(
             task=task,
-            id=_result_id(name or _name_of(task), address),
+            id=result_id,
             status=status,
             enqueued_at=enqueued_at,
             started_at=None,
@@ -630,7 +654,8 @@ class Backend(BaseTaskBackend):
             _declared.setdefault(_name_of(task), task)
         self._has_imported_tasks = True
 
-    def _parse_id(self, result_id: str) -> tuple[tasks.Task[Any, Any], JobAddress, str]:
+    def _parse_id(self, result_id: str) -> tuple[tasks.Task[Any, Any], JobAddress]:
+        """The address has no partition if the ID has only its hash, and the job was not found."""
         forms = [str(result_id), _unpacked_id(str(result_id))]
         for queue in self.queues or {*self.app.queues, *self.options.get("queue_options", {})}:
             for task in list(_declared.values()):
@@ -638,8 +663,29 @@ class Backend(BaseTaskBackend):
                     digest = _digest(queue, name)
                     for form in forms:
                         if form.startswith(digest) and (address := _address_in(queue, form.removeprefix(digest))):
-                            return task.using(queue_name=queue, backend=self.alias), address, name
+                            return task.using(queue_name=queue, backend=self.alias), self._without_hash(address)
         raise TaskResultDoesNotExist(result_id)
+
+    def _without_hash(self, address: JobAddress) -> JobAddress:
+        if not (found := re.fullmatch(f"{SEPARATOR}([0-9a-f]{{8}})?([0-9a-f]{{16}})", address.partition)):
+            return address
+        enqueued, wanted = found.groups()
+        if enqueued is None:
+            message_id = UUID(f"{address.key}{address.outbox_until:08x}")
+            address = JobAddress(address.queue, "", str(message_id))
+        # A message ID begins with its time in milliseconds.
+        seconds = int(enqueued, 16) if enqueued else min((message_id.int >> 80) // 1000, time.time())
+        names = (each for each in self._possible_partitions(address, seconds) if _hash_of(each) == wanted)
+        partition = _partitions.get(wanted) or next(names, "")
+        if partition:
+            _remember(partition)
+        return address._replace(partition=partition)
+
+    def _possible_partitions(self, address: JobAddress, enqueued: float) -> Iterator[str]:
+        """The outbox comes first, because the relay may move the job meanwhile. The last list is for a wrong clock."""
+        yield from (self._partitions_in_outbox(address) if address.outbox_until else None) or ()
+        for since in (datetime.fromtimestamp(enqueued - _CLOCK_ERROR_SECONDS, UTC), None):
+            yield from partitions_written_since(self.app.client._transport, address.queue, since)
 
 
 class _Run:
@@ -652,9 +698,8 @@ class _Run:
         self._job = job
         task = _as_stored(task.using(queue_name=job.queue, backend=backend.alias), job._wire)
         enqueued_at, now = _time(job._wire["createdAt"]), timezone.now()
-        result = backend._result(
-            task, _result_address(job), TaskResultStatus.RUNNING, args, kwargs, enqueued_at, job.task
-        )
+        result_id = _result_id(job.task or _name_of(task), _result_address(job), job.headers.get(_ENQUEUED_HEADER))
+        result = backend._result(task, result_id, TaskResultStatus.RUNNING, args, kwargs, enqueued_at)
         self._result = replace(result, started_at=now, last_attempted_at=now)
         self._started_at = now
         result.worker_ids.extend(["unknown"] * (job.attempt - 1) + [process_name()])
@@ -701,7 +746,7 @@ class _Run:
             "worker": self._result.worker_ids[-1],
             "attempt": job.attempt,
         }
-        body = to_json(_run_operation("put", job._address, value=run, ttlSeconds=job._wire["resultTtlSeconds"]))
+        body = to_json(_run_operation("put", _result_address(job), value=run, ttlSeconds=job._wire["resultTtlSeconds"]))
         # One try, so that an outage does not hold the job's slot.
         request = Request("POST", "/api/v1/kv", body, timeout=2, is_background=True)
         try:
@@ -722,8 +767,8 @@ def _as_stored(task: tasks.Task[Any, Any], message: Mapping[str, Any]) -> tasks.
     declared = _declared[_name_of(task)]
     headers = message.get("headers") or {}
     with contextlib.suppress(ValueError, InvalidTask):
-        time = message.get("movedTo") or headers.get(_RUN_AFTER_HEADER)
-        run_after = _time(time) if time else None
+        text = message.get("movedTo") or headers.get(_RUN_AFTER_HEADER)
+        run_after = _time(text) if text else None
         return replace(task, priority=int(headers.get(_PRIORITY_HEADER, declared.priority)), run_after=run_after)
     return task
 
@@ -842,8 +887,10 @@ def _format(
 
 
 def _result_address(job: Job) -> JobAddress:
-    """The result of a unique job names it by the key of the call that created it, not by its message ID."""
-    return address_of(job.queue, job.partition, job.key, job.headers, None if UNIQUE_HEADER in job.headers else job._id)
+    """A result names its job by the key of the call that created it. Cron jobs, children and SQL have longer keys."""
+    message_id = None if UNIQUE_HEADER in job.headers else job._id
+    address = address_of(job.queue, job.partition, job.key, job.headers, message_id)
+    return address if _KEY.fullmatch(address.key) else JobAddress(job.queue, job.partition, str(job._id))
 
 
 def _priority_level(task: tasks.Task[Any, Any]) -> int:
@@ -855,22 +902,37 @@ def _priority_account(level: int) -> str:
     return f"{_PRIORITY_ACCOUNT}{level:+}"
 
 
-def _result_id(name: str, address: JobAddress) -> str:
-    """Django promises IDs of under 64 characters, so the ID omits what can be derived."""
+def _result_id(name: str, address: JobAddress, enqueued: str | None) -> str:
+    """Django promises IDs of under 64 characters, so the ID omits what can be derived, and hashes what does not fit."""
     digest = _digest(address.queue, name)
-    if not re.fullmatch("[0-9a-f]{24}", address.key):
-        # The key of a cron job, or of one from SQL.
-        return f"{digest}.{address.encode()}"
+    if not _KEY.fullmatch(address.key):
+        return f"{_packed(digest + UUID(address.key).hex)}{SEPARATOR}{_remember(address.partition)}"
     partition = "" if address.partition == _own_partition(address.key) else address.partition
     if level := re.fullmatch(f"{_PRIORITY_ACCOUNT}([+-][0-9]+){SEPARATOR}{address.key}", partition):
         partition = str(int(level[1]))
     digits = f"{digest}{address.key}{address.outbox_until:08x}"
-    if len(digits + partition) < 64:
+    if len(digits + partition) <= _ID_LENGTH_MAX or enqueued is None:
         return digits + partition
     # This leaves 36 characters for the account, as a UUID needs.
     account, _, lane = partition.partition(SEPARATOR)
-    packed = base64.urlsafe_b64encode(bytes.fromhex(digits)).decode().rstrip("=")
-    return packed + (account if lane == address.key else partition)
+    packed = _packed(digits) + (account if lane == address.key else partition)
+    return packed if len(packed) <= _ID_LENGTH_MAX else f"{_packed(digits)}{SEPARATOR}{enqueued}{_remember(partition)}"
+
+
+def _packed(digits: str) -> str:
+    return base64.urlsafe_b64encode(bytes.fromhex(digits)).decode().rstrip("=")
+
+
+def _hash_of(partition: str) -> str:
+    return hashlib.sha256(partition.encode()).hexdigest()[:16]
+
+
+def _remember(partition: str) -> str:
+    """Returns its hash."""
+    _partitions[hashed := _hash_of(partition)] = partition
+    if len(_partitions) > _PARTITIONS_MAX:
+        _partitions.popitem(last=False)
+    return hashed
 
 
 def _unpacked_id(result_id: str) -> str:
@@ -906,8 +968,8 @@ def _time(text: str) -> datetime:
     return _local(datetime.fromisoformat(text))
 
 
-def _local(time: datetime) -> datetime:
-    return time if timezone.is_aware(timezone.now()) else timezone.make_naive(time)
+def _local(moment: datetime) -> datetime:
+    return moment if timezone.is_aware(timezone.now()) else timezone.make_naive(moment)
 
 
 def _task_error(text: str) -> tasks.TaskError:

@@ -355,6 +355,9 @@ async def _fire_schedules(queue: Queue) -> None:
     async for timer in queue.schedules()._timers():
         payload = EncodedJson(base64.b64decode(timer["payload"]))
         runs.append(Push(queue.name, payload, partition=timer["partition"], headers=timer.get("headers")))
+    for run in runs:
+        # As with a timer, the key does not have the form that `enqueue` gives.
+        run.key = f"run:{run.key}"
     await queue.app.client.apush_many(runs)
 
 

@@ -188,24 +188,34 @@ async def lost_positions(transport: Transport, queue: str, after: Mapping[str, R
     return lost
 
 
+async def _changed_page(transport: Transport, queue: str, since: datetime | str | None, after: str | None) -> Any:
+    entry = {"queue": queue, "since": None if since is None else iso_time(since)} | ({"after": after} if after else {})
+    page = await _read(transport, "partitions/changed", {"entries": [entry]})
+    (row,) = page["entries"]
+    if row.get("error") not in (None, "UNKNOWN_TOPIC_OR_PARTITION"):
+        raise LaneError(f"{queue}: {row['error']}", "bad_response")
+    names = [each["name"] for each in row.get("partitions", ())]
+    return Changes(names, page["safeTime"], row.get("reset", False)), row.get("next")
+
+
 async def changed_since(transport: Transport, queue: str, since: datetime | str | None) -> Changes:
     check_names(queue)
-    entry: dict[str, Any] = {"queue": queue, "since": None if since is None else iso_time(since)}
-    names: list[str] = []
-    safe_times: list[str] = []
-    reset = False
-    while True:
-        page = await _read(transport, "partitions/changed", {"entries": [entry]})
-        (row,) = page["entries"]
-        if row.get("error") not in (None, "UNKNOWN_TOPIC_OR_PARTITION"):
-            raise LaneError(f"{queue}: {row['error']}", "bad_response")
-        names += [each["name"] for each in row.get("partitions", ())]
-        safe_times.append(page["safeTime"])
-        reset |= row.get("reset", False)
-        if (after := row.get("next")) is None:
-            # Pages may come from different members, and the earliest time holds for all.
-            return Changes(names, min(safe_times), reset)
-        entry["after"] = after
+    pages: list[Changes] = []
+    after = None
+    while after or not pages:
+        page, after = await _changed_page(transport, queue, since, after)
+        pages.append(page)
+    names = [name for page in pages for name in page.partitions]
+    # Pages may come from different members, and the earliest time holds for all.
+    return Changes(names, min(page.safe_time for page in pages), any(page.reset for page in pages))
+
+
+def partitions_written_since(transport: Transport, queue: str, since: datetime | None) -> Iterator[str]:
+    """In the order of their creation. It blocks, and reads only as far as its caller."""
+    after = ""
+    while after is not None:
+        page, after = run_blocking(_changed_page(transport, queue, since, after))
+        yield from page.partitions
 
 
 class Follower:

@@ -78,10 +78,10 @@ def _drop(pushes: list[Push]) -> None:
             dropped_keys.popitem(last=False)
 
 
-def lacks_job(connection: Any, queue: str, key: str) -> bool:
-    """True if the outbox of a Django connection lacks this job. False also if its role cannot read the tables."""
+def partitions_in_outbox(connection: Any, queue: str, key: str) -> list[str] | None:
+    """Those of the jobs with this key in the outbox of a Django connection. None if its role cannot read the tables."""
     if connection.vendor != "postgresql" or connection.needs_rollback:
-        return False
+        return None
     with connection.cursor() as cursor:
         cursor.execute(
             "select count(*) = 2 from pg_class c join pg_namespace n on n.oid = relnamespace "
@@ -89,11 +89,11 @@ def lacks_job(connection: Any, queue: str, key: str) -> bool:
             "and has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')"
         )
         if not cursor.fetchone()[0]:
-            return False
+            return None
         # In one statement, because the relay moves rows between the tables.
-        rows = "select 1 from lanemq.{} where queue = %s and transaction_id = %s"
-        cursor.execute(f"{rows.format('outbox')} union all {rows.format('held')} limit 1", [queue, key] * 2)
-        return cursor.fetchone() is None
+        rows = "select partition from lanemq.{} where queue = %s and transaction_id = %s"
+        cursor.execute(f"{rows.format('outbox')} union all {rows.format('held')}", [queue, key] * 2)
+        return [partition for (partition,) in cursor.fetchall()]
 
 
 def is_async(database: Any) -> bool:

@@ -10,20 +10,22 @@ import os
 import pickle
 import shlex
 import subprocess
+import time
 from dataclasses import replace
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 from django.tasks import TaskResultStatus, task_backends
-from django.tasks.exceptions import InvalidTask
-from django.tasks.signals import task_finished
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
+from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.safestring import SafeString
 
 from lanemq import Debounce, Every, JobFailed, LaneError, Unique, Worker
-from lanemq.django import _digest, worker_app
+from lanemq.django import _digest, _partitions, worker_app
 
 from . import tasks
 from .models import Book
@@ -344,10 +346,43 @@ def test_the_failure_of_a_unique_job_has_the_id_of_its_result(lanemq, backend):
 def test_the_id_of_a_result_has_room_for_an_account(lanemq, backend, account):
     task = tasks.note.using(backend=backend, account=account)
     result = task.enqueue()
-    assert len(result.id) < 64 or len(str(account)) > 36
+    assert len(result.id) < 64
     assert task.job(result.id).account == str(account)
     assert task.get_result(result.id).id == result.id
     # As release 0.10 writes it.
     address = task.job(result.id)._address
     earlier = f"{_digest('default', task.module_path)}{address.key}{address.outbox_until:08x}{address.partition}"
-    assert task.get_result(earlier).id == result.id
+    lanemq.drain(worker_app(backend))
+    assert task.get_result(earlier).status == TaskResultStatus.SUCCESSFUL
+
+
+@pytest.mark.parametrize("backend", ["direct", "default"])
+@pytest.mark.parametrize("clock_error", [0, 600])
+def test_another_process_finds_the_job_of_a_short_id(lanemq, backend, clock_error, monkeypatch):
+    monkeypatch.setattr("lanemq.django.time", SimpleNamespace(time=lambda: time.time() + clock_error))
+    order = tasks.order.using(backend=backend)
+    first, repeated = (order.enqueue("r" * 100, "Emma") for _ in (1, 2))
+    assert len(first.id) < 64 > len(repeated.id)
+    _partitions.clear()
+    assert order.get_result(first.id).status == TaskResultStatus.READY
+    lanemq.drain(worker_app(backend))
+    for result in (first, repeated):
+        _partitions.clear()
+        assert order.get_result(result.id).return_value[0] == first.id
+        assert order.job(result.id).account == "r" * 100
+    with pytest.raises(TaskResultDoesNotExist):
+        order.job(first.id[:-16] + "0" * 16)
+
+
+def test_a_scheduled_job_has_a_short_id(lanemq):
+    started = []
+
+    def receive(task_result, **_):
+        started.append(task_result.id)
+
+    tasks.note.schedule("weekly", Every("1w"), "weekly")
+    task_started.connect(receive)
+    lanemq.drain(worker_app(), schedules=True)
+    _partitions.clear()
+    assert max(map(len, started)) < 64
+    assert ["weekly"] in [task_backends["default"].get_result(each).args for each in started]
