@@ -134,7 +134,7 @@ test('a catch reads the same in every run', async () => {
     [(e) => e instanceof APIError && e.isRetryable(), true],
     [(e) => [e instanceof Namesake, e instanceof Ours, e instanceof Theirs], [false, true, false]],
     [(e) => [e.constructor.name, e.constructor === Ours], ['Busy', false]],
-    [(e) => [e.request.id, e.config.url.includes('a.test/b'), e.text.length], [4, true, 16_003]],
+    [(e) => [e.request.id, e.config.url.includes('a.test/b')], [4, true]],
     [(e) => [JSON.parse(e.config.data).card.pin, e.config.agent()], ['[redacted]', '[redacted]']],
     [(e) => new URL(e.config.url).searchParams.get('key'), '[redacted]'],
     [(e) => e.limits, [Number.NaN, Number.POSITIVE_INFINITY]],
@@ -163,6 +163,7 @@ test('a catch that needs what the copy lacks fails in its first run, before it t
   const thrown = () => Object.assign(new Ours(), { response: new Response('{}'), client: { password: 'p' } });
   const needs: [need: (error) => unknown, fault: string][] = [
     [(e) => e.options?.key, 'lacks options'],
+    [(e) => e.text.includes('y'), 'lacks text'],
     [(e) => e.client.password, 'lacks password'],
     [(e) => e.response.json(), 'lacks json'],
     [(e) => e.delay(), 'has delay() only after instanceof Busy'],
@@ -225,6 +226,15 @@ test('the copy of a long list, a text or a class is right, or refuses to be used
     [errorWith({ response: gone() }), (e) => e.response instanceof Response, /^true$/],
     [errorWith({ response: gone() }), (e) => e, /^Error: no$/],
     [errorWith({ byId: { ...Array(5000).fill(1) } }), (e) => e.byId[4999], /lacks byId/],
+    [errorWith({ why: new Refusal() }), (e) => e.why instanceof Refusal, /lacks its class Refusal/],
+    [errorWith({ why: new Set([new Refusal()]) }), (e) => [...e.why][0] instanceof Refusal, /lacks its class Refusal/],
+    [errorWith({ why: new Refusal() }), (e) => [e.why instanceof Redirect, e.why instanceof Error], /^false,false$/],
+    [errorWith({ b: 1, code: 2, c: undefined }), Object.keys, /^b,code,c$/],
+    [errorWith({ body: { b: 1, name: 2, c: undefined, f() {} } }), (e) => Object.keys(e.body), /^b,name,c,f$/],
+    [errorWith({ body: { b: 1, password: 'p' } }), (e) => Object.values(e.body), /lacks password/],
+    [errorWith({ body: { b: 1, password: 'p' }, f() {} }), (e) => JSON.stringify({ ...e }), /^{"body":{"b":1}}$/],
+    [errorWith({ bytes: Buffer.alloc(20_000) }), (e) => e.bytes.length, /lacks bytes/],
+    [new Error(`${'x'.repeat(20_000)}y`), (e) => e.message.slice(-2), /^xy$/],
     [new AggregateError(ids, 'many'), (e) => Promise.reject(e), /many/],
   ];
   const handlerOf =

@@ -1,6 +1,7 @@
 """An `except` reads the same from the errors of real clients and from their copies."""
 
 import asyncio
+import copy
 import dataclasses
 import math
 import socket
@@ -8,7 +9,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
+from typing import Annotated, Any
 
 import aiohttp
 import asyncpg
@@ -365,9 +366,14 @@ def test_the_copy_of_a_frozen_error_has_its_class(lanemq: LaneMQ, app: App) -> N
     assert ref.result(0) == 402
 
 
-def invalid(count: int) -> Exception:
+@dataclasses.dataclass
+class Card:
+    number: int
+
+
+def invalid(count: int, kind: Any = int) -> Exception:
     with pytest.raises(pydantic.ValidationError) as failure:
-        pydantic.TypeAdapter(list[int]).validate_python(["x"] * count)
+        pydantic.TypeAdapter(list[kind]).validate_python(["x"] * count)
     return failure.value
 
 
@@ -395,6 +401,17 @@ def test_the_copy_of_a_large_error_is_right_or_refuses_to_be_used(lanemq: LaneMQ
         (invalid(150), lambda e: e.errors()[149]["loc"][0], 149),
         (invalid(3000), lambda e: [isinstance(e, pydantic.ValidationError), e.error_count()], [True, 3000]),
         (invalid(3000), lambda e: e.errors(), refused),
+        (invalid(1), lambda e: e.errors()[0]["input"] == "x", refused),
+        (invalid(1), lambda e: ["<not stored>" in text for text in (str(e), e.json())], [True, True]),
+        (invalid(1, Annotated[str, pydantic.Field(min_length=2)]), lambda e: e.errors()[0]["ctx"], {"min_length": 2}),
+        (ValueError(*range(150)), lambda e: e.args[149], 149),
+        (ValueError(*range(5000)), lambda e: len(e.args), 5000),
+        (ValueError(*range(5000)), lambda e: 4999 in e.args, refused),
+        (ValueError(["x" * 20_000]), lambda e: "y" in e.args[0][0], refused),
+        (ValueError("x" * 20_000 + "y"), lambda e: str(e)[-2:], "xy"),
+        (ValueError(httpx.Response(500, json=["x" * 20_000])), lambda e: e.args[0].json(), refused),
+        (ValueError(Card(7)), lambda e: [isinstance(e.args[0], each) for each in (Card, Path)], [True, False]),
+        (ValueError(Card(7)), lambda e: [e.args[0] == Card(7), copy.deepcopy(e.args[0]).number], [True, 7]),
     ]
 
     def check(index: int) -> None:

@@ -2,44 +2,17 @@
  * Rebuilds a stored error. Every run gets this copy, also the one in which the step has failed, so a `catch` takes the
  * same branch in all of them. Where the copy cannot act as the original would, it throws, so the task fails in that first run.
  */
+import { inspect } from 'node:util';
+import { classTestKey, hasInstance, isUnlinked, lackedClassesKey, typesOf, watchClasses } from './class-tests.ts';
 import { noteOriginal } from './original-errors.ts';
 import { hide, restoredRequest } from './request-shape.ts';
-import {
-  bodyHash,
-  type Copied,
-  classPrototypes,
-  conversions,
-  isGlobalClass,
-  type StoredError,
-  typesOf,
-} from './stored-error.ts';
-
-/** Decides `instanceof` for a copy whose prototypes lack the class. */
-const classTestKey = Symbol.for('lanemq.errorClassTest');
+import { bodyHash, type Copied, conversions, type StoredError } from './stored-error.ts';
 
 const lacking = (what: string, options?: ErrorOptions): TypeError =>
   new TypeError(
     `a catch gets only a stored copy of a step's error, which ${what}. Move the catch inside the step, and return what you need`,
     options,
   );
-
-/** JavaScript cannot find a class by its name, but `instanceof` names it, and every error class inherits this method. */
-function hasInstance(this: { readonly prototype: object }, value: unknown): boolean {
-  if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
-  return Object.getOwnPropertyDescriptor(Object(value), classTestKey)?.value(this.prototype) ?? false;
-}
-
-/** True for the prototype of a class that inherits no static method of `Error`, as after `util.inherits`. */
-const isUnlinked = ({ constructor: type }: object): boolean => !Object.prototype.isPrototypeOf.call(Error, type);
-
-/** A later run would not notice an `instanceof` with one of these, so the first run must refuse it. */
-function unlinkedClasses(original: unknown, builtIn: object): object[] {
-  const isOurs = (type: object): boolean =>
-    [hasInstance, Function.prototype[Symbol.hasInstance]].includes(Reflect.get(type, Symbol.hasInstance));
-  return classPrototypes(original).filter(
-    (each) => Object.prototype.isPrototypeOf.call(builtIn, each) && isUnlinked(each) && isOurs(each.constructor),
-  );
-}
 
 /** Two libraries may each have a `DatabaseError`, with other base classes. But a deploy may also change a base class. */
 function isStoredClass(prototype: object, types: readonly string[], bodies: readonly string[] = []): boolean {
@@ -63,7 +36,6 @@ function standIn(types: readonly string[]): { readonly prototype: object; readon
   return { prototype: type.prototype, builtIn };
 }
 
-/** The properties are not enumerable, so loggers pass them by. */
 function refuseReads(owner: object, keys: readonly string[] = []): void {
   for (const key of keys) {
     Reflect.defineProperty(owner, key, {
@@ -82,9 +54,13 @@ function refuseReads(owner: object, keys: readonly string[] = []): void {
 const partOf = (original: unknown, key: PropertyKey): unknown =>
   Object.getOwnPropertyDescriptor(Object(original), key)?.value;
 
+/** `JSON.stringify` calls no `toJSON` on what another has returned. */
+const asJson = (copy: unknown): unknown => Object(copy).toJSON?.() ?? copy;
+
 function assignFields(copy: object, stored: Copied, original: unknown): object {
-  const { _types, _bodies, _lacks, _methods, _marks = [], _requests = {}, _predicates = {}, _json, ...fields } = stored;
-  if (_json !== undefined) hide(copy, 'toJSON', () => restoredValue(_json, undefined));
+  const { _types, _lackedClasses, _keys, _bodies, _lacks, _methods, ...rest } = stored;
+  const { _marks = [], _requests = {}, _predicates = {}, _json, ...fields } = rest;
+  if (_json !== undefined) hide(copy, 'toJSON', () => asJson(restoredValue(_json, undefined)));
   for (const [key, field] of Object.entries(fields))
     Reflect.set(copy, key, restoredValue(field, partOf(original, key)));
   for (const mark of _marks) Reflect.set(copy, Symbol.for(mark), true);
@@ -94,6 +70,17 @@ function assignFields(copy: object, stored: Copied, original: unknown): object {
       args.length === 0 ? response : Object.getPrototypeOf(copy)[key].apply(copy, args),
     );
   return copy;
+}
+
+/** Makes these the copy's `Object.keys`. JSON has dropped those whose value is undefined. */
+function listKeys(copy: object, keys: readonly string[] | undefined): void {
+  if (keys === undefined) return;
+  for (const key of Object.keys(copy)) Reflect.defineProperty(copy, key, { enumerable: false });
+  for (const key of keys) {
+    const property = Object.getOwnPropertyDescriptor(copy, key) ?? { configurable: true, writable: true };
+    Reflect.deleteProperty(copy, key);
+    Reflect.defineProperty(copy, key, { ...property, enumerable: true });
+  }
 }
 
 /** The items that were not copied are holes, so reading one reaches the prototype. */
@@ -116,17 +103,35 @@ function restoredList(stored: readonly unknown[], original: unknown): unknown[] 
 function restoredValue(value: unknown, original: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return restoredList(value, original);
-  const { _types: types = [], _lacks } = value as Copied;
+  const { _types: types = [], _lackedClasses: classes } = value as Copied;
   if (types.includes('Error')) return restoredError({ types, fields: value }, original);
-  const fields = assignFields({}, value, original);
-  refuseReads(fields, _lacks);
-  const conversion = conversions.get(types[0]);
-  if (conversion !== undefined) return conversion[1](Object(fields)) ?? fields;
-  const prototype = types.length === 0 ? undefined : Reflect.get(globalThis, types[0])?.prototype;
-  if (prototype === undefined) return fields;
+  const copy = restoredObject(value, original);
+  if (classes === undefined) return copy;
+  hide(copy, lackedClassesKey, classes);
+  hide(copy, classTestKey, (tested: object): boolean => {
+    if (classes.includes(typesOf(tested)[0])) throw lacking(`lacks its class ${typesOf(tested)[0]}`);
+    return false;
+  });
+  return copy;
+}
+
+/** The copy of a value that is no error has only its nearest global class. */
+function restoredObject(stored: Copied, original: unknown): object {
+  const { _types: [type] = [], _lacks = [], _keys } = stored;
+  const copy = assignFields({}, stored, original);
+  const conversion = conversions.get(type);
+  if (conversion !== undefined) return (conversion[1](Object(copy)) ?? copy) as object;
+  const fields = { ...copy };
+  refuseReads(copy, _lacks);
+  listKeys(copy, _keys);
+  // So that it can be logged.
+  if (_keys?.some((key) => _lacks.includes(key)) && !Object.hasOwn(copy, 'toJSON'))
+    hide(copy, 'toJSON', () => Object.fromEntries(Object.keys(copy).map((key) => [key, partOf(copy, key)])));
+  const prototype = type === undefined ? undefined : Reflect.get(globalThis, type)?.prototype;
+  if (prototype === undefined) return copy;
   // The method of the class needs a real instance.
-  hide(fields, Symbol.for('nodejs.util.inspect.custom'), undefined);
-  return Object.setPrototypeOf(fields, prototype);
+  hide(copy, inspect.custom, (_: number, options: object) => `${type} ${inspect(fields, options)}`);
+  return Object.setPrototypeOf(copy, prototype);
 }
 
 /**
@@ -148,8 +153,8 @@ function assignClass(copy: object, types: readonly string[], stored: Copied, ori
   if (prototype === builtIn) return;
   // Under `--frozen-intrinsics` this has no effect: see `hidesClass`.
   hide(Error, Symbol.hasInstance, hasInstance);
-  const unlinked = unlinkedClasses(original, builtIn);
-  for (const { constructor: type } of unlinked) hide(type, Symbol.hasInstance, hasInstance);
+  // A later run would not notice an `instanceof` with one of these, so the first run must refuse it.
+  const unlinked = watchClasses(original, builtIn);
   hide(copy, classTestKey, (tested: object): boolean => {
     if (unlinked.includes(tested)) throw lacking(`lacks its class ${typesOf(tested)[0]}`);
     if (isUnlinked(tested)) return false;
@@ -166,7 +171,8 @@ function assignClass(copy: object, types: readonly string[], stored: Copied, ori
 export function hidesClass(value: unknown, depth = 5): boolean {
   if (!Object.isFrozen(Error) || typeof value !== 'object' || value === null || depth === 0) return false;
   const parts = Object.values(Object.getOwnPropertyDescriptors(value));
-  return Object.hasOwn(value, classTestKey) || parts.some((part) => hidesClass(part.value, depth - 1));
+  const isHidden = value instanceof Error && Object.hasOwn(value, classTestKey);
+  return isHidden || parts.some((part) => hidesClass(part.value, depth - 1));
 }
 
 /** `owner` names the class whose method the original has. That of a base class could give another result. */
@@ -180,24 +186,17 @@ function callMethod(copy: object, known: object, owner: string, key: string, arg
   }
 }
 
-/** The copy of a thrown value that is no error has only its global classes. */
-function refuseClasses(copy: unknown, original: unknown): unknown {
-  if (typeof copy !== 'object' || copy === null) return copy;
-  const classes = unlinkedClasses(original, Object.prototype).filter((each) => !isGlobalClass(each));
-  if (classes.length === 0) return copy;
-  for (const { constructor: type } of classes) hide(type, Symbol.hasInstance, hasInstance);
-  hide(copy, classTestKey, (tested: object): boolean => {
-    if (classes.includes(tested)) throw lacking(`lacks its class ${typesOf(tested)[0]}`);
-    return false;
-  });
-  return copy;
-}
-
 /** @param original known in the run in which the step has failed. It decides no branch. */
 export function restoredError({ types, marks, stack, fields }: StoredError, original?: unknown): unknown {
-  if (types === undefined) return noteOriginal(refuseClasses(restoredValue(fields, original), original), original);
+  if (types === undefined) return noteOriginal(restoredValue(fields, original), original);
   const copy = assignFields(new Error(Object(fields).message), { _marks: marks, ...Object(fields) }, original);
   if (stack !== undefined) hide(copy, 'stack', stack);
+  const { _keys, _lacks }: Copied = Object(fields);
+  // Loggers read every key of an error, so it does not list those that would throw.
+  listKeys(
+    copy,
+    _keys?.filter((key) => !_lacks?.includes(key)),
+  );
   assignClass(copy, types, Object(fields), original);
   return noteOriginal(copy, original);
 }

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { isSecretField, isSkippedField } from '@lanemq/protocol';
 import { ChildrenFailed } from '../tasks/errors.ts';
+import { classPrototypes, isGlobalClass, lackedClasses, typesOf } from './class-tests.ts';
 import { isRequest, publicKeys, requestField, requestShape, withoutCredentials } from './request-shape.ts';
 
 export interface StoredError {
@@ -30,11 +31,17 @@ const childErrorsLengthMax = 100_000;
 /** Like a getter, such a method without parameters is called once, and its response is stored. */
 const predicate = /^(is|has|can|should)[A-Z]/;
 
+const copiedKey = /^_(types|marks|lackedClasses|requests|predicates|json|lacks|methods|bodies)$/;
+
 /** What a copied object has beside its fields. */
 export interface Copied {
   /** The classes that it stands for. */
   readonly _types?: readonly string[];
   readonly _marks?: readonly string[];
+  /** The classes of the original that it does not stand for. */
+  readonly _lackedClasses?: readonly string[];
+  /** The original's `Object.keys`, if they are not those of the stored fields. */
+  _keys?: string[];
   _requests?: Record<string, object>;
   _predicates?: Record<string, boolean | string>;
   /** What its own `toJSON` has returned. */
@@ -48,19 +55,6 @@ export interface Copied {
   /** Of an error: the `bodyHash` of each of its classes below `Error`. */
   _bodies?: string[];
 }
-
-export function classPrototypes(value: unknown): object[] {
-  const prototypes: object[] = [];
-  for (let each = Object(value); each !== null; each = Object.getPrototypeOf(each))
-    if (Object.hasOwn(each, 'constructor')) prototypes.push(each);
-  return prototypes;
-}
-
-export const typesOf = (value: unknown): string[] =>
-  classPrototypes(value).map((each) => String(each.constructor?.name));
-
-/** True for the prototype of a class such as `Response`, which every run can find by its name. */
-export const isGlobalClass = ({ constructor: type }: object): boolean => Reflect.get(globalThis, type?.name) === type;
 
 /** The classes that the copy of a value stands for. Of a value that is no error, that is only its nearest global class. */
 function copiedTypes(value: unknown, depth: number): string[] | false {
@@ -121,7 +115,8 @@ const shortened = (text: string, max: number): string =>
 
 function keysOf(value: object): string[] {
   // These are often getters, or not enumerable.
-  const keys = ['name', 'message', 'code', 'status', 'cause', 'errors', 'issues', ...Object.keys(value)];
+  const common = ['name', 'message', 'code', 'status', 'cause', 'errors', 'issues'];
+  const keys = value instanceof Error ? [...common, ...Object.keys(value)] : [...Object.keys(value), ...common];
   if (typesOf(value).includes('Response')) keys.push('ok', 'statusText', 'headers', 'url');
   for (let each = value; each instanceof Error; each = Object.getPrototypeOf(each)) {
     for (const [key, { get }] of Object.entries(Object.getOwnPropertyDescriptors(each)))
@@ -183,7 +178,7 @@ interface Place {
   readonly parent: object;
   readonly key: string;
   readonly value: object;
-  /** The outermost `Set` or `Map` that it is, or that it is in. */
+  /** The outermost `Set`, `Map` or `Buffer` that it is, or that it is in. */
   readonly collection?: object;
 }
 
@@ -195,7 +190,7 @@ function markLacking(places: ReadonlyMap<object, Place>, copy: object): void {
   Object.assign(parent, { _lacks: [...((parent as Copied)._lacks ?? []), key] });
 }
 
-/** Leaves no part that seems whole but is not. A list ends at its first gap, and a `Set` or `Map` with one is left out. */
+/** Leaves no part that seems whole but is not. A list ends at its first gap, and a `Set`, `Map` or `Buffer` with one is left out. */
 function markGaps(places: ReadonlyMap<object, Place>, copies: Parameters<typeof noteGaps>[0]): void {
   const remove = (place?: Place) => place && Reflect.deleteProperty(place.parent, place.key);
   const firstGap = (copy: object, value: object) => Object.keys(value).find((key) => !Object.hasOwn(copy, key));
@@ -214,6 +209,11 @@ function markGaps(places: ReadonlyMap<object, Place>, copies: Parameters<typeof 
     const index = Number(firstGap(copy, value));
     if (index >= 0) copy.splice(0, copy.length, ...copy.slice(0, index), { _listLength: Object(value).length });
   }
+  for (const [value, copy] of copies) {
+    const stored = Object.entries(copy).filter(([key, field]) => field !== undefined && !copiedKey.test(key));
+    const keys = Object.keys(value);
+    if (keys.length <= keysMax && String(keys) !== String(stored.map(([key]) => key))) copy._keys = keys;
+  }
 }
 
 /** A copy of limited size. The short fields at the top, such as `code`, come first. */
@@ -231,15 +231,24 @@ function fieldsOf(thrown: unknown): unknown {
     if (isObject ? !isCopied(value, depth) : /^(function|symbol)$/.test(typeof value)) continue;
     if (isSecret(key, original)) continue;
     const types = type ? [type] : copiedTypes(value, depth);
-    const empty = Array.isArray(value) ? [] : { ...(types && { _types: types, _marks: marksOf(value) }) };
+    const classes = Array.isArray(value) ? [] : lackedClasses(original);
+    const empty = Array.isArray(value)
+      ? []
+      : {
+          ...(types && { _types: types, _marks: marksOf(value) }),
+          ...(classes.length > 0 && { _lackedClasses: classes }),
+        };
     // A long text leaves space for the fields after it.
     const textLengthMax = Math.min(textMax, Math.max(100, (fieldsLengthMax - length) / 2));
     const copy = isObject ? empty : typeof value === 'string' ? shortened(value, textLengthMax) : value;
-    length += key.length + String(copy).length + 6;
+    // Only a message may be cut, because logs need it.
+    if (typeof value === 'string' && copy !== value && depth > 0 && !probedKey.test(key)) continue;
+    length += key.length + String(copy).length + String(classes).length + 6;
     if (length > fieldsLengthMax) break;
     Reflect.set(target, key, copy);
     if (!isObject) continue;
-    const collection = places.get(target)?.collection ?? (type === 'Set' || type === 'Map' ? empty : undefined);
+    const collection =
+      places.get(target)?.collection ?? (type === 'Set' || type === 'Map' || type === 'Buffer' ? empty : undefined);
     places.set(empty, { parent: target, key, value, ...(collection && { collection }) });
     if (!type && !Array.isArray(value)) copies.push([value, empty as Copied]);
     // Zod's classes have their own `instanceof`, which reads this.

@@ -59,8 +59,19 @@ class _Missing:
 class _Object(SimpleNamespace):
     """Stands for an instance of any other class, without its methods and properties."""
 
+    __slots__ = ("_stored_class",)
+
     def __getattr__(self, name: str) -> Any:
         raise AttributeError(lacking(name))
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """`isinstance` asks for it."""
+        return _instance_class(getattr(self, "_stored_class", "")) or type(self)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """`copy` and `pickle` would otherwise build an instance of the original class."""
+        return type(self), (), (vars(self), {"_stored_class": getattr(self, "_stored_class", "")})
 
 
 class _Url(str):
@@ -97,10 +108,10 @@ class _Response(_Object):
 
     @property
     def text(self) -> str:
-        return str(self.content, getattr(self, "encoding", None) or "utf-8", "replace")
+        return str(self.content[:], getattr(self, "encoding", None) or "utf-8", "replace")
 
     def json(self, **options: Any) -> Any:
-        return json.loads(self.content, **options)
+        return json.loads(self.content[:], **options)
 
     def __bool__(self) -> bool:
         return getattr(self, "ok", True)
@@ -146,11 +157,17 @@ def _error_class(name: str) -> Any:
     return _joined(*kinds) if len(kinds) > 1 else next(iter(kinds), None)
 
 
+def _instance_class(name: str) -> type | None:
+    return next(iter(_find_classes(name, object)), None) if name else None
+
+
+def _line(code: str, text: str, loc: list[Any], context: dict[str, Any] | None = None) -> dict[str, Any]:
+    return {"type": PydanticCustomError(code, text, context), "loc": (*loc,), "input": _Missing("input")}
+
+
 def _create(kind: Any, args: list[Any], count: int | None) -> Any:
     if kind is ValidationError:
-        lines: Any = [
-            {"type": PydanticCustomError(code, text), "loc": (*loc,), "input": None} for code, text, loc in args[1]
-        ]
+        lines: Any = [_line(*each) for each in args[1]]
         if count is None:
             return ValidationError.from_exception_data(args[0], lines)
         partial = _PartialValidationError.from_exception_data(args[0], lines)
@@ -176,6 +193,7 @@ class Restorer:
     def error(self, stored: dict[str, Any]) -> Exception:
         """An instance of the error's class, or of its nearest base class that exists."""
         args = self._value(stored.get("args", []))
+        args += [_Missing("some of its args")] * (stored.get("arg_count", 0) - len(args))
         if rest := stored.get("rest"):
             args[1] += [self.error(rest["outlines"][index]) for index in rest["order"]]
         error = Exception(*args)
@@ -193,6 +211,11 @@ class Restorer:
             if isinstance(other := self._value(stored.get(name)), BaseException):
                 object.__setattr__(error, f"__{name}__", other)
         return error
+
+    def _instance(self, kind: type[_Object], fields: dict[str, Any], stored: dict[str, Any]) -> _Object:
+        instance = kind(**self._value({"dict": fields}))
+        instance._stored_class = stored.get("class", "")
+        return instance
 
     def _value(self, value: Any, field: str = "that value") -> Any:
         match value:
@@ -213,13 +236,13 @@ class Restorer:
             case {"dict": fields, "keys": keys}:
                 return {self._value(keys.get(key, key)): self._value(each, key) for key, each in fields.items()}
             case {"response": fields}:
-                return _Response(**self._value({"dict": fields}))
+                return self._instance(_Response, fields, value)
             case {"dict": fields}:
                 return {key: self._value(each, key) for key, each in fields.items()}
             case {"headers": fields}:
                 return _Headers(self._value({"dict": fields}))
             case {"object": fields}:
-                return _Object(**self._value({"dict": fields}))
+                return self._instance(_Object, fields, value)
             case {"bytes": text}:
                 return text.encode("latin-1")
             case {"text": text, "of": "url"}:

@@ -106,7 +106,7 @@ def _outline(error: BaseException) -> dict[str, Any]:
         return outline | {"args": [error.message[:100], []], "rest": _outlines(error.exceptions)}
     if isinstance(error, ValidationError):
         return outline | {"args": [error.title, []], "count": error.error_count()}
-    return outline | {"args": [_MISSING] * min(len(error.args), _ITEMS_MAX)}
+    return outline | {"args": [], "arg_count": len(error.args)}
 
 
 def _outlines(errors: Iterable[BaseException]) -> dict[str, Any]:
@@ -132,8 +132,10 @@ class _Encoder:
         self._length += len(str(types := _types(error)))
         stored: dict[str, Any] = {"types": types}
         with contextlib.suppress(Exception):
-            args = error.args[:1] if isinstance(error, BaseExceptionGroup) else error.args[:_ITEMS_MAX]
-            stored["args"] = [self._value(each, depth) for each in args]
+            args = error.args[:1] if isinstance(error, BaseExceptionGroup) else error.args
+            stored["args"] = [self._argument(each, depth) for each in self._while_fitting(args)]
+            if len(stored["args"]) < len(args):
+                stored["arg_count"] = len(args)
             if isinstance(error, BaseExceptionGroup):
                 members = [self.error(each, depth) for each in self._while_fitting(error.exceptions)]
                 stored["args"] = [error.message, members]
@@ -141,7 +143,7 @@ class _Encoder:
                     stored["rest"] = _outlines(rest)
             elif isinstance(error, ValidationError):
                 # The error may itself be a copy.
-                lines = [self._line(each) for each in self._while_fitting(ValidationError.errors(error))]
+                lines = [self._line(each, depth) for each in self._while_fitting(ValidationError.errors(error))]
                 stored["args"] = [error.title, lines]
                 if len(lines) < error.error_count():
                     stored["count"] = error.error_count()
@@ -151,10 +153,23 @@ class _Encoder:
                 stored["context"] = self._value(error.__context__, depth)
         return stored
 
-    def _line(self, details: Mapping[str, Any]) -> list[Any]:
-        line = [details["type"], details["msg"][:200], details["loc"]]
-        self._length += len(str(line))
-        return line
+    def _argument(self, value: Any, depth: int) -> Any:
+        """A text is the error's message, which logs need. So it is cut, if it does not fit."""
+        if (stored := self._value(value, depth)) is not _MISSING or not isinstance(value, str):
+            return stored
+        # The output of a program often has the reason at its end.
+        half = self._text_max() // 2
+        self._length += 2 * half
+        return f"{value[:half]}...{value[-half:]}"
+
+    def _text_max(self) -> int:
+        return _TEXT_MAX if self._length < _LENGTH_MAX else 100
+
+    def _line(self, details: Mapping[str, Any], depth: int) -> list[Any]:
+        """It lacks the input, which may be a credential."""
+        line = [details["type"], self._argument(details["msg"], depth), details["loc"]]
+        self._length += len(str(line[::2]))
+        return [*line, {"dict": self._items(details["ctx"], depth + 1)}] if "ctx" in details else line
 
     def _fields(self, owner: object, depth: int) -> dict[str, Any]:
         fields = {name: value for name in _COMMON_FIELDS if (value := getattr(owner, name, None)) is not None}
@@ -211,11 +226,10 @@ class _Encoder:
         if isinstance(value, int | None) or (isinstance(value, float) and math.isfinite(value)):
             return value
         if isinstance(value, str):
-            # The output of a program often has the reason at its end.
-            half = (_TEXT_MAX if self._length < _LENGTH_MAX else 100) // 2
-            text = value if len(value) <= 2 * half else f"{value[:half]}...{value[-half:]}"
-            self._length += len(text)
-            return text
+            if len(value) > self._text_max():
+                return _MISSING
+            self._length += len(value)
+            return value
         if type(value) in FROM_TEXT:
             return {"text": str(value), "of": name_of(type(value))}
         if isinstance(value, timedelta):
@@ -223,7 +237,8 @@ class _Encoder:
         if depth >= _DEPTH_MAX or self._length > _LENGTH_MAX or callable(value):
             return _MISSING
         if isinstance(value, bytes):
-            return {"bytes": self._value(value.decode("latin-1"), depth)}
+            text = self._value(value.decode("latin-1"), depth)
+            return _MISSING if text is _MISSING else {"bytes": text}
         if isinstance(value, list | tuple | set | frozenset):
             items = [self._value(each, depth + 1) for each in self._while_fitting(value)]
             if len(items) < len(value):
@@ -253,7 +268,7 @@ class _Encoder:
         if isinstance(value, Message):
             return {"headers": self._items(dict(value.items()), depth, is_mapping=True)}
         if not (hasattr(value, "status_code") and hasattr(value, "raise_for_status")):
-            return {"object": self._fields(value, depth)}
+            return {"object": self._fields(value, depth), "class": name_of(value.__class__)}
         fields = {name: getattr(value, name) for name in _RESPONSE_FIELDS if hasattr(value, name)}
         # The property `content` would read a streamed body.
         if isinstance(content := getattr(value, "_content", None), bytes):
@@ -263,4 +278,4 @@ class _Encoder:
         # httpx has these as properties, which raise if there is no request.
         with contextlib.suppress(Exception):
             stored = {"request": request_shape(value.request), "url": url_of(value)} | stored
-        return {"response": stored}
+        return {"response": stored, "class": name_of(value.__class__)}
