@@ -277,13 +277,15 @@ test('a call from outside a job ends early while a job of the same process waits
   const { app, start, name } = open(t, { url: own.url });
   t.after(() => own.dispose());
   const other = app.queue(`${name}-other`).declare({ name: 'other' });
+  const [keyed] = ['mail', 'mail:bulk'].map((task) => app.queue(`${name}-keyed`).declare({ name: task }));
   const [started, isDown] = [Promise.withResolvers(), Promise.withResolvers()];
   let hasJobGivenUp = false;
   const work = app.queue(name).task({ name: 'work' }, async (_, job) => {
     started.resolve();
     await isDown.promise;
     const giveUp = () => (hasJobGivenUp = true);
-    await Promise.race([other.enqueue(undefined, { lane: 'a' }).catch(giveUp), once(job.signal, 'abort')]);
+    const calls = [other, keyed].map((task) => task.enqueue(undefined, { lane: 'a', key: 'bulk:7' }).catch(giveUp));
+    await Promise.race([...calls, once(job.signal, 'abort')]);
   });
   await start({ grace: 0 });
   await work.enqueue();
@@ -291,7 +293,16 @@ test('a call from outside a job ends early while a job of the same process waits
   await own.kill();
   isDown.resolve();
   await setImmediate();
-  await assert.rejects(other.enqueue(undefined, { lane: 'b' }), { code: 'network' });
+  const lane = app.client.queue(`${name}-other`).partition('_:a');
+  const calls = [
+    ...['b', 'a'].map((lane) => other.enqueue(undefined, { lane })),
+    app.enqueueMany([other.prepare(undefined, { lane: 'a' })]),
+    lane.push([1]),
+    lane.status('key', { wait: false }),
+    // It needs no lookup, but the job's earlier enqueue does.
+    keyed.enqueue(undefined, { lane: 'a' }),
+  ];
+  await Promise.all(calls.map((call) => assert.rejects(Promise.resolve(call), { code: 'network' })));
   assert.equal(hasJobGivenUp, false);
 });
 
@@ -485,6 +496,19 @@ test("a job's enqueues keep their order with the pushes of a client that was tak
     records.map(({ payload }) => Number(/\d+/.exec(JSON.stringify(payload))[0])),
     [0, ...numbers],
   );
+});
+
+test('a job that closes the client of its app waits for its calls, and leaves the worker running', async (t) => {
+  const { app, start, name } = open(t);
+  const closing = app.queue(name).task({ name: 'closing', retries: 0 }, async () => {
+    const lane = app.client.queue(`${name}-out`).partition('a');
+    void lane.buffer({ messageCount: 100, timeMillis: 600_000 }).push([1]).then();
+    await app.client.close();
+    return (await lane.fetch('a')).get('a').records.length;
+  });
+  const worker = await start();
+  for (const count of [1, 2])
+    assert.equal(await Promise.race([(await closing.enqueue()).result(), worker.stopped]), count);
 });
 
 test('a job or hook that closes its app waits for its calls, and leaves the worker running', async (t) => {

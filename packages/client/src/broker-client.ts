@@ -320,6 +320,7 @@ export abstract class BrokerClient {
    * await client.close();
    */
   close(): Promise<void> {
+    if (this.context.staysOpen?.()) return this.#earlierCalls().then(async () => void (await this.flushAllBuffers()));
     this.#closing ??= this.#close();
     return this.#closing;
   }

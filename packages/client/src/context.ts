@@ -42,6 +42,8 @@ export interface ClientContext {
   readonly popIds: PopIds | null;
   /** Whether pops use autopilot unless `autopilot()` was called. */
   readonly autopilotDefault: boolean;
+  /** True while `close` must leave the client open, because another user needs it. */
+  readonly staysOpen?: () => boolean;
   /** The queues that this client has created or configured. */
   readonly configured: Set<string>;
   /**

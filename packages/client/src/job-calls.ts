@@ -24,6 +24,7 @@ import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type Sen
 import { longPollOptions, PartitionCalls } from './queues/partition-calls.ts';
 import { objectIn, pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
+import { OutageWatch } from './transport/outage-watch.ts';
 import { jsonOf } from './transport/snapshot.ts';
 import type { Call } from './transport/transport.ts';
 
@@ -97,10 +98,25 @@ export class JobCalls {
     return (await ackMessages(this.#context, [message], status, context, false)).results[0];
   }
 
-  /** @internal The two clients then keep one order of calls, and each can ack the other's messages. Call it before any other call. */
+  /**
+   * @internal The two clients then keep one order of calls, and each can ack the other's messages. In an outage, the other one
+   * waits for this one only as long as for the broker. Call it before any other call.
+   */
   join(other: JobCalls): void {
-    Object.assign(this.#context, { leases: other.#context.leases });
-    this.#context.lanes.join(other.#context.lanes);
+    const { leases, lanes, transport } = other.#context;
+    Object.assign(this.#context, { leases });
+    this.#context.lanes.join(lanes);
+    lanes.outageWatch = new OutageWatch(transport);
+  }
+
+  /** @internal For a wait behind calls that may be those of a joined client. */
+  unlessDown(wait: Promise<unknown>): Promise<unknown> {
+    return this.#context.lanes.outageWatch?.during(wait) ?? wait;
+  }
+
+  /** @internal While `applies` returns true, `close` only waits for earlier calls and sends the buffers. */
+  keepOpenWhile(applies: () => boolean): void {
+    Object.assign(this.#context, { staysOpen: applies });
   }
 
   /** @internal While `applies` returns true, calls give up within five seconds of refused connections. */
@@ -181,7 +197,12 @@ export class JobCalls {
     const items = [{ item, payloadText, hasGeneratedId }];
     const ticket = this.#context.lanes.take('merger', items);
     const turn = this.#context.lanes.turn(ticket);
-    if (turn !== undefined) await turn;
+    try {
+      if (turn !== undefined) await turn;
+    } catch (error) {
+      this.#context.lanes.end(ticket);
+      throw error;
+    }
     return ((await runPush(this.#context, ticket, items, {}, undefined)) as PushResult[])[0];
   }
 

@@ -1,5 +1,6 @@
 /** The tickets of a client's pushes, transactions and other calls on partitions. Each partition is a lane. */
 import { type Ticket, type TicketPlace, type TicketRoute, Tickets } from '@lanemq/protocol';
+import type { OutageWatch } from '../transport/outage-watch.ts';
 import type { BufferManager } from './buffer.ts';
 
 export interface Addressed {
@@ -15,6 +16,8 @@ export class Lanes extends Tickets {
   /** Only that of the other client. */
   #otherBuffers: readonly Buffers[] = [];
   readonly #open = new Set<Ticket>();
+  /** Set if the other client waits longer for the broker than this one. */
+  outageWatch: OutageWatch | null = null;
 
   constructor(buffers: Buffers) {
     super();
@@ -40,6 +43,13 @@ export class Lanes extends Tickets {
 
   /** The ticket of a buffered push ends when the buffer has its messages, so a call by another route then flushes those of its partitions. */
   override turn(ticket: Ticket): Promise<unknown> | undefined {
+    const turn = this.#turn(ticket);
+    if (turn === undefined || this.outageWatch === null) return turn;
+    // The turn of a ticket that ends early never comes.
+    return this.outageWatch.during(Promise.race([turn, this.endOf(ticket)]));
+  }
+
+  #turn(ticket: Ticket): Promise<unknown> | undefined {
     const turn = super.turn(ticket);
     if (turn === undefined) return this.#flushBefore(ticket);
     if (ticket.route !== 'buffer') for (const { queue } of ticket.places) this.#leaveCallback(queue);
@@ -71,8 +81,8 @@ export class Lanes extends Tickets {
     for (const name of typeof partitions === 'string' ? [partitions] : [...tails.keys()].filter(includes))
       for (let place = tails.get(name) ?? null; place !== null; place = place.previous) tickets.add(place.ticket);
     if (tickets.size > 0) this.#leaveCallback(queue);
-    await Promise.all([...tickets].map(this.endOf));
-    await this.#flush(this.#buffers, queue, includes);
+    const ended = Promise.all([...tickets].map(this.endOf)).then(() => this.#flush(this.#buffers, queue, includes));
+    await (this.outageWatch?.during(ended) ?? ended);
   }
 
   /** Resolves when the tickets taken so far have ended. */

@@ -230,6 +230,8 @@ export class TransactionOperations {
     const outgoing = pushed.map((operation) => operation.outgoing);
     const earlierKeys = this.#keys.length === 0 ? undefined : keys.order.earlier(this.#keys.map((make) => make()));
     const earlier = Promise.resolve(turn && endOrAbort(turn, signal)).then(() => earlierKeys);
+    // It may reject during the checks below, before anything awaits it.
+    earlier.catch(() => {});
     for (const { outgoing, schema } of [...pushed, ...this.#scheduled]) {
       if (schema !== null) await validateOutgoing(transport, schema, outgoing);
     }

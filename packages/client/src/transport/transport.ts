@@ -166,7 +166,7 @@ const keyFacts = new WeakMap<object, KeyFacts>();
 /** A long poll that fails after this time had been accepted, so its token was valid. */
 const parkedMillisMin = 500;
 const fewAttempts = CLIENT_DEFAULTS.retryAttempts;
-const livenessPath = '/api/v1/raft/liveness';
+export const livenessPath = '/api/v1/raft/liveness';
 const probeTimeoutMillis = 2000;
 const keyProbeTimeoutMillis = 5000;
 /** Shorter than the keep-alive timeout of any server. */

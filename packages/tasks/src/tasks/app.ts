@@ -75,7 +75,7 @@ export class App {
   /** @internal One for each running worker: true if the worker would overlook a new handler or option of this queue. */
   readonly serving = new Set<(queue: string, isHandler: boolean) => boolean>();
   /** @internal */
-  readonly jobOrder = new JobOrder();
+  readonly jobOrder = new JobOrder((wait) => this.client.jobs.unlessDown(wait));
   /** @internal */
   readonly queues = new Map<string, Queue>();
   /** @internal */
@@ -103,7 +103,7 @@ export class App {
    * Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`.
    *
    * A call gives up within five seconds if no broker accepts its connections. With `retryAttempts`, or in a
-   * job, it is retried as by a `LaneClient`, and later calls for its lane wait for it.
+   * job, it is retried as by a `LaneClient`.
    */
   constructor(options: string | AppOptions = {}) {
     const { account, ...ofClient }: AppOptions = typeof options === 'string' ? { url: options } : { ...options };
@@ -114,6 +114,7 @@ export class App {
     if (this.options.handleSignals) throw new TypeError('an App cannot handle signals: call worker.run() instead');
   }
 
+  /** In a job, its `close` sends the buffers and leaves it open, because the worker needs it. */
   get client(): LaneClient {
     return currentJob() === null ? this.#outsideClient : this.jobClient;
   }
@@ -133,8 +134,11 @@ export class App {
    */
   get jobClient(): LaneClient {
     if (this.#jobClient === null) {
-      this.#jobClient = this.createClient();
-      this.#jobClient.jobs.join(this.#outsideClient.jobs);
+      const client = this.createClient();
+      client.jobs.join(this.#outsideClient.jobs);
+      // A job gets it as `app.client`, but the worker needs it until the app is closed.
+      client.jobs.keepOpenWhile(() => this.#jobClient === client);
+      this.#jobClient = client;
     }
     return this.#jobClient;
   }
@@ -255,7 +259,7 @@ export class App {
       };
       const push = () => this.client.jobs.pushAll(queue, entries, stored);
       try {
-        await (places.get(queue)?.send(push) ??
+        await (places.get(queue)?.send(push, this.jobOrder.unlessDown) ??
           (ordered.has(queue) ? this.jobOrder.send(queue, 'broker', null, null, push) : push()));
       } finally {
         await Promise.all(Array.from({ length: concurrentLookups }, nameJobs));

@@ -11,6 +11,9 @@ import { TimeoutError } from './errors.ts';
 /** Jobs for the outbox must not wait for calls that need the broker. */
 export type Destination = 'broker' | 'outbox';
 
+/** Ends as the wait does, or rejects sooner. */
+type WaitLimit = (wait: Promise<unknown>) => Promise<unknown>;
+
 /** What `prepare` notes on its job, and on its promise. */
 export interface Ordered {
   /** Its queue; null if no other job can share its lane. */
@@ -51,7 +54,7 @@ export class Place {
   }
 
   /** Calls `send` in its turn. That must take its own place before it returns, as a push does. */
-  send<Result>(send: () => Promise<Result>): Promise<Result> {
+  send<Result>(send: () => Promise<Result>, limit?: WaitLimit): Promise<Result> {
     const go = (): Promise<Result> => {
       try {
         return send();
@@ -59,7 +62,11 @@ export class Place {
         this.leave();
       }
     };
-    return this.#turn?.then(go) ?? go();
+    if (this.#turn === undefined) return go();
+    return (limit?.(this.#turn) ?? this.#turn).then(go, (error: unknown) => {
+      this.leave();
+      throw error;
+    });
   }
 
   leave(): void {
@@ -89,6 +96,13 @@ export class JobOrder {
   /** The calls of `prepare` that the application has made since its last `await`. */
   #recent: { readonly queues: Set<string | null>; checks: unknown[]; readonly schemas: unknown[] } | null = null;
 
+  readonly unlessDown: WaitLimit;
+
+  /** @param unlessDown limits the wait of a job for the broker, since the lookups of an earlier one may outlast an outage */
+  constructor(unlessDown: WaitLimit) {
+    this.unlessDown = unlessDown;
+  }
+
   /** Sends a job after its checks, and after the earlier jobs of its queue. */
   send<Job, Result>(
     queue: string,
@@ -102,7 +116,7 @@ export class JobOrder {
     const place = new Place(this.#tickets, queue, to, [schema], reject);
     Promise.resolve(job).then(resolve, reject);
     return promise.then(
-      (checked) => place.send(() => send(checked)),
+      (checked) => place.send(() => send(checked), to === 'broker' ? this.unlessDown : undefined),
       (error: unknown) => {
         place.leave();
         throw error;
