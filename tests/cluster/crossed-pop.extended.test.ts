@@ -1,13 +1,15 @@
-/** A follower that gets a delivery for a client that has gone. */
+/** Deliveries between brokers that never reach a client. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { LaneClient } from '@lanemq/client';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
+import { names } from '../support/spread-tenant.ts';
 
 const settings = { skip: withoutNats, timeout: 300_000 };
 const mail = 'queue/mail';
@@ -75,3 +77,42 @@ for (const { name, shards, path, tenant = randomUUID(), isKnown = false, spread 
     },
   );
 }
+
+test(
+  'a lease whose shard fails before it responds is handed back, although another shard serves the pop',
+  settings,
+  async (t) => {
+    const cluster = await BrokerCluster.start({ brokers: 2, shards: 2, hasProxies: true });
+    const [near, far] = cluster.brokers;
+    const client = new LaneClient({ url: near.url, logger: null });
+    t.after(() => client.close().finally(() => cluster.dispose()));
+    await cluster.arrange([0, 1], {});
+    const queue = client.queue('mail');
+    await queue.configure({ spread: true, leaseTime: 3600 });
+    const push = (transactionId: string) =>
+      near.client.push(names.map((partition) => ({ queue: 'mail', partition, transactionId, payload: 1 })));
+    const pop = (count = 1) => queue.batch(count).partitions(count).wait(false).pop();
+    await push('first');
+    const earlier = [...(await pop(99)), ...(await pop(99))];
+    await client.ack(earlier);
+    await push('second');
+    const paths = earlier
+      .filter(({ partitionId }) => Number(partitionId) >= 2 ** 36)
+      .map(({ partition }) => `/api/v1/resources/queues/mail/partitions/${partition}/messages/second/status`);
+    const hasLeased = async () =>
+      (await Promise.all(paths.map((path) => far.client.request('GET', path)))).some(
+        ({ body }) => body.state === 'leased',
+      );
+    assert.equal(await hasLeased(), false);
+    const { fromBrokers } = cluster.networksOf(far);
+    fromBrokers.hold('from server');
+    const attempts: number[] = [];
+    const popAll = async () => attempts.push(...(await pop()).map((each) => each.deliveryAttempt)) === names.length;
+    const delivered = until(popAll, 'every message is delivered');
+    await until(hasLeased, 'the far shard has taken a lease');
+    fromBrokers.cut();
+    fromBrokers.release();
+    await delivered;
+    assert.deepEqual(new Set(attempts), new Set([1]));
+  },
+);

@@ -1,7 +1,10 @@
 /** `GET /api/v1/pop…`: responses of pops. Without messages the response is a 204 without a body. */
 import type { MessageHeaders } from './push.ts';
 
-/** Gives a pop an ID: `KEY`, or `KEY.N` for a client that numbers the pops of a key. A repetition gets the same lease. */
+/**
+ * Gives a pop an ID: `KEY`, or `KEY.N` for a client that numbers the pops of a key. A repetition gets the same lease. In a response,
+ * it says that a failed shard may have another lease for the pop.
+ */
 export const popIdHeader = 'lanemq-pop-id';
 
 /** Follows the ID in a pop's first copy, which saves a search for its lease in a spread queue. */

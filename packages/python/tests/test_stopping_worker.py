@@ -138,3 +138,26 @@ asyncio.run(main())
     url = own(Broker(tmp_path / "data", port=free_port())).url
     holder, listed = subprocess.check_output([sys.executable, "-c", program, url], text=True, timeout=60).split()
     assert holder == listed
+
+
+def test_a_pop_is_cancelled_if_its_response_says_that_a_failed_shard_may_have_a_lease(app: App, monkeypatch):
+    paths, exchange = [], _Sender._exchange
+
+    async def mark(self, request, *rest):
+        response = await exchange(self, request, *rest)
+        paths.append(request.path)
+        if request.pop_id:
+            response[1]["lanemq-pop-id"] = request.pop_id
+        return response
+
+    @app.queue("mail").task
+    async def send() -> None: ...
+
+    async def main():
+        ref = await send.aenqueue()
+        async with asyncio.timeout(120), Worker(app):
+            await ref.aresult()
+
+    monkeypatch.setattr(_Sender, "_exchange", mark)
+    asyncio.run(main())
+    assert any("/cancel?keep=" in path for path in paths)

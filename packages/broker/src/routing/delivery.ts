@@ -29,6 +29,8 @@ export interface Work<Transport, Result> {
   readonly outlivesOwner?: boolean | undefined;
   /** The shards in which the work may end up, if its receiver routes it again. */
   readonly reaches?: readonly Owner[] | undefined;
+  /** Called when an attempt's response is lost, unless it was cancelled. The refusal of a read does not show that. */
+  readonly onLost?: (() => void) | undefined;
   /** Returns a refusal if the work must not be sent any more. */
   attempt(transport: Transport, sink: Sink<Result>): Cancel | Refusal;
   /** Of a write. `withoutDedup`: names of queues whose deduplication is off; null = not known. */
@@ -156,6 +158,7 @@ export class Delivery<Transport, Result> implements Dependent {
     this.#attempt = null;
     this.#cancelTimer?.();
     const { owner, time } = this.#path;
+    if (failure === 'unknown' && !this.#isLast) this.#work.onLost?.();
     const isUncertain = failure === 'unknown' && this.#work.isWrite;
     this.#mayHaveApplied ||= isUncertain;
     if (owner === null || this.#isLast) {

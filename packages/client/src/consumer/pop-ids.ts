@@ -17,6 +17,8 @@ export class PopId {
   /** See `LeaseKeeper.expect`. */
   readonly take: (() => boolean) | undefined;
   copies = 0;
+  /** A shard has failed while it had the pop. */
+  mayHaveOtherLease = false;
 
   constructor(session: ClientSession, keeper: LeaseKeeper | undefined) {
     this.session = session;
@@ -56,7 +58,7 @@ export class PopIds {
     // The keeper's request may have failed.
     if (!isTaken) void this.#cancelOrKeep(cancelPath(id));
     // Another copy may have a lease in another shard, or still be on its way.
-    else if (id.copies > 1) void this.#cancelOrKeep(cancelPath(id, leaseId));
+    else if (id.copies > 1 || id.mayHaveOtherLease) void this.#cancelOrKeep(cancelPath(id, leaseId));
     else this.#sessions.release(id.session, false);
     return isTaken;
   }

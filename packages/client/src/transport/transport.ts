@@ -84,7 +84,7 @@ export interface Call {
   /** Ends a request under way in place of `signal`, which then only prevents further ones (pop-stop.ts). */
   readonly cut?: AbortSignal | undefined;
   /** Gives the ID of a pop, for each request anew. */
-  readonly popId?: { nextCopy(): string } | undefined;
+  readonly popId?: { nextCopy(): string; mayHaveOtherLease: boolean } | undefined;
   /** Time limit of one request instead of the client's. */
   readonly timeoutMillis?: number;
   /** Number of tries instead of the client's. */
@@ -578,6 +578,7 @@ export class Transport {
       let response = await sent;
       hasHeaders = true;
       watch?.heard();
+      if (call.popId !== undefined && response.headers.get(popIdHeader) !== null) call.popId.mayHaveOtherLease = true;
       if (call.shard !== undefined) this.#endpoints.heard(endpoint, response.headers);
       else if (call.affinityKey !== undefined) this.#endpoints.seekOwner(call.affinityKey, endpoint, response.headers);
       if (isRedirect(response)) response = await follow(send, url, init, response);

@@ -38,6 +38,7 @@ export interface ForwardOptions {
   /** Added to the client's headers. */
   readonly headers?: readonly string[];
   readonly failsFast?: boolean;
+  readonly onLost?: (() => void) | undefined;
   /** Replaces the request's idempotency key. */
   readonly key?: string;
 }
@@ -111,6 +112,10 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
   /** The owner of an ephemeral queue confirms that a cancelled pop has taken nothing, also by way of the leader. */
   get isLongPoll(): boolean {
     return this.#route.ephemeral !== undefined && this.#route.method === 'GET';
+  }
+
+  get onLost(): (() => void) | undefined {
+    return this.#options.onLost;
   }
 
   get reaches(): readonly KnownOwner[] | undefined {

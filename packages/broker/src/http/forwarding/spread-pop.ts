@@ -95,7 +95,8 @@ export function poppedQueues({ call, tenant }: SpreadRequest): Way {
   return () => exchangeOf(call).fail('conflict', `queue ${spread} is spread, so it needs a pop of its own`);
 }
 
-function routedPop(spread: SpreadRequest, query: AskedPop): RoutedPop<ShardAnswer> {
+/** @param onLost called if a shard has failed, and may have taken a lease */
+function routedPop(spread: SpreadRequest, query: AskedPop, onLost?: () => void): RoutedPop<ShardAnswer> {
   const { queue, commitsOnDelivery } = query;
   const { key, isByLabels, watched, waitMs, needsTrial } = planOf(spread.tenant, query);
   return new RoutedPop(spread.routing, {
@@ -109,7 +110,7 @@ function routedPop(spread: SpreadRequest, query: AskedPop): RoutedPop<ShardAnswe
     mayBeRepeated: headerOf(spread.call.request, popIdHeader)?.endsWith(firstCopyMark) === false,
     firstShard: Number(headerOf(spread.call.request, firstShardName)),
     tenant: () => spread.tenant,
-    attempt: (shard, how) => attempt(spread, shard, how, commitsOnDelivery && !how.isProbe),
+    attempt: (shard, how) => attempt(spread, shard, how, commitsOnDelivery && !how.isProbe, onLost),
   });
 }
 
@@ -120,12 +121,20 @@ async function pop(spread: SpreadRequest, query: AskedPop): Promise<void> {
   const width = spread.tenant.queues.get(queue);
   if (width === changing) return exchange.refuse(changingRefusal(queue));
   const isWaitRefused = query.waitMs > 0 && call.services.waitMemory.hasTooManyConnections;
-  const routed = routedPop(spread, isWaitRefused ? { ...query, waitMs: 0 } : query);
+  let lostId: string | undefined;
+  const routed = routedPop(spread, isWaitRefused ? { ...query, waitMs: 0 } : query, () => {
+    lostId = headerOf(call.request, popIdHeader);
+  });
   exchange.cancelWith(() => routed.cancel());
   const { time } = spread.routing;
   const deadlineMs = time.nowMs() + query.waitMs;
   const answer = await routed.run();
   if (answer === null) return;
+  // Only the client knows which lease it has received. After either response, it cancels all others.
+  if (lostId !== undefined)
+    return 'code' in answer || answer.status >= 400
+      ? exchange.fail('outcome_unknown', 'a shard has failed during the pop: repeat or cancel it')
+      : respond(exchange, { ...answer, headers: [...answer.headers, popIdHeader, lostId] });
   if (isWaitRefused && (statusOf(answer) === 204 || answer === routed.emptyResponse))
     return exchange.refuse(tooManyWaits);
   // A long poll may find its map stale late, when it first asks an empty shard. It then waits only for the time that is left.
@@ -149,6 +158,7 @@ function attempt(
   shard: number,
   how: PopAttempt,
   commits: boolean,
+  onLost: (() => void) | undefined,
 ): Pending<Popped<ShardAnswer>> {
   const wait = how.waitMs > 0 ? { timeout: String(how.waitMs) } : { wait: 'false' };
   // The client's own stamp is as good as a question.
@@ -157,7 +167,7 @@ function attempt(
   const query = changed(spread.call.query, how.isProbe ? { ...probe, ...wait, ...continues } : wait);
   const headers = how.isTrial ? [trialName, '1'] : how.needsGroup ? [needsGroupName, '1'] : [];
   if (how.repeatsOnly) headers.push(repeatsOnlyName, '1');
-  const { answer, withdraw } = spread.ask(shard, { query, headers, failsFast: how.failsFast });
+  const { answer, withdraw } = spread.ask(shard, { query, headers, failsFast: how.failsFast, onLost });
   const classify = (response: ShardAnswer): Popped<ShardAnswer> => {
     const leaseStamp = 'code' in response ? -1 : numberIn(response, deliveryName);
     const at = how.continues === undefined || 'code' in response ? -1 : response.headers.indexOf('LaneMQ-Pop');
@@ -167,7 +177,9 @@ function attempt(
       pollingSince: at < 0 || 'code' in response ? undefined : response.headers[at + 1],
     };
     if (leaseStamp >= 0) return { ...popped, kind: 'delivered', leaseStamp };
-    const kind = kindWithoutMessages(statusOf(response), isStale(response), commits && mayHaveApplied(response));
+    const isUncertain = mayHaveApplied(response);
+    if (isUncertain) onLost?.();
+    const kind = kindWithoutMessages(statusOf(response), isStale(response), commits && isUncertain);
     return { ...popped, kind, leaseStamp: 0 };
   };
   return { answer: answer.then(classify), withdraw };

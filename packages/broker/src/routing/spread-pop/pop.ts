@@ -10,7 +10,8 @@
  *
  * A pop that may be a repetition first asks every shard for the lease of its ID.
  *
- * An unavailable shard does not hold back the others. Its error is the answer only if they have no messages.
+ * An unavailable shard does not hold back the others. Its error is the answer only if they have no messages. If it may
+ * have taken a lease before it failed, the response tells the client to cancel the pop.
  */
 
 import type { GroupOnQueue, ReadyWatchOutcome } from '../../engine/mod.ts';

@@ -62,8 +62,8 @@ class PopIds:
             raise
         finally:
             self._open.discard(task)
-        if request.copies > 1:
-            # Another copy may have a lease in another shard, or still be on its way.
+        if request.copies > 1 or "lanemq-pop-id" in (request.response_headers or ()):
+            # Another copy may be on its way. That, or a shard that has failed, may have another lease.
             messages = response["messages"] if response else ()
             self._cancel(f"{cancel_path}?keep={messages[0]['leaseId']}" if messages else cancel_path)
         else:
