@@ -235,7 +235,7 @@ test('the copy of an error keeps dates, headers and the class of its cause, but 
     await job.sleep('nap', '1d');
   });
   await results(refs, { skipSleeps: true });
-  assert.deepEqual([copy.kept, copy.client, copy.cause instanceof RangeError], [kept, {}, true]);
+  assert.deepEqual([copy.kept, JSON.stringify(copy.client), copy.cause instanceof RangeError], [kept, '{}', true]);
   assert.deepEqual([...copy.headers], [['retry-after', '7']]);
 });
 

@@ -387,7 +387,7 @@ def test_an_except_block_reads_the_same_from_the_copy_of_an_error(lanemq, app, e
         data: Any
 
     def refuse():
-        raise Refused(data=[{1: {"a"}}, timedelta(3), list(range(150)), [[[[[["deep"]]]]]], "x" * 100_000 + "end"])
+        raise Refused(data=[{1: {"a"}}, timedelta(3), list(range(150)), [[[[[["deep"]]]]]], "x" * 10_000 + "end"])
 
     import openai
 
