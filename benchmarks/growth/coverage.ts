@@ -22,7 +22,7 @@ const reasons: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     Admin: `why rankLanes listConsumers find getActivity getSeries listDeadLetters listDue peekTexts getDeadLetterText getMessageLog
       getDeadLetterCauses giveUp tryNow tryAllNow countSeek countQueueDeletion countGroupDeletion listLocks listStreams deleteStream
       getGroupProgress listDatabasesV1 listQueuesV1 peekV1 whoAmI getOverview getNamespaces getTasks listQueues getQueue getPartitions
-      getQueueDepth listMessages getMessage deleteMessage retryMessage peek getTenant listTenants setQuota deleteTenant getClusterMembers
+      getQueueDepth listMessages getMessage deleteMessage deleteDeadLetter retryMessage peek getTenant listTenants setQuota deleteTenant getClusterMembers
       handOver removeClusterMember getAuditLog getTracesByName getTraceNames getTracesForMessage getStatus getQueueStats getQueueDetail
       getAnalytics getSystemMetrics getWorkerMetrics getQueueOperations getQueueLag getWorkload getParkedPops getRetention
       getPartitionLiveness listConsumerGroups getConsumerGroup getLaggingConsumers refreshConsumerStats deleteConsumerGroup

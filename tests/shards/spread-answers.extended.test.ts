@@ -339,7 +339,7 @@ const changes: Readonly<Record<string, readonly Request[]>> = {
 
 /** Routes that are about the work of producers and consumers, which other tests compare, or that are not about queues with partitions. */
 const elsewhere =
-  /\/(accounts|jobs|workers|push|pops?|ack|lease|log|feed|transaction|ephemeral|kv|locks|timers|raft|metrics|health|openapi\.json|whoami|auth|tokens|tenants|quotas?|kv-timers|maintenance|events|graph|streams|system-metrics)(\/|$)|^(POST|DELETE) \/api\/v1\/(due\/\*$|due\/\*\/\*$|due\/queues|dlq\/\*\/replay|traces$|stats|resources\/tenant)|\/queue\/v1\//;
+  /\/(accounts|jobs|workers|push|pops?|ack|lease|log|feed|transaction|ephemeral|kv|locks|timers|raft|metrics|health|openapi\.json|whoami|auth|tokens|tenants|quotas?|kv-timers|maintenance|events|graph|streams|system-metrics)(\/|$)|^(POST|DELETE) \/api\/v1\/(due\/\*$|due\/\*\/\*$|due\/queues|dlq\/\*$|dlq\/\*\/replay|traces$|stats|resources\/tenant)|\/queue\/v1\//;
 
 /** Fields that differ although the queue is the same: ids, cursors, durations, and figures of the process or of whole logs. */
 const ownFields =

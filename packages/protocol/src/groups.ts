@@ -42,7 +42,7 @@ export interface GroupRow extends Registration {
   readonly members: number;
   /** Partitions in which the group has a position. */
   readonly partitionCursors: number;
-  /** Partitions with unacked messages. */
+  /** Partitions with unacked messages. Of those with only replayed ones, at most 10,000 per shard count. */
   readonly partitionsWithLag: number;
   /** Unacked messages, including leased ones. */
   readonly totalLag: number;

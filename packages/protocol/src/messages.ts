@@ -1,4 +1,5 @@
 /** `/api/v1/messages…` and `…/peek`: messages for operators. These reads lease nothing. */
+import type { MessageOutcome } from './partitions.ts';
 import type { MessageHeaders } from './push.ts';
 import type { Block, ShownOptions } from './queues.ts';
 
@@ -162,7 +163,13 @@ export interface PeekRecord extends MessageFacts {
   /** True if a group has dead-lettered the message. */
   readonly deadLetter: boolean;
   /** State of the message in each group; `until` is the earliest ISO time at which the state ends, or null. */
-  readonly states: readonly { readonly group: string; readonly state: PeekState; readonly until: string | null }[];
+  readonly states: readonly {
+    readonly group: string;
+    readonly state: PeekState;
+    readonly until: string | null;
+    /** With `consumed`, unless the message has succeeded: why the group is past it, such as `skipped` or `purged`. */
+    readonly outcome?: MessageOutcome;
+  }[];
 }
 
 /** Fields of a peek beside its records. */

@@ -2,7 +2,7 @@
 import type { FilteredGroup } from './reading-queues.ts';
 
 /**
- * `caught_up`: the group has acked every message. `moving`: a worker has the next message, or takes it as soon as it
+ * `caught_up`: the group is past every message. `moving`: a worker has the next message, or takes it as soon as it
  * asks. `waits`: something holds the next message and ends by itself. `stuck`: the partition needs an operator or a
  * worker, or its next message has been tried for longer than `stuckAfterSeconds`.
  */
@@ -186,6 +186,8 @@ export interface LaneStanding extends FilteredGroup {
   readonly oldestAt: string | null;
   /** Age of the head in seconds; null: as `oldestAt`. */
   readonly oldestAgeSeconds: number | null;
+  /** If the lane is stuck on a message that was delivered: ISO time of the first delivery. `try-now` does not reset it. */
+  readonly triedSince?: string;
   /** The group's dead letters in this partition. */
   readonly deadLetters: number;
 }

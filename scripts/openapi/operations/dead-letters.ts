@@ -30,9 +30,11 @@ export interface DeadLetters {
     query: Required<Q.ByQueue> & DeadLetterFilter & Q.DryRun;
     200: P.DeletedDeadLetters | P.DeadLetterCount;
   };
+  /** Deletes one. */
+  deleteDeadLetterById: { route: 'DELETE dlq/{id}'; 200: P.DeletedDeadLetters };
   /** Deletes a message's dead letters in all groups. */
   deleteDeadLetter: { route: 'DELETE messages/{partitionId}/{transactionId}'; 200: P.DeletedDeadLetters };
-  /** Returns the `top` most common causes, by default eight. It reads the newest 100,000 errors, drops stack traces, and masks IDs, dates and numbers. `keepStatusCodes` keeps `HTTP 410` and `status 500` apart. */
+  /** Returns the `top` most common causes, by default eight. It reads the newest 100,000 errors, drops stack traces, and masks IDs, dates and numbers. `keepStatusCodes` keeps status and error codes apart. */
   listDeadLetterCauses: {
     route: 'GET analytics/dlq-signatures';
     query: Required<Q.ByQueue> & { limit?: number; keepStatusCodes?: boolean; top?: number };

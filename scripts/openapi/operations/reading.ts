@@ -32,7 +32,7 @@ export interface Events {
 export interface Search {
   /**
    * Returns `records` from `offset`, and `next`. Each has a state per group: `consumed`, `dead`, `leased`, `held`, `delayed`,
-   * `cancelled` or `ready`. `groups` has leases, `retryCount`, `lostLeases` and `heldUntil`.
+   * `cancelled` or `ready`. `consumed` has an `outcome` unless it was acked. `groups` has leases, `retryCount`, `lostLeases` and `heldUntil`.
    */
   peek: {
     route: 'GET resources/queues/{queue}/partitions/{partition}/peek';

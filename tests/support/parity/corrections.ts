@@ -32,6 +32,33 @@ export const corrections: readonly Correction[] = [
     request: /^POST \S*\/(push|transaction)/,
     accepts: /\/(position|shard): was absent/,
   },
+  { reason: 'A dead letter can be deleted by its ID', request: /^DELETE \S*\/dlq\/(?!redrive\/)/ },
+  {
+    reason: 'A peek says why a group is past a message that it has not acked, also before its start',
+    request: /^GET \S*\/peek\b/,
+    accepts: /\/states\/\d+\/(outcome: was absent|state: was "ready", now "consumed")/,
+  },
+  {
+    reason:
+      'A group that has caught up need not have acked, a filtered one has matches, and a stuck lane has `triedSince`',
+    request: /^GET \S*\/(why|lanes)\b/,
+    accepts: /\/(text: was .*, now .*(caught up|has ended, but|[Mm]atch)|triedSince: was absent)/,
+  },
+  {
+    reason: 'Replayed messages count towards the partitions with lag',
+    request: /^GET \S*\/consumer-groups\b/,
+    accepts: /\/partitionsWithLag: /,
+  },
+  {
+    reason: 'Partitions with only replayed messages are lagging too, which moves the other rows',
+    request: /^GET \S*\/consumer-groups\/lagging\b/,
+    accepts: /^\/body\/\d+/,
+  },
+  {
+    reason: '`DELETE dlq/{id}` also matches the path `dlq/redrive`',
+    request: /\/dlq\/redrive\S* \[method /,
+    accepts: /^\/(headers\/allow|body\/error): .*now .*DELETE/,
+  },
   { reason: 'A pop can be cancelled by its ID', request: /^\S+ \S*\/pops\// },
   {
     reason: 'A request that changes state is refused for input that its route does not declare',

@@ -70,6 +70,7 @@ import { deadLetterCauses, listDeadLetters } from '../features/dead-letters/http
 import {
   cancelRedrive,
   deleteAddress,
+  deleteOne,
   listRedrives,
   purgeDeadLetters,
   redrive,
@@ -357,6 +358,7 @@ const rows: readonly Route[] = [
     noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replayAddress)),
   ),
   withErrors(filtered('read', route('GET', '/api/v1/dlq', 'read-only', 'all', listDeadLetters))),
+  byId('manage', noted('deadLetter.delete', route('DELETE', '/api/v1/dlq/*', 'admin', 'id', deleteOne))),
   inQuery('manage', noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters))),
   inBody(
     rules.replayed,

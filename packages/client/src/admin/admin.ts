@@ -168,6 +168,20 @@ export class Admin extends Inventory {
   }
 
   /**
+   * Deletes one dead letter. Those of other groups for the same message stay. `id` is that of a row of `listDeadLetters`.
+   *
+   * @throws LaneError `not_found` when there is no such dead letter.
+   *
+   * @example
+   * await client.ack(message, 'dlq');
+   * const { messages } = await client.admin.listDeadLetters({ limit: 1 });
+   * await client.admin.deleteDeadLetter(messages[0].id);
+   */
+  deleteDeadLetter(id: string): Promise<DeletedDeadLetters> {
+    return this.send('DELETE', `/api/v1/dlq/${pathSegment(id)}`);
+  }
+
+  /**
    * Deletes the dead letters of a message, of all groups; never a live message.
    *
    * @example

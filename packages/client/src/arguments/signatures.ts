@@ -81,6 +81,7 @@ export const Admin = {
   getQueueDepth: [{ name: 'string', 'group?': 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   listMessages: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise'],
+  deleteDeadLetter: [{ id: 'string' }, 'Promise', true],
   deleteMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise', true],
   retryMessage: [{ partitionId: 'string', transactionId: 'string', 'options?': { fields: { toAllGroups: 'boolean' } } }, 'Promise'],
   peek: [{ queue: 'string', partition: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],

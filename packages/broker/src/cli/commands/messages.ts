@@ -178,8 +178,10 @@ export const peek = callCommand({
     printer.say(
       records.length === 0 ? `${partition} has no ${items} there` : `${partition} has ${items} up to ${nextOffset - 1}`,
     );
-    const stateText = ({ group, state }: PeekRecord['states'][number]): string =>
-      isOfJobs && group === defaultGroupName ? jobStates[state] : `${groupText(group)}: ${state}`;
+    const stateText = ({ group, state, outcome }: PeekRecord['states'][number]): string =>
+      isOfJobs && group === defaultGroupName
+        ? (outcome ?? jobStates[state])
+        : `${groupText(group)}: ${outcome ?? state}`;
     printer.rows<PeekRecord>(records, {
       OFFSET: ({ offset }) => offset,
       [isOfJobs ? 'ENQUEUED' : 'PUSHED']: ({ createdAt }: PeekRecord) => createdAt,

@@ -175,7 +175,7 @@ export const giveUp = callCommand({
     const head = async () => (await client.admin.why(queue, lane, group)).groups[0]?.head ?? null;
     const offset = given.number('--offset', 0, Number.MAX_SAFE_INTEGER) ?? (await head());
     if (offset === null) {
-      printer.say(`${groupText(group)} has acked every message of ${lane}`);
+      printer.say(`${groupText(group)} has caught up in ${lane}`);
       return exitCode.nothing;
     }
     const reason = given.text('--reason');

@@ -26,8 +26,12 @@ export class ClaimNotes {
   readonly #triedSinceUs: number[] = [];
   /** True: the record had been delivered before the first delivery that was noted. */
   readonly #isOlder: boolean[] = [];
+  /** By cursor row, from the end of a claim by an operator until the next lease: the record, and since when it is tried. */
+  readonly #carried = new Map<number, { readonly record: string; readonly sinceUs: number }>();
+  readonly #pidOf: (slot: number) => number;
 
-  constructor(cursors: CursorTable, toClear: (stored: string) => string) {
+  constructor(cursors: CursorTable, toClear: (stored: string) => string, pidOf: (slot: number) => number) {
+    this.#pidOf = pidOf;
     this.#toClear = toClear;
     this.#cursors = cursors;
   }
@@ -39,10 +43,28 @@ export class ClaimNotes {
       const claim = cursors.claim[row];
       const isAgain = this.#isAgain(claim);
       if (!isAgain || !this.#isNoted(row, claim))
-        this.#begin(row, claim, (isAgain && this.#nackedLease(row)) || leaseStamp, isAgain);
+        this.#begin(row, claim, this.#carriedUs(row) || (isAgain && this.#nackedLease(row)) || leaseStamp, isAgain);
+      if (this.#carried.size > 0) this.#carried.delete(row);
       this.#workers[claim] = worker;
       row = cursors.nextOfLease[claim];
     }
+  }
+
+  /** Keeps the time since which the record at the head is tried, although its claim is about to end. */
+  carry(row: number, sinceUs: number): void {
+    if (sinceUs > 0) this.#carried.set(row, { record: this.#recordOf(row), sinceUs });
+  }
+
+  /** 0 = nothing was carried for the record at the head. */
+  #carriedUs(row: number): number {
+    const carried = this.#carried.size === 0 ? undefined : this.#carried.get(row);
+    return carried !== undefined && carried.record === this.#recordOf(row) ? carried.sinceUs : 0;
+  }
+
+  /** Rows are used again, and a seek moves the head. */
+  #recordOf(row: number): string {
+    const { slot, subscription, committed } = this.#cursors;
+    return `${this.#pidOf(slot[row])} ${subscription[row]} ${committed[row]}`;
   }
 
   /** True when the record at the head was delivered before the lease of the claim. */
@@ -93,7 +115,8 @@ export class ClaimNotes {
   triedSinceUs(row: number, stampOf: (offset: number) => number): number {
     const { claim: claims, leaseStamp } = this.#cursors;
     const claim = claims[row];
-    if (claim < 0 || this.#cursors.isSuspension(claim)) return 0;
+    if (claim < 0) return this.#carriedUs(row);
+    if (this.#cursors.isSuspension(claim)) return 0;
     const isNoted = this.#isNoted(row, claim);
     const isOlder = isNoted ? this.#isOlder[claim] : this.#isAgain(claim);
     const knownUs = isNoted ? this.#triedSinceUs[claim] : (isOlder && this.#nackedLease(row)) || leaseStamp[claim];

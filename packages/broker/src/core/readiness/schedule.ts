@@ -127,7 +127,11 @@ export class Schedule implements StateObserver {
       places.stampOf(slot, state.partitions.pid[slot], offset),
     );
     this.expiry = new Expiry(state, cleanupUs);
-    this.notes = new ClaimNotes(state.cursors, (stored) => openError(state, stored));
+    this.notes = new ClaimNotes(
+      state.cursors,
+      (stored) => openError(state, stored),
+      (slot) => state.partitions.pid[slot],
+    );
     this.suspects = new Suspects(state.cursors);
     this.cancelledLag = new CancelledLag(state, (slot) => this.accounts.accountOf(slot));
     this.accounts = new Accounts(state, (subscription, rows, includes) =>

@@ -61,6 +61,12 @@ export class RevisitTable {
     return row >= 0 && this.#subscription[row] === subscription && this.#pid[row] === pid ? row : -1;
   }
 
+  /** The next partition after `pid` in which the group has a revisit; 0 = none. */
+  pidAfter(subscription: number, pid: number): number {
+    const row = this.#atOrAfter(subscription, pid + 1);
+    return row >= 0 && this.#subscription[row] === subscription ? this.#pid[row] : 0;
+  }
+
   #atOrAfter(subscription: number, pid: number): number {
     this.#seekTo(subscription, pid);
     return this.#byCursor.atOrAfter(probe);

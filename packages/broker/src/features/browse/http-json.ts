@@ -157,10 +157,11 @@ function peekRecordJson(
     deadLetter: record.isDeadLetter,
     ...headersJson(record),
     ...dueJson(record, times),
-    states: record.states.map(({ state, untilUs }, place) => ({
+    states: record.states.map(({ state, untilUs, outcome }, place) => ({
       group: groups[place].group,
       state,
       until: times.textOrNull(untilUs),
+      ...(outcome && { outcome }),
     })),
   };
 }

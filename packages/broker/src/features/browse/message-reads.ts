@@ -131,8 +131,8 @@ export function readPeek(session: Session, request: PeekRequest, reply: Reply<Pe
       from,
       request.limit,
     );
-    return walked(session, reply.caller, (sight) =>
-      viewPeek(sight, stampsOf(session), request, address.pid, from, records),
+    return walked(session, reply.caller, () =>
+      viewPeek(session.context, stampsOf(session), request, address.pid, from, records),
     );
   });
 }

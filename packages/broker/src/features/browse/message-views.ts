@@ -1,23 +1,27 @@
 /** The state of messages in the groups of their queue, and the search for a message by its id. */
 
-import { type Block, limits, type MessageStatus, type PeekState } from '@lanemq/protocol';
+import { type Block, limits, type MessageOutcome, type MessageStatus, type PeekState } from '@lanemq/protocol';
 import type { BlockReader } from '../../codec/mod.ts';
 import {
   type BrokerState,
   type DeadLetterRecord,
+  type DecisionContext,
   defaultGroup,
   hasId,
   type IdParts,
   idIndexMax,
   idText,
+  isBeforeStart,
   isGone,
   isLive,
   leasedFrom,
   messageKeyOf,
   namesakeIn,
   openError,
+  outcomeOf,
   parseId,
   type Queue,
+  type Subscription,
 } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import type { JobKeys } from '../../runtime/jobs/job-keys.ts';
@@ -301,14 +305,14 @@ export async function readFrom(
 
 /** Null when the partition was deleted. */
 export function* viewPeek(
-  sight: Sight,
+  context: DecisionContext,
   stampOf: (slot: number, offset: number) => number,
   request: PeekRequest,
   pid: number,
   from: number,
   read: readonly RecordView[],
 ): Walk<PeekView | null> {
-  const { state, schedule } = sight;
+  const { state, schedule } = context;
   const dead = deadLettersOf(state, read);
   const slot = state.slotOf(pid);
   if (slot < 0) return null;
@@ -320,6 +324,7 @@ export function* viewPeek(
     .filter(({ group }) => request.group === null || group === request.group)
     .slice(0, limits.peekGroupsMax)
     .map((subscription) => ({
+      subscription,
       group: subscription.group,
       standing: standingOf(state, nowUs, stampOf, queue, subscription, slot),
       blockedBy: [
@@ -336,10 +341,12 @@ export function* viewPeek(
       ...record,
       ...due,
       isDeadLetter: dead.has(recordKey(pid, record.offset)),
-      states: shown.map(({ group, standing }) => {
+      states: shown.map(({ subscription, group, standing }) => {
         const isDead = dead.size > 0 && state.deadLetters.rowsAt(pid, record.offset).some((row) => row.group === group);
         const waits = record.offset < standing.waitsFrom ? null : dueOf(state, pid, standing.waitsFrom, nowUs);
-        return stateOf(queue, standing, { ...record, ...due, isDead }, waits, nowUs);
+        const found = stateOf(queue, standing, { ...record, ...due, isDead }, waits, nowUs);
+        const outcome = endOf(context, subscription, record, found.state);
+        return outcome === undefined || outcome === 'succeeded' ? found : { state: 'consumed', untilUs: 0, outcome };
       }),
     });
     yield shown.length;
@@ -385,6 +392,28 @@ function viewGroup(state: BrokerState, group: string, standing: GroupStanding, b
     delayedUntilUs: standing.delayedUntilUs,
     blockedBy,
   };
+}
+
+/** How a message has ended for a group that is past it, or starts after it. Undefined for any other. */
+function endOf(
+  context: DecisionContext,
+  subscription: Subscription,
+  { pid, offset, createdAtUs: stampUs, origin }: RecordView,
+  peekState: PeekState,
+): MessageOutcome | undefined {
+  const { state, schedule } = context;
+  const { due } = state;
+  const row = schedule.rowOf(subscription, state.slotOf(pid));
+  if (peekState !== 'consumed' && (row >= 0 || peekState === 'dead')) return undefined;
+  if (isBeforeStart(context, subscription, row, { pid, offset, stampUs })) return 'skipped';
+  if (peekState !== 'consumed') return undefined;
+  if (due.withdrawalAt(pid, offset) === 'expired') return 'expired';
+  const groups = [...due.groupsAt(pid, offset), ...(origin ? due.groupsAt(origin.originPid, origin.originOffset) : [])];
+  const passed = groups.find((each) => each.subscription === subscription.number && each.state === 'completed');
+  if (passed !== undefined) return passed.outcome;
+  if (due.isCancelledAt(pid, offset) || (origin && due.isCancelledAt(origin.originPid, origin.originOffset)))
+    return 'cancelled';
+  return outcomeOf(context, { pid, subscription: subscription.number, offset });
 }
 
 /** @param waits the first record up to this one that waits for its due time */

@@ -1,6 +1,6 @@
 /** Inputs and outputs of the reads of messages and traces. Times in microseconds. */
 
-import type { Block, FilterCondition, MessageStatus, PeekState, QueueOptions } from '@lanemq/protocol';
+import type { Block, FilterCondition, MessageOutcome, MessageStatus, PeekState, QueueOptions } from '@lanemq/protocol';
 import type { RecordView } from '../../runtime/reads/record-view.ts';
 
 export type { RecordView };
@@ -114,7 +114,11 @@ export interface DueFacts {
 export interface PeekRecord extends RecordView, DueFacts {
   readonly isDeadLetter: boolean;
   /** One per group of the answer, in the same order. `untilUs`: when the state ends by itself; 0 = it does not. */
-  readonly states: readonly { readonly state: PeekState; readonly untilUs: number }[];
+  readonly states: readonly {
+    readonly state: PeekState;
+    readonly untilUs: number;
+    readonly outcome?: MessageOutcome;
+  }[];
 }
 
 export interface PeekView {

@@ -3,6 +3,7 @@
  *
  *   POST   /api/v1/dlq/{id}/replay                         replay one
  *   POST   /api/v1/messages/{partitionId}/{transactionId}/retry   replay one, by the message's address
+ *   DELETE /api/v1/dlq/{id}                                delete one
  *   DELETE /api/v1/messages/{partitionId}/{transactionId}  delete all dead letters of an address
  *   DELETE /api/v1/dlq?queue=[&consumerGroup=&partition=&error=&cause=&from=&to=]   delete the dead letters that match; `dryRun` counts them
  *   POST   /api/v1/dlq/redrive                             start a redrive, which replays many; `dryRun` only counts them
@@ -93,6 +94,15 @@ export const replayAddress = endpoint({
   input: (request) => ({ address: addressOf(request), target: replayTarget(request.body) }),
   operation: operations.replayAt,
   respond: replayAnswer,
+});
+
+export const deleteOne = endpoint({
+  input: ({ names: [id] }) => ({ id }),
+  operation: operations.deleteOne,
+  respond: ({ deleted }) =>
+    deleted > 0
+      ? ok({ success: true, deleted } satisfies DeletedDeadLetters)
+      : errorAnswer({ error: 'there is no dead letter with this ID', code: 'not_found' }),
 });
 
 export const deleteAddress = endpoint({

@@ -57,6 +57,16 @@ export const replayAt: Operation<
   },
 };
 
+/** Deletes the dead letter with this row id. */
+export const deleteOne: Operation<{ readonly id: string }, { deleted: number }> = {
+  run: (session, { id }, reply) =>
+    session.decide(() => {
+      const row = rowWithId(session, id);
+      if (row !== undefined) removeLetter(session, row);
+      return { deleted: row === undefined ? 0 : 1 };
+    }, reply),
+};
+
 /** Deletes all dead letters of an address, whichever group filed them. */
 export const deleteAt: Operation<DeadLetterAddress, { deleted: number }> = {
   run: (session, address, reply) =>

@@ -72,14 +72,25 @@ function standingJson(place: Place, standing: StandingView, times: Times): Json.
     oldestAt: times.textOrNull(standing.headUs),
     oldestAgeSeconds: standing.headUs > 0 ? Math.floor(standing.headAgeUs / usPerSecond) : null,
     deadLetters: standing.deadLetters,
+    ...(standing.triedSinceUs && { triedSince: times.text(standing.triedSinceUs) }),
   };
 }
 
-function standingText({ group, runsJobs, head, behind }: StandingView, reasons: readonly Json.WaitReason[]): string {
-  if (head < 0) return sentence(runsJobs ? 'every job has ended' : `${groupText(group)} has acked every message`);
-  const [item, state] = runsJobs ? ['job', 'has not ended'] : ['message', 'is not acked'];
-  const waiting = behind === 0 ? '' : ` ${counted(behind, item)} ${behind === 1 ? 'is' : 'are'} behind it.`;
-  return `${reasons[0]?.text ?? sentence(`${item} ${head} ${state}`)}${waiting}`;
+/** A filtered group numbers its matches, so its number 4 is not the partition's message 4. */
+function nounsOf({ runsJobs, filter }: StandingView): readonly [one: string, many: string] {
+  return runsJobs ? ['job', 'jobs'] : filter ? ['match', 'matches'] : ['message', 'messages'];
+}
+
+function standingText(standing: StandingView, reasons: readonly Json.WaitReason[]): string {
+  const { group, runsJobs, head, behind, deadLetters } = standing;
+  if (head < 0) {
+    const failed = runsJobs ? `${deadLetters} failed` : `it has ${counted(deadLetters, 'dead letter')}`;
+    const end = runsJobs ? 'every job has ended' : `${groupText(group)} has caught up`;
+    return sentence(deadLetters === 0 ? end : `${end}, but ${failed}`);
+  }
+  const [item, items] = nounsOf(standing);
+  const waiting = behind === 0 ? '' : ` ${counted(behind, item, items)} ${behind === 1 ? 'is' : 'are'} behind it.`;
+  return `${reasons[0]?.text ?? sentence(`${item} ${head} ${runsJobs ? 'has not ended' : 'is not acked'}`)}${waiting}`;
 }
 
 function inflowText({ queue }: Place, { inflow, verdict, head }: StandingView): string {
@@ -89,9 +100,10 @@ function inflowText({ queue }: Place, { inflow, verdict, head }: StandingView): 
   return head < 0 && verdict === 'stuck' ? ' The backfill is stalled: see the log.' : ' The backfill has not finished.';
 }
 
-function reasonText(place: Place, { group, runsJobs, head }: StandingView, reason: ReasonView, times: Times): string {
+function reasonText(place: Place, standing: StandingView, reason: ReasonView, times: Times): string {
+  const { group, runsJobs, head } = standing;
   const who = runsJobs ? `queue ${place.queue}` : groupText(group);
-  const item = runsJobs ? 'job' : 'message';
+  const [item, items] = nounsOf(standing);
   const worker = runsJobs ? 'a worker' : `a worker of ${who}`;
   const leases = (count: number | null, of = ''): string =>
     runsJobs ? `${counted(count ?? 0, 'running job')}${of}` : `${counted(count ?? 0, 'lane')}${of} under lease`;
@@ -115,8 +127,8 @@ function reasonText(place: Place, { group, runsJobs, head }: StandingView, reaso
     }
     case 'leased': {
       const { from, to, attempt } = reason;
-      const range = from === to ? `${item} ${from}` : `${item}s ${from} to ${to}`;
-      const messages = to < from ? `a lease without ${item}s` : range;
+      const range = from === to ? `${item} ${from}` : `${items} ${from} to ${to}`;
+      const messages = to < from ? `a lease without ${items}` : range;
       const again = attempt !== null && attempt > 1 ? `, attempt ${attempt}` : '';
       if (runsJobs) return sentence(`${workerText(reason)} has ${messages}${since}${again}`);
       return sentence(`${who} waits for ${workerText(reason)}, which has ${messages}${since}, until ${until}${again}`);
@@ -132,7 +144,7 @@ function reasonText(place: Place, { group, runsJobs, head }: StandingView, reaso
     }
     case 'damaged': {
       const { from, to } = reason;
-      const [messages, them] = from === to ? [`${item} ${from} is`, 'it'] : [`${item}s ${from} to ${to} are`, 'them'];
+      const [messages, them] = from === to ? [`${item} ${from} is`, 'it'] : [`${items} ${from} to ${to} are`, 'them'];
       return sentence(
         `${messages} damaged on disk, and ${who} does not skip unreadable data: seek it to offset ${to + 1} to ` +
           `continue without ${them}, run \`lanemq repair\`, or restore a backup`,
@@ -164,7 +176,9 @@ function reasonText(place: Place, { group, runsJobs, head }: StandingView, reaso
     case 'leased_partitions':
       return sentence(`${who} has ${leases(reason.used)}, and maxLeasedPartitions is ${reason.limit}`);
     case 'rate':
-      return sentence(`${who} has reached its rate limit (maxPerSecond) of ${counted(reason.limit, item)}`);
+      return sentence(
+        `${who} has reached its rate limit (maxPerSecond) of ${counted(reason.limit, runsJobs ? 'job' : 'message')}`,
+      );
     case 'account_leased_partitions':
       return sentence(
         `${who} has ${leases(reason.used, ' of this account')}, and the account's limit is ${reason.limit}`,

@@ -58,12 +58,16 @@ export function viewStanding(
   const unsettled = isAtOffset
     ? state.partitions.nextOffset[slot] - offset - state.due.cancelledIn(pid, offset + 1, Number.POSITIVE_INFINITY)
     : standing.pending + standing.processing;
+  const isTried = hasWork && head.row >= 0 && !isHealthyJob(session, head.row);
+  const triedSinceUs = isTried ? schedule.notes.triedSinceUs(head.row, () => stampUs) : 0;
+  const verdict = hasWork ? verdictOf(schedule.nowUs, reasons, triedSinceUs) : idle;
   return {
     group,
     ...(queue.isTaskQueue && group === defaultGroup && { runsJobs: true }),
     ...(inflow && { inflow }),
     ...(queue.group !== null && { filter: { ...filterView(queue), partitionId: String(pid) } }),
-    verdict: hasWork ? verdictOf(lane, reasons) : idle,
+    verdict,
+    ...(verdict === 'stuck' && triedSinceUs > 0 && { triedSinceUs }),
     reasons,
     head: offset,
     behind: hasWork ? Math.max(0, unsettled - 1) : 0,
@@ -107,15 +111,13 @@ function reasonsOf(lane: Lane, isUnreadable: boolean): ReasonView[] {
   return wait.kind === 'no_worker' ? [wait, ...reasons] : [...reasons, wait];
 }
 
-function verdictOf({ session, head, stampUs }: Lane, reasons: readonly ReasonView[]): Verdict {
-  const { nowUs, notes } = session.schedule;
+function verdictOf(nowUs: number, reasons: readonly ReasonView[], triedSinceUs: number): Verdict {
   const isLong = (sinceUs: number): boolean => sinceUs > 0 && nowUs - sinceUs > limits.stuckAfterSeconds * usPerSecond;
   const isStuck = ({ kind, sinceUs, untilUs }: ReasonView): boolean => {
     if (kind === 'no_worker' || kind === 'in_line') return kind === 'no_worker';
     return holds[kind].endedBy === 'operator' ? untilUs === 0 : holds[kind].endedBy === 'bucket' && isLong(sinceUs);
   };
-  const isTried = head.row >= 0 && !isHealthyJob(session, head.row);
-  if (reasons.some(isStuck) || (isTried && isLong(notes.triedSinceUs(head.row, () => stampUs)))) return 'stuck';
+  if (reasons.some(isStuck) || isLong(triedSinceUs)) return 'stuck';
   return reasons[0].kind === 'leased' || reasons[0].kind === 'in_line' ? 'moving' : 'waits';
 }
 

@@ -2,7 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import type { NeedsLoad, Refusal } from '../../core/mod.ts';
-import { decideGiveUp, decideTryNow, findQueue, type Subscription, shardOf } from '../../core/mod.ts';
+import { decideGiveUp, findQueue, type Subscription, shardOf } from '../../core/mod.ts';
 import type { GroupOnQueue, Reply } from '../../engine/mod.ts';
 import type { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { existing, groupBy, missingIn, sum } from '../../routing/merge/combine.ts';
@@ -13,6 +13,7 @@ import { leases } from '../groups/operations.ts';
 import { type Operation, once, perSession, read } from '../operation.ts';
 import { LaneReads, leasesShown } from './lane-reads.ts';
 import { TryAllNow } from './try-all-now.ts';
+import { tryLaneNow } from './try-now.ts';
 import type {
   FoundView,
   LaneChange,
@@ -133,7 +134,7 @@ export const giveUp: Operation<
 
 export const tryNow: Operation<LaneChange, LaneChangeOutcome> = {
   run: (session, change, reply) =>
-    changeLane(session, change, reply, (subscription, slot) => decideTryNow(session.context, subscription, slot)),
+    changeLane(session, change, reply, (subscription, slot) => tryLaneNow(session, subscription, slot)),
 };
 
 /** Not atomic: partitions are changed one after the other, and the reply comes after the last. Safe to repeat. */

@@ -1,10 +1,11 @@
 /** Ends the waits for a retry of a group in all lanes of a queue, as after an outage. Leased and suspended messages are left alone. */
 
-import { currentRecord, decideTryNow, findQueue, type Subscription, waitsUntilUs } from '../../core/mod.ts';
+import { currentRecord, findQueue, type Subscription, waitsUntilUs } from '../../core/mod.ts';
 import type { GroupOnQueue, Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
 import { comparedPerRow } from '../../runtime/loop/walk.ts';
+import { tryLaneNow } from './try-now.ts';
 import type { TriedLanes } from './views.ts';
 
 /** Lanes that one slice changes. */
@@ -34,7 +35,7 @@ export class TryAllNow extends SlicedOperation<TriedLanes> {
       const row = cursors.rowOfClaim(this.#claim++);
       if (row < 0 || cursors.subscription[row] !== subscription.number || !this.#waits(subscription, row)) continue;
       this.changed = true;
-      decideTryNow(context, subscription, cursors.slot[row]);
+      tryLaneNow(this.#session, subscription, cursors.slot[row]);
       this.#lanes++;
       cost++;
     }

@@ -25,6 +25,8 @@ export interface StandingView {
   /** Stamp of the head; 0 = not known. */
   readonly headUs: number;
   readonly headAgeUs: number;
+  /** Of a stuck lane: the stamp of the head's first delivery, if it has had one. */
+  readonly triedSinceUs?: number;
   readonly deadLetters: number;
 }
 

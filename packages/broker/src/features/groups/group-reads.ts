@@ -16,7 +16,14 @@ import { filterView } from '../../runtime/links/route-views.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { unfinished } from '../../runtime/loop/sliced-operation.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
-import { GroupWalk, type Place, placeOf, type Slice, sliceLimits, stampAt } from '../../runtime/reads/group-walk.ts';
+import {
+  GroupWalk,
+  oldestStamp,
+  type Place,
+  placeOf,
+  type Slice,
+  sliceLimits,
+} from '../../runtime/reads/group-walk.ts';
 import { partitionId } from '../../runtime/reads/sight.ts';
 import { failingLanes } from './failing-lanes.ts';
 import type {
@@ -65,6 +72,25 @@ function mayHaveDemand({ schedule, context }: Session, subscription: Subscriptio
   return demandOf(schedule, subscription, demandSteps, context.nowUs).ready > 0;
 }
 
+/** Partitions with revisits that are counted for one group, in one step. */
+const revisitedPartitionsMax = 10_000;
+
+/** Those in which the group is behind, and those in which it only gets messages again. */
+function partitionsWithLag({ context, state }: Session, subscription: Subscription): number {
+  let count = subscription.partitionsBehind();
+  for (let pid = 0, left = subscription.revisits && revisitedPartitionsMax; left > 0; left--) {
+    pid = state.revisits.pidAfter(subscription.number, pid);
+    if (pid === 0) break;
+    const slot = state.slotOf(pid);
+    if (slot >= 0 && placeOf(context, subscription, slot)?.next === state.partitions.nextOffset[slot]) count++;
+  }
+  return count;
+}
+
+function mayHaveLag(subscription: Subscription): boolean {
+  return subscription.partitionsBehind() > 0 || subscription.revisits > 0 || !subscription.isCountExact;
+}
+
 function groupRow(session: Session, subscription: Subscription, oldestUs: number): GroupRow {
   const { nowUs } = session.context;
   const { group, queue, leasedPartitions } = subscription;
@@ -85,7 +111,7 @@ function groupRow(session: Session, subscription: Subscription, oldestUs: number
     waiting,
     leased: leasedPartitions,
     partitionCursors: subscription.placedCursors,
-    partitionsBehind: subscription.partitionsBehind(),
+    partitionsBehind: partitionsWithLag(session, subscription),
     pending: session.schedule.cancelledLag.lagOf(subscription),
     again: subscription.revisits,
     isCountExact: subscription.isCountExact,
@@ -213,9 +239,7 @@ export class ListGroupsOperation extends GroupWalk<object> {
       const slot = queue.slots[index++];
       // No message is older than its partition, and the partitions that follow are younger.
       const mayBeOlder = this.#listed?.some(
-        ({ subscription, oldestUs }) =>
-          partitions.createdAtUs[slot] < oldestUs &&
-          (subscription.partitionsBehind() > 0 || !subscription.isCountExact),
+        ({ subscription, oldestUs }) => partitions.createdAtUs[slot] < oldestUs && mayHaveLag(subscription),
       );
       if (mayBeOlder !== true) index = queue.slotCount;
       this.pid = partitions.pid[mayBeOlder === true ? slot : queue.slots[queue.slotCount - 1]];
@@ -235,12 +259,9 @@ export class ListGroupsOperation extends GroupWalk<object> {
     for (const listed of this.#listed ?? []) {
       if (partitions.createdAtUs[slot] >= listed.oldestUs) continue;
       const next = placeOf(this.session.context, listed.subscription, slot)?.next;
-      if (next === undefined) missed = true;
-      else if (next < partitions.nextOffset[slot]) {
-        const stampUs = stampAt(this.session, slot, next);
-        if (stampUs === undefined) missed = true;
-        else listed.oldestUs = Math.min(listed.oldestUs, stampUs);
-      }
+      const stampUs = next === undefined ? next : oldestStamp(this.session, listed.subscription, slot, next);
+      if (stampUs === undefined) missed = true;
+      else if (stampUs > 0) listed.oldestUs = Math.min(listed.oldestUs, stampUs);
     }
     if (missed && this.#lookups++ < sliceLimits.listLookups) this.#again.push(partitions.pid[slot]);
   }
@@ -341,7 +362,7 @@ export class DescribeOperation extends GroupWalk<GroupDetail | null> {
       if (place === null) continue;
       if (place.next === undefined) missed = true;
       const next = place.next ?? partitions.logStart[slot];
-      const stampUs = next < partitions.nextOffset[slot] ? stampAt(this.session, slot, next) : 0;
+      const stampUs = oldestStamp(this.session, subscription, slot, next);
       if (stampUs === undefined) missed = true;
       const oldestUs = stampUs ?? partitions.createdAtUs[slot];
       rows.push(partitionRow(this.session, subscription, slot, place, next, oldestUs));
@@ -367,7 +388,7 @@ export class LaggingOperation extends GroupWalk<object> {
     for (let cost = 0; cost < sliceLimits.pairs;) {
       const queue = this.#left > 0 && this.#lookups < sliceLimits.laggingLookups ? this.currentQueue() : undefined;
       if (queue === undefined) return {};
-      const behind = queue.subscriptions.filter((each) => each.partitionsBehind() > 0 || !each.isCountExact);
+      const behind = queue.subscriptions.filter(mayHaveLag);
       cost += 10 + queue.subscriptions.length;
       if (behind.length === 0) {
         this.nextQueue();
@@ -412,10 +433,10 @@ export class LaggingOperation extends GroupWalk<object> {
         if (place === null) continue;
         const { next } = place;
         if (next === undefined) missed = true;
-        else if (next < partitions.nextOffset[slot]) {
-          const stampUs = stampAt(this.session, slot, next);
+        else {
+          const stampUs = oldestStamp(this.session, subscription, slot, next);
           if (stampUs === undefined) missed = true;
-          else if (stampUs <= beforeUs && rows.length < this.#left) {
+          else if (stampUs > 0 && stampUs <= beforeUs && rows.length < this.#left) {
             rows.push(partitionRow(this.session, subscription, slot, place, next, stampUs));
           }
         }

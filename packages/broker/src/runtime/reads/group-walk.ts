@@ -83,6 +83,24 @@ export function stampAt(session: Session, slot: number, from: number): number | 
   return session.access.stampAt(slot, partitions.pid[slot], offset);
 }
 
+/**
+ * Stamp of the oldest message that a group has to get in a partition, at its position `next` or again from before it.
+ * 0 = there is none; undefined: to be looked up.
+ */
+export function oldestStamp(
+  session: Session,
+  subscription: Subscription,
+  slot: number,
+  next: number,
+): number | undefined {
+  const { partitions, revisits } = session.state;
+  const revisit = subscription.revisits === 0 ? -1 : revisits.next(subscription.number, partitions.pid[slot]);
+  // A redriven message outlives retention. The next newer one then counts.
+  const offset = revisit < 0 ? next : Math.max(Math.min(next, revisits.fromOf(revisit)), partitions.logStart[slot]);
+  if (offset < partitions.nextOffset[slot]) return stampAt(session, slot, offset);
+  return revisit < 0 ? 0 : partitions.lastStampUs[slot];
+}
+
 /** Visits queues in the order of their numbers, and the partitions of each in the order of their pids. */
 export abstract class GroupWalk<Outcome extends object | null> extends SlicedOperation<Outcome> {
   protected readonly session: Session;
