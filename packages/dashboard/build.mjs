@@ -122,14 +122,19 @@ const jobModulesLater = {
   name: 'job-modules-later',
   setup(builder) {
     builder.onResolve({ filter: /^@lanemq\/client\/operator$/ }, ({ importer }) =>
-      /^(customer|bulk-actions|schedules)\.tsx$/.test(basename(importer))
+      /^(customer|(bulk-)?actions|schedules|tasks|job-(table|page))\.tsx$/.test(basename(importer))
         ? { path: join(here, '../client/dist/operator.js'), suffix: '?all' }
         : null,
     );
     builder.onLoad({ filter: /client[\\/]dist[\\/]operator\.js$/ }, ({ path, suffix }) =>
       suffix
         ? null
-        : { contents: readFileSync(path, 'utf8').replace(/^export .*\/(customer|bulk|schedule)-.*$/gm, '') },
+        : {
+            contents: readFileSync(path, 'utf8').replace(
+              /^export .*\/((customer|bulk|schedule)-|job-(correction|durations)).*$/gm,
+              '',
+            ),
+          },
     );
   },
 };

@@ -196,6 +196,16 @@ export const actions: Readonly<Record<string, Action>> = {
     before: 'running',
     after: 'cancelled',
   },
+  'delete one dead letter': {
+    arrange: and(at('#/dead?queue=NAME&consumerGroup=g'), async (scene) => {
+      for (const group of ['g', 'h']) await fail(scene, 'dlq', group);
+    }),
+    button: '^Delete …',
+    dialog: { says: 'can no longer be replayed to g' },
+    state: deadGroups,
+    before: ['g', 'h'],
+    after: ['h'],
+  },
   'dead-letter a message': {
     arrange: and(laneView, (scene) => fail(scene, 'dlq', 'h')),
     button: 'Dead-letter message 0',

@@ -5,7 +5,7 @@ import { BrokerProcess } from '../support/broker-process.ts';
 
 /** Bytes over the wire without fonts, and with everything. */
 const firstViewMax = 70_000;
-const allMax = 220_000;
+const allMax = 230_000;
 
 async function sizeOf(url: string): Promise<number> {
   const response = await fetch(url, { method: 'HEAD', headers: { 'accept-encoding': 'br' } });
@@ -13,7 +13,7 @@ async function sizeOf(url: string): Promise<number> {
   return Number(response.headers.get('content-length'));
 }
 
-it('the first view loads in 70 KB without fonts, everything in 220 KB', async () => {
+it('the first view loads in 70 KB without fonts, everything in 230 KB', async () => {
   const broker = await BrokerProcess.start();
   try {
     const page = await (await fetch(`${broker.url}/`)).text();

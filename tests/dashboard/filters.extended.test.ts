@@ -26,10 +26,10 @@ describe('filters in the dashboard', { skip: withoutBrowser }, () => {
       await matches.getByText('"total":900').waitFor();
       assert.equal(await matches.getByText('"total"').count(), 2);
       await page.getByRole('list', { name: 'Groups without a match' }).getByText('customs').waitFor();
-      await page.getByRole('button', { name: 'Dead-letter message 0' }).click();
+      await page.getByRole('button', { name: 'Dead-letter match 0' }).click();
       await page.getByRole('link', { name: '1 dead letter', exact: true }).click();
-      await page.getByRole('link', { name: 'ben 0' }).click();
-      await page.getByLabel('Message 0').getByText('"total": 900').waitFor();
+      await page.getByRole('link', { name: 'ben match 0' }).click();
+      await page.getByLabel('Match 0').getByText('"total": 900').waitFor();
     }));
 
   it('edits a filter, and shows where an invalid one is wrong', () =>

@@ -177,7 +177,7 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
     await stage.show('#/jobs?queue=paged', async (page) => {
       const secondPage = async () => {
         await page.getByRole('button', { name: 'Older' }).click();
-        await page.getByText('Page 2').waitFor();
+        await page.getByRole('table', { name: 'Page 2' }).waitFor();
         return page.locator('code.glimpse').allTextContents();
       };
       await page.getByRole('button', { name: 'Older' }).waitFor();
@@ -187,6 +187,7 @@ describe('jobs in unusual cases', { skip: withoutBrowser }, () => {
       await page.getByRole('link', { name: 'failed 0' }).click();
       await page.getByText('No jobs match.').waitFor();
       await page.goBack();
+      await page.getByRole('button', { name: 'Newer' }).click();
       assert.deepEqual(await secondPage(), expected);
     });
   });

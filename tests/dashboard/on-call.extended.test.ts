@@ -204,10 +204,9 @@ describe('on call', { skip: withoutBrowser }, () => {
     stage.show('', async (page) => {
       await page.getByRole('link', { name: 'waiting 1' }).click();
       await page.getByRole('link', { name: 'summarize' }).click();
-      assert.equal(
-        await page.locator('dt:text-is("Wait") + dd time').getAttribute('datetime'),
-        (await jobs('show', waiting))[0].enqueuedAt,
-      );
+      // Its duration goes on while it waits.
+      const since = await page.locator('dt:text-is("Duration") + dd time').getAttribute('datetime');
+      assert.ok(Date.parse(since) <= Date.parse((await jobs('show', waiting))[0].startedAt));
       await page.getByRole('button', { name: 'Send approval' }).click();
       await page.getByRole('button', { name: 'Send the event' }).click();
       await page.getByText('"words": 786').waitFor();

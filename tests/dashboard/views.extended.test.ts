@@ -22,6 +22,7 @@ const views = [
   ['#/groups/billing/orders', 'customer-42'],
   ['#/dead', 'no such customer'],
   ['#/due', '{"type":"reminder"}'],
+  ['#/feed?since=2020-01-01T00:00:00Z', '{"order":9137}'],
   ['#/broker', 'The broker is healthy'],
   ['#/changes', 'group.pause'],
   ['#/find?text=customer-42', 'lane in orders'],

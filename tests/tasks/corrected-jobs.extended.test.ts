@@ -1,11 +1,14 @@
 /** An operator corrects the arguments of a failed job. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JobAdmin } from '@lanemq/client/operator';
+import { JobAdmin, JobCorrection } from '@lanemq/client/operator';
 import { App, DeadLetter } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
+
+/** It waits for the worker's check, however long that takes. */
+const correctionOf = (app: App): JobCorrection => new JobCorrection(new JobAdmin(app.client.admin), Infinity);
 
 test('the arguments of a job that has become a child later cannot be corrected', async (t) => {
   const broker = await BrokerProcess.pooled();
@@ -29,10 +32,10 @@ test('the arguments of a job that has become a child later cannot be corrected',
   await until(async () => !['queued', 'running'].includes((await sharing.status()).phase), 'the parent waits');
   isGathered = true;
   await assert.rejects(shared.result());
-  await assert.rejects(new JobAdmin(app.client.admin).rerun(shared.id, '{}'), /Correct the parent/);
+  await assert.rejects(correctionOf(app).rerun(shared.id, '{}'), /Correct the parent/);
 });
 
-test('a corrected job does not run in the account or lane of its old arguments', async (t) => {
+test('a correction that belongs to another account or lane is refused, and the old one stays', async (t) => {
   const broker = await BrokerProcess.pooled();
   const app = new App({ url: broker.url, logger: null });
   const send = ({ to }) => to ?? Promise.reject(new DeadLetter('no address'));
@@ -53,13 +56,51 @@ test('a corrected job does not run in the account or lane of its old arguments',
     let ref = await task.enqueue(args, task.name === 'unique' ? { lane: 'given' } : {});
     const correct = async (change) => {
       const text = JSON.stringify({ ...args, to: 'kim', ...change });
-      ref = task.job(await new JobAdmin(app.client.admin).rerun(ref.id, text));
+      ref = task.job(await correctionOf(app).rerun(ref.id, text));
       return await ref.result();
     };
     await assert.rejects(ref.result(), /no address/);
     await assert.rejects(correct({ customer: { id: 'b' } }), /they belong to another account/);
     await assert.rejects(correct({ order: 8 }), task.name === 'unique' ? /another key/ : /another lane/);
     await assert.rejects(correct({ customer: null }), /finds no account, lane or key/);
+    assert.equal((await ref.status()).phase, 'failed');
     assert.equal(await correct({}), 'kim');
   }
+  const failed = await tasks[0].enqueue(args);
+  await assert.rejects(failed.result());
+  await worker.stop();
+  const withoutWorker = (change: object) => correctionOf(app).rerun(failed.id, JSON.stringify({ ...args, ...change }));
+  await assert.rejects(withoutWorker({ order: 8 }), /with another order, it seems to belong to another lane/);
+  await assert.rejects(withoutWorker({ customer: { id: 'b' } }), /another customer.id, .* another account/);
+  assert.equal((await failed.status()).phase, 'failed');
+  await withoutWorker({ to: 'kim' });
+  assert.equal((await failed.status()).phase, 'cancelled');
+});
+
+test('a correction cancels the failed children and grandchildren of the old job', async (t) => {
+  const broker = await BrokerProcess.pooled();
+  const app = new App({ url: broker.url, logger: null });
+  const page = app.queue('pages').task({ name: 'page' }, () => Promise.reject(new DeadLetter('unreadable')));
+  const chapter = app
+    .queue('chapters')
+    .task({ name: 'chapter', retries: 0 }, (_, job) =>
+      job.gather('pages', [...Array.from({ length: 60 }, () => page.prepare({})), page.prepare({}, { key: 'shared' })]),
+    );
+  const book = app
+    .queue('books')
+    .task({ name: 'book', retries: 0 }, (_, job) => job.gather('chapters', [chapter.prepare({})]));
+  const worker = new Worker(app, { grace: 0 });
+  t.after(async () => {
+    await worker.stop();
+    await app.close();
+    await broker.dispose();
+  });
+  await worker.start();
+  const admin = new JobAdmin(app.client.admin);
+  const counts = () => admin.counts({ queues: ['books', 'chapters', 'pages'] });
+  const { id } = await book.enqueue({});
+  await until(async () => (await counts()).failed === 63, 'all have failed');
+  await worker.stop();
+  await correctionOf(app).rerun(id, '{"edition": 2}');
+  assert.deepEqual(await counts(), { queued: 1, cancelled: 62, failed: 1 });
 });

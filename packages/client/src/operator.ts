@@ -23,10 +23,14 @@ export {
 /** @internal */
 export { readJobAlerts } from './admin/job-alerts.ts';
 /** @internal */
+export { JobCorrection } from './admin/job-correction.ts';
+/** @internal */
+export { readJobDuration, withFirstStarts } from './admin/job-durations.ts';
+/** @internal */
 export { explainJob, failureText, firstLine, isPaused, lacksHandler, pauseText, waitsOf } from './admin/job-reasons.ts';
 export { OperatorClient } from './admin/operator-client.ts';
 /** @internal */
-export { readScheduleFailures } from './admin/schedule-failures.ts';
+export { readScheduleHealth } from './admin/schedule-health.ts';
 /** @internal */
 export { readSchedules, type ScheduleRow, type ScheduleStart, tasksOf } from './admin/task-lists.ts';
 export type { LaneClientConfig, LaneClientOptions } from './client-options.ts';

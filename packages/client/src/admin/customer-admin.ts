@@ -4,7 +4,7 @@ import { LaneError } from '../errors.ts';
 import { pathSegment } from '../transport/answers.ts';
 import type { Admin } from './admin.ts';
 import { AdminRequests } from './admin-requests.ts';
-import type { CustomerQueues } from './customer-queues.ts';
+import { type CustomerQueues, handlerQueueOf } from './customer-queues.ts';
 import type { PauseTerms } from './groups.ts';
 import { JobAdmin, mapInTurns, queuePath } from './job-admin.ts';
 import { readSchedules } from './task-lists.ts';
@@ -20,7 +20,11 @@ export interface CustomerChange extends Pick<CustomerQueues, 'skipped'> {
 export interface ErasurePlan extends CustomerChange {
   readonly jobs: number;
   readonly schedules: number;
+  /** The jobs of failure handlers that were enqueued for the customer's jobs. */
+  readonly handlerJobs: number;
 }
+
+const pageJobs = 1000;
 
 const conflict = (message: string): LaneError => new LaneError({ code: 'conflict', status: 409, message });
 
@@ -60,7 +64,7 @@ export class CustomerAdmin extends AdminRequests {
 
   /** What `erase` would do. */
   async planErasure(): Promise<ErasurePlan> {
-    const total = { jobs: 0, schedules: 0 };
+    const total = { jobs: 0, schedules: 0, handlerJobs: 0 };
     const change = await this.#inEachQueue(async (queue) => {
       const existed = (await this.#hasAccounts(queue)) && (await this.#delete(queue, true));
       const { jobs, schedules } = await this.#count(queue);
@@ -68,11 +72,15 @@ export class CustomerAdmin extends AdminRequests {
       total.schedules += schedules;
       return existed || jobs + schedules > 0;
     });
-    return { ...change, ...total };
+    const all = await this.#withHandlerJobs(change, async (paths) => {
+      await this.send('DELETE', `${paths[0]}?dryRun=true`);
+      total.handlerJobs += paths.length;
+    });
+    return { ...all, ...total };
   }
 
-  erase(): Promise<CustomerChange> {
-    return this.#inEachQueue(async (queue) => {
+  async erase(): Promise<CustomerChange> {
+    const change = await this.#inEachQueue(async (queue) => {
       if (!(await this.#hasAccounts(queue))) {
         const { jobs, schedules } = await this.#count(queue);
         if (jobs + schedules === 0) return false;
@@ -80,6 +88,40 @@ export class CustomerAdmin extends AdminRequests {
       }
       return (await this.#delete(queue, true)) && this.#delete(queue, false);
     });
+    return this.#withHandlerJobs(change, (paths) => mapInTurns(paths, (path) => this.send('DELETE', path)));
+  }
+
+  /**
+   * Extends an erasure to the jobs of failure handlers. Each has a lane of its own, without an account, and names the lane of
+   * the failed job. They come last, because workers enqueue them for as long as the failed jobs exist.
+   */
+  async #withHandlerJobs(
+    change: CustomerChange,
+    erase: (lanePaths: readonly string[]) => Promise<unknown>,
+  ): Promise<CustomerChange> {
+    const [changed, failed] = [new Set(change.changed), [...change.failed]];
+    for (const queue of this.#found.handlerQueues) {
+      if (failed.some((each) => queue === each.queue || queue === handlerQueueOf(each.queue))) continue;
+      try {
+        const paths = await this.#handlerLanes(queue);
+        if (paths.length === 0) continue;
+        await erase(paths);
+        changed.add(queue);
+      } catch (error) {
+        failed.push({ queue, error: error as LaneError });
+      }
+    }
+    const unchanged = change.unchanged.filter((queue) => !changed.has(queue));
+    return { ...change, changed: [...changed].sort(), unchanged, failed };
+  }
+
+  async #handlerLanes(queue: string): Promise<string[]> {
+    const where = JSON.stringify([{ field: 'data.args.partition', op: 'prefix', value: `${this.#stored}:` }]);
+    const lanes = new Set<string>();
+    for (const pages = new JobAdmin(this.#admin).list({ queues: [queue], where }); !pages.isDone;)
+      for (const { partition, account, task } of await pages.next(pageJobs))
+        if (account === null && /\.on_(failure|expiry)$/.test(task ?? '')) lanes.add(partition);
+    return Array.from(lanes, (lane) => `${queuePath(queue)}/partitions/${pathSegment(lane)}`);
   }
 
   describe(done: 'paused' | 'resumed' | 'erased', change: CustomerChange): string {
@@ -94,10 +136,11 @@ export class CustomerAdmin extends AdminRequests {
     return `Nothing was changed: the customer ${this.#customer} ${state} in ${unchanged.join(', ')}.`;
   }
 
-  describePlan({ jobs, schedules, ...change }: ErasurePlan): string {
+  describePlan({ jobs, schedules, handlerJobs, ...change }: ErasurePlan): string {
     const { changed, failed } = change;
     if (changed.length === 0) return this.describe('erased', change);
-    const loss = `${counted(jobs, 'job')}, ${counted(schedules, 'schedule')} and the customer's results, settings and pause`;
+    const ofHandlers = handlerJobs === 0 ? '' : `${counted(handlerJobs, 'job')} of failure handlers, `;
+    const loss = `${counted(jobs, 'job')}, ${ofHandlers}${counted(schedules, 'schedule')} and the customer's results, settings and pause`;
     const warning = failed.length > 0 ? ` It would fail ${failuresText(failed)}` : '';
     return `Erasing ${this.#customer} permanently deletes ${loss} in ${changed.join(', ')}.${warning}${skippedText('would skip', change.skipped)}`;
   }

@@ -8,18 +8,23 @@ export interface CustomerQueues {
   readonly queues: readonly string[];
   /** The queues that have lanes or timers of the customer, but are not task queues. */
   readonly skipped: readonly string[];
+  /** Where the failure handlers of `queues` run. */
+  readonly handlerQueues: readonly string[];
   /** The token's grants hide some queues, which may have jobs of the customer too. */
   readonly isPartial?: boolean;
 }
 
-/** The jobs of failure handlers belong to no customer. */
+export const handlerQueueOf = (source: string): string => `${source}.on-failure`;
+
+/** The jobs of failure handlers have no account. */
 export const customerQueues = (queues: readonly string[]): string[] =>
-  queues.filter((queue) => !queues.some((source) => queue === `${source}.on-failure`));
+  queues.filter((queue) => !queues.some((source) => queue === handlerQueueOf(source)));
 
 /** @param only a queue that the operator has named */
 export async function findCustomerQueues(admin: Admin, customer: string, only?: string): Promise<CustomerQueues> {
   if (only !== undefined) {
-    if (taskQueuesOf(await rowsNamed(admin, only)).length > 0) return { queues: [only], skipped: [] };
+    const handlerQueues = taskQueuesOf(await rowsNamed(admin, handlerQueueOf(only)));
+    if (taskQueuesOf(await rowsNamed(admin, only)).length > 0) return { queues: [only], handlerQueues, skipped: [] };
     const message = `${only} is not a queue of tasks: nothing was changed. For other queues, use lanemq account`;
     throw new LaneError({ code: 'not_found', status: 404, message });
   }
@@ -39,7 +44,9 @@ export async function findCustomerQueues(admin: Admin, customer: string, only?: 
   const isUsed = await mapInTurns(others, isUsedBy);
   const { grants = ['read:*'] } = await admin.whoAmI();
   const isPartial = !grants.some((grant) => /^(read|consume|manage):\*$/.test(grant));
-  return { queues: queues.sort(), skipped: others.filter((_, at) => isUsed[at]).sort(), isPartial };
+  // Those of a deleted queue still name its customers.
+  const handlerQueues = all.filter((queue) => queue.endsWith(handlerQueueOf('')));
+  return { queues: queues.sort(), handlerQueues, skipped: others.filter((_, at) => isUsed[at]).sort(), isPartial };
 }
 
 async function rowsNamed(admin: Admin, name: string): Promise<QueueRow[]> {

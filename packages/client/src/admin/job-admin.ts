@@ -19,7 +19,6 @@ import {
   limits,
   type MessageHeaders,
   messageNameOf,
-  type PushResult,
   type QueueConfiguration,
   type QueueRow,
   type Redrive,
@@ -34,8 +33,6 @@ import { objectIn } from '../transport/answers.ts';
 import { jsonOf } from '../transport/snapshot.ts';
 import type { Admin } from './admin.ts';
 import { AdminRequests, type ListParameters } from './admin-requests.ts';
-import { correctedJob } from './corrected-job.ts';
-import { parentsOf } from './job-parents.ts';
 
 export interface JobSelection {
   readonly queues: readonly string[];
@@ -57,6 +54,8 @@ export interface ShownJob extends Omit<DeliveryStatus, 'data' | 'headers'> {
   readonly lane: string;
   readonly args: unknown;
   readonly headers: MessageHeaders;
+  /** From `withFirstStarts`, for a job with steps: the ISO time at which the first began. Null if the token may not see them. */
+  readonly firstStartedAt?: string | null;
 }
 
 export interface PausedCustomer extends Pick<Account, 'pausedAt' | 'until' | 'by' | 'reason'> {
@@ -84,6 +83,7 @@ export type JobAction = keyof typeof jobActions;
 
 /** A tenant may run only a few lists at once. */
 const requestsAtOnce = 4;
+const sampledLanes = 200;
 
 export const queuePath = (queue: string): string => `/api/v1/resources/queues/${encodeURIComponent(queue)}`;
 
@@ -91,7 +91,7 @@ export function messagePath({ queue, partition, id }: Pick<ListedJob, 'queue' | 
   return `${queuePath(queue)}/partitions/${encodeURIComponent(partition)}/messages/${encodeURIComponent(id)}`;
 }
 
-const jobPath = (jobId: string): string => messagePath(messageNameOf(decodeJobId(jobId)));
+export const jobPath = (jobId: string): string => messagePath(messageNameOf(decodeJobId(jobId)));
 
 export function filterOf({ account, task, where, phase, from, to }: Omit<JobSelection, 'queues'>): ListParameters {
   return { account: account === undefined ? undefined : escapeAccount(account), task, where, phase, from, to };
@@ -264,6 +264,12 @@ export class JobAdmin extends AdminRequests {
     return total;
   }
 
+  /** The age of the oldest message in a queue without groups. In one with many lanes, it is that of a sample. */
+  async unreadWait(queue: string): Promise<{ readonly seconds: number; readonly isExact: boolean }> {
+    const { partitions, truncated } = await this.broker.getPartitions({ queue, limit: sampledLanes });
+    return { seconds: Math.max(0, ...partitions.map(({ lagSeconds }) => lagSeconds ?? 0)), isExact: !truncated };
+  }
+
   list(selection: JobSelection): JobPages {
     return new JobPages(selection.queues, (queue, after, limit) =>
       this.get(`${queuePath(queue)}/jobs`, { ...filterOf(selection), after, limit }),
@@ -277,13 +283,12 @@ export class JobAdmin extends AdminRequests {
     return objectIn<Statuses>(await this.context.transport.send(call)).statuses;
   }
 
-  /** The jobs with their current statuses. Those that can no longer change are not read again. */
+  /** The jobs with their current statuses. One that was erased or forgotten has the phase `unknown`. */
   async refresh(jobs: readonly ShownJob[]): Promise<ShownJob[]> {
-    const open = jobs.filter(({ final, phase }) => !final || phase === 'failed');
-    const statuses = await this.statuses(open.map(({ id }) => messageNameOf(decodeJobId(id))));
-    return jobs.map((job) => {
+    const statuses = await this.statuses(jobs.map(({ id }) => messageNameOf(decodeJobId(id))));
+    return jobs.map((job, at) => {
       const { id, task, account, lane, args, headers } = job;
-      const status = statuses[open.indexOf(job)];
+      const status = statuses[at];
       return status === undefined
         ? job
         : { id, task, account, lane, args, ...status, headers, attempts: attemptsOf(status) };
@@ -345,44 +350,6 @@ export class JobAdmin extends AdminRequests {
     for (const phase of jobActions[action])
       if ((await this.send<JobRetry>('POST', `${jobPath(id)}/retry?phase=${phase}`)).changed) return true;
     return false;
-  }
-
-  /**
-   * Enqueues a failed job anew with other arguments, in the same account and lane, and resolves with the ID of the new job.
-   * It then cancels the old one, which a later retry of all failed jobs would run too.
-   * Calls with the same `transactionId` enqueue one job.
-   */
-  async rerun(id: string, argsText: string, transactionId?: string): Promise<string> {
-    const status = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
-    const { queue, partition, phase, data, headers } = status;
-    const task = taskOf(data);
-    const refusal = (reason: string): LaneError =>
-      new LaneError({ code: 'conflict', status: 409, message: `the job cannot be run again: ${reason}` });
-    if (phase !== 'failed') throw refusal(`its phase is ${phase}`);
-    if (task === null) throw refusal('its message names no task');
-    const parents = await parentsOf(status, (from) => this.get(`${jobPath(id)}/log`, { kind: 'event', from }));
-    if (parents.length > 0)
-      throw refusal(
-        "its parent would not get the new job's result. Correct the parent, or enqueue the job from your application",
-      );
-    const job = correctedJob({ ...Object(data), task }, headers ?? {}, argsText);
-    const item = JSON.stringify({ queue, partition, transactionId, headers: job.headers }).slice(0, -1);
-    const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;
-    const { body } = await this.context.transport.send({
-      method: 'POST',
-      path: '/api/v1/push',
-      bodyText,
-      repeatable: false,
-    });
-    const [pushed] = body as PushResult[];
-    if (pushed.status === 'error')
-      throw new LaneError({ code: 'items_refused', status: 201, message: 'the new job is too large to be stored' });
-    const newId = encodeJobId(jobAddressOf({ queue, partition, transactionId: pushed.transaction_id }));
-    await this.change('cancel', id).catch((cause: LaneError) => {
-      const message = `the new job is ${newId}, but the old one has yet to be cancelled: ${cause.message}`;
-      throw new LaneError({ code: cause.code, status: cause.status, message, cause });
-    });
-    return newId;
   }
 
   /** False if the job has an event of this name already. */

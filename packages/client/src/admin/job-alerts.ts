@@ -103,7 +103,9 @@ async function alertsOf(
     );
   else if (ready > 0 && !group?.members && !group?.lagIsHeld) {
     const text = `${ready.toLocaleString('en-US')} ${ready === 1 ? 'job' : 'jobs'} cannot start: no worker serves this queue.`;
-    alerts.push({ key: '', filter: { queue }, state: 'unattended', text, since: null });
+    const seconds = group?.maxTimeLag ?? (await admin.unreadWait(queue)).seconds;
+    const since = new Date(Date.now() - seconds * 1000).toISOString();
+    alerts.push({ key: '', filter: { queue }, state: 'unattended', text, since });
   }
   if (group?.failing)
     await add('retrying', 'retrying', ({ attempts, lastError }) =>

@@ -15,25 +15,34 @@ const noRuns = { runs: 0, succeeded: 0, failed: 0, totalMs: 0, longestMs: 0, per
 export interface TaskRow extends TaskStats {
   /** Null without a run. */
   readonly averageMs: number | null;
+  /** The average duration of a job: that of a run, unless `tasksOf` was told a longer one. */
+  readonly jobMs: number | null;
   /** The number of live workers that have it. */
   readonly workers: number;
 }
 
-/** The tasks that a worker has, or has run in the last hour, slowest first. */
-export function tasksOf({ workers, tasks }: WorkerList): TaskRow[] {
+/**
+ * The tasks that a worker has, or has run in the last hour, slowest first.
+ * @param jobMsOf what `readJobDuration` has found
+ */
+export function tasksOf(
+  { workers, tasks }: WorkerList,
+  jobMsOf: (task: TaskStats) => number | null | undefined = () => null,
+): TaskRow[] {
   const rows = new Map<string, TaskRow>();
   for (const stats of tasks) {
     const averageMs = stats.runs > 0 ? stats.totalMs / stats.runs : null;
-    rows.set(JSON.stringify([stats.queue, stats.task]), { ...stats, averageMs, workers: 0 });
+    const jobMs = averageMs === null ? null : Math.max(averageMs, jobMsOf(stats) ?? 0);
+    rows.set(JSON.stringify([stats.queue, stats.task]), { ...stats, averageMs, jobMs, workers: 0 });
   }
   for (const { queue, tasks: names } of workers.flatMap(({ queues }) => queues)) {
     for (const task of names) {
       const key = JSON.stringify([queue, task]);
-      const row = rows.get(key) ?? { queue, task, ...noRuns, averageMs: null, workers: 0 };
+      const row = rows.get(key) ?? { queue, task, ...noRuns, averageMs: null, jobMs: null, workers: 0 };
       rows.set(key, { ...row, workers: row.workers + 1 });
     }
   }
-  return [...rows.values()].sort((a, b) => (b.averageMs ?? -1) - (a.averageMs ?? -1));
+  return [...rows.values()].sort((a, b) => (b.jobMs ?? -1) - (a.jobMs ?? -1));
 }
 
 export interface ScheduleRow extends Pick<TimerRow, 'queue' | 'partition' | 'timerKey' | 'lastError'> {

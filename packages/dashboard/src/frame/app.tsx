@@ -10,6 +10,7 @@ import { viewOf } from '../views/table-of-views.tsx';
 import { CopyCommand } from './command.tsx';
 import { Dialog } from './dialog.tsx';
 import { type Entry, leadsTo, useEntries } from './entries.ts';
+import { keptScroll } from './kept-state.ts';
 import { showKeys } from './keys.tsx';
 import { Notices } from './notices.tsx';
 import { linkTo, place } from './place.ts';
@@ -115,7 +116,7 @@ export function App() {
     document.title = `${escapeControls(title)} · LaneMQ`;
     // A reader of the screen begins with the new view, as after loading a page.
     if (!isFirst.current) main.current?.focus({ preventScroll: true });
-    if (!isFirst.current) scrollTo(0, 0);
+    if (!isFirst.current) scrollTo(0, keptScroll());
     isFirst.current = false;
     // A drawer opens beside its view, which keeps title and place.
   }, [title]);

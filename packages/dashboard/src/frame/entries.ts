@@ -21,6 +21,7 @@ const featuresMillis = 30_000;
 const named = (...names: string[]): Entry[] => names.map((name) => ({ name, path: name.toLowerCase() }));
 const taskEntries = named('Jobs', 'Tasks', 'Schedules', 'Workers');
 const commonEntries = named('Overview', 'Queues');
+const feedEntries = named('Feed');
 const messageEntries = [...named('Groups'), { name: 'DLQ', path: 'dead' }, { name: 'Delayed', path: 'due' }];
 
 /** Those that the caller may see. */
@@ -75,8 +76,10 @@ export function useEntries(): Record<'daily' | 'further' | 'unused', readonly En
   const used = [...features.filter((_, at) => hasData?.[at]), ...named('Broker')];
   const hasTasks = taskQueues.length > 0;
   const daily = hasTasks ? taskEntries : [...commonEntries, ...messageEntries];
-  const further = hasTasks ? [...commonEntries, ...(hasMessages ? messageEntries : []), ...used] : used;
-  const unused = [...taskEntries, ...messageEntries, ...features].filter(
+  const further = hasTasks
+    ? [...commonEntries, ...(hasMessages ? [...messageEntries, ...feedEntries] : []), ...used]
+    : [...feedEntries, ...used];
+  const unused = [...taskEntries, ...messageEntries, ...feedEntries, ...features].filter(
     (entry) => ![...daily, ...further].includes(entry),
   );
   return { daily, further, unused };

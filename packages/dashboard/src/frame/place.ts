@@ -2,7 +2,7 @@
  * The address of a view. All of its state is behind the `#`, so that a link shows the same view elsewhere, below any path of
  * a proxy, and names may hold slashes.
  */
-import { computed, signal } from '@preact/signals';
+import { batch, computed, signal } from '@preact/signals';
 
 export interface Place {
   /** Decoded parts of the path: `['queues', 'orders', 'lanes', 'customer-42']`. */
@@ -30,10 +30,22 @@ function placeOf(hash: string): Place {
   };
 }
 
+function entryId(): number {
+  if (typeof history.state !== 'number') history.replaceState(Math.random(), '');
+  return history.state;
+}
+
 const hash = signal(location.hash);
-addEventListener('hashchange', () => {
-  hash.value = location.hash;
-});
+/** Identifies the entry of the browser's history that is shown. */
+export const historyEntry = signal(entryId());
+
+function follow(): void {
+  batch(() => {
+    hash.value = location.hash;
+    historyEntry.value = entryId();
+  });
+}
+addEventListener('hashchange', follow);
 
 export const place = computed(() => placeOf(hash.value));
 
@@ -53,7 +65,7 @@ export function redirect(link: string): void {
   // After a click on a link, the old view stays until `hashchange` arrives. It must not undo that click.
   if (hash.peek() !== location.hash) return;
   history.replaceState(null, '', link);
-  hash.value = location.hash;
+  follow();
 }
 
 /** Changes parameters of the view that is shown, without a new entry in the browser's history. */

@@ -77,6 +77,8 @@ function requestPath({ path: [view, first, second, third], query }: Place): stri
       return withQuery('/api/v1/dlq', query);
     case 'due':
       return '/api/v1/due';
+    case 'feed':
+      return '/api/v1/feed';
     case 'changes':
       return withQuery('/api/v1/audit', query);
     case 'v1': {
@@ -87,6 +89,11 @@ function requestPath({ path: [view, first, second, third], query }: Place): stri
     default:
       return '/metrics';
   }
+}
+
+function feedBody({ queue, lane, where, since }: Place['query']): string {
+  const start = since ? { since } : { maxWaitMs: 30_000 };
+  return JSON.stringify({ queues: queue && [queue], partitions: lane && [lane], where, ...start });
 }
 
 /** Spells out the UTF-8 bytes of a character as `$'\x1b'`, which bash and zsh decode. */
@@ -106,7 +113,8 @@ export function shownAsCommand(place: Place, brokerUrl: string, needsToken: bool
   const command = commandOf(place);
   if (command === null) {
     const token = needsToken ? ' -H "Authorization: Bearer $LANEMQ_TOKEN"' : '';
-    return `curl -s${token} ${quoted(brokerUrl + requestPath(place))}`;
+    const body = place.path[0] === 'feed' ? ` -d ${quoted(feedBody(place.query))}` : '';
+    return `curl -s${token} ${quoted(brokerUrl + requestPath(place))}${body}`;
   }
   const { words } = command;
   const flags: Command['flags'] = { ...command.flags, url: brokerUrl };

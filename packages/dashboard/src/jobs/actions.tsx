@@ -1,7 +1,7 @@
-/** Retrying, running and cancelling jobs, and sending them events. */
+/** Retrying, running, cancelling and correcting jobs. */
 
-import { type JobAction, jobActions, type ShownJob, waitsOf } from '@lanemq/client/operator';
-import { parseJson, stringifyJson } from '@lanemq/protocol';
+import { type JobAction, JobCorrection, jobActions, type LaneError, type ShownJob } from '@lanemq/client/operator';
+import { stringifyJson } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { Allowed } from '../live/rights.tsx';
@@ -9,7 +9,7 @@ import { ActionButton } from '../parts/action-button.tsx';
 import { indented } from '../parts/json-text.ts';
 import { jobAdmin, jobLink } from './questions.ts';
 
-const argsLengthMax = 200;
+export const argsLengthMax = 200;
 
 export const texts = {
   retry: {
@@ -79,7 +79,11 @@ export function CorrectButton({ job, args }: { readonly job: ShownJob; readonly 
     const keys = new Map<string, string>();
     const enqueue = (text: string): Promise<string> => {
       if (!keys.has(text)) keys.set(text, crypto.getRandomValues(new Uint32Array(4)).join('-'));
-      return jobAdmin.value.rerun(job.id, text, keys.get(text));
+      return new JobCorrection(jobAdmin.value).rerun(job.id, text, keys.get(text)).catch((error: LaneError) => {
+        // The job of refused arguments is cancelled, so another try needs another key.
+        if (error.code === 'conflict') keys.delete(text);
+        throw error;
+      });
     };
     ask({
       title: `Run ${job.task} with other arguments`,
@@ -88,7 +92,8 @@ export function CorrectButton({ job, args }: { readonly job: ShownJob; readonly 
         <>
           <p>
             A new job{job.account !== null && ` of ${job.account}`} starts from the beginning, in the same account and
-            lane. It fails if its arguments belong to another. This one is cancelled.
+            lane. Arguments that belong to another are refused. This one is cancelled once they are accepted, with any
+            children.
           </p>
           <label>
             Arguments, as JSON
@@ -106,54 +111,6 @@ export function CorrectButton({ job, args }: { readonly job: ShownJob; readonly 
           Correct the arguments
         </button>
       </Allowed>
-    </Allowed>
-  );
-}
-
-function eventValue(text: string): unknown {
-  try {
-    return parseJson(text);
-  } catch {
-    throw new Error('The value is not JSON. Write, for example, true, "text" or {"by": "Ada"}.');
-  }
-}
-
-export function EventButtons({ job }: { readonly job: ShownJob }) {
-  const send = (name: string): void =>
-    ask({
-      title: `Send ${name}`,
-      button: 'Send the event',
-      body: (
-        <>
-          <p>
-            The job {job.task}
-            {job.account !== null && ` of ${job.account}`} continues with the value that you enter. An event cannot be
-            taken back.
-          </p>
-          <p>
-            The job's arguments: <code>{stringifyJson(job.args)?.slice(0, argsLengthMax)}</code>
-          </p>
-          <label>
-            Value, as JSON
-            <textarea name="value" rows={4} spellcheck={false} required defaultValue="true" />
-          </label>
-        </>
-      ),
-      run: (fields) =>
-        act(
-          () => jobAdmin.value.sendEvent(job.id, name, eventValue(String(fields.get('value')))),
-          (isNew) => (isNew ? `The event ${name} was sent.` : `The job has the event ${name} already.`),
-        ),
-    });
-  return (
-    <Allowed right="write-only" on={job.queue} action="push">
-      {waitsOf(job)
-        .filter(({ kind }) => kind === 'event')
-        .map(({ name }) => (
-          <button key={name} type="button" class="main" onClick={() => send(name)}>
-            <span class="clipped">Send {name}</span>
-          </button>
-        ))}
     </Allowed>
   );
 }

@@ -1,6 +1,6 @@
 /** One job: why it waits, and a timeline of its attempts, steps, waits and children. */
-import { explainJob, firstLine, type ShownJob, textAt } from '@lanemq/client/operator';
-import { decodeJobId, defaultGroupName, messageNameOf, stringifyJson } from '@lanemq/protocol';
+import { explainJob, firstLine, type ShownJob, textAt, withFirstStarts } from '@lanemq/client/operator';
+import { stringifyJson } from '@lanemq/protocol';
 import type { ComponentChildren } from 'preact';
 import { copyText } from '../frame/command.tsx';
 import { say } from '../frame/notices.tsx';
@@ -14,7 +14,8 @@ import { Sentence, Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
 import { count } from '../parts/words.ts';
 import { LogRow, Output, ParentLink, rowsMax, useJobLog } from '../views/job.tsx';
-import { CorrectButton, EventButtons, JobButtons } from './actions.tsx';
+import { CorrectButton, JobButtons } from './actions.tsx';
+import { EventButtons, logOf } from './events.tsx';
 import { Duration, Phase, stateOf, Wait } from './phase.tsx';
 import { type Application, jobAdmin, jobsLink } from './questions.ts';
 
@@ -22,7 +23,8 @@ const headlineLengthMax = 300;
 
 export function JobPage({ id, application }: { readonly id: string; readonly application: Application }) {
   const live = useLive(JSON.stringify(['job page', id]), async () => {
-    const [job, status] = await Promise.all([jobAdmin.value.show(id), jobAdmin.value.statusText(id)]);
+    const [shown, status] = await Promise.all([jobAdmin.value.show(id), jobAdmin.value.statusText(id)]);
+    const [job] = await withFirstStarts(jobAdmin.value, [shown]);
     return { job, status, why: job.final ? undefined : await jobAdmin.value.broker.why(job.queue, job.partition) };
   });
   const { job, why, status = '{}' } = live.value.value ?? {};
@@ -51,7 +53,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
     Ended: job.finishedAt && <Time at={job.finishedAt} />,
     Attempts: job.attempts,
     Wait: <Wait job={job} />,
-    Duration: job.final || job.phase === 'running' ? <Duration job={job} /> : null,
+    Duration: job.final || job.phase === 'running' || job.firstStartedAt ? <Duration job={job} /> : null,
     [job.phase === 'waiting' ? 'Waits at most until' : 'Next attempt']: job.nextDeliveryAt && (
       <Time at={job.nextDeliveryAt} />
     ),
@@ -113,8 +115,7 @@ export function JobPage({ id, application }: { readonly id: string; readonly app
 }
 
 function Timeline({ job }: { readonly job: ShownJob }) {
-  const { queue, partition: lane, id } = messageNameOf(decodeJobId(job.id));
-  const log = useJobLog({ queue, lane, id, group: defaultGroupName }).value.value;
+  const log = useJobLog(logOf(job)).value.value;
   const logged = [...(log?.rows ?? [])];
   const event = (key: string, at: string | undefined, text: string, detail?: ComponentChildren) => ({
     key,

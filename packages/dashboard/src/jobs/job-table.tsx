@@ -1,4 +1,4 @@
-/** A list of jobs. Its first page is live, and older pages keep the jobs that they were read with. */
+/** A list of jobs. Its first page is live, and older pages keep the jobs that they were read with, unless those are gone. */
 
 import {
   explainJob,
@@ -9,10 +9,12 @@ import {
   type JobSelection,
   mayBeForgotten,
   type ShownJob,
+  withFirstStarts,
 } from '@lanemq/client/operator';
 import { stringifyJson } from '@lanemq/protocol';
 import type { ComponentChildren } from 'preact';
 import { useRef, useState } from 'preact/hooks';
+import { useKept } from '../frame/kept-state.ts';
 import { say } from '../frame/notices.tsx';
 import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
@@ -39,11 +41,14 @@ interface Facts {
 }
 
 interface Page {
+  readonly id: number;
   readonly jobs: readonly ShownJob[];
   readonly isLast: boolean;
   /** Always the same page: each read advances the cursor, and a cached page may be shown again. */
   readonly next: () => Promise<Page>;
 }
+
+let pagesRead = 0;
 
 async function readPage(pages: JobPages): Promise<Page> {
   const jobs = await pages.next(pageJobs, roundsMax);
@@ -55,12 +60,13 @@ async function readPage(pages: JobPages): Promise<Page> {
     });
     return following;
   };
-  return { jobs, isLast: pages.isDone, next };
+  return { id: ++pagesRead, jobs, isLast: pages.isDone, next };
 }
 
 export function JobTable({ application, selection, filter, title = 'Newest first', children }: Facts) {
-  const [older, setOlder] = useState<readonly Page[]>([]);
-  const [number, setNumber] = useState(0);
+  /** The pages after the first, up to the one that is shown. */
+  const [older, setOlder] = useKept<readonly Page[]>('job pages', []);
+  const number = older.length;
   const [isBusy, setBusy] = useState(false);
   /** The jobs on the screen. One that has left the first page still needs its status, or it would seem to run for ever. */
   const shown = useRef<ShownJob[]>([]);
@@ -68,29 +74,29 @@ export function JobTable({ application, selection, filter, title = 'Newest first
   const key = JSON.stringify(['jobs', selection]);
   /** It takes a request per queue, so it is read once for a search. */
   const retention = useRef({ selection: '', text: '' });
-  const live = useLive(key, async () => {
-    const first = await readPage(jobAdmin.value.list(withTimes(selection)));
-    const isMissing = first.isLast && first.jobs.length === 0 && mayBeForgotten(selection);
+  const live = useLive(`${key} ${older.at(-1)?.id}`, async () => {
+    const admin = jobAdmin.value;
+    const page = older.at(-1) ?? (await readPage(admin.list(withTimes(selection))));
+    const isMissing = page.isLast && page.jobs.length === 0 && mayBeForgotten(selection);
     if (isMissing && retention.current.selection !== key)
-      retention.current = { selection: key, text: await jobAdmin.value.retentionText(selection.queues) };
+      retention.current = { selection: key, text: await admin.retentionText(selection.queues) };
+    const jobs = number === 0 ? page.jobs : (await admin.refresh(page.jobs)).filter(({ enqueuedAt }) => enqueuedAt);
+    const others = await admin.refresh(shown.current.filter(({ id }) => !jobs.some((job) => job.id === id)));
     return {
-      first,
+      page,
       keptText: isMissing ? retention.current.text : '',
-      others: await jobAdmin.value.refresh(shown.current.filter(({ id }) => !first.jobs.some((job) => job.id === id))),
+      jobs: await withFirstStarts(admin, jobs),
+      others: await withFirstStarts(admin, others),
     };
   });
-  const { first, others = [], keptText = '' } = live.value.value ?? {};
+  const { page, jobs, others = [], keptText = '' } = live.value.value ?? {};
   const update = (row: ShownJob): ShownJob => {
-    const job = [...(first?.jobs ?? []), ...others].find(({ id }) => id === row.id) ?? row;
+    const job = [...(jobs ?? []), ...others].find(({ id }) => id === row.id) ?? row;
     shown.current.push(job);
     return job;
   };
   const pauses = usePauses(application).value.value ?? [];
-  const page = number === 0 ? first : older[number - 1];
-  const showOlder = async ({ next }: Page): Promise<void> => {
-    setOlder([...older.slice(0, number), await next()]);
-    setNumber(number + 1);
-  };
+  const showOlder = async ({ next }: Page): Promise<void> => setOlder([...older, await next()]);
   const noteOf = (job: ShownJob): string | null =>
     (isPaused(job, pauses) && job.phase !== 'waiting' ? 'The customer is paused.' : null) ??
     (job.phase === 'queued' || job.phase === 'waiting' ? explainJob(job, application) : null) ??
@@ -102,7 +108,7 @@ export function JobTable({ application, selection, filter, title = 'Newest first
       <Table
         key={number}
         title={number === 0 ? title : `Page ${number + 1}`}
-        rows={page?.jobs}
+        rows={jobs}
         keyOf={({ id }) => id}
         update={update}
         beside={<div class="buttons">{children}</div>}
@@ -142,21 +148,24 @@ export function JobTable({ application, selection, filter, title = 'Newest first
           { name: 'Action', cell: (job) => <JobButtons job={job} isInList /> },
         ]}
         empty={
-          page?.isLast
-            ? `No jobs match. ${keptText}`.trim()
-            : 'No match among the jobs searched so far. Older searches further, and a phase or customer narrows the search.'
+          page?.jobs.length
+            ? 'The jobs of this page are no longer stored.'
+            : page?.isLast
+              ? `No jobs match. ${keptText}`.trim()
+              : 'No match among the jobs searched so far. Older searches further, and a phase or customer narrows the search.'
         }
       />
       {(isBusy || (page === undefined && live.failure.value === null)) && <p class="empty">Searching…</p>}
-      {page !== undefined && (number > 0 || !page.isLast) && (
+      {(number > 0 || page?.isLast === false) && (
         <div class="pages">
-          <button type="button" disabled={number === 0 || isBusy} onClick={() => setNumber(number - 1)}>
+          <button type="button" disabled={number === 0 || isBusy} onClick={() => setOlder(older.slice(0, -1))}>
             Newer
           </button>
           <button
             type="button"
-            disabled={page.isLast || isBusy}
+            disabled={page?.isLast !== false || isBusy}
             onClick={() => {
+              if (page === undefined) return;
               setBusy(true);
               showOlder(page)
                 .catch((error: Error) => say(`Failed: ${error.message}`))

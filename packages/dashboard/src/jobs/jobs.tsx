@@ -4,6 +4,7 @@ import { jobPhases } from '@lanemq/protocol';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { changeQuery, linkTo, place, redirect } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
+import { Choice } from '../parts/choice.tsx';
 import { Filter } from '../parts/filter.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { filtersOf, IgnoredFilters, ignoredFilters } from '../parts/ignored-filters.tsx';
@@ -62,28 +63,6 @@ export function JobsView({ application }: { readonly application: Application })
         )}
       </JobTable>
     </>
-  );
-}
-
-interface ChoiceFacts {
-  readonly name: keyof JobFilter;
-  readonly all: string;
-  readonly choices: readonly string[];
-}
-
-export function Choice({ name, all, choices }: ChoiceFacts) {
-  const value = place.value.query[name] ?? '';
-  return (
-    <label class="filter">
-      <span class="unseen">Filter by {name}</span>
-      <select value={value} onChange={(event) => changeQuery({ [name]: event.currentTarget.value })}>
-        {[...new Set(['', value, ...choices])].sort().map((each) => (
-          <option key={each} value={each}>
-            {each || all}
-          </option>
-        ))}
-      </select>
-    </label>
   );
 }
 

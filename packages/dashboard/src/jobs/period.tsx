@@ -3,7 +3,7 @@ import type { JobSelection } from '@lanemq/client/operator';
 import { parseDuration } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { changeQuery } from '../frame/place.ts';
-import { exactTime, fieldTime, typedTime } from '../parts/time.tsx';
+import { exactTime, timeInput, typedTime } from '../parts/time.tsx';
 
 type Period = Pick<JobSelection, 'from' | 'to'>;
 
@@ -43,7 +43,7 @@ function askForPeriod(period: Period): void {
     return (
       <label>
         {label}
-        <input type="datetime-local" name={name} defaultValue={isTime(time) ? fieldTime(Date.parse(time)) : ''} />
+        <input name={name} {...timeInput(isTime(time) ? Date.parse(time) : undefined)} />
       </label>
     );
   };

@@ -28,17 +28,26 @@ export function Phase({ phase }: { readonly phase: string | undefined }) {
   );
 }
 
-/** From the enqueue to the start of the latest run, or until now if the job waits for another. */
-export function Wait({ job: { enqueuedAt, startedAt, finishedAt, final, phase } }: { readonly job: ShownJob }) {
-  return (
-    <Span from={enqueuedAt} to={final || phase === 'running' ? (startedAt ?? finishedAt) : undefined} isOpen={!final} />
-  );
+/** From the enqueue to the start of the first step or else of the latest run, or until now if the job waits for another. */
+export function Wait({ job }: { readonly job: ShownJob }) {
+  const { enqueuedAt, firstStartedAt, startedAt, finishedAt, final, phase } = job;
+  const to = firstStartedAt ?? (final || phase === 'running' ? (startedAt ?? finishedAt) : undefined);
+  return <Span from={enqueuedAt} to={to} isOpen={!final} />;
 }
 
-/** Of the latest attempt. It is unknown for a job that was cancelled, which may be long after the attempt. */
-export function Duration({ job: { startedAt, finishedAt, phase } }: { readonly job: ShownJob }) {
+/**
+ * From the start of the first step, so with the job's sleeps and waits, or else of the latest attempt. It is unknown for a job that
+ * was cancelled, which may be long after the attempt.
+ */
+export function Duration({ job: { firstStartedAt, startedAt, finishedAt, final, phase } }: { readonly job: ShownJob }) {
   const endedAt = phase === 'succeeded' || phase === 'failed' ? finishedAt : undefined;
-  return <Span from={startedAt} to={endedAt} isOpen={phase === 'running'} />;
+  const isOpen = firstStartedAt ? !final : phase === 'running';
+  return (
+    <>
+      {firstStartedAt === null && startedAt && (endedAt || isOpen) && '≥ '}
+      <Span from={firstStartedAt ?? startedAt} to={endedAt} isOpen={isOpen} />
+    </>
+  );
 }
 
 interface SpanFacts {

@@ -1,22 +1,24 @@
 /** Schedules and cron jobs: the repeating timers of task queues. */
-import { readScheduleFailures, readSchedules, type ScheduleRow, type ScheduleStart } from '@lanemq/client/operator';
-import { useState } from 'preact/hooks';
+import { readScheduleHealth, readSchedules, type ScheduleRow, type ScheduleStart } from '@lanemq/client/operator';
+import { useKept } from '../frame/kept-state.ts';
 import { place } from '../frame/place.ts';
 import { useLive } from '../live/poller.ts';
+import { Choice } from '../parts/choice.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
+import { Mark } from '../parts/mark.tsx';
 import { Name } from '../parts/name.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
-import { Ago, Time } from '../parts/time.tsx';
+import { Ago, Sentence, Time } from '../parts/time.tsx';
 import { exactDuration } from '../parts/words.ts';
-import { Choice, CustomerFilter } from './jobs.tsx';
+import { CustomerFilter } from './jobs.tsx';
 import { Phase } from './phase.tsx';
 import { type Application, jobAdmin, jobsLink } from './questions.ts';
 
 const pageRows = 100;
 const requestsMax = 100;
-const failuresMillis = 10_000;
+const healthMillis = 10_000;
 
 const keyOf = ({ queue, timerKey, partition }: ScheduleRow): string => JSON.stringify([queue, timerKey, partition]);
 
@@ -45,30 +47,49 @@ function ScheduleTable({
   readonly queues: readonly string[];
   readonly account: string | undefined;
 }) {
-  const [starts, setStarts] = useState<readonly ScheduleStart[]>([]);
+  const [starts, setStarts] = useKept<readonly ScheduleStart[]>('schedule pages', []);
   const start = starts.at(-1) ?? {};
   const live = useLive(JSON.stringify(['schedules', queues, account, start]), () =>
     readSchedules(jobAdmin.value, { queues, account }, pageRows, start, requestsMax),
   );
   const { rows, next } = live.value.value ?? {};
-  const failures = useLive(
-    JSON.stringify(['schedule failures', rows?.map((row) => row.lastRunAt && keyOf(row))]),
+  const health = useLive(
+    JSON.stringify(['schedule health', rows?.map((row) => [keyOf(row), row.lastRunAt !== null])]),
     async () => {
-      const found = await readScheduleFailures(jobAdmin.value, rows ?? []);
+      const found = await readScheduleHealth(jobAdmin.value, rows ?? []);
       return new Map(rows?.map((row, at) => [keyOf(row), found[at]]));
     },
-    failuresMillis,
+    healthMillis,
   ).value.value;
-  const failureOf = (row: ScheduleRow) => {
-    const failure = failures?.get(keyOf(row));
-    if (!failure) return row.lastError ?? (failures && '–');
+  const problemsOf = (row: ScheduleRow) => {
+    const { failure, obstacle } = health?.get(keyOf(row)) ?? {};
+    if (!failure && !obstacle) return row.lastError ?? (health && '–');
     return (
-      <>
-        <Phase phase={failure.phase} /> {failure.at && <Ago at={failure.at} />}
-        <span class="glimpse note" title={failure.error}>
-          {failure.error}
-        </span>
-      </>
+      <div class="names">
+        {row.lastError}
+        {obstacle && (
+          <span class="state">
+            <Mark state={obstacle.state} />
+            <span>
+              <Sentence text={obstacle.text} />
+              {obstacle.since && (
+                <>
+                  {' '}
+                  A run was triggered <Ago at={obstacle.since} />, and has not ended.
+                </>
+              )}
+            </span>
+          </span>
+        )}
+        {failure && (
+          <div>
+            <Phase phase={failure.phase} /> {failure.at && <Ago at={failure.at} />}
+            <span class="glimpse note" title={failure.error}>
+              {failure.error}
+            </span>
+          </div>
+        )}
+      </div>
     );
   };
   return (
@@ -97,9 +118,9 @@ function ScheduleTable({
           },
           {
             name: 'Last triggered',
-            cell: ({ lastRunAt }) => (lastRunAt ? <Ago at={lastRunAt} /> : '–'),
+            cell: ({ lastRunAt }) => <Time at={lastRunAt} />,
           },
-          { name: 'Latest failure', kind: 'text', cell: failureOf },
+          { name: 'Problems', kind: 'text', cell: problemsOf },
           { name: 'Next run', cell: ({ nextRunAt }) => <Time at={nextRunAt} /> },
         ]}
         empty={next ? 'No match so far.' : 'No schedules match.'}

@@ -94,6 +94,8 @@ document.addEventListener('visibilitychange', tick);
 
 /** Reads everything that is shown again at once. Called after each change that somebody made. */
 export async function refresh(): Promise<void> {
+  // What is kept for going back may show what the change has deleted.
+  for (const source of sources.values()) if (source.viewers === 0) source.value.value = undefined;
   await Promise.all([...sources.values()].filter(({ viewers }) => viewers > 0).map(readSource));
   refreshes.value = refreshes.peek() + 1;
 }

@@ -56,10 +56,11 @@ const byReason: Readonly<Record<WaitReasonKind, State>> = {
   account_rate: 'ready',
 };
 
-export function stateOfStanding({ verdict, reasons }: LaneStanding): State {
+export function stateOfStanding({ verdict, reasons, deadLetters }: LaneStanding): State {
   const first = reasons[0];
   if (first !== undefined) return byReason[first.kind];
-  return verdict === 'caught_up' ? 'settled' : 'ready';
+  if (verdict !== 'caught_up') return 'ready';
+  return deadLetters > 0 ? 'dead' : 'settled';
 }
 
 export const byPeekState: Readonly<Record<PeekState, { readonly state: State; readonly word: string }>> = {

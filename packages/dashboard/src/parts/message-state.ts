@@ -1,5 +1,5 @@
 /** The state of a message for a group, as a shape and a word. */
-import type { PeekRecord } from '@lanemq/protocol';
+import type { MessageOutcome, PeekRecord } from '@lanemq/protocol';
 import { byPeekState, type State } from './mark.tsx';
 
 interface GroupPlace {
@@ -9,11 +9,19 @@ interface GroupPlace {
   readonly reasons?: readonly { readonly kind: string }[];
 }
 
-export function messageState(
-  { states, offset }: PeekRecord,
-  { group, head, reasons }: GroupPlace,
-): { readonly state: State; readonly word: string } {
-  const found = states.find((each) => each.group === group)?.state ?? 'ready';
+type Shown = { readonly state: State; readonly word: string };
+
+/** Other outcomes speak for themselves. */
+const byOutcome: Partial<Record<MessageOutcome, Shown>> = {
+  dropped: { state: 'dead', word: 'failed, dropped' },
+  purged: { state: 'dead', word: 'failed, dead letter deleted' },
+  replayed: { state: 'dead', word: 'failed, pushed again' },
+  unknown: { state: 'cancelled', word: 'outcome unknown' },
+};
+
+export function messageState({ states, offset }: PeekRecord, { group, head, reasons }: GroupPlace): Shown {
+  const { state: found = 'ready', outcome } = states.find((each) => each.group === group) ?? {};
+  if (outcome !== undefined) return byOutcome[outcome] ?? { state: 'cancelled', word: outcome };
   // Messages behind one that waits for its retry wait for that one alone.
   if (found === 'held' && offset !== head) return { state: 'ready', word: 'queued' };
   // A message is also held while it sleeps or waits for an event.

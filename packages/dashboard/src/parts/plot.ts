@@ -19,7 +19,7 @@ function tickText(time: number, all: readonly number[]): string {
   const dayOf = (seconds: number): string => fieldTime(seconds * 1000).slice(5, 10);
   const showsDay =
     all.some((other) => dayOf(other) !== dayOf(time)) && all.find((other) => dayOf(other) === dayOf(time)) === time;
-  return `${fieldTime(time * 1000).slice(11)}${showsDay ? `\n${dayOf(time)}` : ''}`;
+  return `${fieldTime(time * 1000).slice(11, 16)}${showsDay ? `\n${dayOf(time)}` : ''}`;
 }
 
 export class Plot {

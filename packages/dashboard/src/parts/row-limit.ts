@@ -1,5 +1,5 @@
 /** How many rows a view asks for. A table that reaches the limit says so, and offers to raise it. */
-import { useState } from 'preact/hooks';
+import { useKept } from '../frame/kept-state.ts';
 
 export interface RowLimit {
   readonly rows: number;
@@ -7,7 +7,8 @@ export interface RowLimit {
   readonly raise: (() => void) | null;
 }
 
-export function useRowLimit(first: number, max = 1000): RowLimit {
-  const [rows, setRows] = useState(first);
+/** @param table is unique within the view */
+export function useRowLimit(table: string, first: number, max = 1000): RowLimit {
+  const [rows, setRows] = useKept(`rows of ${table}`, first);
   return { rows, raise: rows < max ? () => setRows(Math.min(max, rows * 4)) : null };
 }

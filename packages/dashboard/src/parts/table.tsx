@@ -1,6 +1,6 @@
 /** The table of all views. On a phone each row is a card, with the names of the columns in it. */
 import type { ComponentChildren } from 'preact';
-import { useId, useRef } from 'preact/hooks';
+import { useEffect, useId, useRef } from 'preact/hooks';
 import type { RowLimit } from './row-limit.ts';
 import { useStillRows } from './still-rows.ts';
 import { count, counted } from './words.ts';
@@ -30,6 +30,8 @@ interface Facts<Row> {
   readonly limit?: RowLimit;
   /** Default: the rows have reached the limit. */
   readonly hasMore?: boolean;
+  /** It appears because of a click elsewhere on the page, so it scrolls into view once it has its rows. */
+  readonly isOpened?: boolean;
 }
 
 // As cards, tables lose their roles, so each element names its own.
@@ -51,6 +53,13 @@ export function Table<Row>(facts: Facts<Row>) {
   if (rows !== undefined || loaded.current.limit === limit?.rows) loaded.current = { rows, limit: limit?.rows };
   const still = useStillRows(loaded.current.rows ?? [], keyOf, box, loaded.current.limit);
   const shown = still.rows.map((each) => ({ ...each, row: update(each.row) }));
+  const isRevealed = facts.isOpened === true && rows !== undefined;
+  useEffect(() => {
+    if (!isRevealed) return;
+    box.current?.scrollIntoView();
+    // An open drawer has the focus.
+    if (document.activeElement?.closest('.drawer') === null) box.current?.focus({ preventScroll: true });
+  }, [isRevealed]);
   const show = (): void => {
     still.show();
     box.current?.focus();

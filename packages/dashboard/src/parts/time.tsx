@@ -8,14 +8,20 @@ setInterval(() => {
   if (!document.hidden) second.value = Date.now();
 }, 1000);
 
-/** `14:02:11`, with the date before it on another day. */
-export function exactTime(iso: string): string {
-  const shift = clock.value === 'UTC' ? 0 : new Date(iso).getTimezoneOffset() * 60_000;
-  const text = (millis: number): string => new Date(millis - shift).toISOString();
-  const at = text(Date.parse(iso));
-  const day = at.slice(0, 10);
-  return day === text(second.peek()).slice(0, 10) ? at.slice(11, 19) : `${day} ${at.slice(11, 16)}`;
+/** `2026-01-31T14:02:11.250`, in the chosen clock. It is also the value of a field for date and time. */
+export function fieldTime(millis: number): string {
+  const shift = clock.value === 'UTC' ? 0 : new Date(millis).getTimezoneOffset() * 60_000;
+  return new Date(millis - shift).toISOString().slice(0, -1);
 }
+
+/** `14:02:11.250`, with the date before it on another day. */
+function preciseTime(iso: string): string {
+  const [day, time] = fieldTime(Date.parse(iso)).split('T');
+  return fieldTime(second.peek()).startsWith(day) ? time : `${day} ${time}`;
+}
+
+/** The same without its milliseconds, for sentences. */
+export const exactTime = (iso: string): string => preciseTime(iso).slice(0, -4);
 
 function distance(iso: string): string {
   const seconds = (Date.parse(iso) - second.value) / 1000;
@@ -23,12 +29,12 @@ function distance(iso: string): string {
   return seconds < 0 ? `${duration(-seconds)} ago` : `in ${duration(seconds)}`;
 }
 
-/** `4 min ago 14:02:11`; a dash when the time is not known. */
+/** `4 min ago 14:02:11.250`; a dash when the time is not known. */
 export function Time({ at }: { readonly at: string | null | undefined }) {
   if (at == null) return <span class="quiet">–</span>;
   return (
     <time class="time" dateTime={at}>
-      <span>{distance(at)}</span> <span class="quiet">{exactTime(at)}</span>
+      <span>{distance(at)}</span> <span class="quiet">{preciseTime(at)}</span>
     </time>
   );
 }
@@ -36,7 +42,7 @@ export function Time({ at }: { readonly at: string | null | undefined }) {
 /** `4 min ago`, for a narrow column. */
 export function Ago({ at }: { readonly at: string }) {
   return (
-    <time dateTime={at} title={exactTime(at)}>
+    <time dateTime={at} title={preciseTime(at)}>
       {distance(at)}
     </time>
   );
@@ -45,7 +51,7 @@ export function Ago({ at }: { readonly at: string }) {
 /** How long something has lasted since `at`. */
 export function Lasting({ since }: { readonly since: string }) {
   return (
-    <time dateTime={since} title={exactTime(since)}>
+    <time dateTime={since} title={preciseTime(since)}>
       {duration((second.value - Date.parse(since)) / 1000)}
     </time>
   );
@@ -73,10 +79,13 @@ export function Sentence({ text }: { readonly text: string }) {
   );
 }
 
-/** The value of a field for date and time, in the chosen clock. */
-export function fieldTime(millis: number): string {
-  const shift = clock.value === 'UTC' ? 0 : new Date(millis).getTimezoneOffset() * 60_000;
-  return new Date(millis - shift).toISOString().slice(0, 16);
+/** The attributes of a field for date and time, to the millisecond. */
+export function timeInput(millis: number | undefined) {
+  return {
+    type: 'datetime-local',
+    step: '0.001',
+    defaultValue: millis === undefined ? '' : fieldTime(millis),
+  } as const;
 }
 
 /** The point in time that somebody typed into such a field. @throws Error when the field is not filled in. */

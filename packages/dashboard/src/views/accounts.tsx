@@ -46,7 +46,7 @@ export function backlogColumns<Row>(of: (row: Row) => Pick<Account, 'groups' | '
   const largest = (name: string, value: (group: AccountGroup) => number, text = count): Column<Row> => ({
     name,
     kind: 'figure',
-    cell: (row) => text(Math.max(0, ...of(row).groups.map(value))),
+    cell: (row) => (of(row).groups.length === 0 ? '–' : text(Math.max(...of(row).groups.map(value)))),
   });
   return [
     {
@@ -71,7 +71,7 @@ export function backlogColumns<Row>(of: (row: Row) => Pick<Account, 'groups' | '
 export function AccountTable({ queue }: { readonly queue: string }) {
   const sort = sorts.find(([name]) => name === place.value.query['accounts'])?.[0] ?? 'lag';
   const selection = sort === 'overridden' ? { overridden: true } : { sort };
-  const limit = useRowLimit(accountsShown, limits.accountsPageMax);
+  const limit = useRowLimit('accounts', accountsShown, limits.accountsPageMax);
   const list = useLive(JSON.stringify(['accounts', queue, sort, limit.rows]), () =>
     client.value.queue(queue).accounts({ ...selection, limit: limit.rows }),
   );

@@ -26,7 +26,7 @@ function outcomeText({ outcome, path, request, effects }: AuditEntry): string {
 
 export function ChangesView() {
   const { action } = place.value.query;
-  const limit = useRowLimit(pageSize);
+  const limit = useRowLimit('entries', pageSize);
   const log = useLive(JSON.stringify(['audit', action, limit.rows]), ({ admin }) =>
     admin.getAuditLog({ action, limit: limit.rows }),
   );

@@ -3,11 +3,8 @@
 import { firstLine } from '@lanemq/client/operator';
 import { type DeadLetter, limits } from '@lanemq/protocol';
 import { useLayoutEffect } from 'preact/hooks';
-import { ask, type Preview } from '../frame/dialog.tsx';
-import { act } from '../frame/notices.tsx';
 import { changeQuery, linkTo, messageLink, place, redirect } from '../frame/place.ts';
 import { useRetryWord } from '../jobs/questions.ts';
-import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { useQueues } from '../live/questions.ts';
 import { Allowed } from '../live/rights.tsx';
@@ -16,28 +13,26 @@ import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { filtersOf, IgnoredFilters, ignoredFilters } from '../parts/ignored-filters.tsx';
 import { Mark } from '../parts/mark.tsx';
-import { taskColumns, WhereField } from '../parts/message-search.tsx';
+import { SearchField, taskColumns, WhereField } from '../parts/message-search.tsx';
 import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { Time } from '../parts/time.tsx';
 import { count, counted, groupName } from '../parts/words.ts';
+import {
+  askToDelete,
+  askToDeleteLetter,
+  askToRedrive,
+  type Filter,
+  narrowingOf,
+  replayLetter,
+  useLetterNoun,
+} from './dead-letter-actions.tsx';
 import { Redrives } from './redrives.tsx';
 
 const pageSize = 50;
 const causesShown = 8;
 const causesMillis = 10_000;
-/** Messages a second that most services take besides their usual work. */
-const gentlePace = 50;
-
-interface Filter {
-  readonly queue: string;
-  readonly consumerGroup: string | undefined;
-  readonly partition: string | undefined;
-  /** A part of the error. */
-  readonly error: string | undefined;
-  readonly cause: string | undefined;
-}
 
 export function DeadLettersView() {
   const [queue, consumerGroup, partition, error, cause] = filtersOf(
@@ -76,20 +71,14 @@ export function DeadLettersView() {
   );
 }
 
-function narrowingOf({ consumerGroup, partition, error, cause }: Filter): string[] {
-  return [
-    consumerGroup !== undefined && `of ${groupName(consumerGroup)}`,
-    partition !== undefined && `in the lane ${partition}`,
-    error !== undefined && `whose error contains “${error}”`,
-    cause !== undefined && `with the cause “${cause}”`,
-  ].filter((part) => part !== false);
-}
-
 function OfQueue(filter: Filter) {
   const { queue } = filter;
   const [where, skipped] = filtersOf('where', 'offset');
   const offset = /^\d+$/.test(skipped ?? '') ? Number(skipped) : 0;
   const verb = useRetryWord(queue);
+  const nounOf = useLetterNoun();
+  const nameOf = (letter: DeadLetter): string =>
+    `${letter.partition} ${nounOf(letter) === 'match' ? 'match ' : ''}${letter.offset}`;
   const applied = { ...filter, where, offset: String(offset) };
   const letters = useLive(
     JSON.stringify(['letters', applied]),
@@ -118,6 +107,11 @@ function OfQueue(filter: Filter) {
         keyOf={({ id }) => id}
         beside={
           <span class="buttons">
+            <SearchField
+              label="Error contains"
+              value={filter.error}
+              search={(text) => changeQuery({ error: text, offset: undefined })}
+            />
             <WhereField where={where} search={(text) => changeQuery({ where: text, offset: undefined })} />
             {/* Neither a redrive nor a deletion takes `where`. */}
             {Boolean(total) && where === undefined && ignoredFilters(applied).length === 0 && (
@@ -139,10 +133,12 @@ function OfQueue(filter: Filter) {
         columns={[
           {
             name: 'Message',
-            cell: ({ partition: lane, offset, consumerGroup }: DeadLetter) => (
+            cell: (letter: DeadLetter) => (
               <span class="state">
                 <Mark state="dead" />{' '}
-                <RowLink to={messageLink(queue, lane, offset, consumerGroup)}>{`${lane} ${offset}`}</RowLink>
+                <RowLink to={messageLink(queue, letter.partition, letter.offset, letter.consumerGroup)}>
+                  {nameOf(letter)}
+                </RowLink>
               </span>
             ),
           },
@@ -151,11 +147,18 @@ function OfQueue(filter: Filter) {
           { name: 'Failed', cell: ({ failedAt }) => <Time at={failedAt} /> },
           { name: 'Error', kind: 'text', cell: ({ errorMessage }) => firstLine(errorMessage) || '–' },
           {
-            name: verb,
+            name: 'Actions',
             cell: (letter) => (
-              <Allowed right="read-write" on={queue}>
-                <ActionButton run={() => replayLetter(letter)}>{verb}</ActionButton>
-              </Allowed>
+              <span class="buttons">
+                <Allowed right="read-write" on={queue}>
+                  <ActionButton run={() => replayLetter(letter, nounOf(letter))}>{verb}</ActionButton>
+                </Allowed>
+                <Allowed right="admin" on={queue}>
+                  <button type="button" onClick={() => askToDeleteLetter(letter, nounOf(letter))}>
+                    Delete …
+                  </button>
+                </Allowed>
+              </span>
             ),
           },
         ]}
@@ -181,7 +184,7 @@ function OfQueue(filter: Filter) {
 }
 
 function Causes({ queue }: Pick<Filter, 'queue'>) {
-  const limit = useRowLimit(causesShown);
+  const limit = useRowLimit('causes', causesShown);
   const causes = useLive(
     `causes ${queue}`,
     ({ admin }) => admin.getDeadLetterCauses(queue, { keepStatusCodes: true, top: limits.causesPageMax }),
@@ -219,76 +222,4 @@ function Causes({ queue }: Pick<Filter, 'queue'>) {
       empty={null}
     />
   );
-}
-
-export function replayLetter({ id, queue, consumerGroup, partition, offset }: DeadLetter): Promise<boolean> {
-  return act(
-    () => client.value.queue(queue).dlq(consumerGroup).replay(id),
-    `${groupName(consumerGroup)} gets message ${offset} of ${partition} again.`,
-  );
-}
-
-/** The dead letters that match now, without those that fail later. Null if there are none. */
-async function selectNow({ queue, consumerGroup, partition, error, cause }: Filter) {
-  const calls = client.value.queue(queue);
-  let letters = (partition === undefined ? calls : calls.partition(partition)).dlq(consumerGroup);
-  if (error !== undefined) letters = letters.error(error);
-  if (cause !== undefined) letters = letters.cause(cause);
-  const { messages, total } = await letters.limit(1).get();
-  return messages.length === 0 ? null : { letters: letters.to(messages[0].failedAt), total };
-}
-
-const noMatch: Preview = { lines: ['No dead letter matches.'] };
-const wordsOf = (filter: Filter): string => `those in ${[filter.queue, ...narrowingOf(filter)].join(', ')}`;
-
-function askToRedrive(filter: Filter, verb: string): void {
-  ask({
-    title: `${verb} dead letters`,
-    button: verb,
-    body: (
-      <label>
-        Messages per second (empty for no limit)
-        <input type="number" name="pace" min={1} value={gentlePace} />
-      </label>
-    ),
-    preview: async (fields) => {
-      const selected = await selectNow(filter);
-      if (selected === null) return noMatch;
-      const { letters, total } = selected;
-      const perSecond = Number(fields.get('pace'));
-      return {
-        lines: [
-          `${counted(total, 'message goes', 'messages go')} back to the consumer groups that failed, oldest first: ${wordsOf(filter)}.`,
-        ],
-        button: `${verb} ${count(total)}`,
-        run: () =>
-          act(
-            () => letters.redrive(perSecond > 0 ? { perSecond } : {}),
-            `The ${verb.toLowerCase()} of ${counted(total, 'message')} has started.`,
-          ),
-      };
-    },
-  });
-}
-
-function askToDelete(filter: Filter): void {
-  ask({
-    title: 'Delete dead letters',
-    button: 'Delete',
-    preview: async () => {
-      const selected = await selectNow(filter);
-      if (selected === null) return noMatch;
-      const { letters, total } = selected;
-      return {
-        lines: [`${counted(total, 'dead letter is', 'dead letters are')} permanently deleted: ${wordsOf(filter)}.`],
-        button: `Delete ${count(total)}`,
-        typed: filter.queue,
-        run: () =>
-          act(
-            () => letters.purge(),
-            (deleted) => `${counted(deleted, 'dead letter')} deleted.`,
-          ),
-      };
-    },
-  });
 }

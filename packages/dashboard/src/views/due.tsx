@@ -13,7 +13,7 @@ import { Mark } from '../parts/mark.tsx';
 import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
-import { fieldTime, Time, typedTime } from '../parts/time.tsx';
+import { Time, timeInput, typedTime } from '../parts/time.tsx';
 import { counted } from '../parts/words.ts';
 
 const pageSize = 100;
@@ -25,7 +25,7 @@ function move({ queue, id, dueAt, partition, offset }: DueMessage): void {
     body: (
       <label>
         Due
-        <input type="datetime-local" name="at" required value={fieldTime(Date.parse(dueAt))} />
+        <input name="at" required {...timeInput(Date.parse(dueAt))} />
       </label>
     ),
     run: async (fields) => {
@@ -63,7 +63,7 @@ function cancelTimer({ queue, partition, timerKey, cron, everyMs }: TimerRow): v
 }
 
 function Timers() {
-  const limit = useRowLimit(pageSize);
+  const limit = useRowLimit('timers', pageSize);
   const timers = useLive(`timers ${limit.rows}`, () => client.value.timers.upcoming({ limit: limit.rows }));
   const rows = timers.value.value?.rows;
   if (limit.rows === pageSize && !rows?.length) return null;
@@ -112,7 +112,7 @@ function Timers() {
 
 export function DueView() {
   const { queue } = place.value.query;
-  const limit = useRowLimit(pageSize);
+  const limit = useRowLimit('messages', pageSize);
   const due = useLive(JSON.stringify(['due', queue, limit.rows]), ({ admin }) =>
     admin.listDue({ queue, limit: limit.rows }),
   );

@@ -46,7 +46,7 @@ export function FindView({ text }: { readonly text: string }) {
 
 /** Messages whose transactionId is the text, among the newest of all queues. Looking for them is much work: it is done once. */
 function Transactions({ text }: { readonly text: string }) {
-  const limit = useRowLimit(transactionsMax);
+  const limit = useRowLimit('messages', transactionsMax);
   const found = useLive(
     JSON.stringify(['transactions', text, limit.rows]),
     ({ admin }) => admin.listMessages({ transactionId: text, from: '1970-01-01T00:00:00Z', limit: limit.rows }),

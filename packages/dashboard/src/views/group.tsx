@@ -83,7 +83,7 @@ async function tryAllNow({ group, queue }: Facts): Promise<void> {
 export function GroupView({ group, queue }: Facts) {
   const groups = useGroups();
   const row = groups.value.value?.find((each) => each.name === group && each.queueName === queue);
-  const limit = useRowLimit(workersShown);
+  const limit = useRowLimit('workers', workersShown);
   const consumers = useLive(JSON.stringify(['consumers', queue, group, limit.rows]), ({ admin }) =>
     admin.listConsumers({ queue, group, limit: limit.rows }),
   );
@@ -184,7 +184,7 @@ export function GroupView({ group, queue }: Facts) {
 }
 
 function sentenceOf(members: number, behind: number): string {
-  if (behind === 0) return 'All messages are acked.';
+  if (behind === 0) return 'The group has caught up.';
   if (members === 0) return `No active workers. Lag: ${counted(behind, 'message')}.`;
   return `Active. Lag: ${counted(behind, 'message')}.`;
 }

@@ -1,6 +1,6 @@
 /** The children of a gather: their outcomes, and pages of links to them. */
 import { encodeJobId } from '@lanemq/protocol';
-import { useState } from 'preact/hooks';
+import { useKept } from '../frame/kept-state.ts';
 import { linkTo, place } from '../frame/place.ts';
 import { jobLink } from '../jobs/questions.ts';
 import { Time } from '../parts/time.tsx';
@@ -10,7 +10,7 @@ import type { Address, Gather } from './job-model.ts';
 const pageSize = 50;
 
 export function Children({ gather, isFinal }: { readonly gather: Gather; readonly isFinal: boolean }) {
-  const { children, outcomes, ended, count: total } = gather;
+  const { id, children, outcomes, ended, count: total } = gather;
   const rows = children.map((address, index) => ({
     address,
     index,
@@ -32,23 +32,26 @@ export function Children({ gather, isFinal }: { readonly gather: Gather; readonl
           </>
         )}
       </p>
-      {rows.length > 0 && (
-        <details>
-          <summary>{rows.length < total ? `First ${count(rows.length)} children` : 'Children'}</summary>
-          <Pages rows={rows} />
-        </details>
-      )}
+      {rows.length > 0 && <Pages id={id} rows={rows} total={total} />}
     </>
   );
 }
 
-function Pages({ rows }: { readonly rows: readonly { address: Address; index: number; outcome: string }[] }) {
-  const [{ only, page }, show] = useState({ only: '', page: 0 });
+interface PagesFacts {
+  readonly id: string;
+  readonly total: number;
+  readonly rows: readonly { address: Address; index: number; outcome: string }[];
+}
+
+function Pages({ id, rows, total }: PagesFacts) {
+  const [isOpen, setOpen] = useKept(`children of ${id}`, false);
+  const [{ only, page }, show] = useKept(`page of ${id}`, { only: '', page: 0 });
   const matching = rows.filter(({ outcome }) => only === '' || outcome === only);
   const last = Math.max(0, Math.ceil(matching.length / pageSize) - 1);
   const shown = Math.min(page, last);
   return (
-    <>
+    <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{rows.length < total ? `First ${count(rows.length)} children` : 'Children'}</summary>
       {rows.length > pageSize && (
         <div class="buttons">
           <select
@@ -75,7 +78,7 @@ function Pages({ rows }: { readonly rows: readonly { address: Address; index: nu
           <JobLink address={address} name={`Child ${index}`} /> {outcome}
         </p>
       ))}
-    </>
+    </details>
   );
 }
 

@@ -12,7 +12,7 @@ export const isAddress = (value: unknown): value is Address =>
   Array.isArray(value) && value.length === 3 && value.every((part) => typeof part === 'string' && part !== '');
 
 export interface Step {
-  /** `step`, `sleep`, `wait` or `gather`; `event` or `timeout` once a wait is over; `unused` for a warning. */
+  /** `step`, `sleep`, `wait` or `gather`; `event` or `timeout` once a wait is over; `rejected` for an event that did not fit; `unused` for a warning. */
   readonly kind: string;
   readonly name: string;
   readonly at: string;
@@ -70,6 +70,7 @@ function addCheckpoint(job: Job, entry: LogEntry): void {
   if (kind === 'step') add({ ms: Number(ms) || 0, value: cutJson(value) });
   else if (kind === 'sleep' || kind === 'wait') add({ until: end });
   else if (kind === 'unused') add({});
+  else if (kind === 'lanemq:reopened') markEvent(job, name.slice(name.indexOf(':') + 1), 'rejected');
   else if (kind === 'gather') {
     add({
       until: end,
@@ -103,6 +104,11 @@ function addCheckpoint(job: Job, entry: LogEntry): void {
   }
 }
 
+function markEvent({ rows }: Job, name: string, kind: 'rejected' | 'event'): void {
+  const row = rows.get(entryName('wait', name)) as Step | undefined;
+  if (row !== undefined) rows.set(entryName('wait', name), { ...row, kind });
+}
+
 /** The children of a range differ from its first only in the generated suffix `ID-INDEX`. */
 function addRange({ id, count, children }: Gather, [first, length, ...address]: unknown[]): void {
   if (typeof first !== 'number' || first > children.length || !isAddress(address)) return;
@@ -126,7 +132,11 @@ function addEvent(job: Job, { name, at, outside, value }: LogEntry): void {
   const [prefix, rest] = splitEntryName(name);
   if (prefix !== 'lanemq:succeeded' && prefix !== 'lanemq:failed') {
     const corrected = prefix === 'lanemq:reopened' ? rest.slice(rest.indexOf(':') + 1) : undefined;
-    if (corrected !== undefined && !outside) return;
+    // After a change of its type, the worker has accepted the event that it had rejected.
+    if (corrected !== undefined && !outside) {
+      markEvent(job, corrected, 'event');
+      return;
+    }
     const fields = outside ? { kind: 'event', value: cutJson(value) } : { kind: 'timeout' };
     job.rows.set(entryName('wait', corrected ?? name), { name: corrected ?? name, at, ...fields });
     return;

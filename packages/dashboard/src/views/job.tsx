@@ -84,6 +84,7 @@ export function Output({ job }: { readonly job: Job }) {
 
 function summaryOf({ kind, ms = 0 }: Step): string {
   if (kind === 'step') return `Ran for ${ms < 10_000 ? `${count(ms)} ms` : duration(ms / 1000)}`;
+  if (kind === 'rejected') return 'The event did not fit its type';
   if (kind === 'unused') return 'Warning: the task never awaited this call';
   return { sleep: 'Sleep', event: 'Event received', timeout: 'Timed out' }[kind] ?? 'No event yet';
 }

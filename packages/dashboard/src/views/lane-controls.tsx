@@ -70,9 +70,9 @@ function cancelledText(result: MessageCancellation): string {
   return `The message is cancelled.${note('Already processed by', 'processedBy')}${note('Still leased by', 'leasedBy')}`;
 }
 
-export function askToCancel(queue: string, lane: string, { id, offset }: PeekRecord): void {
+export function askToCancel(queue: string, lane: string, { id, offset }: PeekRecord, noun: string): void {
   ask({
-    title: `Cancel message ${offset}`,
+    title: `Cancel ${noun} ${offset}`,
     button: 'Cancel the message',
     body: (
       <p>

@@ -3,13 +3,13 @@
 import type { DamagedReason, LaneStanding } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
-import { linkTo } from '../frame/place.ts';
+import { laneLink, linkTo } from '../frame/place.ts';
 import { jobAdmin } from '../jobs/questions.ts';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
 import { Allowed } from '../live/rights.tsx';
 import { ActionButton } from '../parts/action-button.tsx';
-import { count, counted, groupName } from '../parts/words.ts';
+import { capitalised, count, counted, groupName, itemNoun } from '../parts/words.ts';
 import { askToPause, resume } from './pausing.tsx';
 import { askToSeek, previewSeek } from './seeking.tsx';
 
@@ -17,6 +17,8 @@ interface Facts {
   readonly queue: string;
   readonly lane: string;
   readonly standing: LaneStanding;
+  /** False if the page lists the whole lane, and the group counts only its matches. */
+  readonly isListed: boolean;
 }
 
 /** Ends the wait for a retry at once; for a lease it asks first, because a worker may be at the message. */
@@ -48,10 +50,10 @@ async function tryNow({ queue, lane, standing: { group } }: Facts): Promise<void
 }
 
 /** The way past a message that loses nothing: it is kept as a dead letter, and comes back from there. */
-async function giveUp({ queue, lane, standing: { group } }: Facts, head: number): Promise<void> {
+async function giveUp({ queue, lane, standing: { group, filtered } }: Facts, head: number): Promise<void> {
   await act(
     () => broker.value.admin.giveUp(group, queue, lane, { offset: head }),
-    `Message ${head} is dead-lettered for ${groupName(group)}.`,
+    `${capitalised(itemNoun(filtered))} ${head} is dead-lettered for ${groupName(group)}.`,
     async () => {
       // Other groups may have dead letters of the same message.
       const [letter] = await jobAdmin.value.deadLettersAt(head, { queue, partition: lane, consumerGroup: group });
@@ -62,9 +64,9 @@ async function giveUp({ queue, lane, standing: { group } }: Facts, head: number)
 }
 
 /** The way past messages that cannot be read. Nothing of them is kept. */
-function skipDamaged({ queue, lane, standing: { group } }: Facts, { to }: DamagedReason): void {
+function skipDamaged({ queue, lane, standing: { group, filtered } }: Facts, { to }: DamagedReason): void {
   ask({
-    title: `Continue with message ${count(to + 1)}`,
+    title: `Continue with ${itemNoun(filtered)} ${count(to + 1)}`,
     button: 'Skip',
     preview: () => previewSeek({ group, queue, lane }, { offset: to + 1 }),
   });
@@ -79,8 +81,8 @@ export function LaneHelp(facts: Facts) {
 }
 
 function Buttons(facts: Facts) {
-  const { queue, lane, standing } = facts;
-  const { head, reasons, group, deadLetters } = standing;
+  const { queue, lane, standing, isListed } = facts;
+  const { head, reasons, group, deadLetters, filtered } = standing;
   const first = reasons[0]?.kind;
   const isHeld = reasons.some(({ kind }) => kind === 'leased' || kind === 'retrying' || kind === 'deferred');
   // A message that waits for its time is cancelled, not given up.
@@ -115,12 +117,20 @@ function Buttons(facts: Facts) {
           Skip {counted(damaged.to - damaged.from + 1, 'damaged message')} …
         </button>
       )}
-      {head !== null && !isDue && !damaged && !isUnread && (
-        <ActionButton run={() => giveUp(facts, head)}>Dead-letter message {count(head)}</ActionButton>
+      {isListed && head !== null && !isDue && !damaged && !isUnread && (
+        <ActionButton run={() => giveUp(facts, head)}>
+          Dead-letter {itemNoun(filtered)} {count(head)}
+        </ActionButton>
       )}
-      <button type="button" onClick={() => askToSeek({ group, queue, lane })}>
-        Seek …
-      </button>
+      {isListed ? (
+        <button type="button" onClick={() => askToSeek({ group, queue, lane, isFiltered: filtered })}>
+          Seek …
+        </button>
+      ) : (
+        <a class="button" href={laneLink(queue, lane, group)}>
+          Show its matches, to seek or dead-letter
+        </a>
+      )}
       {!isPaused && (
         <button type="button" onClick={() => askToPause({ queue, lane })}>
           Pause …

@@ -28,7 +28,7 @@ export function LaneTable({ queue, group }: Facts) {
   const { query } = place.value;
   const prefix = query['lane'] ?? '';
   const sort = sorts.find(([name]) => name === query['sort'])?.[0] ?? 'stuck';
-  const limit = useRowLimit(lanesShown, limits.lanesPageMax);
+  const limit = useRowLimit('lanes', lanesShown, limits.lanesPageMax);
   const selection = { ...(prefix === '' ? { sort } : { prefix }), limit: limit.rows };
   const ranking = useLive(JSON.stringify(['lanes', queue, group, selection]), ({ admin }) =>
     admin.rankLanes(queue, { ...selection, ...(group === undefined ? {} : { group }) }),

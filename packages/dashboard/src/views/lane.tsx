@@ -15,9 +15,10 @@ import { messageState } from '../parts/message-state.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { type Column, Table } from '../parts/table.tsx';
 import { Sentence, Time } from '../parts/time.tsx';
-import { count, counted, groupName } from '../parts/words.ts';
+import { capitalised, count, counted, groupName, itemNoun } from '../parts/words.ts';
 import { LaneControls } from './lane-controls.tsx';
 import { LaneHelp } from './lane-help.tsx';
+import { askToJump } from './lane-jump.tsx';
 import { MessageDrawer } from './message.tsx';
 
 const pageSize = 24;
@@ -136,7 +137,7 @@ function Answers({ queue, lane, group, why }: Pick<Facts, 'queue' | 'lane' | 'gr
           </span>
         </p>
         <Details queue={queue} lane={lane} standing={first} />
-        <LaneHelp queue={queue} lane={lane} standing={first} />
+        <LaneHelp queue={queue} lane={lane} standing={first} isListed={!first.filtered || first.group === group} />
       </section>
       {others.length > 0 && (
         <ul class="others" aria-label="Other groups">
@@ -156,7 +157,7 @@ function Answers({ queue, lane, group, why }: Pick<Facts, 'queue' | 'lane' | 'gr
 }
 
 function Details({ queue, lane, standing }: Pick<Facts, 'queue' | 'lane'> & { readonly standing: LaneStanding }) {
-  const { group, reasons, behind, oldestAt } = standing;
+  const { group, reasons, behind, oldestAt, triedSince } = standing;
   const first = reasons[0];
   const rows: [string, preact.ComponentChildren][] = [
     ['Group', <a href={groupLink(group, queue)}>{groupName(group)}</a>],
@@ -169,7 +170,8 @@ function Details({ queue, lane, standing }: Pick<Facts, 'queue' | 'lane'> & { re
       </a>,
     ]);
   if (first !== undefined && 'consumer' in first) rows.push(['Worker', first.consumer ?? first.address ?? 'unknown']);
-  if (first?.since != null) rows.push(['Since', <Time at={first.since} />]);
+  if (triedSince !== undefined) rows.push(['Blocked since', <Time at={triedSince} />]);
+  if (first?.since != null && first.since !== triedSince) rows.push(['Since', <Time at={first.since} />]);
   if (first?.until != null) rows.push([first.kind === 'retrying' ? 'Next retry' : 'Until', <Time at={first.until} />]);
   if (first?.kind === 'retrying') {
     rows.push([
@@ -202,11 +204,17 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
   );
   const page = peek.value.value;
   const turnTo = (offset: number): void => redirect(linkInLane(null, { from: String(offset) }));
+  const turn = (text: string, offset: number | false) => (
+    <button type="button" disabled={offset === false} onClick={() => turnTo(Number(offset))}>
+      {text}
+    </button>
+  );
+  const lastStart = Math.max(why.logStart, why.nextOffset - pageSize);
   const groups = why.groups.slice(0, groupsShown);
   const texts = new Map(page?.records.map(({ id }, index) => [id, page.texts[index].slice(0, glimpseLength)]));
   const columns: Column<PeekRecord>[] = [
     {
-      name: 'Message',
+      name: capitalised(itemNoun(group !== undefined)),
       cell: ({ offset = 0 }) => <RowLink to={linkInLane(offset)}>{count(offset)}</RowLink>,
     },
     ...taskColumns(page?.records),
@@ -226,6 +234,7 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
   ];
   return (
     <>
+      <Failure of={peek} />
       {page !== undefined && <Picture page={page} groups={groups} open={open} />}
       <Table
         title={group === undefined ? 'Messages' : `Matches of ${group}`}
@@ -243,14 +252,20 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
             <FindMessage partitionId={why.partitionId} />
             <button
               type="button"
-              disabled={start <= why.logStart}
-              onClick={() => turnTo(Math.max(why.logStart, start - pageSize))}
+              disabled={why.nextOffset === why.logStart}
+              onClick={() => askToJump(why, group, turnTo)}
             >
-              Earlier
+              Go to …
             </button>
-            <button type="button" disabled={page?.next == null} onClick={() => turnTo(page?.next ?? start)}>
-              Later
-            </button>
+            <span class="pages">
+              {turn('First', start > why.logStart && why.logStart)}
+              {turn(
+                'Earlier',
+                start > why.logStart && Math.max(why.logStart, Math.min(start, why.nextOffset) - pageSize),
+              )}
+              {turn('Later', page?.next ?? false)}
+              {turn('Last', (page?.next != null || start >= why.nextOffset) && start !== lastStart && lastStart)}
+            </span>
           </span>
         }
       />

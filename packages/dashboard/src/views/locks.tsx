@@ -58,7 +58,7 @@ function askToRelease(held: HeldSlot, name: string): void {
 
 export function Locks() {
   const prefix = place.value.query['lock'] ?? '';
-  const limit = useRowLimit(pageSize);
+  const limit = useRowLimit('locks', pageSize);
   const list = useLive(JSON.stringify(['locks', prefix, limit.rows]), ({ admin }) =>
     admin.listLocks({ prefix, limit: limit.rows }),
   );

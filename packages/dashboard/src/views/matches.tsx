@@ -15,7 +15,7 @@ const pageSize = 50;
 
 export function MatchesView({ queue }: { readonly queue: string }) {
   const { where } = place.value.query;
-  const limit = useRowLimit(pageSize);
+  const limit = useRowLimit('messages', pageSize);
   // A search is much work, so it is not repeated.
   const found = useLive(
     JSON.stringify(['matches', queue, where, limit.rows]),

@@ -11,7 +11,7 @@ import {
   type Why,
 } from '@lanemq/protocol';
 import { act } from '../frame/notices.tsx';
-import { go, linkInLane, place } from '../frame/place.ts';
+import { go, linkInLane, linkTo, place } from '../frame/place.ts';
 import { jobAdmin, useRetryWord } from '../jobs/questions.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
@@ -25,8 +25,8 @@ import { messageState } from '../parts/message-state.ts';
 import { Name } from '../parts/name.tsx';
 import { Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
-import { groupName } from '../parts/words.ts';
-import { replayLetter } from './dead-letters.tsx';
+import { capitalised, groupName, itemNoun } from '../parts/words.ts';
+import { askToDeleteLetter, replayLetter, useLetterNoun } from './dead-letter-actions.tsx';
 import { ParentLink } from './job.tsx';
 import { askToCancel } from './lane-controls.tsx';
 import { Results } from './results.tsx';
@@ -53,13 +53,14 @@ export function MessageDrawer(facts: Facts) {
   const page = peek.value.value;
   const record = page?.records.find((each) => each.offset === offset);
   const text = record === undefined ? undefined : page?.texts[0];
+  const noun = itemNoun(group !== undefined);
   return (
     <Drawer
-      label={`Message ${offset}`}
+      label={`${capitalised(noun)} ${offset}`}
       row={linkInLane(offset)}
       title={
         <>
-          Message <code>{offset}</code>
+          {capitalised(noun)} <code>{offset}</code>
         </>
       }
       close={linkInLane(null)}
@@ -82,16 +83,19 @@ export function MessageDrawer(facts: Facts) {
       {page !== undefined &&
         record === undefined &&
         (offset >= page.nextOffset ? (
-          <p class="empty">The lane has never had a message {offset}.</p>
+          <p class="empty">
+            The lane has never had a {noun} {offset}.
+          </p>
         ) : (
           <Removed {...facts} />
         ))}
       {record !== undefined && page !== undefined && <Record record={record} groups={page.groups} />}
+      {record !== undefined && <a href={linkTo(['feed'], { since: record.createdAt })}>Show the feed from this time</a>}
       {record?.deadLetter === true && <Reasons {...facts} record={record} />}
       {record !== undefined && !record.states.some(({ state }) => state === 'cancelled') && (
         <Allowed right="read-write" on={queue}>
           <div class="buttons">
-            <button type="button" onClick={() => askToCancel(queue, lane, record)}>
+            <button type="button" onClick={() => askToCancel(queue, lane, record, noun)}>
               Cancel message …
             </button>
           </div>
@@ -136,21 +140,29 @@ async function lettersOf({ queue, lane, offset, group, why }: Facts): Promise<De
   return letters.filter(({ consumerGroup }) => !others.includes(consumerGroup));
 }
 
-/** With a group in the URL, only that group's dead letter can be replayed. */
+/** With a group in the URL, only that group's dead letter can be replayed or deleted. */
 function Reason({ letter }: { readonly letter: DeadLetter }) {
   const { queue, consumerGroup, errorMessage, failedAt } = letter;
   const verb = useRetryWord(queue);
+  const noun = useLetterNoun()(letter);
   return (
     <section class="letter">
       <ErrorText text={errorMessage}>
         {groupName(consumerGroup)} dead-lettered it <Time at={failedAt} />
       </ErrorText>
       {(place.value.query['group'] || consumerGroup) === consumerGroup && (
-        <Allowed right="read-write" on={queue}>
-          <ActionButton run={() => replayLetter(letter)}>
-            {verb} for <Name text={groupName(consumerGroup)} />
-          </ActionButton>
-        </Allowed>
+        <div class="buttons">
+          <Allowed right="read-write" on={queue}>
+            <ActionButton run={() => replayLetter(letter, noun)}>
+              {verb} for <Name text={groupName(consumerGroup)} />
+            </ActionButton>
+          </Allowed>
+          <Allowed right="admin" on={queue}>
+            <button type="button" onClick={() => askToDeleteLetter(letter, noun)}>
+              Delete the dead letter …
+            </button>
+          </Allowed>
+        </div>
       )}
     </section>
   );

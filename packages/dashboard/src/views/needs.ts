@@ -90,7 +90,7 @@ function stuckLanes({ rankings, groups, taskQueues }: Facts): Need[] {
         state: stateOfStanding(standing),
         name: partition,
         text: `In ${queue}: ${standing.text}${lacksError ? noErrorText : ''}`,
-        since: standing.reasons[0]?.since ?? standing.oldestAt,
+        since: standing.triedSince ?? standing.reasons[0]?.since ?? standing.oldestAt,
       });
     }
   }

@@ -1,5 +1,5 @@
 /** The overview: alerts, key metrics and lane activity. */
-import type { GroupRow } from '@lanemq/protocol';
+import type { GroupRow, QueueRow } from '@lanemq/protocol';
 import { linkTo } from '../frame/place.ts';
 import { useApplication } from '../jobs/questions.ts';
 import { brokerUrl } from '../live/broker.ts';
@@ -29,13 +29,21 @@ export function NowView() {
       </header>
       <Failure of={queues} />
       <Alerts />
-      <Figures groups={groups.value.value} />
+      <Figures
+        groups={groups.value.value}
+        taskQueues={queues.value.value?.filter(({ name }) => taskQueues.includes(name))}
+      />
       {hasMessages && <Tracks rankings={stuck.value.value?.filter(({ queue }) => !taskQueues.includes(queue)) ?? []} />}
     </>
   );
 }
 
-function Figures({ groups }: { readonly groups: readonly GroupRow[] | undefined }) {
+interface FiguresFacts {
+  readonly groups: readonly GroupRow[] | undefined;
+  readonly taskQueues: readonly QueueRow[] | undefined;
+}
+
+function Figures({ groups, taskQueues = [] }: FiguresFacts) {
   const series = useLive('series', ({ admin }) => admin.getSeries(), seriesMillis);
   const metrics = useMetrics();
   const overview = useLive('overview', ({ admin }) => admin.getOverview());
@@ -45,8 +53,11 @@ function Figures({ groups }: { readonly groups: readonly GroupRow[] | undefined 
   const rates =
     useRates(metrics.value.value) ?? (minute && { pushed: minute.pushed / 60, settled: minute.completed / 60 });
   const { deadLetter } = overview.value.value?.messages ?? {};
-  // Messages that no group reads wait for nobody.
-  const waiting = groups?.reduce((sum, { totalLag }) => sum + totalLag, 0);
+  // Messages that no group reads wait for nobody, but jobs wait for the first worker.
+  const unserved = taskQueues
+    .filter(({ name }) => !groups?.some(({ queueName }) => queueName === name))
+    .reduce((sum, { messages }) => sum + messages.pending, 0);
+  const waiting = groups?.reduce((sum, { totalLag }) => sum + totalLag, unserved);
   return (
     <dl class="figures">
       <Figure

@@ -5,6 +5,7 @@ export { ChangesView } from './changes.tsx';
 export { DeadLettersView } from './dead-letters.tsx';
 export { DueView } from './due.tsx';
 export { EphemeralView } from './ephemeral.tsx';
+export { FeedView } from './feed.tsx';
 export { FindView } from './find.tsx';
 export { GroupView } from './group.tsx';
 export { GroupsView } from './groups.tsx';

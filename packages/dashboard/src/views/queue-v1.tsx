@@ -59,7 +59,7 @@ export function QueueV1View({ namespace, queue, partition, open }: Facts) {
           <Figure name="Partitions" value={count(row.partitions)} />
         </dl>
       )}
-      {partition !== null && <Messages {...{ namespace, queue, partition, open }} />}
+      {partition !== null && <Messages key={partition} {...{ namespace, queue, partition, open }} />}
       <Table
         title="Partitions with messages"
         rows={depth.value.value?.byPartition.toSorted((a, b) => b.lagMs - a.lagMs)}
@@ -153,6 +153,7 @@ function Messages({ namespace, queue, partition, open }: MessagesFacts) {
       <Failure of={peek} />
       <Table
         title={`Messages of partition ${partition}`}
+        isOpened
         rows={page?.messages}
         keyOf={({ id }) => id}
         beside={

@@ -1,6 +1,6 @@
 /** One queue: what came and went, its groups, its worst lanes, and its options. */
 
-import type { GroupRow, QueueDetail, SeriesPoint } from '@lanemq/protocol';
+import type { QueueDetail, SeriesPoint } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { linkTo, place } from '../frame/place.ts';
@@ -12,6 +12,7 @@ import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { useGroups, useQueue } from '../live/questions.ts';
 import { Allowed } from '../live/rights.tsx';
+import { type QueueWait, useWaits, waitText } from '../live/waits.ts';
 import { ActionButton } from '../parts/action-button.tsx';
 import { Chart, type Line } from '../parts/chart.tsx';
 import { Failure } from '../parts/failure.tsx';
@@ -112,12 +113,13 @@ function askToDelete(queue: string): void {
 }
 
 /** When nothing waits any more, if the number of waiting messages goes on falling as in the last minutes. */
-function timeToEmpty(points: readonly SeriesPoint[]): { readonly value: string; readonly unit: string } {
+function timeToEmpty(points: readonly SeriesPoint[], lag = 0): { readonly value: string; readonly unit: string } {
   const recent = points.slice(-paceMinutes);
   const first = recent[0];
   const last = recent.at(-1);
   if (last === undefined || last === first) return { value: '–', unit: 'not known yet' };
-  if (last.pending === 0) return { value: 'now', unit: '' };
+  // The series is up to a minute old.
+  if (last.pending === 0) return lag === 0 ? { value: 'now', unit: '' } : { value: '–', unit: 'not known yet' };
   const perMinute = (first.pending - last.pending) / (recent.length - 1);
   if (perMinute <= 0) return { value: '–', unit: 'not at this rate' };
   return { value: duration((last.pending / perMinute) * 60), unit: 'at this rate' };
@@ -130,12 +132,18 @@ export function QueueView({ queue }: { readonly queue: string }) {
   const shown = detail.value.value;
   const readers = groups.value.value?.filter(({ queueName }) => queueName === queue);
   const points = useSeries(queue, 60, pointsShown) ?? [];
+  const wait = useWaits([queue])?.get(queue);
   return (
     <>
       <Heading up={[['Queues', linkTo(['queues'])]]} title={queue} isName>
         <a class="button" href={linkTo(['queues', queue, 'messages'])}>
           Search messages
         </a>
+        {!shown?.route?.from.length && (
+          <a class="button" href={linkTo(['feed'], { queue })}>
+            Follow live
+          </a>
+        )}
         <Allowed right="read-write" on={queue}>
           {shown?.paused === true ? (
             <ActionButton class="main" run={() => resume({ queue })}>
@@ -162,7 +170,7 @@ export function QueueView({ queue }: { readonly queue: string }) {
           </span>
         </p>
       )}
-      {shown !== undefined && readers !== undefined && <Figures {...{ shown, readers, points }} />}
+      {shown !== undefined && <Figures {...{ shown, wait, points }} />}
       {shown !== undefined && <History queue={queue} />}
       <GroupTable
         title="Groups"
@@ -186,22 +194,25 @@ export function QueueView({ queue }: { readonly queue: string }) {
 
 interface FiguresFacts {
   readonly shown: QueueDetail;
-  readonly readers: readonly GroupRow[];
+  readonly wait: QueueWait | undefined;
   readonly points: readonly SeriesPoint[];
 }
 
-function Figures({ shown, readers, points }: FiguresFacts) {
+function Figures({ shown, wait, points }: FiguresFacts) {
   const { name, totals, retainedBytes } = shown;
-  const isRead = readers.length > 0;
   return (
     <dl class="figures">
       <Figure
         name="Lag"
-        value={isRead ? count(Math.max(...readers.map(({ totalLag }) => totalLag))) : '–'}
-        unit={isRead ? 'messages' : 'no group reads it'}
+        value={wait && (wait.hasGroup || wait.messages > 0) ? count(wait.messages) : undefined}
+        unit={wait?.hasGroup === false ? 'no group reads it' : 'messages'}
         past={points.map(({ pending }) => pending)}
       />
-      <Figure name="Caught up in" {...timeToEmpty(points)} />
+      {wait?.hasGroup === false ? (
+        <Figure name="Longest wait" value={waitText(wait)} />
+      ) : (
+        <Figure name="Caught up in" {...timeToEmpty(points, wait?.messages)} />
+      )}
       <Figure name="Retained" value={count(totals.total)} unit={size(retainedBytes)} />
       <Figure name="Dead letters" value={count(totals.deadLetter)} to={linkTo(['dead'], { queue: name })} />
     </dl>

@@ -20,7 +20,7 @@ const namespacesMax = 20;
 
 export function QueuesV1View() {
   const text = place.value.query['name'] ?? '';
-  const namespaces = useRowLimit(namespacesMax);
+  const namespaces = useRowLimit('namespaces', namespacesMax);
   const found = useLive(`queues of queue/v1 ${namespaces.rows}`, async ({ admin }) => {
     const databases = await admin.listDatabasesV1();
     const lists = await mapInTurns(databases.slice(0, namespaces.rows), ({ database }) => admin.listQueuesV1(database));

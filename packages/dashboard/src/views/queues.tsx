@@ -1,14 +1,15 @@
 /** All queues, those in trouble first. */
 
 import type { LaneError } from '@lanemq/client/operator';
-import type { GroupRow, QueueOperations, QueueRow } from '@lanemq/protocol';
+import type { QueueOperations, QueueRow } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { changeQuery, place, queueLink } from '../frame/place.ts';
 import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
-import { useGroups, useQueues } from '../live/questions.ts';
+import { useQueues } from '../live/questions.ts';
 import { Allowed } from '../live/rights.tsx';
+import { type QueueWait, useWaits, waitText } from '../live/waits.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Filter } from '../parts/filter.tsx';
 import { Heading } from '../parts/heading.tsx';
@@ -16,7 +17,7 @@ import { Mark } from '../parts/mark.tsx';
 import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
-import { count, duration, rate } from '../parts/words.ts';
+import { count, rate } from '../parts/words.ts';
 
 const ratesMillis = 10_000;
 const rowsShown = 200;
@@ -26,16 +27,13 @@ const recordingMillis = 5000;
 
 interface Row {
   readonly queue: QueueRow;
-  /** Age of the oldest message that a group has not settled, in seconds. */
-  readonly waitSeconds: number;
-  /** Messages that the group furthest behind has not settled; null: no group reads the queue. */
-  readonly behind: number | null;
+  readonly wait: QueueWait;
   readonly pushedPerSecond: number | null;
 }
 
 function rowsOf(
   queues: readonly QueueRow[],
-  groups: readonly GroupRow[],
+  waits: ReadonlyMap<string, QueueWait>,
   operations: QueueOperations | undefined,
 ): Row[] {
   // A minute in which a queue was idle has no row.
@@ -45,18 +43,16 @@ function rowsOf(
   );
   const newest = new Map(recent?.map((row) => [row.queueName, row]));
   return queues
-    .map((queue) => {
-      const readers = groups.filter(({ queueName }) => queueName === queue.name);
-      return {
-        queue,
-        waitSeconds: Math.max(0, ...readers.map(({ maxTimeLag }) => maxTimeLag)),
-        behind: readers.length === 0 ? null : Math.max(...readers.map(({ totalLag }) => totalLag)),
-        pushedPerSecond: newest.get(queue.name)?.pushPerSecond ?? (recent ? 0 : null),
-      };
-    })
+    .map((queue) => ({
+      queue,
+      wait: waits.get(queue.name) as QueueWait,
+      pushedPerSecond: newest.get(queue.name)?.pushPerSecond ?? (recent ? 0 : null),
+    }))
     .sort(
       (a, b) =>
-        b.waitSeconds - a.waitSeconds || (b.behind ?? 0) - (a.behind ?? 0) || a.queue.name.localeCompare(b.queue.name),
+        (b.wait.seconds ?? 0) - (a.wait.seconds ?? 0) ||
+        b.wait.messages - a.wait.messages ||
+        a.queue.name.localeCompare(b.queue.name),
     );
 }
 
@@ -86,12 +82,11 @@ function create(): void {
 
 export function QueuesView() {
   const queues = useQueues();
-  const groups = useGroups();
+  const waits = useWaits();
   const operations = useLive('operations', ({ admin }) => admin.getQueueOperations(), ratesMillis);
   const text = place.value.query['name'] ?? '';
-  const limit = useRowLimit(rowsShown);
-  const isKnown = queues.value.value !== undefined && groups.value.value !== undefined;
-  const all = isKnown ? rowsOf(queues.value.value ?? [], groups.value.value ?? [], operations.value.value) : undefined;
+  const limit = useRowLimit('queues', rowsShown);
+  const all = waits && rowsOf(queues.value.value ?? [], waits, operations.value.value);
   const rows = all?.filter(({ queue }) => queue.name.includes(text));
   return (
     <>
@@ -130,9 +125,14 @@ export function QueuesView() {
           {
             name: 'Longest wait',
             kind: 'figure',
-            cell: ({ waitSeconds }) => (waitSeconds === 0 ? '–' : duration(waitSeconds)),
+            cell: ({ wait }) => waitText(wait),
           },
-          { name: 'Lag', kind: 'figure', cell: ({ behind }) => (behind === null ? 'no group' : count(behind)) },
+          {
+            name: 'Lag',
+            kind: 'figure',
+            cell: ({ wait: { messages, hasGroup } }) =>
+              hasGroup ? count(messages) : `${messages > 0 ? `${count(messages)}, ` : ''}no group`,
+          },
           { name: 'Dead letters', kind: 'figure', cell: ({ queue }) => count(queue.messages.deadLetter) },
         ]}
         empty={text === '' ? 'There are none. The first push to a queue creates it.' : 'No matching queues.'}

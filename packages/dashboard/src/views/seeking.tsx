@@ -6,7 +6,7 @@ import { ask, type Preview } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
-import { fieldTime, typedTime } from '../parts/time.tsx';
+import { timeInput, typedTime } from '../parts/time.tsx';
 import { count, counted, groupName } from '../parts/words.ts';
 
 interface Place {
@@ -14,9 +14,12 @@ interface Place {
   readonly queue: string;
   /** Null: all lanes. */
   readonly lane: string | null;
+  /** Its offsets count only its matches. */
+  readonly isFiltered?: boolean | undefined;
 }
 
-const hour = 3_600_000;
+const minute = 60_000;
+const glimpseLength = 200;
 
 function targetOf(fields: FormData): SeekTarget {
   switch (fields.get('to')) {
@@ -43,11 +46,17 @@ function textOf({ repeated, skipped, partitions }: SeekCount): string {
   return `${parts.join(', and ')}, in ${counted(partitions, 'lane')}.`;
 }
 
+/** Shows which message an offset means. One that is damaged cannot be read. */
+async function nextText(queue: string, lane: string, group: string, offset: number): Promise<string | false> {
+  const page = await broker.value.admin.peekTexts(queue, lane, { group, offset, limit: 1 }).catch(() => null);
+  return Boolean(page?.texts.length) && `Its next message is ${page?.texts[0].slice(0, glimpseLength)}`;
+}
+
 export async function previewSeek({ group, queue, lane }: Place, target: SeekTarget): Promise<Preview> {
   const counts = await broker.value.admin.countSeek(group, queue, target, lane);
   const calls = client.value.queue(queue).group(group);
   return {
-    lines: [textOf(counts)],
+    lines: [textOf(counts), lane !== null && 'offset' in target && (await nextText(queue, lane, group, target.offset))],
     typed: counts.skipped > 0 ? groupName(group) : undefined,
     run: () =>
       act(
@@ -58,12 +67,12 @@ export async function previewSeek({ group, queue, lane }: Place, target: SeekTar
 }
 
 /** Typing a time or an offset chooses it. */
-function choose({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void {
+export function choose({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void {
   (currentTarget.previousElementSibling as HTMLInputElement).checked = true;
 }
 
 export function askToSeek(place: Place): void {
-  const { group, queue, lane } = place;
+  const { group, queue, lane, isFiltered } = place;
   ask({
     title: `Seek ${groupName(group)} in ${lane ?? `all lanes of ${queue}`}`,
     button: 'Seek',
@@ -73,10 +82,9 @@ export function askToSeek(place: Place): void {
         <label class="choice">
           <input type="radio" name="to" value="time" checked /> the first one pushed since{' '}
           <input
-            type="datetime-local"
             name="time"
             aria-label="Time"
-            value={fieldTime(Date.now() - hour)}
+            {...timeInput(Math.floor(Date.now() / minute - 60) * minute)}
             onInput={choose}
           />
         </label>
@@ -88,8 +96,14 @@ export function askToSeek(place: Place): void {
         </label>
         {lane !== null && (
           <label class="choice">
-            <input type="radio" name="to" value="offset" /> at offset{' '}
-            <input type="number" name="offset" aria-label="Offset" min={0} onInput={choose} />
+            <input type="radio" name="to" value="offset" /> {isFiltered ? 'match number' : 'at offset'}{' '}
+            <input
+              type="number"
+              name="offset"
+              aria-label={isFiltered ? 'Match number' : 'Offset'}
+              min={0}
+              onInput={choose}
+            />
           </label>
         )}
       </fieldset>

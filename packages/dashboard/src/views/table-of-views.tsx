@@ -117,6 +117,8 @@ export function viewOf({ path, query }: Place, home: string | undefined): ShownV
       return { title: 'Dead letters', content: <Later show={({ DeadLettersView }) => <DeadLettersView />} /> };
     case 'due':
       return { title: 'Delayed messages', content: <Later show={({ DueView }) => <DueView />} /> };
+    case 'feed':
+      return { title: 'Feed', content: <Later show={({ FeedView }) => <FeedView />} /> };
     case 'keys':
       return ofKeys(path);
     case 'ephemeral':

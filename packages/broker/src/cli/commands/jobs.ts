@@ -8,6 +8,7 @@ import {
   isPaused,
   type JobAction,
   JobAdmin,
+  JobCorrection,
   type JobSelection,
   jobActions,
   type LaneError,
@@ -207,7 +208,7 @@ async function rerun(call: Call, admin: JobAdmin, job: ShownJob): Promise<undefi
   const place = `in the same lane${job.account === null ? '' : ` of the account ${job.account}`}`;
   const sentence = `a new job of ${job.task}, ${place}, would get ${args} in place of ${JSON.stringify(job.args)}`;
   if (!(await isWanted(call, { sentence, counts: { changed: 1 }, name: job.queue, isGrave: false }))) return;
-  const id = await admin.rerun(job.id, args);
+  const id = await new JobCorrection(admin).rerun(job.id, args);
   call.printer.result({ changed: 1, id }, `the new job is ${id}, ${place}; the old one is cancelled`);
 }
 

@@ -1,6 +1,13 @@
 /** Lists the tasks with their durations, and the schedules. */
 
-import { JobAdmin, readScheduleFailures, readSchedules, tasksOf } from '@lanemq/client/operator';
+import {
+  JobAdmin,
+  mapInTurns,
+  readJobDuration,
+  readScheduleHealth,
+  readSchedules,
+  tasksOf,
+} from '@lanemq/client/operator';
 import { callCommand, limitFlag } from '../call.ts';
 import { age, lengthText, shortName } from '../printer.ts';
 import { customerFlag, queueFlag, queuesOf } from './jobs.ts';
@@ -20,7 +27,12 @@ export const tasks = callCommand({
     const { client, given, printer } = call;
     const admin = new JobAdmin(client.admin);
     const queues = given.has('--queue') ? await queuesOf(call, admin) : null;
-    const rows = tasksOf(await admin.requireWorkers()).filter(({ queue }) => queues?.includes(queue) ?? true);
+    const list = await admin.requireWorkers();
+    const isAsked = ({ queue }: { readonly queue: string }): boolean => queues?.includes(queue) ?? true;
+    const durations = await mapInTurns(list.tasks, async (task) =>
+      isAsked(task) ? readJobDuration(admin, task) : null,
+    );
+    const rows = tasksOf(list, (task) => durations[list.tasks.indexOf(task)]).filter(isAsked);
     if (rows.length === 0) printer.say('no worker has reported a task');
     printer.rows(rows, {
       TASK: ({ task }) => task,
@@ -30,6 +42,9 @@ export const tasks = callCommand({
       AVERAGE: ({ averageMs }) => (averageMs === null ? null : millisText(averageMs)),
       LONGEST: ({ runs, longestMs }) => (runs === 0 ? null : millisText(longestMs)),
       WORKERS: ({ workers }) => workers,
+      ...(rows.some(({ jobMs, averageMs }) => jobMs !== averageMs) && {
+        'WITH WAITS': ({ jobMs }: (typeof rows)[number]) => (jobMs === null ? null : millisText(jobMs)),
+      }),
     });
   },
 });
@@ -44,10 +59,10 @@ export const schedules = callCommand({
     const [admin, limit] = [new JobAdmin(client.admin), given.number('--limit', 1, 1_000_000) ?? 100];
     const selection = { queues: await queuesOf(call, admin), account: given.text('--account') };
     const { rows } = await readSchedules(admin, selection, limit + 1);
-    const failures = await readScheduleFailures(admin, rows.slice(0, limit));
-    const shown = failures.map((failure, at) => ({ ...rows[at], failure }));
-    const errorOf = ({ lastError, failure }: (typeof shown)[number]): string | null =>
-      lastError ?? (failure && `${failure.phase}: ${failure.error}`);
+    const health = await readScheduleHealth(admin, rows.slice(0, limit));
+    const shown = health.map((each, at) => ({ ...rows[at], ...each }));
+    const errorOf = ({ lastError, failure, obstacle }: (typeof shown)[number]): string | null =>
+      lastError ?? (failure && `${failure.phase}: ${failure.error}`) ?? obstacle?.text ?? null;
     printer.rows(shown, {
       TASK: ({ task }) => shortName(task),
       ID: ({ id }) => shortName(id),

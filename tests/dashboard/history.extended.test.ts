@@ -1,0 +1,393 @@
+/**
+ * Histories can be read, actions touch only what was chosen, and no problem looks healthy. The page talks to a follower of a
+ * cluster, with a scoped token. What needs a day to pass runs on one broker with a simulated clock.
+ */
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { LaneClient } from '@lanemq/client';
+import { JobAdmin } from '@lanemq/client/operator';
+import { App, DeadLetter } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
+import type { BrowserContextOptions, Page } from 'playwright-core';
+import * as v from 'valibot';
+import type * as tokens from '../../packages/broker/src/http/tokens/issued-tokens.ts';
+import { brokerModule } from '../support/broker-module.ts';
+import { withoutBrowser } from '../support/chromium.ts';
+import { until } from '../support/clock.ts';
+import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
+import { withoutNats } from '../support/cluster/nats-servers.ts';
+import { phone, Stage } from '../support/dashboard-stage.ts';
+import { ManualClock } from '../support/manual-clock.ts';
+
+const { createToken } = await brokerModule<typeof tokens>('http/tokens/issued-tokens.js');
+
+const hourMs = 3_600_000;
+const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+const link = (page: Page, name: string) => page.getByRole('link', { name, exact: true });
+const confirm = (page: Page) => page.locator('dialog [type=submit]').click();
+const open = (page: Page, hash: string) => page.evaluate((to) => location.assign(to), hash);
+const cells = (page: Page, name: string) => page.locator(`td[data-name="${name}"]`);
+const texts = async (page: Page, name: string) => (await cells(page, name).allTextContents()).map((it) => it.trim());
+const values = (length: number) => Array.from({ length }, (_, n) => ({ value: { n } }));
+const readerOf = (client: LaneClient, queue: string, group = 'g') =>
+  client.queue(queue).group(group).subscriptionMode('all').retryPolicy('backoff').leaseSeconds(3600).wait(false);
+
+describe('time and honest states', { skip: withoutBrowser }, () => {
+  const clock = new ManualClock();
+  let stage: Stage;
+
+  before(async () => {
+    await clock.set({ originMs: Date.now() - 30 * hourMs });
+    stage = await Stage.start({ clock });
+  });
+  // The sign-in follows a 401. A lane is forgotten or erased, and the SDK's probe for filters gets a 400.
+  after(() => stage?.close(/status of 40[014]/));
+
+  it('shows yesterday to the millisecond, and how long things have waited since', async () => {
+    const { client } = stage;
+    const lane = client.queue('wallets').partition('w-1');
+    for (let n = 0; n < 3; n++) {
+      await lane.pushMany(values(30));
+      await clock.advance(61_007);
+    }
+    const [{ createdAt }] = (await client.admin.peek('wallets', 'w-1', { offset: 30, limit: 1 })).records;
+    const fail = async () =>
+      client.ack(await readerOf(client, 'wallets').batch(1).pop(), 'failed', { delayMs: 48 * hourMs });
+    await fail();
+    const job = { headers: { 'lanemq-task-queue': '1' } };
+    await client.queue('unserved').partition('acme:1').push({ task: 'send', args: {} }, job);
+    await client.queue('replays').partition('a').pushMany(values(3));
+    await client.ack(await readerOf(client, 'replays').batch(3).pop(), 'dlq');
+    await clock.jump(30 * hourMs - 200_000);
+    for (const { id } of (await client.queue('replays').dlq('g').get()).messages)
+      await client.queue('replays').dlq('g').replay(id);
+    const shown = createdAt.slice(0, 23).replace('T', ' ');
+    // The browser drops the zeros at the end.
+    const typed = createdAt.slice(0, 23).replace(/(:00)?\.000$|(?<=\.\d+)0+$/, '');
+    await stage.show(
+      '#/queues/wallets/lanes/w-1',
+      async (page) => {
+        await button(page, 'Go to …').click();
+        await page.getByLabel('Time', { exact: true }).fill(typed);
+        await confirm(page);
+        await page.locator('tbody tr:first-child', { has: link(page, '30'), hasText: shown }).waitFor();
+
+        const blocked = page.locator('.details div', { hasText: /Blocked since1 d [56] h ago/ });
+        await blocked.waitFor();
+        await button(page, 'Retry now').click();
+        await page.getByText('that polls gets the message').waitFor();
+        await fail();
+        await page.getByText('Message 0 failed once').waitFor();
+        assert.equal(await blocked.count(), 1);
+
+        await open(page, '#/feed?queue=wallets');
+        await button(page, 'From a time …').click();
+        await page.getByLabel('Committed since').fill(typed);
+        await confirm(page);
+        await page.locator('tbody tr:first-child', { has: link(page, 'w-1 30'), hasText: shown }).waitFor();
+
+        await open(page, '#/queues');
+        await page.getByRole('row', { name: /^unserved .* 1 d [56] h 1, no group/ }).waitFor();
+        await open(page, '#/groups');
+        await page.getByRole('row', { name: /^g replays .* 3 1 1 d [56] h$/ }).waitFor();
+        await open(page, '#/tasks');
+        await cells(page, 'Longest wait or delay')
+          .getByText(/1 d [56] h/)
+          .waitFor();
+        await open(page, '#/jobs');
+        await page.getByRole('row', { name: /no worker serves this queue.*1 d [56] h ago/ }).waitFor();
+      },
+      { timezoneId: 'UTC' },
+    );
+  });
+
+  describe('in a cluster, with a scoped token', { skip: withoutNats }, () => {
+    let cluster: BrokerCluster;
+    let client: LaneClient;
+    let app: App;
+    let admin: JobAdmin;
+    let url: string;
+    let scoped: string;
+
+    function show(hash: string, use: (page: Page) => Promise<unknown>, options: BrowserContextOptions = {}) {
+      const signIn = async (page: Page): Promise<void> => {
+        await page.getByLabel('Token').fill(scoped);
+        await button(page, 'Sign in').click();
+        await use(page);
+      };
+      return stage.show(hash, signIn, options, url);
+    }
+
+    async function withWorker(queue: string, use: () => Promise<unknown>): Promise<void> {
+      const worker = new Worker(app, { queues: [queue], grace: 0 });
+      await worker.start();
+      await use().finally(() => worker.stop());
+    }
+
+    const reaches = (id: string, phase: string) =>
+      until(async () => (await admin.show(id)).phase === phase, `the job is ${phase}`);
+
+    before(async () => {
+      cluster = await BrokerCluster.start({
+        args: ['--auth', 'tokens', '--public-paths', '/api/v1/raft/'],
+        brokers: 2,
+        shards: 1,
+      });
+      const leader = await cluster.owner();
+      const follower = cluster.brokers.find((broker) => broker !== leader);
+      const tokenOf = async (role: tokens.TokenOrder['role']) =>
+        (await createToken(follower.dataFolder, { role, name: null, tenant: null, days: 1 })).token;
+      url = follower.url;
+      const options = { url, bearerToken: await tokenOf('admin'), logger: null };
+      scoped = await tokenOf(['manage:*', 'push:*']);
+      [client, app] = [new LaneClient(options), new App(options)];
+      admin = new JobAdmin(client.admin);
+      for (const token of [options.bearerToken, scoped]) {
+        const headers = { authorization: `Bearer ${token}` };
+        await until(async () => (await fetch(`${url}/api/v1/resources/queues`, { headers })).ok, 'the token works');
+      }
+    });
+    after(async () => {
+      await app?.close();
+      await client?.close();
+      await cluster?.dispose();
+    });
+
+    it('goes to the start, the end and an offset of a lane', async () => {
+      await client.queue('events').partition('long').pushMany(values(1640));
+      await show('#/queues/events/lanes/long', async (page) => {
+        await button(page, 'First').click();
+        await link(page, '0').waitFor();
+        await button(page, 'Go to …').click();
+        await page.getByLabel('Offset', { exact: true }).fill('800');
+        await confirm(page);
+        await page.locator('tbody tr:first-child', { hasText: '{"n":800}' }).waitFor();
+        await button(page, 'Last').click();
+        await link(page, '1,639').waitFor();
+      });
+    });
+
+    it('shows the feed live and from its start, with a filter, and groups a transaction', () =>
+      show('#/feed', async (page) => {
+        await page.getByText('Waiting for new messages.').waitFor();
+        const transfer = client.transaction();
+        transfer.push(client.queue('wallets').partition('ann'), { cents: -5 });
+        transfer.push(client.queue('ledger').partition('bob'), { cents: 5 });
+        await transfer.commit();
+        await client.queue('wallets').partition('cem').push({ cents: 9 });
+        await link(page, 'cem 0').waitFor();
+        const [newest, older] = await texts(page, 'Messages');
+        assert.match(newest, /^cem 0 in wallets\{"cents":9}$/);
+        assert.match(older, /^2 messages of one transaction or push(?=.*ann 0 in wallets)(?=.*bob 0 in ledger)/);
+        await link(page, 'From the start').click();
+        await page.getByText('1,640 messages of one').waitFor();
+        await button(page, 'Later').click();
+        await link(page, 'cem 0').click();
+        await page.getByLabel('Message 0').waitFor();
+        await page.goBack();
+        await page.getByRole('table', { name: 'Page 2' }).waitFor();
+        await page.getByLabel('Filter messages').fill('data.cents < 0');
+        await page.keyboard.press('Enter');
+        await page.getByRole('table', { name: 'Oldest first' }).waitFor();
+        assert.deepEqual(await texts(page, 'Messages'), ['ann 0 in wallets{"cents":-5}']);
+      }));
+
+    it('deletes only the chosen dead letters, which then do not show as acked', async () => {
+      const long = 'the payment provider has refused the request, '.repeat(4);
+      const errors = ['failed with 404', 'failed with 429', `${long}card expired`, `${long}try again`, 'no address'];
+      await client.queue('charges').partition('a').pushMany(values(7));
+      const next = () => readerOf(client, 'charges').batch(1).pop();
+      for (const error of errors) await client.ack(await next(), 'dlq', { error });
+      await client.ack(await next(), 'completed');
+      await client.queue('charges').group('g').seek({ toEnd: true });
+      await show('#/dead?queue=charges', async (page) => {
+        await button(page, 'Delete all …').click();
+        await page.getByText('They have 5 different errors').waitFor();
+        await button(page, 'Cancel').click();
+        for (const cause of ['failed with 404', 'card expired']) {
+          await page.getByRole('row', { name: cause }).getByRole('button', { name: 'Only these' }).click();
+          await page.getByRole('table', { name: '1 message' }).getByText(cause).waitFor();
+          await button(page, 'Delete all …').click();
+          await page.getByLabel('to confirm').fill('charges');
+          await button(page, 'Delete 1').click();
+          await page.locator('dialog').waitFor({ state: 'detached' });
+        }
+        await link(page, 'Show all').click();
+        await page.getByRole('table', { name: '3 messages' }).waitFor();
+        await page.getByLabel('Error contains').fill('address');
+        await page.keyboard.press('Enter');
+        await page.getByRole('table', { name: '1 message' }).getByRole('button', { name: 'Delete …' }).click();
+        await confirm(page);
+        await page.getByText('The dead letter is deleted.').waitFor();
+        await open(page, '#/queues/charges/lanes/a?from=0');
+        await page.getByText('Group g has caught up, but it has 2 dead letters.').waitFor();
+        await link(page, '6').waitFor();
+        const [deleted, dead] = ['failed, dead letter deleted', 'dead-lettered'];
+        assert.deepEqual(await texts(page, 'g'), [deleted, dead, deleted, dead, deleted, 'acked', 'skipped']);
+      });
+    });
+
+    it('takes the numbers of a filtered group only beside the table of its matches', async () => {
+      await client.queue('sales').partition('a').pushMany(values(10));
+      await readerOf(client, 'sales', 'large').where('data.n >= 5').batch(1).pop();
+      await show('#/queues/sales/lanes/a', async (page) => {
+        await page.getByRole('table', { name: 'Messages' }).waitFor();
+        await page.getByText('which has match 0').waitFor();
+        assert.equal(await page.getByRole('button', { name: /Seek|Dead-letter/ }).count(), 0);
+        await page.getByRole('link', { name: 'Show its matches' }).click();
+        await page.getByRole('row', { name: /^2 .*\{"n":7}/ }).waitFor();
+        await button(page, 'Seek …').click();
+        await page.getByLabel('Match number', { exact: true }).fill('2');
+        await page.getByText('Its next message is {"n":7}').waitFor();
+        await page.getByLabel('to confirm').fill('large');
+        await confirm(page);
+        await button(page, 'Dead-letter match 2').click();
+        await page.getByText('Match 2 is dead-lettered').waitFor();
+      });
+      assert.deepEqual((await client.admin.listDeadLetters({ queue: 'sales' })).messages[0].data, { n: 7 });
+    });
+
+    it('says why a schedule does not run', async () => {
+      const report = app.queue('reports').declare({ name: 'report' });
+      await client.queue('reports').configure({ accountSeparator: ':' });
+      await report.schedule('often', {}, { every: '1s' });
+      await report.schedule('daily', {}, { every: '1d', account: 'acme' });
+      await client.queue('reports').account('acme').pause();
+      await until(async () => (await admin.counts({ queues: ['reports'] })).queued > 0, 'it has fired');
+      await show('#/schedules', async (page) => {
+        await page.getByRole('row', { name: /often.*No worker has the task report. A run was triggered/ }).waitFor();
+        await page.getByRole('row', { name: /daily.*The customer acme is paused in reports/ }).waitFor();
+      });
+    });
+
+    it('counts the sleeps of a job in its duration, and ranks its task by that', async () => {
+      const queue = app.queue('naps');
+      const nap = queue.task({ name: 'nap' }, (_, job) => job.sleep('rest', '2s'));
+      const quick = queue.task({ name: 'quick' }, () => {});
+      let id: string;
+      await withWorker('naps', async () => {
+        const jobs = [await nap.enqueue({}), await quick.enqueue({})];
+        await Promise.all(jobs.map((job) => job.result()));
+        id = jobs[0].id;
+      });
+      const seconds = /^([2-9]\.\d|\d\d) s$|min/;
+      await show('#/jobs?queue=naps&task=nap', async (page) => {
+        await cells(page, 'Duration').getByText(seconds).waitFor();
+        await open(page, `#/jobs/${id}`);
+        await page.locator('.details div', { hasText: 'Duration' }).getByText(seconds).waitFor();
+        await open(page, '#/tasks');
+        await page
+          .getByRole('row', { name: /^nap / })
+          .locator('[data-name="Average job"]')
+          .getByText(seconds)
+          .waitFor();
+        const ranked = (await texts(page, 'Average job')).map((text) => seconds.test(text));
+        assert.deepEqual(ranked, ranked.toSorted().reverse());
+      });
+    });
+
+    it('sends an approval of the wrong type again, and says when one is too late', async () => {
+      const queue = app.queue('reviews');
+      const review = queue.task({ name: 'review', retries: 0 }, (_, job) =>
+        job.waitFor('approval', { timeout: '1d', schema: v.string() }),
+      );
+      const hurried = queue.task({ name: 'hurried', retries: 0 }, (_, job) =>
+        job.waitFor('approval', { timeout: '100ms' }),
+      );
+      await withWorker('reviews', async () => {
+        const { id } = await review.enqueue({});
+        await reaches(id, 'waiting');
+        await show(`#/jobs/${id}`, async (page) => {
+          await button(page, 'Send approval').click();
+          await confirm(page);
+          await page.getByText('The event did not fit its type').waitFor();
+          await button(page, 'Send approval again').click();
+          await page.getByLabel('Value').fill('"Ada"');
+          await confirm(page);
+          await reaches(id, 'succeeded');
+          assert.equal((await admin.show(id)).result, 'Ada');
+          const { id: lateId } = await hurried.enqueue({});
+          await reaches(lateId, 'failed');
+          // The page was last read while the job still waited.
+          const waiting = { phase: 'waiting', final: false, waitsFor: [{ kind: 'event', name: 'approval' }] };
+          await page.route('**/status', async (route) =>
+            route.fulfill({ json: { ...(await (await route.fetch()).json()), ...waiting } }),
+          );
+          await open(page, `#/jobs/${lateId}`);
+          await button(page, 'Send approval').click();
+          await confirm(page);
+          await page.getByRole('dialog').getByText('comes too late: the wait for approval has timed out').waitFor();
+          await page.unrouteAll({ behavior: 'ignoreErrors' });
+        });
+      });
+    });
+
+    it('refuses a correction that changes the lane, and cancels the children of a corrected parent', async () => {
+      const queue = app.queue('orders');
+      const line = queue.task({ name: 'line' }, () => Promise.reject(new DeadLetter('out of stock')));
+      const order = queue.task(
+        { name: 'order', retries: 0, lane: ({ number }) => `order-${number}` },
+        ({ lines }, job) =>
+          job.gather(
+            'lines',
+            Array.from({ length: lines }, () => line.prepare({})),
+          ),
+      );
+      await withWorker('orders', async () => {
+        const { id } = await order.enqueue({ number: 7, lines: 2 });
+        await until(async () => (await admin.counts({ queues: ['orders'] })).failed === 3, 'all have failed');
+        await show(`#/jobs/${id}`, async (page) => {
+          await button(page, 'Correct the arguments').click();
+          await page.getByLabel('Arguments, as JSON').fill('{"number": 8, "lines": 0}');
+          await confirm(page);
+          await page.getByRole('dialog').getByRole('alert').getByText('another lane').waitFor();
+          assert.equal((await admin.show(id)).phase, 'failed');
+          await page.getByLabel('Arguments, as JSON').fill('{"number": 7, "lines": 0}');
+          await confirm(page);
+          await page.getByText('The new job was enqueued.').waitFor();
+        });
+        assert.equal((await admin.counts({ queues: ['orders'] })).failed, undefined);
+      });
+    });
+
+    it('returns to the same page of a list, which no longer shows an erased customer', async () => {
+      const send = app.queue('mail').task({ name: 'send' }, () => Promise.reject(new DeadLetter('bounced')));
+      send.onFailure(() => {});
+      const handled = async () => (await admin.counts({ queues: ['mail.on-failure'] })).succeeded;
+      await withWorker('mail', async () => {
+        for (const account of ['gone', 'gone:not']) await send.enqueue({}, { account });
+        await until(async () => (await handled()) === 2, 'the handlers have run');
+      });
+      await Promise.all(Array.from({ length: 25 }, () => send.enqueue({}, { account: 'other' })));
+      await show('#/jobs?queue=mail', async (page) => {
+        await button(page, 'Older').click();
+        await link(page, 'gone').click();
+        await button(page, 'Erase customer …').click();
+        await page.getByText('deletes 1 job, 1 job of failure handlers').waitFor();
+        await page.getByLabel('to confirm').fill('gone');
+        await confirm(page);
+        await page.getByText('The customer gone is erased in mail, mail.on-failure.').waitFor();
+        await page.goBack();
+        await page.getByRole('table', { name: 'Page 2' }).waitFor();
+        assert.deepEqual(await texts(page, 'Customer'), ['gone:not']);
+      });
+      assert.equal(await handled(), 1);
+    });
+
+    it('scrolls to the messages of a queue/v1 partition', async () => {
+      const queue = client.v1('shop').queue('wide');
+      await client.v1('shop').ensure();
+      await queue.ensure({ partitions: 30 });
+      await Promise.all(Array.from({ length: 60 }, (_, n) => queue.enqueue({ key: `k${n}`, seq: n, value: n })));
+      await show(
+        '#/v1/shop/wide',
+        async (page) => {
+          await page.locator('main [data-row]').last().click();
+          const heading = page.getByRole('heading', { name: 'Messages of partition' });
+          await until(async () => Math.abs((await heading.boundingBox()).y - 200) < 200, 'the messages are in view');
+        },
+        phone,
+      );
+    });
+  });
+});
