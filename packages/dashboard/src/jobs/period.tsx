@@ -3,7 +3,8 @@ import type { JobSelection } from '@lanemq/client/operator';
 import { parseDuration } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { changeQuery } from '../frame/place.ts';
-import { exactTime, timeInput, typedTime } from '../parts/time.tsx';
+import { exactTime } from '../parts/time.tsx';
+import { timeInput, typedTime } from '../parts/time-field.ts';
 
 type Period = Pick<JobSelection, 'from' | 'to'>;
 

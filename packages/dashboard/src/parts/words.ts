@@ -64,8 +64,3 @@ export function millis(ms: number): string {
 export function groupName(group: string): string {
   return group === '__QUEUE_MODE__' ? 'default group' : group;
 }
-
-/** A filtered group numbers its matches, so its number 4 is not the lane's message 4. */
-export const itemNoun = (isFiltered: boolean | undefined): string => (isFiltered ? 'match' : 'message');
-
-export const capitalised = (word: string): string => word[0].toUpperCase() + word.slice(1);

@@ -5,7 +5,8 @@ import { ask, type Preview } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { client } from '../live/client.ts';
 import { useGroups } from '../live/questions.ts';
-import { count, counted, groupName, itemNoun } from '../parts/words.ts';
+import { itemNoun } from '../parts/item-noun.ts';
+import { count, counted, groupName } from '../parts/words.ts';
 
 /** The dead letters whose errors the preview of a deletion compares, and how many of those it names. */
 const sampled = 50;

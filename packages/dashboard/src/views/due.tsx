@@ -13,7 +13,8 @@ import { Mark } from '../parts/mark.tsx';
 import { useRowLimit } from '../parts/row-limit.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
-import { Time, timeInput, typedTime } from '../parts/time.tsx';
+import { Time } from '../parts/time.tsx';
+import { timeInput, typedTime } from '../parts/time-field.ts';
 import { counted } from '../parts/words.ts';
 
 const pageSize = 100;

@@ -13,7 +13,8 @@ import { filtersOf } from '../parts/ignored-filters.tsx';
 import { SearchField, WhereField } from '../parts/message-search.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
-import { Time, timeInput, typedTime } from '../parts/time.tsx';
+import { Time } from '../parts/time.tsx';
+import { timeInput, typedTime } from '../parts/time-field.ts';
 import { count } from '../parts/words.ts';
 import { type Commit, commitKey, type FeedFilter, type FeedPart, readLive, readPart } from './feed-model.ts';
 

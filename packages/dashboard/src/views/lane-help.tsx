@@ -9,7 +9,8 @@ import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
 import { Allowed } from '../live/rights.tsx';
 import { ActionButton } from '../parts/action-button.tsx';
-import { capitalised, count, counted, groupName, itemNoun } from '../parts/words.ts';
+import { capitalised, itemNoun } from '../parts/item-noun.ts';
+import { count, counted, groupName } from '../parts/words.ts';
 import { askToPause, resume } from './pausing.tsx';
 import { askToSeek, previewSeek } from './seeking.tsx';
 

@@ -3,7 +3,7 @@ import type { Why } from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { say } from '../frame/notices.tsx';
 import { broker } from '../live/broker.ts';
-import { timeInput, typedTime } from '../parts/time.tsx';
+import { timeInput, typedTime } from '../parts/time-field.ts';
 import { count } from '../parts/words.ts';
 import { choose } from './seeking.tsx';
 

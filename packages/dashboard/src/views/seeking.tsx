@@ -6,7 +6,7 @@ import { ask, type Preview } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { broker } from '../live/broker.ts';
 import { client } from '../live/client.ts';
-import { timeInput, typedTime } from '../parts/time.tsx';
+import { timeInput, typedTime } from '../parts/time-field.ts';
 import { count, counted, groupName } from '../parts/words.ts';
 
 interface Place {
