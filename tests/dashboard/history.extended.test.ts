@@ -201,9 +201,12 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
       await client.ack(await next(), 'completed');
       await client.queue('charges').group('g').seek({ toEnd: true });
       await show('#/dead?queue=charges', async (page) => {
-        await button(page, 'Delete all …').click();
-        await page.getByText('They have 5 different errors').waitFor();
-        await button(page, 'Cancel').click();
+        for (const action of ['Replay all …', 'Delete all …']) {
+          await button(page, action).click();
+          await page.getByText('They have 5 different errors').waitFor();
+          await button(page, 'Cancel').click();
+          await page.locator('dialog').waitFor({ state: 'detached' });
+        }
         for (const cause of ['failed with 404', 'card expired']) {
           await page.getByRole('row', { name: cause }).getByRole('button', { name: 'Only these' }).click();
           await page.getByRole('table', { name: '1 message' }).getByText(cause).waitFor();

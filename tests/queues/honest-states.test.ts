@@ -28,6 +28,8 @@ const push = (queue: string, partition: string, length: number) =>
 
 it('errors are one cause only if they differ in no more than IDs and quantities', () => {
   const long = 'the payment provider has refused the request '.repeat(30);
+  const fetchFailed = (code: string, depth: number): string =>
+    ['TypeError: fetch failed', `\nCaused by: Error: ${code}`, ''].join('\n    at send (a.js:1:2)'.repeat(depth));
   const apart = [
     ['failed with 404', 'failed with 429'],
     ['404 from upstream', '503 from upstream'],
@@ -36,6 +38,13 @@ it('errors are one cause only if they differ in no more than IDs and quantities'
     ['SQLSTATE 23505', 'SQLSTATE 40001'],
     ['[Errno 2] failed', '[Errno 13] failed'],
     ['{"statusCode":400}', '{"statusCode":500}'],
+    ['the API gave a 404', 'the API gave a 429'],
+    ['Stripe 402', 'Stripe 503'],
+    ['SQLSTATE 42P01', 'SQLSTATE 42P07'],
+    ['ORA-00001', 'ORA-00942'],
+    ['Prisma: P2002', 'Prisma: P2025'],
+    ['error code 0x80070005', 'error code 0x80070002'],
+    [fetchFailed('ECONNREFUSED', 1), fetchFailed('CERT_HAS_EXPIRED', 1)],
     [`${long}card expired`, `${long}try again`],
     [`${long}card expired${long}`, `${long}try again${long}`],
   ];
@@ -44,6 +53,10 @@ it('errors are one cause only if they differ in no more than IDs and quantities'
     ['timeout after 500 ms', 'timeout after 30012 ms'],
     ['failed with 3 rows', 'failed with 400 rows'],
     ['invoice #404', 'invoice #9'],
+    ['no invoice INV-2025', 'no invoice INV-7'],
+    [fetchFailed('ECONNRESET', 1), fetchFailed('ECONNRESET', 3)],
+    [fetchFailed('ECONNRESET', 1), `${fetchFailed('ECONNRESET', 1)}\n    a`],
+    ['IOException\n\tat A.run(A.java:1)', 'IOException\n\tat B.run(B.java:1)'],
     [`${long}order 1${long}\n    at a.js:1`, `${long}order 22${long}\n    at b.js:2`],
   ];
   for (const [a, b] of apart) assert.notEqual(foldError(a, true), foldError(b, true));
@@ -69,6 +82,8 @@ it('deletes one dead letter in any shard, and neither its neighbours nor those o
   );
   for (const id of [chosen[0].id, 'nonsense'])
     await assert.rejects(client.admin.deleteDeadLetter(id), { code: 'not_found' });
+  const { entries } = await client.admin.getAuditLog({ action: 'deadLetter.delete', outcome: 'done' });
+  assert.equal(entries.length, chosen.length);
 });
 
 it('a peek says why a group is past a message that it has not acked', async () => {

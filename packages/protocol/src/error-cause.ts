@@ -2,15 +2,19 @@
 
 /** A longer cause keeps its two ends, and a hash of the whole, so that it fits in a URL and still stands for one text. */
 const endLength = 200;
-/** Where the SDKs of JavaScript and Python begin one. */
-const stackTrace = /\n +at |\n\nTraceback/;
+/** The frames of JavaScript and Java, of which the last may be cut, and Python's traceback. The lines `Caused by` stay. */
+const stackTrace = /\n[ \t]+(?:at .*|a?t?$)|\n\nTraceback[\s\S]*/g;
 const codeAfterWord =
-  /(?:\bHTTP(?:\/\d(?:\.\d)?)?|status|code|error|errno|sqlstate|\b(?:signal|exit|with|got|said|returned|received|responded|replied|answered))["' :=(]{0,4}-?\d{1,5}/;
-/** An HTTP error status, unless it follows a word, as in `order 404`. */
-const bareStatus = /(?<![\w#./-]|[a-z] )(?:4[0-2]\d|431|451|5[0-2]\d)/;
+  /(?<=(?:\bHTTP(?:\/\d(?:\.\d)?)?|status|code|error|errno|sqlstate|\b(?:signal|exit|with|returned))["' :=(]{0,4}-?)(?:\d{1,5}|\d\dP\d\d|0x\w+)/;
+/** The codes of Oracle, MongoDB and Prisma, and the version of HTTP. */
+const codeAfterPrefix = /(?<=\b(?:ORA-|E|P))\d{4,5}|(?<=\bHTTP\/)\d(?:\.\d)?/;
+/** An HTTP error status, unless it follows a name for an ID. A wrong match only splits a cause, but a missed one merges two. */
+const bareStatus = /(?<![\w#./-]|(?:id|order|invoice|user|item|job|row|line) )(?:4[0-2]\d|431|451|5[0-2]\d)/;
 /** What makes a number part of an ID, or a quantity. */
 const notAQuantity = /(?![\w%]|[.,-]\d| (?:[mµn]?s|(?:milli)?seconds?|[KMG]i?B|bytes|items|rows|attempts|retries)\b)/;
-const codeOrNumber = new RegExp(`((?:${codeAfterWord.source}|${bareStatus.source})${notAQuantity.source})|\\d+`, 'gi');
+const codes = [codeAfterWord, codeAfterPrefix, bareStatus].map(({ source }) => source).join('|');
+/** It looks for the words around a number only at a digit, which is much faster. */
+const codeOrNumber = new RegExp(`(?=\\d)(?:((?:${codes})${notAQuantity.source})|\\d+)`, 'gi');
 
 /** FNV-1a. */
 function hashOf(text: string): string {
@@ -25,7 +29,7 @@ function hashOf(text: string): string {
  */
 export function foldError(text: string, keepStatusCodes = false): string {
   const folded = text
-    .split(stackTrace, 1)[0]
+    .replace(stackTrace, '')
     .replace(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|\b[0-9a-f]{20,}\b/gi, '<id>')
     .replace(/\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?/g, '<date>')
     .replace(keepStatusCodes ? codeOrNumber : /\d+/g, (_, code: unknown) => (typeof code === 'string' ? code : '<n>'))

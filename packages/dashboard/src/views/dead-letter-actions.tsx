@@ -8,7 +8,7 @@ import { useGroups } from '../live/questions.ts';
 import { itemNoun } from '../parts/item-noun.ts';
 import { count, counted, groupName } from '../parts/words.ts';
 
-/** The dead letters whose errors the preview of a deletion compares, and how many of those it names. */
+/** The dead letters whose errors a preview compares, and how many of those it names. */
 const sampled = 50;
 const errorsShown = 5;
 const errorLength = 160;
@@ -68,12 +68,12 @@ export function askToDeleteLetter(
 }
 
 /** The dead letters that match now, without those that fail later. Null if there are none. */
-async function selectNow({ queue, consumerGroup, partition, error, cause }: Filter, limit = 1) {
+async function selectNow({ queue, consumerGroup, partition, error, cause }: Filter) {
   const calls = client.value.queue(queue);
   let letters = (partition === undefined ? calls : calls.partition(partition)).dlq(consumerGroup);
   if (error !== undefined) letters = letters.error(error);
   if (cause !== undefined) letters = letters.cause(cause);
-  const { messages, total } = await letters.limit(limit).get();
+  const { messages, total } = await letters.limit(sampled).get();
   return messages.length === 0 ? null : { letters: letters.to(messages[0].failedAt), total, messages };
 }
 
@@ -93,11 +93,12 @@ export function askToRedrive(filter: Filter, verb: string): void {
     preview: async (fields) => {
       const selected = await selectNow(filter);
       if (selected === null) return noMatch;
-      const { letters, total } = selected;
+      const { letters, total, messages } = selected;
       const perSecond = Number(fields.get('pace'));
       return {
         lines: [
           `${counted(total, 'message goes', 'messages go')} back to the consumer groups that failed, oldest first: ${wordsOf(filter)}.`,
+          errorsText(messages, total),
         ],
         button: `${verb} ${count(total)}`,
         run: () =>
@@ -129,7 +130,7 @@ export function askToDelete(filter: Filter): void {
     title: 'Delete dead letters',
     button: 'Delete',
     preview: async () => {
-      const selected = await selectNow(filter, sampled);
+      const selected = await selectNow(filter);
       if (selected === null) return noMatch;
       const { letters, total, messages } = selected;
       return {

@@ -11,6 +11,8 @@ import { OrderedRows } from './ordered-rows.ts';
 
 /** Rows that a page looks at before it yields to other operations. */
 const pageStep = 500;
+/** A filter may read the whole error. This many characters cost as much as a row. */
+const comparedErrorLength = 256;
 
 /** Selects rows by queue and group; null = all queues, or all groups. A group without a queue looks at every row. */
 export interface LetterSelection {
@@ -257,14 +259,18 @@ export class DeadLetters {
       order.forEachBackFrom(probe, (row) => {
         if (!this.#isInside(selection, row)) return false;
         if (this.#compareFiled(row, probe) === 0) return true;
-        if (looked === pageStep || (matches === undefined && rows.length === limit)) {
+        if (looked >= pageStep || (matches === undefined && rows.length === limit)) {
           isOver = false;
           return false;
         }
         looked++;
         this.#moveTo(place, row);
         if (!this.#isSelected(selection, row)) return true;
-        if (matches !== undefined && !matches(this.#rows.record(row))) return true;
+        if (matches !== undefined) {
+          const record = this.#rows.record(row);
+          looked += Math.floor(record.error.length / comparedErrorLength);
+          if (!matches(record)) return true;
+        }
         if (passed++ >= offset && rows.length < limit) rows.push(this.#rows.record(row));
         return true;
       });

@@ -99,10 +99,7 @@ export const replayAddress = endpoint({
 export const deleteOne = endpoint({
   input: ({ names: [id] }) => ({ id }),
   operation: operations.deleteOne,
-  respond: ({ deleted }) =>
-    deleted > 0
-      ? ok({ success: true, deleted } satisfies DeletedDeadLetters)
-      : errorAnswer({ error: 'there is no dead letter with this ID', code: 'not_found' }),
+  respond: ({ deleted }) => ok({ success: true, deleted } satisfies DeletedDeadLetters),
 });
 
 export const deleteAddress = endpoint({

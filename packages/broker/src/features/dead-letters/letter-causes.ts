@@ -9,8 +9,8 @@ import type { LetterCauses } from './views.ts';
 /** Causes counted apart; dead letters with further ones count as `other`. Of as many error texts the cause is remembered. */
 const causesMax = 10_000;
 const usPerDay = 86_400_000_000;
-/** Cost of folding a text, in rows of a walk: several expressions look at it. */
-const foldRows = 5;
+/** Folding this many characters costs as much as a row of a walk. */
+const foldedPerRow = 16;
 
 interface Cause {
   count: number;
@@ -52,7 +52,7 @@ export function* readCauses(
     const error = openError(state, row.error);
     let cause = byError.get(error);
     if (cause === undefined) {
-      looked += foldRows;
+      looked += Math.ceil(error.length / foldedPerRow);
       let text = foldError(error, keepStatusCodes);
       if (causes.size >= causesMax && !causes.has(text)) text = 'other';
       cause = causes.get(text) ?? { count: 0, example: error };

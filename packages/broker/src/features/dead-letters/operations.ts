@@ -62,8 +62,9 @@ export const deleteOne: Operation<{ readonly id: string }, { deleted: number }> 
   run: (session, { id }, reply) =>
     session.decide(() => {
       const row = rowWithId(session, id);
-      if (row !== undefined) removeLetter(session, row);
-      return { deleted: row === undefined ? 0 : 1 };
+      if (row === undefined) return { ok: false, code: 'not_found', message: 'there is no dead letter with this ID' };
+      removeLetter(session, row);
+      return { deleted: 1 };
     }, reply),
 };
 
