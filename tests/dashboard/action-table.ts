@@ -549,13 +549,16 @@ export const actions: Readonly<Record<string, Action>> = {
   'correct the arguments of a job': {
     async arrange(scene) {
       await jobs('failed')(scene);
-      return `#/jobs/${(await scene.app.queue(scene.name).jobs().page()).jobs[0].id}`;
+      // Only a job without an account is corrected without a worker.
+      const { id } = await scene.app.queue(scene.name).declare({ name: 'plain' }).enqueue({});
+      await scene.client.ack(await scene.client.queue(scene.name).pop(), 'dlq', { error: 'no' });
+      return `#/jobs/${id}`;
     },
     button: 'Correct the arguments',
     dialog: { fill: (dialog) => dialog.getByLabel('Arguments').fill('{"to": 8}'), says: 'This one is cancelled' },
     state: async ({ app, name }) => (await app.queue(name).jobs().page()).jobs.map(({ phase, args }) => [phase, args]),
-    before: Array(3).fill(['failed', {}]),
-    after: [['queued', { to: 8 }], ['cancelled', {}], ...Array(2).fill(['failed', {}])],
+    before: Array(4).fill(['failed', {}]),
+    after: [['queued', { to: 8 }], ['cancelled', {}], ...Array(3).fill(['failed', {}])],
   },
   'send an event': {
     arrange: waitingJob,

@@ -396,7 +396,10 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
   const storedArgs = '{"price":1.0,"rate":0.12345678901234567890}';
   async function failedJob(queue: string): Promise<string> {
     const item = `"queue":"${queue}","headers":{"lanemq-task-queue":"1"},"payload":{"task":"bill","args":${storedArgs}}`;
-    await fetch(`${stage.broker.url}/api/v1/push`, { method: 'POST', body: `{"items":[{${item},"partition":"a:1"}]}` });
+    await fetch(`${stage.broker.url}/api/v1/push`, {
+      method: 'POST',
+      body: `{"items":[{${item},"partition":"_:1","transactionId":"1"}]}`,
+    });
     await stage.client.ack(await stage.client.queue(queue).pop(), 'dlq', { error: 'no' });
     return `#/jobs/${(await admin.list({ queues: [queue] }).next(1))[0].id}`;
   }
@@ -419,7 +422,7 @@ describe('previews and pages', { skip: withoutBrowser }, () => {
       await confirm(page).click();
       await page.getByText('The new job was enqueued.').waitFor();
     });
-    const { texts } = await stage.client.admin.peekTexts('exact', 'a:1', { offset: 1 });
+    const { texts } = await stage.client.admin.peekTexts('exact', '_:1', { offset: 1 });
     assert.equal(texts[0].replace(/\s/g, ''), `{"task":"bill","args":${storedArgs}}`);
   });
 

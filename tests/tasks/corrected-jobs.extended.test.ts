@@ -66,15 +66,39 @@ test('a correction that belongs to another account or lane is refused, and the o
     assert.equal((await ref.status()).phase, 'failed');
     assert.equal(await correct({}), 'kim');
   }
-  const failed = await tasks[0].enqueue(args);
-  await assert.rejects(failed.result());
+});
+
+test('only the check of a worker decides about a correction', async (t) => {
+  const broker = await BrokerProcess.pooled();
+  const app = new App({ url: broker.url, logger: null });
+  const queue = app.queue('mail');
+  const send = queue.task({ name: 'send', lane: ({ order }) => `shard-${order % 2}`, retries: 0 }, ({ order }) => {
+    throw new Error(`the mail server says: invalid arguments: ${order}`);
+  });
+  const worker = new Worker(app, { grace: 0 });
+  t.after(async () => {
+    await worker.stop();
+    await app.close();
+    await broker.dispose();
+  });
+  await worker.start();
+  const admin = new JobAdmin(app.client.admin);
+  const first = await send.enqueue({ order: 7 });
+  await assert.rejects(first.result());
+  // The handler's own error is no refusal.
+  const second = send.job(await correctionOf(app).rerun(first.id, '{"order": 9}'));
+  await assert.rejects(second.result());
   await worker.stop();
-  const withoutWorker = (change: object) => correctionOf(app).rerun(failed.id, JSON.stringify({ ...args, ...change }));
-  await assert.rejects(withoutWorker({ order: 8 }), /with another order, it seems to belong to another lane/);
-  await assert.rejects(withoutWorker({ customer: { id: 'b' } }), /another customer.id, .* another account/);
-  assert.equal((await failed.status()).phase, 'failed');
-  await withoutWorker({ to: 'kim' });
-  assert.equal((await failed.status()).phase, 'cancelled');
+  await assert.rejects(new JobCorrection(admin, 0).rerun(second.id, '{"order": 8}'), /no worker has started/);
+  assert.deepEqual(await admin.counts({ queues: ['mail'] }), { cancelled: 2, failed: 1 });
+
+  // Another operator retries the old job while the new one waits for its check.
+  const correction = correctionOf(app).rerun(second.id, '{"order": 11}');
+  await until(async () => (await admin.counts({ queues: ['mail'] })).queued === 1, 'the new job is queued');
+  await admin.change('retry', second.id);
+  const refused = assert.rejects(correction, /the new job is .*, but the old one was retried or cancelled meanwhile/);
+  for (let acked = 0; acked < 2; acked++) await app.client.ack(await app.client.queue('mail').batch(1).pop());
+  await refused;
 });
 
 test('a correction cancels the failed children and grandchildren of the old job', async (t) => {
@@ -88,7 +112,7 @@ test('a correction cancels the failed children and grandchildren of the old job'
     );
   const book = app
     .queue('books')
-    .task({ name: 'book', retries: 0 }, (_, job) => job.gather('chapters', [chapter.prepare({})]));
+    .task({ name: 'book', retries: 0 }, ({ isEmpty }, job) => isEmpty || job.gather('chapters', [chapter.prepare({})]));
   const worker = new Worker(app, { grace: 0 });
   t.after(async () => {
     await worker.stop();
@@ -100,7 +124,6 @@ test('a correction cancels the failed children and grandchildren of the old job'
   const counts = () => admin.counts({ queues: ['books', 'chapters', 'pages'] });
   const { id } = await book.enqueue({});
   await until(async () => (await counts()).failed === 63, 'all have failed');
-  await worker.stop();
-  await correctionOf(app).rerun(id, '{"edition": 2}');
-  assert.deepEqual(await counts(), { queued: 1, cancelled: 62, failed: 1 });
+  await correctionOf(app).rerun(id, '{"isEmpty": true}');
+  assert.deepEqual(await counts(), { succeeded: 1, cancelled: 62, failed: 1 });
 });

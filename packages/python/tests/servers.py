@@ -87,6 +87,19 @@ def cli(*arguments: object) -> str:
     return subprocess.check_output([*broker_command(), *map(str, arguments)], text=True).strip()
 
 
+def correct_job(job_id: str, args: dict, work) -> str:
+    """The ID of the new job, or else the refusal. `work` stands in for a worker, since the command waits for one."""
+    command = [*broker_command(), "jobs", "retry", job_id, "--args", json.dumps(args), "--yes"]
+    while True:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            while process.poll() is None:
+                work()
+                time.sleep(0.1)
+            output, error = process.communicate()
+        if "no worker has started" not in error:
+            return error if process.returncode else json.loads(output)["id"]
+
+
 class Process:
     def __init__(self, command: list, env: dict[str, str] | None = None, **options) -> None:
         self._output = tempfile.NamedTemporaryFile("a", prefix="lanemq-test-")  # noqa: SIM115

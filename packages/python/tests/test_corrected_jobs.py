@@ -1,18 +1,13 @@
 """An operator corrects the arguments of a failed job, as in `corrected-jobs.extended.test.ts`."""
 
 import contextlib
-import json
 import subprocess
 import sys
 
 import pytest
-from servers import PROGRAMS, Process, cli
+from servers import PROGRAMS, Process, correct_job
 
 from lanemq import DeadLetter, JobFailed, Unique
-
-
-def correct(job_id, **args):
-    return json.loads(cli("jobs", "retry", job_id, "--args", json.dumps(args), "--yes"))["id"]
 
 
 @pytest.mark.parametrize("place", [{"lane": "{order}:{part}"}, {"unique": Unique("{order}")}])
@@ -23,22 +18,19 @@ def test_a_corrected_job_does_not_run_in_the_account_or_lane_of_its_old_argument
             raise DeadLetter("no address")
         return to
 
-    def rerun(ref, **change):
-        lanemq.drain(app)
-        new_id = correct(ref.id, **{"customer": {"id": "a:50%"}, "order": 7, "to": "kim", **change})
-        lanemq.drain(app)
-        return send.job(new_id)
+    def rerun(**change):
+        args = {"customer": {"id": "a:50%"}, "order": 7, "to": "kim", **change}
+        return correct_job(ref.id, args, lambda: lanemq.drain(app))
 
     ref = send.enqueue({"id": "a:50%"}, 7)
+    lanemq.drain(app)
     for error, change in {
         "they belong to another account": {"customer": {"id": "b"}},
         "another lane" if "lane" in place else "another key": {"order": 8},
         "finds no account, lane or key": {"customer": {}},
     }.items():
-        ref = rerun(ref, **change)
-        with pytest.raises(JobFailed, match=error):
-            ref.result()
-    assert rerun(ref).result() == "kim"
+        assert error in rerun(**change)
+    assert send.job(rerun()).result() == "kim"
 
 
 def test_a_django_job_that_was_moved_to_another_backend_can_be_corrected(lanemq, app):
@@ -48,4 +40,5 @@ def test_a_django_job_that_was_moved_to_another_backend_can_be_corrected(lanemq,
     with contextlib.closing(Process([*program, "work"])):
         with pytest.raises(JobFailed, match="no address"):
             app.job(job_id).result(timeout=30)
-        assert app.job(correct(job_id, args=["kim"], kwargs={})).result(timeout=30) == "kim"
+        new_id = correct_job(job_id, {"args": ["kim"], "kwargs": {}}, lambda: None)
+        assert app.job(new_id).result(timeout=30) == "kim"

@@ -1,6 +1,5 @@
 import asyncio
 import contextlib
-import json
 import subprocess
 import sys
 from datetime import timedelta
@@ -9,7 +8,7 @@ import django
 import psycopg
 import pytest
 from asgiref.sync import sync_to_async
-from servers import IS_SOAK, PROGRAMS, Process, beside, cli, until
+from servers import IS_SOAK, PROGRAMS, Process, beside, correct_job, until
 
 from lanemq import Worker
 
@@ -50,14 +49,14 @@ def test_a_corrected_job_does_not_run_in_the_account_of_its_old_arguments(shop, 
     queue = app.queues[tasks.charge.queue_name]
     broken = {"task": tasks.charge.module_path, "args": {"args": 1}}
     app.client.push(queue.name, broken, partition="acme:7", key="broken")
-    job_id, counts = queue.job("acme:7", "broken").id, []
+    job_id = queue.job("acme:7", "broken").id
     lanemq.drain(app)
-    for customer in ("globex", "acme"):
-        args = json.dumps({"args": [customer], "kwargs": {"order": 7}})
-        job_id = json.loads(cli("jobs", "retry", job_id, "--args", args, "--yes"))["id"]
-        drained = lanemq.drain(app)
-        counts.append((drained.completed, any("another account" in error for error in drained.errors)))
-    assert counts == [(0, True), (1, False)]
+
+    def correct(customer):
+        return correct_job(job_id, {"args": [customer], "kwargs": {"order": 7}}, lambda: lanemq.drain(app))
+
+    assert "another account" in correct("globex")
+    app.job(correct("acme")).result(timeout=30)
 
 
 def test_the_backend_runs_tasks_and_reports_their_results(shop, lanemq):

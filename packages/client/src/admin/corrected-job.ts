@@ -66,23 +66,3 @@ export function correctedJob(
     },
   };
 }
-
-/** The strings and numbers in a value, with their paths. */
-function leavesOf(value: unknown, path: readonly string[] = []): { path: readonly string[]; text: string }[] {
-  if (typeof value !== 'object') return [{ path, text: String(value) }];
-  return Object.entries(value ?? {}).flatMap(([key, part]) => leavesOf(part, [...path, key]));
-}
-
-/**
- * The path of a changed argument from which an account or lane seems to come: the name is its old value, or has that as a word.
- * It is a guess, because only a worker knows the task's rule.
- */
-export function changedSourceOf(name: string, oldArgs: unknown, argsText: string): string | undefined {
-  const spaced = (text: string): string => ` ${text.split(/[^\p{L}\p{N}]+/u).join(' ')} `;
-  const leaves = leavesOf(oldArgs).filter(({ text }) => text !== '');
-  const whole = leaves.filter(({ text }) => text === name);
-  const sources = whole.length > 0 ? whole : leaves.filter(({ text }) => spaced(name).includes(spaced(text)));
-  const args = parseJson(argsText);
-  const kept = sources.filter(({ path, text }) => partsAt(args, path).some((part) => String(part) === text));
-  return sources.find(({ text }) => !kept.some((each) => each.text === text))?.path.join('.');
-}

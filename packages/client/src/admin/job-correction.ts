@@ -1,11 +1,12 @@
 /** Replaces a failed job by one with other arguments, for the CLI and the dashboard. */
 import {
+  correctedHeader,
   type DeliveryStatus,
   decodeJobId,
   encodeJobId,
-  jobAccountOf,
+  escapeAccount,
+  type JobRetry,
   jobAddressOf,
-  jobLaneOf,
   type LogEntry,
   type LogPage,
   messageNameOf,
@@ -15,7 +16,7 @@ import {
 } from '@lanemq/protocol';
 import { LaneError } from '../errors.ts';
 import { AdminRequests } from './admin-requests.ts';
-import { changedSourceOf, correctedJob } from './corrected-job.ts';
+import { correctedJob } from './corrected-job.ts';
 import { type JobAdmin, jobPath, mapInTurns, messagePath } from './job-admin.ts';
 import { parentsOf } from './job-parents.ts';
 import { firstLine } from './job-reasons.ts';
@@ -25,7 +26,9 @@ type MessageName = Parameters<typeof messagePath>[0];
 const pollMs = 100;
 const statusesMax = 1000;
 /** How the workers of both SDKs begin the error of a job whose arguments do not fit its task, account, lane or key. */
-const argumentsError = /invalid arguments: .*/;
+const argumentsError = /(?<=^(?:[\w.]*DeadLetter: )?)invalid arguments: .*/;
+const unchecked =
+  'no worker has started the new job, so none has checked its account, lane and key. Try again when one is free';
 
 const refusal = (reason: string): LaneError =>
   new LaneError({ code: 'conflict', status: 409, message: `the job cannot be run again: ${reason}` });
@@ -46,7 +49,7 @@ export class JobCorrection extends AdminRequests {
    * It then cancels the old one and its children, which a later retry of all failed jobs would run too.
    * Calls with the same `transactionId` enqueue one job.
    *
-   * @throws LaneError `conflict` if the arguments are refused. The old job then stays as it is.
+   * @throws LaneError `conflict` if the arguments are refused, or no worker checks them. The old job then stays as it is.
    */
   async rerun(id: string, argsText: string, transactionId?: string): Promise<string> {
     const status = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
@@ -60,10 +63,11 @@ export class JobCorrection extends AdminRequests {
         "its parent would not get the new job's result. Correct the parent, or enqueue the job from your application",
       );
     const job = correctedJob({ ...Object(data), task }, headers ?? {}, argsText);
-    const doubt = doubtOf(partition, Object(data).args, argsText);
-    const { workers } = await this.#admin.workers();
-    const hasWorker = workers.some(({ queues }) => queues.some((it) => it.queue === queue && it.tasks.includes(task)));
-    if (doubt !== null && !hasWorker) throw refusal(doubt);
+    // Without a lane, account or unique key, a job's partition is named after its ID.
+    const needsCheck =
+      partition !== `${escapeAccount(undefined)}:${messageNameOf(decodeJobId(id)).id}` ||
+      job.headers[correctedHeader] !== '1';
+    const isChecked = needsCheck || (await this.#hasWorker(queue, task));
     const item = JSON.stringify({ queue, partition, transactionId, headers: job.headers }).slice(0, -1);
     const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;
     const call = { method: 'POST', path: '/api/v1/push', bodyText, repeatable: false } as const;
@@ -76,30 +80,45 @@ export class JobCorrection extends AdminRequests {
       throw new LaneError({ code: cause.code, status: cause.status, message, cause });
     };
     const stays = unfinished('the old one has yet to be cancelled');
-    const objection = hasWorker ? await this.#objectionTo(newId, doubt).catch(stays) : null;
+    const objection = isChecked ? await this.#objectionTo(newId, needsCheck).catch(stays) : null;
     if (objection !== null) {
       await this.#admin
         .change('cancel', newId)
         .catch(unfinished(`it was refused (${objection}), and is not cancelled`));
       throw refusal(objection);
     }
-    await this.#admin.change('cancel', id).catch(stays);
-    if (status.log)
-      await this.#cancelChildren(messageNameOf(decodeJobId(id))).catch(
-        unfinished('children of the old one have yet to be cancelled'),
-      );
-    return newId;
+    // The old job comes last, because the call can be repeated only while that is failed.
+    if (status.log) await this.#cancelChildren(messageNameOf(decodeJobId(id))).catch(stays);
+    if (await this.#admin.change('cancel', id).catch(stays)) return newId;
+    const message = `the new job is ${newId}, but the old one was retried or cancelled meanwhile, so the work may be done twice`;
+    throw new LaneError({ code: 'conflict', status: 409, message });
   }
 
-  /** A worker checks the arguments as it starts the job. If none starts it in time, `doubt` decides. */
-  async #objectionTo(id: string, doubt: string | null): Promise<string | null> {
-    for (const endMs = performance.now() + this.#checkMs; ;) {
+  async #hasWorker(queue: string, task: string): Promise<boolean> {
+    const { workers } = await this.#admin.workers();
+    return workers.some(({ queues }) => queues.some((each) => each.queue === queue && each.tasks.includes(task)));
+  }
+
+  /**
+   * A worker checks the arguments as it starts the job.
+   * @param needsCheck the job is withdrawn if none starts it in time
+   */
+  async #objectionTo(id: string, needsCheck: boolean): Promise<string | null> {
+    const startMs = performance.now();
+    for (let queuedMs = startMs; ;) {
       const { phase, lastError, log, pause } = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
       if (phase === 'failed') return argumentsError.exec(firstLine(lastError))?.[0] ?? null;
       if (phase === 'cancelled') return 'its replacement was cancelled';
-      const isLate = performance.now() >= endMs;
-      if (phase === 'running' ? isLate || log : phase !== 'queued') return null;
-      if (isLate || pause) return doubt;
+      if (log || (phase !== 'queued' && phase !== 'running')) return null;
+      const nowMs = performance.now();
+      if (phase === 'queued') queuedMs = nowMs;
+      else if (nowMs - queuedMs >= this.#checkMs) return null;
+      if (phase === 'queued' && (pause || nowMs - startMs >= this.#checkMs)) {
+        if (!needsCheck) return null;
+        // A worker may have taken it just now. If that one returns it, the wait must still end.
+        const { changed } = await this.send<JobRetry>('DELETE', `${jobPath(id)}?unlessStarted=true`);
+        if (changed || nowMs - startMs >= 2 * this.#checkMs) return unchecked;
+      }
       await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
   }
@@ -129,16 +148,6 @@ export class JobCorrection extends AdminRequests {
       for (const child of withLogs.flat()) await this.#cancelChildren(child);
     }
   }
-}
-
-/** Why the arguments seem to belong to another account or lane; null if they do not. */
-function doubtOf(partition: string, oldArgs: unknown, argsText: string): string | null {
-  for (const [place, name] of Object.entries({ account: jobAccountOf(partition), lane: jobLaneOf(partition) })) {
-    const path = name === null ? undefined : changedSourceOf(name, oldArgs, argsText);
-    if (path !== undefined)
-      return `with another ${path}, it seems to belong to another ${place}, and no worker was free to check that. Enqueue the job from your application`;
-  }
-  return null;
 }
 
 /** The children that a job's checkpoints name. docs/internals/jobs.md describes those. */
