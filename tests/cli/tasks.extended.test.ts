@@ -250,6 +250,25 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     assert.deepEqual((await json('customer erase i --yes')).changed, ['mail.on-failure']);
   });
 
+  it('erases the jobs of failure handlers, or says that it cannot', async () => {
+    const customers = ['n%_"ü', 'n%_"ü:2', 'n%_"ü2'];
+    for (const account of customers) await tasks.bounce.enqueue(undefined, { account });
+    const handled = async (): Promise<number> =>
+      (await json('jobs --queue mail.on-failure --phase succeeded --limit 1000')).filter(({ args }) =>
+        args.partition.startsWith('n%25_'),
+      ).length;
+    await until(async () => (await handled()) === 3, 'the handlers have run');
+    const erase = (at: number, queue: string) => `customer erase ${customers[at]} --queue ${queue} --yes`;
+    const narrow = await tokenFor('--grant manage:mail');
+    assert.match(await lanemq(erase(0, 'mail'), 4, narrow), /erased only in mail\. It failed in mail\.on-failure/);
+    assert.equal(await handled(), 3);
+    assert.deepEqual((await json(erase(0, 'mail.on-failure'))).changed, ['mail.on-failure']);
+    assert.equal(await handled(), 2);
+    await lanemq(erase(1, 'mail'), 0, await tokenFor('--grant manage:mail*'));
+    assert.equal(await handled(), 1);
+    await lanemq(erase(2, 'mail'));
+  });
+
   it('lists and changes only the jobs of a period, in every shard', async () => {
     const [batches, times] = [[] as string[][], [] as string[]];
     for (let batch = 0; batch < 3; batch++) {

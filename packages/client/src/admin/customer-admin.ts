@@ -103,7 +103,9 @@ export class CustomerAdmin extends AdminRequests {
     for (const queue of this.#found.handlerQueues) {
       if (failed.some((each) => queue === each.queue || queue === handlerQueueOf(each.queue))) continue;
       try {
-        const paths = await this.#handlerLanes(queue);
+        const paths = await this.#handlerLanes(queue).catch((error: LaneError) =>
+          error.status === 404 ? [] : Promise.reject(error),
+        );
         if (paths.length === 0) continue;
         await erase(paths);
         changed.add(queue);

@@ -8,7 +8,7 @@ export interface CustomerQueues {
   readonly queues: readonly string[];
   /** The queues that have lanes or timers of the customer, but are not task queues. */
   readonly skipped: readonly string[];
-  /** Where the failure handlers of `queues` run. */
+  /** Where the failure handlers of `queues` run. They need not exist. */
   readonly handlerQueues: readonly string[];
   /** The token's grants hide some queues, which may have jobs of the customer too. */
   readonly isPartial?: boolean;
@@ -23,7 +23,8 @@ export const customerQueues = (queues: readonly string[]): string[] =>
 /** @param only a queue that the operator has named */
 export async function findCustomerQueues(admin: Admin, customer: string, only?: string): Promise<CustomerQueues> {
   if (only !== undefined) {
-    const handlerQueues = taskQueuesOf(await rowsNamed(admin, handlerQueueOf(only)));
+    // Not from the list of queues, which omits those that the token may not read.
+    const handlerQueues = [only.endsWith(handlerQueueOf('')) ? only : handlerQueueOf(only)];
     if (taskQueuesOf(await rowsNamed(admin, only)).length > 0) return { queues: [only], handlerQueues, skipped: [] };
     const message = `${only} is not a queue of tasks: nothing was changed. For other queues, use lanemq account`;
     throw new LaneError({ code: 'not_found', status: 404, message });
