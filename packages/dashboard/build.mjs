@@ -80,10 +80,21 @@ const withoutUnused = {
         )
         .join('\n'),
     }));
-    // Only the manual shows what an error code means.
-    builder.onLoad({ filter: /(client|protocol)[\\/]dist[\\/]errors\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(/\bmeaning: ('(\\.|[^'\\])*'|"(\\.|[^"\\])*"),?/g, ''),
+    // Only the manual shows what an error code means. The view that explains a queue's options gets its own copy of their table.
+    builder.onResolve({ filter: /^@lanemq\/protocol$/ }, ({ importer }) =>
+      basename(importer) === 'queue-options.tsx' ? { path: 'protocol', namespace: 'explained' } : null,
+    );
+    builder.onLoad({ filter: /^protocol$/, namespace: 'explained' }, () => ({
+      contents: `export * from './mod.js'; export { queueOptionTable } from './queue-options.js?explained'`,
+      resolveDir: join(here, '../protocol/dist'),
     }));
+    builder.onLoad({ filter: /(client|protocol)[\\/]dist[\\/](errors|queue-options)\.js$/ }, ({ path, suffix }) =>
+      suffix
+        ? null
+        : {
+            contents: readFileSync(path, 'utf8').replace(/\bmeaning:([\s+]+('(\\.|[^'\\])*'|"(\\.|[^"\\])*"))+,?/g, ''),
+          },
+    );
     builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/]consumer\.js$/ }, () => ({
       contents: 'export function runConsumer() { throw new Error("the dashboard has no consumer") }',
     }));
