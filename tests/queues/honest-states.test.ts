@@ -30,7 +30,15 @@ it('errors are one cause only if they differ in no more than IDs and quantities'
   const long = 'the payment provider has refused the request '.repeat(30);
   const fetchFailed = (code: string, depth: number): string =>
     ['TypeError: fetch failed', `\nCaused by: Error: ${code}`, ''].join('\n    at send (a.js:1:2)'.repeat(depth));
+  const raised = (error: string, file = 'a'): string =>
+    `Traceback (most recent call last):\n  File "${file}.py", line 1, in send\n    send()\n${error}\n`;
+  const chained = (cause: string, link: string, file?: string): string =>
+    `Failed: no\n\n${raised(cause, file)}\n${link}\n\n${raised('Failed: no', file)}`;
+  const direct = 'The above exception was the direct cause of the following exception:';
+  const during = 'During handling of the above exception, another exception occurred:';
   const apart = [
+    [chained('TimeoutError', direct), chained("KeyError: 'card'", direct)],
+    [chained('TimeoutError', during), chained("KeyError: 'card'", during)],
     ['failed with 404', 'failed with 429'],
     ['404 from upstream', '503 from upstream'],
     ['Error: 401', 'Error: 403'],
@@ -49,6 +57,8 @@ it('errors are one cause only if they differ in no more than IDs and quantities'
     [`${long}card expired${long}`, `${long}try again${long}`],
   ];
   const alike = [
+    [chained('TimeoutError', direct), chained('TimeoutError', direct, 'b')],
+    [`Failed: no\n\n${raised('Failed: no')}`, 'Failed: no'],
     ['order 404 failed', 'order 17 failed'],
     ['timeout after 500 ms', 'timeout after 30012 ms'],
     ['failed with 3 rows', 'failed with 400 rows'],
@@ -84,6 +94,24 @@ it('deletes one dead letter in any shard, and neither its neighbours nor those o
     await assert.rejects(client.admin.deleteDeadLetter(id), { code: 'not_found' });
   const { entries } = await client.admin.getAuditLog({ action: 'deadLetter.delete', outcome: 'done' });
   assert.equal(entries.length, chosen.length);
+});
+
+it('audits a deletion or replay that has changed nothing as refused', async () => {
+  await client.queue('audited').configure({ kind: 'history' });
+  await push('audited', 'a', 1);
+  await client.ack(await reader('audited').batch(1).pop(), 'dlq');
+  const [{ id, partitionId }] = (await client.admin.listDeadLetters({ queue: 'audited' })).messages;
+  const outcomeOf = async (method: string, path: string, body?: string) => {
+    const headers = { ...operatorHeaders, 'content-type': 'application/json' };
+    const response = await fetch(`${broker.url}/api/v1/${path}`, { method, headers, body });
+    const { entries } = await client.admin.getAuditLog();
+    return [response.status, entries.find((entry) => entry.path.endsWith(path)).outcome];
+  };
+  assert.deepEqual(await outcomeOf('DELETE', `messages/${partitionId}/other`), [404, 'not_found']);
+  assert.deepEqual(await outcomeOf('POST', `messages/${partitionId}/other/retry`), [404, 'not_found']);
+  assert.deepEqual(await outcomeOf('POST', `dlq/${id}/replay`, '{"toAllGroups":true}'), [409, 'bad_request']);
+  await client.admin.deleteDeadLetter(id);
+  assert.deepEqual(await outcomeOf('POST', `dlq/${id}/replay`), [404, 'not_found']);
 });
 
 it('a peek says why a group is past a message that it has not acked', async () => {

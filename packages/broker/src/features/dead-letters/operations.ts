@@ -1,7 +1,13 @@
 /** Lists, counts, replays and deletes dead letters. Redrives are in redrive-operations.ts. */
 
-import type { DeadLetterRecord } from '../../core/mod.ts';
-import type { QueueLetterFilter, ReplayOutcome, ReplayTarget } from '../../engine/mod.ts';
+import type { DeadLetterRecord, NeedsLoad, Refusal } from '../../core/mod.ts';
+import {
+  auditText,
+  type Caller,
+  type QueueLetterFilter,
+  type ReplayOutcome,
+  type ReplayTarget,
+} from '../../engine/mod.ts';
 import { sum } from '../../routing/merge/combine.ts';
 import { withholdIfErased } from '../../runtime/changes/erased-responses.ts';
 import { decideReplay, gone } from '../../runtime/changes/replay.ts';
@@ -21,6 +27,19 @@ import type { DeadLetterAddress } from './views.ts';
 export { countLetters, letterCauses, listLetters } from './read-operations.ts';
 export { cancelRedrive, cancelRedrivePart, listRedrives, startRedrive } from './redrive-operations.ts';
 
+const noLetter: Refusal = { ok: false, code: 'not_found', message: 'there is no such dead letter' };
+
+/** For a refusal that is returned as an output, because its response has fields of its own. The audit log would call it done. */
+function auditAsRefused({ audit }: Caller, { code, message }: Refusal): void {
+  if (audit !== undefined) Object.assign(audit.facts, { outcome: code, reason: auditText(message) });
+}
+
+function audited(caller: Caller, outcome: ReplayOutcome | NeedsLoad): ReplayOutcome | NeedsLoad {
+  if (outcome === gone) auditAsRefused(caller, noLetter);
+  else if ('refusal' in outcome) auditAsRefused(caller, outcome.refusal);
+  return outcome;
+}
+
 /** Replays the dead letter with this row id, if it is within the scope. */
 export const replay: Operation<
   { readonly id: string; readonly scope?: LetterScope; readonly target: ReplayTarget },
@@ -31,7 +50,7 @@ export const replay: Operation<
     session.decide(() => {
       const row = rowWithId(session, id);
       const isFound = row !== undefined && (scope === undefined || isInScope(session, row, scope));
-      return isFound ? decideReplay(session, row, target) : gone;
+      return audited(reply.caller, isFound ? decideReplay(session, row, target) : gone);
     }, reply);
   },
 };
@@ -52,7 +71,7 @@ export const replayAt: Operation<
         (best, row) => (best === undefined || row.stampUs > best.stampUs ? row : best),
         undefined,
       );
-      return newest === undefined ? gone : decideReplay(session, newest, target);
+      return audited(reply.caller, newest === undefined ? gone : decideReplay(session, newest, target));
     }, reply);
   },
 };
@@ -74,6 +93,7 @@ export const deleteAt: Operation<DeadLetterAddress, { deleted: number }> = {
     session.decide(() => {
       const rows = rowsAt(session, address);
       if ('ok' in rows) return rows;
+      if (rows.length === 0) auditAsRefused(reply.caller, noLetter);
       for (const row of rows) removeLetter(session, row);
       return { deleted: rows.length };
     }, reply),
