@@ -220,6 +220,24 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
     assert.equal(await phaseOf(job), 'unknown');
   });
 
+  it('erases a customer in a spread queue without accounts', async (t) => {
+    t.after(() => app.client.queue('wide').delete());
+    await app.client.queue('wide').configure({ spread: 3 });
+    const work = app.queue('wide').declare({ name: 'work' });
+    const jobs = await Promise.all([
+      ...['a', 'b', 'c'].map((lane) => work.enqueue(undefined, { account: 'o:p', lane })),
+      work.enqueue(undefined, { account: 'o:p', delay: '1h' }),
+      work.enqueue(undefined, { account: 'o' }),
+    ]);
+    for (const account of ['o:p', 'o']) await work.schedule(account, undefined, { every: '1d', account });
+    assert.deepEqual((await json('customer erase o:p --yes')).changed, ['wide']);
+    assert.deepEqual(await Promise.all(jobs.map(phaseOf)), [...Array(4).fill('unknown'), 'queued']);
+    assert.deepEqual(
+      (await json('schedules --queue wide')).map(({ account }) => account),
+      ['o'],
+    );
+  });
+
   it('shows and ends a pause in a queue that has only had schedules', async (t) => {
     t.after(() => app.client.queue('planned').delete());
     await app.queue('planned').declare({ name: 'work' }).schedule('daily', undefined, { every: '1d', account: 'l' });

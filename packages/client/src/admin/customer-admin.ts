@@ -26,6 +26,8 @@ export interface ErasurePlan extends CustomerChange {
 
 const pageJobs = 1000;
 
+const lanePath = (queue: string, lane: string): string => `${queuePath(queue)}/partitions/${pathSegment(lane)}`;
+
 const conflict = (message: string): LaneError => new LaneError({ code: 'conflict', status: 409, message });
 
 export class CustomerAdmin extends AdminRequests {
@@ -84,11 +86,27 @@ export class CustomerAdmin extends AdminRequests {
       if (!(await this.#hasAccounts(queue))) {
         const { jobs, schedules } = await this.#count(queue);
         if (jobs + schedules === 0) return false;
+        if ((await this.#read(queue)).options.spread) return this.#deleteLanes(queue);
         await this.#addAccounts(queue);
       }
       return (await this.#delete(queue, true)) && this.#delete(queue, false);
     });
     return this.#withHandlerJobs(change, (paths) => mapInTurns(paths, (path) => this.send('DELETE', path)));
+  }
+
+  /** A spread queue cannot get accounts after its creation, so this deletes each lane that has a job or schedule of the customer. */
+  async #deleteLanes(queue: string): Promise<true> {
+    const [admin, lanes] = [new JobAdmin(this.#admin), new Set<string>()];
+    const selection = { queues: [queue], account: this.#customer };
+    for (const pages = admin.list(selection); !pages.isDone;)
+      for (const { partition } of await pages.next(pageJobs)) lanes.add(partition);
+    const { rows } = await readSchedules(admin, selection, Number.POSITIVE_INFINITY);
+    for (const { partition } of rows) lanes.add(partition);
+    await mapInTurns([...lanes], (lane) => this.send('DELETE', lanePath(queue, lane)));
+    const { jobs, schedules } = await this.#count(queue);
+    if (jobs + schedules > 0)
+      throw conflict("it still has jobs of the customer: stop the customer's producers, and erase again");
+    return true;
   }
 
   /**
@@ -123,7 +141,7 @@ export class CustomerAdmin extends AdminRequests {
     for (const pages = new JobAdmin(this.#admin).list({ queues: [queue], where }); !pages.isDone;)
       for (const { partition, account, task } of await pages.next(pageJobs))
         if (account === null && /\.on_(failure|expiry)$/.test(task ?? '')) lanes.add(partition);
-    return Array.from(lanes, (lane) => `${queuePath(queue)}/partitions/${pathSegment(lane)}`);
+    return Array.from(lanes, (lane) => lanePath(queue, lane));
   }
 
   describe(done: 'paused' | 'resumed' | 'erased', change: CustomerChange): string {
