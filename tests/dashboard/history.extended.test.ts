@@ -38,7 +38,7 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
 
   before(async () => {
     await clock.set({ originMs: Date.now() - 30 * hourMs });
-    stage = await Stage.start({ clock });
+    stage = await Stage.start({ clock, args: ['--shards', '2'] });
   });
   // The sign-in follows a 401. A lane is forgotten or erased, and the SDK's probe for filters gets a 400.
   after(() => stage?.close(/status of 40[014]/));
@@ -99,6 +99,59 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
       },
       { timezoneId: 'UTC' },
     );
+  });
+
+  it('pages the feed of a spread queue in the order of time', async () => {
+    const queue = stage.client.queue('spread');
+    await queue.configure({ spread: 2 });
+    const pushed: string[] = [];
+    // The two lanes are in different shards.
+    for (const lane of 'efffee') {
+      await clock.advance(2);
+      await queue.partition(lane).pushMany(values(15));
+      pushed.push(lane);
+    }
+    await stage.show('#/feed?queue=spread&since=1970-01-01T00:00:00.000Z', async (page) => {
+      const shown: string[] = [];
+      for (let number = 1; ; number++) {
+        await page.getByRole('table', { name: number === 1 ? 'Oldest first' : `Page ${number}` }).waitFor();
+        shown.push(...(await texts(page, 'Messages')).map((text) => /push(\w)/.exec(text)[1]));
+        if (await button(page, 'Later').isDisabled()) break;
+        await button(page, 'Later').click();
+      }
+      assert.deepEqual(shown, pushed);
+    });
+  });
+
+  it('says when retention has removed messages since the chosen time', async () => {
+    const queue = stage.client.queue('expiring');
+    await queue.configure({ retentionEnabled: true, retentionSeconds: 600 });
+    await queue.partition('a').push('removed');
+    await clock.jump(601_000);
+    const isRemoved = async () => (await stage.client.admin.peek('expiring', 'a')).records.length === 0;
+    await clock.advanceUntil(5000, isRemoved, 'retention');
+    await queue.partition('a').push('kept');
+    await stage.show('#/feed?queue=expiring&since=2020-01-01T00:00:00.000Z', async (page) => {
+      await link(page, 'a 1').waitFor();
+      assert.equal(await page.getByText('Retention has removed messages of expiring').count(), 1);
+      await open(page, '#/queues/expiring/lanes/a');
+      await button(page, 'Go to …').click();
+      await page.getByLabel('Time', { exact: true }).fill('2020-01-01T00:00');
+      await confirm(page);
+      await page.getByText('Older messages are no longer stored').waitFor();
+    });
+  });
+
+  it('says that a preview has compared only the newest dead letters', async () => {
+    const { client } = stage;
+    await client.queue('many').partition('a').pushMany(values(51));
+    await client.ack(await readerOf(client, 'many').batch(1).pop(), 'dlq', { error: 'another' });
+    await client.ack(await readerOf(client, 'many').batch(50).pop(), 'dlq', { error: 'usual' });
+    await stage.show('#/dead?queue=many', async (page) => {
+      await button(page, 'Delete all …').click();
+      await button(page, 'Delete 51').waitFor();
+      assert.match(await page.getByRole('dialog').textContent(), /newest 50 were compared, so older ones may have/);
+    });
   });
 
   describe('in a cluster, with a scoped token', { skip: withoutNats }, () => {
@@ -267,8 +320,10 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
       const queue = app.queue('naps');
       const nap = queue.task({ name: 'nap' }, (_, job) => job.sleep('rest', '2s'));
       const quick = queue.task({ name: 'quick' }, () => {});
+      const night = queue.task({ name: 'night' }, (_, job) => job.sleep('rest', '8h'));
       let id: string;
       await withWorker('naps', async () => {
+        await reaches((await night.enqueue({})).id, 'waiting');
         const jobs = [await nap.enqueue({}), await quick.enqueue({})];
         await Promise.all(jobs.map((job) => job.result()));
         id = jobs[0].id;
@@ -284,6 +339,8 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
           .locator('[data-name="Average job"]')
           .getByText(seconds)
           .waitFor();
+        const ofNight = page.getByRole('row', { name: /^night / }).locator('[data-name="Average job"]');
+        assert.match(await ofNight.textContent(), seconds);
         const ranked = (await texts(page, 'Average job')).map((text) => seconds.test(text));
         assert.deepEqual(ranked, ranked.toSorted().reverse());
       });

@@ -1,5 +1,12 @@
 /** How long jobs take. A status has only the start of the latest run, and a job with sleeps or waits has several. */
-import { decodeJobId, type LogEntry, messageNameOf, splitEntryName, type TaskStats } from '@lanemq/protocol';
+import {
+  decodeJobId,
+  type JobPhase,
+  type LogEntry,
+  messageNameOf,
+  splitEntryName,
+  type TaskStats,
+} from '@lanemq/protocol';
 import type { LaneError } from '../errors.ts';
 import { type JobAdmin, mapInTurns, type ShownJob } from './job-admin.ts';
 
@@ -38,13 +45,19 @@ export function withFirstStarts(admin: JobAdmin, jobs: readonly ShownJob[]): Pro
   });
 }
 
-/** The average duration of a task's newest succeeded jobs, with their waits. Null if each of its runs is a whole attempt, or no job is found. */
+/**
+ * The average duration of a task's newest succeeded jobs, with their waits, or else the time so far of those that still wait.
+ * Null if each of its runs is a whole attempt, or no job is found.
+ */
 export async function readJobDuration(admin: JobAdmin, row: TaskStats): Promise<number | null> {
   const { queue, task, runs, succeeded, failed } = row;
   if (runs <= succeeded + failed) return null;
-  const jobs = await admin.list({ queues: [queue], task, phase: 'succeeded' }).next(sampledJobs, roundsMax);
+  const newest = (phase: JobPhase) => admin.list({ queues: [queue], task, phase }).next(sampledJobs, roundsMax);
+  const ended = await newest('succeeded');
+  const jobs = ended.length > 0 ? ended : await newest('waiting');
+  const endMsOf = ({ final, finishedAt }: ShownJob): number => (final ? Date.parse(finishedAt ?? '') : Date.now());
   const durations = (await withFirstStarts(admin, jobs))
-    .map((job) => Date.parse(job.finishedAt ?? '') - Date.parse(job.firstStartedAt ?? job.startedAt ?? ''))
+    .map((job) => endMsOf(job) - Date.parse(job.firstStartedAt ?? job.startedAt ?? ''))
     .filter(Number.isFinite);
   return durations.length === 0 ? null : durations.reduce((sum, ms) => sum + ms) / durations.length;
 }

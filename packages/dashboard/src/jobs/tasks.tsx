@@ -50,8 +50,8 @@ export function TasksView({ application }: { readonly application: Application }
         empty="No worker has reported a task."
       />
       <p class="quiet narrowed">
-        A job with sleeps or waits has several runs, and its average is that of the ten newest that succeeded. These
-        figures start again when the broker restarts.
+        A job with sleeps or waits has several runs, and its average is that of the ten newest that succeeded, or else
+        that still wait. These figures start again when the broker restarts.
       </p>
       <TwoDays queues={application.queues} />
     </>

@@ -99,6 +99,7 @@ export function askToRedrive(filter: Filter, verb: string): void {
         lines: [
           `${counted(total, 'message goes', 'messages go')} back to the consumer groups that failed, oldest first: ${wordsOf(filter)}.`,
           errorsText(messages, total),
+          sampleText(messages, total),
         ],
         button: `${verb} ${count(total)}`,
         run: () =>
@@ -125,6 +126,9 @@ function errorsText(letters: readonly DeadLetter[], total: number): string | fal
   return errors.length > 1 && `${subject} have ${errors.length} different errors${list}.`;
 }
 
+const sampleText = ({ length }: readonly DeadLetter[], total: number): string | false =>
+  length < total && `Only the errors of the newest ${length} were compared, so older ones may have others.`;
+
 export function askToDelete(filter: Filter): void {
   ask({
     title: 'Delete dead letters',
@@ -137,6 +141,7 @@ export function askToDelete(filter: Filter): void {
         lines: [
           `${counted(total, 'dead letter is', 'dead letters are')} permanently deleted: ${wordsOf(filter)}.`,
           errorsText(messages, total),
+          sampleText(messages, total),
         ],
         button: `Delete ${count(total)}`,
         typed: filter.queue,

@@ -1,6 +1,6 @@
 /** Reads the feed for its view: a page, or the newest commits. */
 import type { FeedOptions } from '@lanemq/client';
-import type { FeedEntry } from '@lanemq/protocol';
+import { cursorText, type FeedEntry, parseCursor } from '@lanemq/protocol';
 import { client } from '../live/client.ts';
 
 const pageMessages = 50;
@@ -8,6 +8,7 @@ const pageMessages = 50;
 const roundsMax = 5;
 const liveMessages = 200;
 const liveCommits = 100;
+const yearMillis = 365 * 86_400_000;
 
 export type FeedFilter = Pick<FeedOptions, 'queues' | 'partitions' | 'where' | 'since'>;
 
@@ -26,7 +27,7 @@ export interface FeedPart {
 export const commitKey = ([{ shard = 0, position }]: Commit): string => `${shard}.${position}`;
 
 /** Oldest first. There is no order between shards, so their commits are merged by time. */
-export async function readPart(filter: FeedFilter, from: string, maxRecords = pageMessages): Promise<FeedPart> {
+async function readPart(filter: FeedFilter, from: string, maxRecords = pageMessages): Promise<FeedPart> {
   const [entries, missed] = [[] as FeedEntry[], new Set<string>()];
   const onMissed = (queues: readonly string[]): void => {
     for (const queue of queues) missed.add(queue);
@@ -39,6 +40,32 @@ export async function readPart(filter: FeedFilter, from: string, maxRecords = pa
   }
   const commits = [...Map.groupBy(entries, (entry) => commitKey([entry])).values()];
   return { commits: commits.sort(([a], [b]) => a.ts.localeCompare(b.ts)), cursor, isComplete, missed: [...missed] };
+}
+
+const shardOf = ([{ shard = 0 }]: Commit): number => shard;
+
+/**
+ * Oldest first, also across pages. Each shard fills its own share of a response, so the page ends where the first share does,
+ * and the cursors of the other shards are moved back to that time.
+ */
+export async function readPage(filter: FeedFilter, from: string): Promise<FeedPart> {
+  const part = await readPart(filter, from);
+  const { commits } = part;
+  const end =
+    1 + commits.findIndex((commit, at) => at === commits.findLastIndex((it) => shardOf(it) === shardOf(commit)));
+  const later = commits.slice(end);
+  if (part.isComplete || later.length === 0) return part;
+  const cursor = cursorText(
+    (parseCursor(part.cursor) ?? []).map((each) => {
+      const positions = later.filter((commit) => shardOf(commit) === each.shard).map(([{ position }]) => position);
+      return { ...each, position: Math.min(each.position, ...positions) };
+    }),
+  );
+  // The broker refuses a cursor that was moved back across a restore. With a future time, this request reads no message.
+  return readPart({ ...filter, since: Date.now() + yearMillis }, cursor).then(
+    () => ({ ...part, commits: commits.slice(0, end), cursor }),
+    () => part,
+  );
 }
 
 /** Newest first. If more has arrived than it reads at once, it skips to the present, and is incomplete from then on. */

@@ -16,7 +16,7 @@ import { Table } from '../parts/table.tsx';
 import { Time } from '../parts/time.tsx';
 import { timeInput, typedTime } from '../parts/time-field.ts';
 import { count } from '../parts/words.ts';
-import { type Commit, commitKey, type FeedFilter, type FeedPart, readLive, readPart } from './feed-model.ts';
+import { type Commit, commitKey, type FeedFilter, type FeedPart, readLive, readPage } from './feed-model.ts';
 
 const messagesShown = 10;
 const glimpseLength = 200;
@@ -97,9 +97,10 @@ function LiveCommits({ filter }: { readonly filter: FeedFilter }) {
 
 function PagedCommits({ filter }: { readonly filter: FeedFilter }) {
   const [cursors, setCursors] = useKept<readonly string[]>('feed pages', []);
-  const from = cursors.at(-1) ?? 'earliest';
+  // Unlike `earliest`, the first position makes the broker report what retention has removed.
+  const from = cursors.at(-1) ?? '1';
   // A search is much work, so it is not repeated.
-  const live = useLive(JSON.stringify(['feed', filter, from]), () => readPart(filter, from), Number.POSITIVE_INFINITY);
+  const live = useLive(JSON.stringify(['feed', filter, from]), () => readPage(filter, from), Number.POSITIVE_INFINITY);
   const part = live.value.value;
   return (
     <CommitTable

@@ -52,6 +52,7 @@ export function askToJump(lane: Lane, group: string | undefined, turnTo: (offset
           : Number(fields.get('offset'));
       if (offset > last) say('The lane ends before that. This is its last message.');
       if (offset < first) say('That message is no longer stored. The table begins with the oldest one.');
+      if (offset === first && first > 0 && fields.get('to') === 'time') say('Older messages are no longer stored.');
       turnTo(Math.max(first, Math.min(last, offset)));
       return true;
     },
