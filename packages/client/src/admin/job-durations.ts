@@ -9,6 +9,7 @@ import {
 } from '@lanemq/protocol';
 import type { LaneError } from '../errors.ts';
 import { type JobAdmin, mapInTurns, type ShownJob } from './job-admin.ts';
+import { waitsOf } from './job-reasons.ts';
 
 const sampledJobs = 10;
 /** Requests for the jobs of one task. Each examines up to 5,000. */
@@ -46,7 +47,7 @@ export function withFirstStarts(admin: JobAdmin, jobs: readonly ShownJob[]): Pro
 }
 
 /**
- * The average duration of a task's newest succeeded jobs, with their waits, or else the time so far of those that still wait.
+ * The average duration of a task's newest succeeded jobs, with their waits, or else the time so far of those that still sleep.
  * Null if each of its runs is a whole attempt, or no job is found.
  */
 export async function readJobDuration(admin: JobAdmin, row: TaskStats): Promise<number | null> {
@@ -54,7 +55,8 @@ export async function readJobDuration(admin: JobAdmin, row: TaskStats): Promise<
   if (runs <= succeeded + failed) return null;
   const newest = (phase: JobPhase) => admin.list({ queues: [queue], task, phase }).next(sampledJobs, roundsMax);
   const ended = await newest('succeeded');
-  const jobs = ended.length > 0 ? ended : await newest('waiting');
+  const isAsleep = (job: ShownJob): boolean => waitsOf(job).some(({ kind }) => kind === 'sleep');
+  const jobs = ended.length > 0 ? ended : (await newest('waiting')).filter(isAsleep);
   const endMsOf = ({ final, finishedAt }: ShownJob): number => (final ? Date.parse(finishedAt ?? '') : Date.now());
   const durations = (await withFirstStarts(admin, jobs))
     .map((job) => endMsOf(job) - Date.parse(job.firstStartedAt ?? job.startedAt ?? ''))

@@ -51,7 +51,7 @@ export function TasksView({ application }: { readonly application: Application }
       />
       <p class="quiet narrowed">
         A job with sleeps or waits has several runs, and its average is that of the ten newest that succeeded, or else
-        that still wait. These figures start again when the broker restarts.
+        that still sleep. These figures start again when the broker restarts.
       </p>
       <TwoDays queues={application.queues} />
     </>
