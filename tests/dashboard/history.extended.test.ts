@@ -123,6 +123,38 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
     });
   });
 
+  it('shows the end of a burst in the live feed', () =>
+    stage.show('#/feed?queue=burst', async (page) => {
+      await page.getByText('Waiting for new messages.').waitFor();
+      const { promise: pushed, resolve } = Promise.withResolvers<void>();
+      await page.route('**/api/v1/feed', (route) => pushed.then(() => route.continue()));
+      await stage.client.queue('burst').partition('first').pushMany(values(2000));
+      await stage.client.queue('burst').partition('last').push(1);
+      resolve();
+      await link(page, 'first 0').waitFor();
+      assert.match((await texts(page, 'Messages'))[0], /^last 0/);
+      await page.unrouteAll({ behavior: 'ignoreErrors' });
+    }));
+
+  it('refuses a local time that occurs twice or never', () =>
+    stage.show(
+      '#/feed?since=2026-10-25T01:30:00.000Z',
+      async (page) => {
+        const [field, dialog] = [page.getByLabel('Committed since'), page.getByRole('dialog')];
+        await button(page, 'From a time …').click();
+        assert.equal(await field.inputValue(), '2026-10-25T02:30');
+        await confirm(page);
+        await dialog.getByText('That time occurs twice').waitFor();
+        await field.fill('2026-03-29T02:30');
+        await confirm(page);
+        await dialog.getByText('That time does not exist').waitFor();
+        await field.fill('2026-10-25T03:00');
+        await confirm(page);
+        await page.waitForURL((url) => decodeURIComponent(url.hash).endsWith('2026-10-25T02:00:00.000Z'));
+      },
+      { timezoneId: 'Europe/Berlin' },
+    ));
+
   it('says when retention has removed messages since the chosen time', async () => {
     const queue = stage.client.queue('expiring');
     await queue.configure({ retentionEnabled: true, retentionSeconds: 600 });
@@ -321,9 +353,10 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
       const nap = queue.task({ name: 'nap' }, (_, job) => job.sleep('rest', '2s'));
       const quick = queue.task({ name: 'quick' }, () => {});
       const night = queue.task({ name: 'night' }, (_, job) => job.sleep('rest', '8h'));
+      const asking = queue.task({ name: 'asking' }, (_, job) => job.waitFor('approval', { timeout: '1d' }));
       let id: string;
       await withWorker('naps', async () => {
-        await reaches((await night.enqueue({})).id, 'waiting');
+        for (const task of [night, asking]) await reaches((await task.enqueue({})).id, 'waiting');
         const jobs = [await nap.enqueue({}), await quick.enqueue({})];
         await Promise.all(jobs.map((job) => job.result()));
         id = jobs[0].id;
@@ -341,6 +374,8 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
           .waitFor();
         const ofNight = page.getByRole('row', { name: /^night / }).locator('[data-name="Average job"]');
         assert.match(await ofNight.textContent(), seconds);
+        const ofAsking = page.getByRole('row', { name: /^asking / }).locator('[data-name="Average job"]');
+        assert.equal(await ofAsking.textContent(), 'none finished');
         const ranked = (await texts(page, 'Average job')).map((text) => seconds.test(text));
         assert.deepEqual(ranked, ranked.toSorted().reverse());
       });

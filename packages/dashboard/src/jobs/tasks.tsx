@@ -15,6 +15,12 @@ const durationsMillis = 30_000;
 
 const keyOf = ({ queue, task }: TaskStats): string => JSON.stringify([queue, task]);
 
+/** Until a job has finished or slept, only its first runs are known, which say nothing about its duration. */
+function jobDurationText({ jobMs, averageMs, succeeded, failed }: ReturnType<typeof tasksOf>[number]): string {
+  if (jobMs === null) return '–';
+  return succeeded + failed === 0 && jobMs === averageMs ? 'none finished' : millis(jobMs);
+}
+
 export function TasksView({ application }: { readonly application: Application }) {
   const waiting = application.tasks.filter(({ runs, succeeded, failed }) => runs > succeeded + failed);
   const durations = useLive(
@@ -38,7 +44,7 @@ export function TasksView({ application }: { readonly application: Application }
           { name: 'Per minute', cell: ({ perMinute }) => perMinute.length > 0 && <Sparkline values={perMinute} /> },
           { name: 'Succeeded', kind: 'figure', cell: ({ succeeded }) => count(succeeded) },
           { name: 'Failed attempts', kind: 'figure', cell: ({ failed }) => count(failed) },
-          { name: 'Average job', kind: 'figure', cell: ({ jobMs }) => (jobMs === null ? '–' : millis(jobMs)) },
+          { name: 'Average job', kind: 'figure', cell: jobDurationText },
           {
             name: 'Average run',
             kind: 'figure',

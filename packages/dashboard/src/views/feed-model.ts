@@ -6,7 +6,8 @@ import { client } from '../live/client.ts';
 const pageMessages = 50;
 /** Requests for one page. With a filter, each examines up to 100,000 messages. */
 const roundsMax = 5;
-const liveMessages = 200;
+/** The feed reads only forwards, so this is the longest burst whose end the live view finds. */
+const liveMessages = 5000;
 const liveCommits = 100;
 const yearMillis = 365 * 86_400_000;
 

@@ -87,7 +87,8 @@ function LiveCommits({ filter }: { readonly filter: FeedFilter }) {
     <>
       {live.value.value?.isComplete === false && (
         <p class="narrowed" role="alert">
-          Messages have arrived faster than this page reads them, so it has left some out. To see all, read from a time.
+          Messages have arrived faster than this page reads them, so it has skipped the end of a burst. To see all, read
+          from a time.
         </p>
       )}
       <CommitTable live={live} title="Newest first" empty="Waiting for new messages." />
