@@ -80,6 +80,9 @@ def test_jobs_are_stored_as_the_latest_release_stores_them(lanemq):
         if job_id.startswith("django:"):
             # Its key is random.
             message = json.loads(json.dumps(message).replace(message["transactionId"], job["message"]["transactionId"]))
+            # Workers of the release ignore this header, and run the job all the same.
+            if message.get("headers", {}).pop("lanemq-django-enqueued", None) and not message["headers"]:
+                del message["headers"]
         else:
             assert with_message_id(job_id, "any") == with_message_id(job["id"], "any")
             assert is_named_by_message(message)
