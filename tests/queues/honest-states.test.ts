@@ -39,6 +39,7 @@ it('errors are one cause only if they differ in no more than IDs and quantities'
   const apart = [
     [chained('TimeoutError', direct), chained("KeyError: 'card'", direct)],
     [chained('TimeoutError', during), chained("KeyError: 'card'", during)],
+    ['OSError', 'KeyError'].map((error) => `Error: the script failed\n\n${raised(error)}    at run (a.js:1:2)`),
     ['failed with 404', 'failed with 429'],
     ['404 from upstream', '503 from upstream'],
     ['Error: 401', 'Error: 403'],

@@ -6,10 +6,10 @@ const endLength = 200;
  * The class and message of each chained error stay. It matches, in this order:
  * - a frame of JavaScript or Java, of which the last may be cut
  * - Python's sentence between two chained exceptions
- * - Python's last traceback with its end, which repeats the first line, or else only the frames of an earlier one
+ * - Python's last traceback with its end, which repeats the first line, or else only the frames of an earlier or quoted one
  */
 const stackTrace =
-  /\n[ \t]+(?:at .*|a?t?$)|\n\n(?:.*above exception.*|Traceback(?:(?![\s\S]*?\n\n(?:Traceback|.*above exception))[\s\S]*|.*(?:\n .*)*))/g;
+  /\n[ \t]+(?:at .*|a?t?$)|\n\n(?:.*above exception.*|Traceback(?:(?![\s\S]*?\n(?: +at |\nTraceback|\n.*above exception))[\s\S]*|.*(?:\n .*)*))/g;
 const codeAfterWord =
   /(?<=(?:\bHTTP(?:\/\d(?:\.\d)?)?|status|code|error|errno|sqlstate|\b(?:signal|exit|with|returned))["' :=(]{0,4}-?)(?:\d{1,5}|\d\dP\d\d|0x\w+)/;
 /** The codes of Oracle, MongoDB and Prisma, and the version of HTTP. */
