@@ -81,7 +81,7 @@ export const deleteOne: Operation<{ readonly id: string }, { deleted: number }> 
   run: (session, { id }, reply) =>
     session.decide(() => {
       const row = rowWithId(session, id);
-      if (row === undefined) return { ok: false, code: 'not_found', message: 'there is no dead letter with this ID' };
+      if (row === undefined) return noLetter;
       removeLetter(session, row);
       return { deleted: 1 };
     }, reply),
