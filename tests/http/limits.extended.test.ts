@@ -7,7 +7,7 @@ import { after, afterEach, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { freshName, type PushResult } from '../support/broker-client.ts';
 import { BrokerProcess, type BrokerSettings } from '../support/broker-process.ts';
-import { timed, until, withoutIntervals } from '../support/clock.ts';
+import { timed, until, withoutIntervals, withoutTimeouts } from '../support/clock.ts';
 import { hostLines, RawConnection } from '../support/raw-connection.ts';
 import { testedShards } from '../support/tested-shards.ts';
 import '../support/documented-responses.ts';
@@ -181,6 +181,34 @@ describe('bytes in flight', { skip }, () => {
     assert.ok(stored > 0);
     assert.equal((await broker.client.queueRow(queue))?.messages.total, stored);
   });
+
+  for (const [items, payloadBytes] of [
+    [20, 1500],
+    [150, 170],
+  ]) {
+    it(`stores a burst of pushes of ${items} items that needs more than all the room`, async () => {
+      // The intake's timeout would slowly undo a deadlock between it and the budget.
+      broker = await BrokerProcess.start({ args: ['--admission-bytes', '20000000'], nodeArgs: withoutTimeouts(1000) });
+      const body = JSON.stringify({ items: Array(items).fill({ queue: 'q', payload: 'x'.repeat(payloadBytes) }) });
+      const head = `POST /api/v1/push HTTP/1.1\r\n${hostLines}Content-Length: ${body.length}\r\n\r\n`;
+      // The bad ones use up the first turn, so the others fill the budget while no push is in flight.
+      const statuses = Array.from({ length: 200 }, (_, i) => (i < 20 ? 400 : 201));
+      const connections = await Promise.all(statuses.map(() => RawConnection.open(broker.client.port)));
+      for (const connection of connections) connection.write(`GET /health HTTP/1.1\r\n${hostLines}\r\n`);
+      for (const connection of connections) await connection.nextAnswer();
+      await broker.freeze();
+      for (const [i, connection] of connections.entries())
+        await connection.writeDrained(Buffer.from(head + (statuses[i] === 201 ? body : body.replace('{', '['))));
+      broker.thaw();
+      const answers = await Promise.all(connections.map((connection) => connection.nextAnswer()));
+      for (const connection of connections) connection.destroy();
+      assert.deepEqual(
+        answers.map((answer) => answer?.status),
+        statuses,
+      );
+      assert.equal((await broker.client.queueRow('q'))?.messages.total, 180 * items);
+    });
+  }
 
   // Contract 14.1: bytes in flight of a client that is gone are given back
   it('gives back the room of a client that went away in the middle of its body', async () => {

@@ -51,3 +51,9 @@ export function withoutIntervals(minMs: number): string[] {
   const source = `const real = setInterval; globalThis.setInterval = (task, ms) => real(task, ms < ${minMs} ? ms : 1e9);`;
   return ['--import', `data:text/javascript,${encodeURIComponent(source)}`];
 }
+
+/** Node arguments for a broker whose real-time timeouts of exactly `ms` never end. */
+export function withoutTimeouts(ms: number): string[] {
+  const source = `const real = setTimeout; globalThis.setTimeout = (task, ms, ...rest) => real(task, ms === ${ms} ? 1e9 : ms, ...rest);`;
+  return ['--import', `data:text/javascript,${encodeURIComponent(source)}`];
+}

@@ -246,6 +246,10 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     else next();
   }
 
+  protected get isWaitingForRoom(): boolean {
+    return this.#whenAdmitted !== null;
+  }
+
   /** Frees the memory of the body and its room in the budget. Called when nothing refers to the body any more. */
   protected releaseBody(): void {
     this.#free();

@@ -69,8 +69,9 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
     }
     const bytes = body.length + this.partsBytes;
     const itemsMax = Math.min(bytes / itemBytesMin[isBinary ? 'binary' : 'json'], limits.pushItemsMax);
-    // The number of items is known only once their memory is taken. Until then, the body is charged for as many as it can hold.
-    this.reserve(this.isSmall ? 0 : Math.ceil(itemsMax) * parsedItemBytes, () => this.#scan(body, isBinary));
+    // The number of items is known only once their memory is taken. Until then, a large body is charged for as many as it can hold,
+    // and a small one for what its items usually take, so that it need not wait for the budget again after the intake.
+    this.reserve(this.isSmall ? bytes : Math.ceil(itemsMax) * parsedItemBytes, () => this.#scan(body, isBinary));
   }
 
   #scan(body: Uint8Array, isBinary: boolean): void {
@@ -131,6 +132,8 @@ class PushExchange extends PushingExchange implements Reply<PushOutcome> {
       supervisor.handedOver(this);
       traffic.push(items, this);
     });
+    // The room that it waits for may belong to pushes that wait in the intake, for its place there.
+    if (this.isWaitingForRoom) this.#leaveIntake?.();
   }
 
   /** Jobs that wait for their children may have filled the backlog, so workers may exceed it. False: refused. */
