@@ -20,7 +20,7 @@ import { ShardThreads } from './shards/shard-threads.ts';
 import { tierOf } from './tier.ts';
 
 export { type BrokerConfig, parseConfig } from '../platform/config/mod.ts';
-export { collectBuffersEarly } from '../platform/system/system-memory.ts';
+export { collectBuffersEarly, letBuffersGrow } from '../platform/system/system-memory.ts';
 
 export interface Broker {
   readonly url: string;

@@ -116,7 +116,8 @@ const tools: Tools = {
     // V8 sizes the young generation of each thread by the machine, up to a third of a small limit. It reads this flag before it grows one.
     const isSmall = config.memoryLimitBytes > 0 && config.memoryLimitBytes < 384 * 2 ** 20;
     if (isSmall) setFlagsFromString('--semi-space-growth-factor=1');
-    const { collectBuffersEarly, startBroker } = await server();
+    const { collectBuffersEarly, letBuffersGrow, startBroker } = await server();
+    letBuffersGrow(config.memoryLimitBytes);
     collectBuffersEarly();
     return startBroker(config, log);
   },
