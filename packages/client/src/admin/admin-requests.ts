@@ -1,6 +1,7 @@
 /** The base of the classes for operators. It sends their requests, and has no call of its own. */
 import { refuseMistake } from '../arguments/mistakes.ts';
 import type { ClientContext } from '../context.ts';
+import type { LaneError } from '../errors.ts';
 import { objectIn, queryOf } from '../transport/answers.ts';
 
 /** Query parameters of a list route (docs/reference/http); undefined ones are not sent. */
@@ -8,6 +9,9 @@ export type ListParameters = Readonly<Record<string, string | number | boolean |
 
 /** What calls for operators need of a client. */
 export type AdminContext = Pick<ClientContext, 'transport' | 'log' | 'conventions'>;
+
+/** Null for what has been deleted or forgotten, or is hidden from the token. */
+export const unlessAbsent = (error: LaneError) => ([403, 404].includes(error.status) ? null : Promise.reject(error));
 
 export class AdminRequests {
   protected readonly context: AdminContext;

@@ -19,7 +19,7 @@ import { AdminRequests } from './admin-requests.ts';
 import { correctedJob } from './corrected-job.ts';
 import { type JobAdmin, jobPath, mapInTurns, messagePath } from './job-admin.ts';
 import { parentsOf } from './job-parents.ts';
-import { firstLine } from './job-reasons.ts';
+import { firstLine, hasWorker } from './job-reasons.ts';
 
 type MessageName = Parameters<typeof messagePath>[0];
 
@@ -67,7 +67,7 @@ export class JobCorrection extends AdminRequests {
     const needsCheck =
       partition !== `${escapeAccount(undefined)}:${messageNameOf(decodeJobId(id)).id}` ||
       job.headers[correctedHeader] !== '1';
-    const isChecked = needsCheck || (await this.#hasWorker(queue, task));
+    const isChecked = needsCheck || hasWorker((await this.#admin.workers()).workers, queue, task);
     const item = JSON.stringify({ queue, partition, transactionId, headers: job.headers }).slice(0, -1);
     const bodyText = `{"items":[${item},"payload":${job.payloadText}}]}`;
     const call = { method: 'POST', path: '/api/v1/push', bodyText, repeatable: false } as const;
@@ -92,11 +92,6 @@ export class JobCorrection extends AdminRequests {
     if (await this.#admin.change('cancel', id).catch(stays)) return newId;
     const message = `the new job is ${newId}, but the old one was retried or cancelled meanwhile, so the work may be done twice`;
     throw new LaneError({ code: 'conflict', status: 409, message });
-  }
-
-  async #hasWorker(queue: string, task: string): Promise<boolean> {
-    const { workers } = await this.#admin.workers();
-    return workers.some(({ queues }) => queues.some((each) => each.queue === queue && each.tasks.includes(task)));
   }
 
   /**

@@ -7,7 +7,7 @@ import {
   splitEntryName,
   type TaskStats,
 } from '@lanemq/protocol';
-import type { LaneError } from '../errors.ts';
+import { unlessAbsent } from './admin-requests.ts';
 import { type JobAdmin, mapInTurns, type ShownJob } from './job-admin.ts';
 import { waitsOf } from './job-reasons.ts';
 
@@ -34,13 +34,10 @@ async function readFirstStart(admin: JobAdmin, job: ShownJob): Promise<Pick<Show
 
 export function withFirstStarts(admin: JobAdmin, jobs: readonly ShownJob[]): Promise<ShownJob[]> {
   if (known.size > knownMax) known.clear();
-  // The job may have been deleted since it was listed.
-  const unlessAbsent = (error: LaneError) =>
-    [403, 404].includes(error.status) ? { firstStartedAt: null } : Promise.reject(error);
   return mapInTurns(jobs, async (job) => {
     if (job.log === undefined) return job;
     const key = JSON.stringify([job.id, job.startedAt, job.phase]);
-    const start = known.get(key) ?? (await readFirstStart(admin, job).catch(unlessAbsent));
+    const start = known.get(key) ?? (await readFirstStart(admin, job).catch(unlessAbsent)) ?? { firstStartedAt: null };
     known.set(key, start);
     return { ...job, ...start };
   });

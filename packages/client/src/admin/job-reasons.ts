@@ -21,6 +21,9 @@ export const failureText = (error: string | null | undefined): string =>
     ? 'its lease expired, so its worker may have crashed or frozen'
     : firstLine(error) || 'no error message';
 
+export const hasWorker = (workers: WorkerList['workers'], queue: string, task: string): boolean =>
+  workers.some(({ queues }) => queues.some((each) => each.queue === queue && each.tasks.includes(task)));
+
 /** True if workers serve the job's queue, and none of them has its task. */
 export function lacksHandler({ queue, task }: Pick<ShownJob, 'queue' | 'task'>, { workers }: WorkerList): boolean {
   const serving = workers.flatMap(({ queues }) => queues.filter((each) => each.queue === queue));

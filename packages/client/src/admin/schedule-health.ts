@@ -1,8 +1,8 @@
 /** How the runs of schedules fare. A timer knows only that it has fired, so this asks the lane of its jobs. */
 import { defaultGroupName, type LaneStanding, type Why, type WorkerList } from '@lanemq/protocol';
-import type { LaneError } from '../errors.ts';
+import { unlessAbsent } from './admin-requests.ts';
 import { type JobAdmin, mapInTurns, type PausedCustomer } from './job-admin.ts';
-import { failureText, pauseText } from './job-reasons.ts';
+import { failureText, hasWorker, pauseText } from './job-reasons.ts';
 import type { ScheduleRow } from './task-lists.ts';
 
 /** More than one, because the newest dead letters of the lane may be those of other jobs. */
@@ -36,9 +36,6 @@ interface Surroundings {
   readonly pausedQueues: readonly string[];
   readonly pauses: readonly PausedCustomer[];
 }
-
-/** An idle lane is forgotten, and a token for one account may ask neither why a lane waits nor about its queue. */
-const unlessAbsent = (error: LaneError) => ([403, 404].includes(error.status) ? null : Promise.reject(error));
 
 async function failureOf(
   admin: JobAdmin,
@@ -75,10 +72,9 @@ function obstacleOf(
     ? `The queue ${queue} is paused.`
     : (pause && pauseText(pause)) || reasons.find(({ kind }) => kind.endsWith('paused'))?.text;
   if (pausedText !== undefined) return { state: 'paused', text: pausedText, since };
-  const hasWorker =
-    workers?.some(({ queues }) => queues.some((each) => each.queue === queue && each.tasks.includes(task))) ??
-    (standing ? !reasons.some(({ kind }) => kind === 'no_worker') : since === null);
-  if (!hasWorker) return { state: 'unattended', text: `No worker has the task ${task}.`, since };
+  const seemsServed = standing ? !reasons.some(({ kind }) => kind === 'no_worker') : since === null;
+  if (!(workers === null ? seemsServed : hasWorker(workers, queue, task)))
+    return { state: 'unattended', text: `No worker has the task ${task}.`, since };
   const [reason] = reasons;
   const isOvertaken = since !== null && Date.parse(lastRunAt ?? '') - Date.parse(since) > 1000;
   return isOvertaken && reason !== undefined && reason.kind !== 'retrying'
