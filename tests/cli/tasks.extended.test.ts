@@ -230,13 +230,45 @@ describe('the commands for tasks', { skip: isOverTls }, () => {
       work.enqueue(undefined, { account: 'o' }),
     ]);
     for (const account of ['o:p', 'o']) await work.schedule(account, undefined, { every: '1d', account });
-    assert.deepEqual((await json('customer erase o:p --yes')).changed, ['wide']);
+    // These lanes have only keys.
+    const scopes = ['o%3Ap', 'only', 'o'].map((account) =>
+      [...'defghi'].map((lane) => app.client.kv.of({ queue: 'wide', partition: `${account}:${lane}` })),
+    );
+    for (const keys of scopes.flat()) await keys.put('contract', 'city', 'Oslo', { forever: true });
+    const countKeys = async (scope: (typeof scopes)[number]) =>
+      (await Promise.all(scope.map((keys) => keys.get('contract', 'city')))).filter(({ found }) => found).length;
+    const { partitions, messages, timers, keys } = await app.client
+      .queue('wide')
+      .account('o:p')
+      .delete({ dryRun: true });
+    assert.deepEqual({ partitions, messages, timers, keys }, { partitions: 4, messages: 4, timers: 1, keys: 6 });
+    for (const customer of ['o:p', 'only']) {
+      assert.deepEqual((await json(`customer erase ${customer} --dry-run`)).changed, ['wide']);
+      assert.deepEqual((await json(`customer erase ${customer} --yes`)).changed, ['wide']);
+    }
+    assert.deepEqual(await Promise.all(scopes.map(countKeys)), [0, 0, 6]);
     assert.deepEqual(await Promise.all(jobs.map(phaseOf)), [...Array(4).fill('unknown'), 'queued']);
     assert.deepEqual(
       (await json('schedules --queue wide')).map(({ account }) => account),
       ['o'],
     );
   });
+
+  for (const spread of [false, 3]) {
+    it(`erases a customer that has only keys, before the first worker of a ${spread ? 'spread' : 'plain'} queue`, async (t) => {
+      const queue = app.client.queue(`keyed-${spread}`);
+      t.after(() => queue.delete());
+      await queue.configure({ spread });
+      for (const lane of 'defghi')
+        await app.client.kv.of({ queue: queue.name, partition: `k:${lane}` }).put('a', 'b', 1, { forever: true });
+      await assert.rejects(queue.account('k').delete(), /has no accounts/);
+      // Only the shard of this job knows that the queue has tasks.
+      await app.queue(queue.name).declare({ name: 'work' }).enqueue();
+      assert.equal((await queue.account('k').delete({ dryRun: true })).keys, 6);
+      assert.deepEqual((await json('customer erase k --yes')).changed, [queue.name]);
+      assert.equal((await queue.account('k').delete({ dryRun: true })).existed, false);
+    });
+  }
 
   it('shows and ends a pause in a queue that has only had schedules', async (t) => {
     t.after(() => app.client.queue('planned').delete());

@@ -7,7 +7,7 @@ interface OfGroup {
 }
 
 export interface Accounts {
-  /** Lists the accounts of a queue. Like every account route, it gets 409 if the queue has no `accountSeparator`. */
+  /** Lists the accounts of a queue. Without an `accountSeparator`, account routes get 409, except `DELETE` in a task queue. */
   listAccounts: {
     route: 'GET resources/queues/{queue}/accounts';
     query: P.AccountsQuery &

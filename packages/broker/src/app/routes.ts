@@ -150,7 +150,7 @@ import { keyShard, timerShard } from '../http/forwarding/scoped-targets.ts';
 import { poppedPartition, poppedQueue, poppedQueues } from '../http/forwarding/spread-pop.ts';
 import { transactionShard } from '../http/forwarding/spread-transaction.ts';
 import { changedStream, claimShard, stateShards, streamShard } from '../http/forwarding/stream-targets.ts';
-import { accountShard, configuredQueue, deletedQueue } from '../http/forwarding/targets.ts';
+import { accountShard, configuredQueue, deletedAccount, deletedQueue } from '../http/forwarding/targets.ts';
 import { ack } from '../http/messages/ack-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';
 import { pop, popQueues } from '../http/messages/pop-route.ts';
@@ -281,7 +281,7 @@ const rows: readonly Route[] = [
     'manage',
     noted('account.resume', route('POST', `${account}/resume`, 'read-write', accountShard, resumeAccount)),
   ),
-  inPath('manage', noted('account.delete', route('DELETE', account, 'admin', accountShard, deleteAccount))),
+  inPath('manage', noted('account.delete', route('DELETE', account, 'admin', deletedAccount, deleteAccount))),
 
   withErrors(filtered('read', route('GET', groups, 'read-only', 'all', listGroups))),
   filtered('read', route('GET', `${groups}/lagging`, 'read-only', 'all', listLagging)),

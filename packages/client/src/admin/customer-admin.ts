@@ -49,7 +49,8 @@ export class CustomerAdmin extends AdminRequests {
   async pause(terms: PauseTerms): Promise<CustomerChange> {
     await this.#refuseStraySpace();
     return this.#inEachQueue(async (queue) => {
-      if (!(await this.#hasAccounts(queue))) await this.#addAccounts(queue);
+      if (!(await this.#hasAccounts(queue)))
+        await this.send('POST', '/api/v1/configure', { queue, options: { accountSeparator: ':' } });
       await this.send('POST', `${(await this.#find(queue)).path}/pause`, terms);
       return true;
     });
@@ -68,11 +69,11 @@ export class CustomerAdmin extends AdminRequests {
   async planErasure(): Promise<ErasurePlan> {
     const total = { jobs: 0, schedules: 0, handlerJobs: 0 };
     const change = await this.#inEachQueue(async (queue) => {
-      const existed = (await this.#hasAccounts(queue)) && (await this.#delete(queue, true));
+      const existed = await this.#isErasable(queue);
       const { jobs, schedules } = await this.#count(queue);
       total.jobs += jobs;
       total.schedules += schedules;
-      return existed || jobs + schedules > 0;
+      return existed;
     });
     const all = await this.#withHandlerJobs(change, async (paths) => {
       await this.send('DELETE', `${paths[0]}?dryRun=true`);
@@ -82,31 +83,10 @@ export class CustomerAdmin extends AdminRequests {
   }
 
   async erase(): Promise<CustomerChange> {
-    const change = await this.#inEachQueue(async (queue) => {
-      if (!(await this.#hasAccounts(queue))) {
-        const { jobs, schedules } = await this.#count(queue);
-        if (jobs + schedules === 0) return false;
-        if ((await this.#read(queue)).options.spread) return this.#deleteLanes(queue);
-        await this.#addAccounts(queue);
-      }
-      return (await this.#delete(queue, true)) && this.#delete(queue, false);
-    });
+    const change = await this.#inEachQueue(
+      async (queue) => (await this.#isErasable(queue)) && this.#delete(queue, false),
+    );
     return this.#withHandlerJobs(change, (paths) => mapInTurns(paths, (path) => this.send('DELETE', path)));
-  }
-
-  /** A spread queue cannot get accounts after its creation, so this deletes each lane that has a job or schedule of the customer. */
-  async #deleteLanes(queue: string): Promise<true> {
-    const [admin, lanes] = [new JobAdmin(this.#admin), new Set<string>()];
-    const selection = { queues: [queue], account: this.#customer };
-    for (const pages = admin.list(selection); !pages.isDone;)
-      for (const { partition } of await pages.next(pageJobs)) lanes.add(partition);
-    const { rows } = await readSchedules(admin, selection, Number.POSITIVE_INFINITY);
-    for (const { partition } of rows) lanes.add(partition);
-    await mapInTurns([...lanes], (lane) => this.send('DELETE', lanePath(queue, lane)));
-    const { jobs, schedules } = await this.#count(queue);
-    if (jobs + schedules > 0)
-      throw conflict("it still has jobs of the customer: stop the customer's producers, and erase again");
-    return true;
   }
 
   /**
@@ -215,10 +195,6 @@ export class CustomerAdmin extends AdminRequests {
     return false;
   }
 
-  async #addAccounts(queue: string): Promise<void> {
-    await this.send('POST', '/api/v1/configure', { queue, options: { accountSeparator: ':' } });
-  }
-
   /** The broker takes two spellings of a name, and either can be that of another customer. A read shows which it means. */
   async #find(queue: string): Promise<{ readonly path: string; readonly paused: boolean }> {
     for (const name of [this.#stored, this.#customer]) {
@@ -233,6 +209,12 @@ export class CustomerAdmin extends AdminRequests {
     const [admin, selection] = [new JobAdmin(this.#admin), { queues: [queue], account: this.#customer }];
     const jobs = Object.values(await admin.counts(selection)).reduce((sum, count) => sum + count, 0);
     return { jobs, schedules: (await readSchedules(admin, selection, Number.POSITIVE_INFINITY)).rows.length };
+  }
+
+  /** False if the customer has nothing in the queue. Throws if the erasure would reach others' data. */
+  async #isErasable(queue: string): Promise<boolean> {
+    await this.#hasAccounts(queue);
+    return this.#delete(queue, true);
   }
 
   /** Only `force` makes the broker take the stored spelling literally. It also skips the check for readers, so the dry run does that. */

@@ -54,7 +54,10 @@ export function accountOptionsRefusal(
 }
 
 /** Refuses a queue without accounts, and a name that is not one of an account. */
-export function accountRefusal({ name, accountSeparator }: Queue, account: string | null): Refusal | null {
+export function accountRefusal(
+  { name, accountSeparator }: Pick<Queue, 'name' | 'accountSeparator'>,
+  account: string | null,
+): Refusal | null {
   if (accountSeparator === '') return conflict(`queue ${name} has no accounts: set its option accountSeparator`);
   if (account === null) return null;
   const shortened = accountOf(account, accountSeparator);

@@ -1,6 +1,8 @@
 /**
  * Deletes an account, a batch of partitions at a time. The slice that finds none left also finds no timers and keys, and
  * removes the settings and the pause. A dry run takes the same steps, and only counts.
+ *
+ * A task queue has accounts even without a separator, which a spread queue cannot get after its creation.
  */
 import { type AccountDeletion, accountOf } from '@lanemq/protocol';
 import {
@@ -22,7 +24,9 @@ import {
 import type { Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { utf8 } from '../../runtime/loop/text.ts';
 import { OwnedRows } from '../partitions/owned-rows.ts';
+import { hasPartitions, isOfAccount } from './names.ts';
 import type { DeletionRequest } from './views.ts';
 
 const partitionsPerSlice = 500;
@@ -59,14 +63,14 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
     const queue = findQueue(context, name);
     if (queue !== undefined) {
       const refusal =
-        accountRefusal(queue, account) ?? historyRefusal(queue, 'the deletion of an account: truncate its partitions');
+        accountRefusal({ name, accountSeparator: this.#separatorOf(queue) }, account) ??
+        historyRefusal(queue, 'the deletion of an account: truncate its partitions');
       if (refusal !== null) return refusal;
       if (this.#readers === null) {
-        const table = context.schedule.accounts.tableOf(queue);
-        const hasPartitions = Boolean(table?.partitions[table.named(account)]);
-        this.#readers = hasPartitions ? dependentsOf(context, queue) : [];
+        const isUsed = hasPartitions(this.#session, queue, account);
+        this.#readers = isUsed ? dependentsOf(context, queue) : [];
         const hasReaders = hasReadersRefusal(name, dryRun || force ? [] : this.#readers);
-        const refused = hasReaders ?? (dryRun || !hasPartitions ? null : linkTracesRefusal(context, queue));
+        const refused = hasReaders ?? (dryRun || !isUsed ? null : linkTracesRefusal(context, queue));
         if (refused !== null) return refused;
       }
       const batch = this.#nextBatch(queue);
@@ -80,19 +84,27 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
     return { queue: name, account, dryRun, existed, ...this.#counts, ...counts, readers };
   }
 
+  /** If only this shard of several was asked, as by a member of 0.10, a part of the account would stay. */
+  #separatorOf({ accountSeparator, spread, isTaskQueue }: Queue): string {
+    return accountSeparator || (this.#request.isTaskQueue || (isTaskQueue && spread < 2) ? ':' : '');
+  }
+
   /** Null once every queue is done. Of a hidden queue, only partitions that the base no longer has. */
   #nextBatch(base: Queue): Batch | null {
     const { state, schedule } = this.#session;
+    // Without a separator, there is no table of accounts.
+    const prefix = base.accountSeparator === '' ? utf8(`${this.#request.account}:`) : null;
     for (const queue of [base, ...base.filtered]) {
       const account = schedule.accounts.tableOf(queue)?.named(this.#request.account) ?? -1;
       const from = state.slotIndexAfter(queue, this.#passed.get(queue) ?? 0);
-      if (account < 0 || from === queue.slotCount) continue;
+      if ((account < 0 && prefix === null) || from === queue.slotCount) continue;
       const end = Math.min(queue.slotCount, from + comparedPerSlice);
       const slots: number[] = [];
       let index = from;
       for (; index < end && slots.length < partitionsPerSlice; index++) {
         const slot = queue.slots[index];
-        if (schedule.accounts.accountOf(slot) !== account) continue;
+        const isOwn = prefix ? isOfAccount(this.#session, slot, prefix) : schedule.accounts.accountOf(slot) === account;
+        if (!isOwn) continue;
         if (queue === base || namesakeIn(state, base, slot) < 0) slots.push(slot);
       }
       return { queue, slots, lastPid: state.partitions.pid[queue.slots[index - 1]] };
@@ -142,7 +154,7 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
     const { account, dryRun } = this.#request;
     const rates = [...queue.rateOverrides.values()]
       .flat()
-      .filter(({ partition }) => accountOf(partition, queue.accountSeparator) === account);
+      .filter(({ partition }) => accountOf(partition, this.#separatorOf(queue)) === account);
     const hasRecord = queue.accountOverrides.records.has(account);
     this.#existed ||= hasRecord || rates.length > 0;
     if (dryRun) {
@@ -159,9 +171,10 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
   /** Every name in the account, with or without a partition. */
   #namedRows(queue: Queue): PartitionSelection {
     const { account } = this.#request;
-    const prefix = account + queue.accountSeparator;
+    const separator = this.#separatorOf(queue);
+    const prefix = account + separator;
     // With the separator `::`, the name `a:::b` belongs to `a`. So the account `a:` has only one name.
-    const hasPrefix = accountOf(prefix, queue.accountSeparator) === account;
+    const hasPrefix = accountOf(prefix, separator) === account;
     return { queueName: queue.name, queue, pids: [], name: account, prefix: hasPrefix ? prefix : null };
   }
 }

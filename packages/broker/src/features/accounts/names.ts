@@ -40,7 +40,7 @@ function hasTimers({ state }: Session, { tenant, name }: Queue, account: string)
   return isFound;
 }
 
-function hasPartitions(session: Session, queue: Queue, account: string): boolean {
+export function hasPartitions(session: Session, queue: Queue, account: string): boolean {
   const table = session.schedule.accounts.tableOf(queue);
   if (table !== undefined) return table.partitions[table.named(account)] > 0;
   // Until a worker sets the separator, the queue has no table of accounts.
@@ -49,7 +49,7 @@ function hasPartitions(session: Session, queue: Queue, account: string): boolean
 }
 
 /** @param prefix the account and the separator. A partition's name may also end before the separator. */
-function isOfAccount({ state: { partitions } }: Session, slot: number, prefix: Uint8Array): boolean {
+export function isOfAccount({ state: { partitions } }: Session, slot: number, prefix: Uint8Array): boolean {
   const start = partitions.nameStart(slot);
   const length = partitions.nameEnd(slot) - start;
   return (

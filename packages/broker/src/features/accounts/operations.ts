@@ -1,4 +1,4 @@
-/** Operations on accounts. All partitions of an account are in one shard, so only the list is merged. */
+/** Operations on accounts. In a queue with a separator, all partitions of an account are in one shard. */
 import type { AccountDeletion } from '@lanemq/protocol';
 import { decideAccountSettings, decidePauseAccount, type Queue, type Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
@@ -63,6 +63,19 @@ export const pause: Operation<PauseRequest, AccountView> = {
 export const deleteAccount: Operation<DeletionRequest, AccountDeletion> = {
   peer: once('deleteAccount'),
   run: (session, request, reply) => session.submit(new Deletion(session, request, reply)),
+  async merge(shards, request) {
+    const { queue, account } = request;
+    const asked = shards.ofAccount(queue, account);
+    const isTaskQueue = asked.length > 1 && (await shards.askAll(asked, use, { queue, account })).some(Boolean);
+    const changed = isTaskQueue ? asked : [shards.ofPartition(queue, account)];
+    const parts = await shards.change(changed, deleteAccount, { ...request, isTaskQueue });
+    const counts = ['partitions', 'messages', 'deadLetters', 'timers', 'keys'] as const;
+    return {
+      ...(parts.find(({ readers }) => readers.length > 0) ?? parts[0]),
+      existed: parts.some(({ existed }) => existed),
+      ...Object.fromEntries(counts.map((name) => [name, sum(parts, (part) => part[name])])),
+    };
+  },
 };
 
 function change(

@@ -32,6 +32,8 @@ export interface PauseRequest extends AccountName {
 export interface DeletionRequest extends AccountName {
   readonly dryRun: boolean;
   readonly force: boolean;
+  /** All shards are asked, and one knows that the queue has tasks. Before its first worker, only those with jobs do. */
+  readonly isTaskQueue?: boolean;
 }
 
 export interface ListRequest {

@@ -41,6 +41,13 @@ export function accountShard(spread: SpreadRequest): Way {
   return comparesAccounts(account) ? 'coordinator' : spread.shardOfLane(queue, account);
 }
 
+/** Without a separator, the partitions of an account are in all shards. */
+export function deletedAccount(spread: SpreadRequest): Way {
+  const { call, tenant } = spread;
+  const [queue] = call.names;
+  return tenant.queues.has(queue) && !tenant.separators.has(queue) ? 'coordinator' : accountShard(spread);
+}
+
 /** Applies to every tenant, because the body may ask for its first spread queue. */
 export function configuredQueue(spread: SpreadRequest): Way {
   return () => new ConfigureEverywhere(spread).start();

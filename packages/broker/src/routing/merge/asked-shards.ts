@@ -80,6 +80,11 @@ export class AskedShards {
     return shardOfLane(this.#tenant, queue, partition);
   }
 
+  /** The separator keeps the partitions of an account in one shard. */
+  ofAccount(queue: string, account: string): number[] {
+    return this.#tenant.separators.has(queue) ? [this.ofPartition(queue, account)] : this.of(queue);
+  }
+
   ofPid(pid: number): number {
     return this.#routing.map.shardOfId(pid, this.home);
   }
