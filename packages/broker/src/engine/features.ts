@@ -10,6 +10,8 @@ const newFeatures = [
   'format-18',
   // Continues the backfill of a source that was added to a reading queue with other sources, or with readers.
   'added-sources',
+  // Folds the errors of dead letters into the same causes. Those of 0.10 are coarser.
+  'fine-causes',
 ] as const;
 
 /** What this release announces in `NodeFacts`. Names are never reused. */

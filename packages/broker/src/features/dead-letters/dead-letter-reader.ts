@@ -3,18 +3,12 @@
 import { limits } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
 import type { Queue } from '../../core/mod.ts';
-import {
-  type BrokerState,
-  type DeadLetterRecord,
-  type DecisionContext,
-  idText,
-  isVisible,
-  openError,
-} from '../../core/mod.ts';
+import { type BrokerState, type DeadLetterRecord, idText, isVisible, openError } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
+import type { Session } from '../../runtime/loop/session.ts';
 import { utf8Text } from '../../runtime/loop/text.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
-import { isFiltering, matchesFilter } from '../../runtime/reads/letter-filter.ts';
+import { causeRefusal, isFiltering, matchesFilter } from '../../runtime/reads/letter-filter.ts';
 import type { ReadPace } from '../../runtime/reads/read-pace.ts';
 import { recordFilter } from '../../runtime/reads/record-filter.ts';
 import { headersOf, messageIdOf } from '../../runtime/reads/record-view.ts';
@@ -27,10 +21,10 @@ export interface FoundDeadLetters {
 }
 
 /** A page of the matching dead letters, newest first, and their total number. */
-export function* findDeadLetters(
-  { state, tenant, scope }: DecisionContext,
-  filter: DeadLetterFilter,
-): Walk<FoundDeadLetters> {
+export function* findDeadLetters(session: Session, filter: DeadLetterFilter): Walk<FoundDeadLetters> {
+  const refused = causeRefusal(session, filter);
+  if (refused !== null) return refused;
+  const { state, tenant, scope } = session.context;
   const queue = filter.queue === null ? null : state.queues.get(tenant, filter.queue);
   const hasLabel = (each?: Queue): boolean => filter.namespace === undefined || each?.namespace === filter.namespace;
   const isWanted = (each?: Queue): boolean => isVisible({ tenant, scope }, each) && hasLabel(each);

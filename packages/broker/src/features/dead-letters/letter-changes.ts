@@ -13,13 +13,14 @@ import {
   needsLoad,
   offsetOfStoredId,
   parseId,
+  type Refusal,
 } from '../../core/mod.ts';
 import type { QueueLetterFilter, Reply } from '../../engine/mod.ts';
 import { hasName } from '../../runtime/changes/replay.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
-import { matchesFilter } from '../../runtime/reads/letter-filter.ts';
+import { causeRefusal, matchesFilter } from '../../runtime/reads/letter-filter.ts';
 import { slotOfRef } from '../../runtime/reads/slot-of-ref.ts';
 import type { DeadLetterAddress } from './views.ts';
 
@@ -30,8 +31,7 @@ const countedInATurn = 10_000;
 const rowsPerLook = 64;
 
 interface LetterWalk<Outcome> {
-  /** Asked once, at the first turn; null = no dead letter can match. */
-  selection(): LetterSelection | null;
+  readonly filter: QueueLetterFilter;
   /** Dead letters examined in one turn. */
   readonly slice: number;
   /** False ends the walk. */
@@ -45,6 +45,7 @@ class LetterWalkOperation<Outcome extends object> extends SlicedOperation<Outcom
   readonly #session: Session;
   readonly #walk: LetterWalk<Outcome>;
   readonly #place: LetterPlace = { stampUs: -1, index: 0 };
+  /** From the first turn on; null = no dead letter can match. */
   #found: LetterSelection | null | undefined;
   #untilUs = 0;
 
@@ -54,11 +55,13 @@ class LetterWalkOperation<Outcome extends object> extends SlicedOperation<Outcom
     this.#walk = walk;
   }
 
-  protected slice(): Outcome | Unfinished {
+  protected slice(): Outcome | Refusal | Unfinished {
     const { state, nowUs } = this.#session.context;
     const walk = this.#walk;
     if (this.#found === undefined) {
-      this.#found = walk.selection();
+      const refused = causeRefusal(this.#session, walk.filter);
+      if (refused !== null) return refused;
+      this.#found = selectionOf(this.#session, walk.filter);
       this.#untilUs = nowUs;
     }
     let isEnough = false;
@@ -82,7 +85,7 @@ export function purgeMatching(session: Session, filter: QueueLetterFilter, reply
     new LetterWalkOperation(
       session,
       {
-        selection: () => selectionOf(session, filter),
+        filter,
         slice: removedInATurn,
         visit: (row) => {
           if (!matchesFilter(session.state, row, filter)) return true;
@@ -109,7 +112,7 @@ export function countMatching(
     new LetterWalkOperation(
       session,
       {
-        selection: () => selectionOf(session, filter),
+        filter,
         slice: countedInATurn,
         visit: (row) => {
           if (matchesFilter(session.state, row, filter)) matched++;

@@ -21,14 +21,14 @@ const newestFirst = ({ failedAtUs }: DeadLetterView): number => -failedAtUs;
 export const listLetters: Operation<DeadLetterFilter, DeadLetterPage> = {
   peer: read('letters'),
   run(session, filter, reply) {
-    const { access, context, host, state } = session;
+    const { access, host, state } = session;
     const isSearch = filter.where !== undefined;
     const complete = async ({ rows, total }: FoundDeadLetters): Promise<DeadLetterPage> => {
       const letters = withPayloads(state, access, host.cipher, new ReadPace(host.scheduler), rows);
       return isSearch ? searchDeadLetters(letters, total, filter) : { rows: await readDeadLetters(letters), total };
     };
     const candidates = isSearch ? { ...filter, offset: 0, limit: limits.messagesScannedMax } : filter;
-    session.walk(() => findDeadLetters(context, candidates), thenRead(session, 'dead letters', reply, complete));
+    session.walk(() => findDeadLetters(session, candidates), thenRead(session, 'dead letters', reply, complete));
   },
   async merge(shards, filter) {
     const isSearch = filter.where !== undefined;

@@ -6,6 +6,7 @@ import type { RedrivePart, RedriveRequest, RedriveView } from '../../engine/mod.
 import { type AskedShards, Refused } from '../../routing/merge/asked-shards.ts';
 import { existing, groupBy, sum } from '../../routing/merge/combine.ts';
 import { answerWith } from '../../routing/operation.ts';
+import { causeRefusal } from '../../runtime/reads/letter-filter.ts';
 import { type Operation, once, read } from '../operation.ts';
 import { listLetters, newestIn } from './read-operations.ts';
 
@@ -19,7 +20,10 @@ export const noRedrive: Refusal = {
 export const startRedrive: Operation<{ readonly request: RedriveRequest; readonly part?: RedrivePart }, RedriveView> = {
   peer: once('startRedrive'),
   run: (session, { request, part = { id: null, max: request.max, perSecond: request.perSecond } }, reply) =>
-    session.decide(() => session.redrives.start(session, request, part, reply.caller), reply),
+    session.decide(
+      () => causeRefusal(session, request) ?? session.redrives.start(session, request, part, reply.caller),
+      reply,
+    ),
   merge: (shards, { request }) => startRedriveEverywhere(shards, request),
 };
 

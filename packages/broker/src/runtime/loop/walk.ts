@@ -39,7 +39,7 @@ export class WalkOperation<Outcome extends object | null> implements Operation {
     this.#reply = reply;
   }
 
-  decide(): 'done' | 'later' {
+  decide(): 'done' | 'needs-load' | 'later' {
     this.#walk ??= this.#begin();
     while (this.#budget.left > 0) {
       const step = this.#walk.next();
@@ -49,6 +49,10 @@ export class WalkOperation<Outcome extends object | null> implements Operation {
       }
       // Every walk costs at least one row: otherwise any number of empty ones could share a turn.
       this.#budget.spend(1);
+      if (isRefusal(step.value) && this.facts.awaited !== null) {
+        this.#walk = null;
+        return 'needs-load';
+      }
       if (isRefusal(step.value)) this.#refusal = step.value;
       else this.#reply.encode(step.value);
       return 'done';

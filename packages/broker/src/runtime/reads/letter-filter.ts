@@ -1,7 +1,20 @@
 import { foldError } from '@lanemq/protocol';
-import type { BrokerState, DeadLetterRecord } from '../../core/mod.ts';
-import { openError } from '../../core/mod.ts';
+import { type BrokerState, type DeadLetterRecord, openError, type Refusal, refusal } from '../../core/mod.ts';
 import type { LetterFilter } from '../../engine/mod.ts';
+import { requireFeature } from '../loop/feature-gate.ts';
+import type { Session } from '../loop/session.ts';
+
+/** The start of a placeholder or of an escape, with which an `error` may name a cause. */
+const causeMark = /<|\\u/;
+
+/** Also for reads: after a preview here, a member of 0.10 could take over, and purge or redrive more than was shown. */
+export function causeRefusal(session: Session, { cause, error }: LetterFilter): Refusal | null {
+  if ((cause === undefined && !causeMark.test(error ?? '')) || requireFeature(session, 'fine-causes')) return null;
+  return refusal(
+    'conflict',
+    'dead letters can be selected by cause once all brokers are upgraded: select them by a part of their error',
+  );
+}
 
 /** True when the filter looks at more than the group, so that every dead letter must be compared. */
 export function isFiltering({ partition, error, cause, fromUs, toUs }: LetterFilter): boolean {
@@ -12,7 +25,7 @@ export function isFiltering({ partition, error, cause, fromUs, toUs }: LetterFil
 function matchesError(error: string, wanted: string): boolean {
   if (error.includes(wanted)) return true;
   if (error === '') return wanted === foldError(error);
-  if (!/<|\\u/.test(wanted)) return false;
+  if (!causeMark.test(wanted)) return false;
   const cause = wanted.replace(/\\u([\da-f]{4})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 16)));
   // Only the whole cause matches: a purge must not reach the other causes that contain it.
   return foldError(error) === cause || foldError(error, true) === cause;
