@@ -101,6 +101,46 @@ test('only the check of a worker decides about a correction', async (t) => {
   await refused;
 });
 
+test('a running correction counts as checked only once its worker says so', async (t) => {
+  const broker = await BrokerProcess.pooled();
+  const app = new App({ url: broker.url, logger: null });
+  const [hook, work] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  app.hook(async (job, next) => {
+    if (job.headers['lanemq-corrected']) await hook.promise;
+    await next();
+  });
+  const send = app
+    .queue('mail')
+    .task({ name: 'send', lane: ({ order }) => order }, ({ to }) =>
+      to ? work.promise : Promise.reject(new DeadLetter('no address')),
+    );
+  const worker = new Worker(app, { grace: 0 });
+  t.after(async () => {
+    hook.resolve();
+    work.resolve();
+    await worker.stop();
+    await app.close();
+    await broker.dispose();
+  });
+  await worker.start();
+  const old = await send.enqueue({ order: 7 });
+  await assert.rejects(old.result());
+  const admin = new JobAdmin(app.client.admin);
+  const args = '{"order": 8, "to": "kim"}';
+  const patient = assert.rejects(correctionOf(app).rerun(old.id, args, 'same'), /another lane/);
+  await until(async () => (await admin.counts({ queues: ['mail'] })).running === 1, 'the hook holds the new job');
+  await assert.rejects(new JobCorrection(admin, 0).rerun(old.id, args, 'same'), {
+    code: 'deadline',
+    message: /the old one has yet to be cancelled: no worker has confirmed .* its phase is running/,
+  });
+  hook.resolve();
+  await patient;
+  assert.equal((await old.status()).phase, 'failed');
+
+  const corrected = send.job(await correctionOf(app).rerun(old.id, '{"order": 7, "to": "kim"}'));
+  assert.deepEqual([(await old.status()).phase, (await corrected.status()).phase], ['cancelled', 'running']);
+});
+
 test('a correction cancels the failed children and grandchildren of the old job', async (t) => {
   const broker = await BrokerProcess.pooled();
   const app = new App({ url: broker.url, logger: null });

@@ -15,6 +15,8 @@ export type EntryPrefix =
   | 'acted'
   | 'retried'
   | 'polling'
+  // Corrections
+  | 'checked'
   // Children
   | 'gather'
   | 'enqueued'

@@ -33,6 +33,23 @@ def test_a_corrected_job_does_not_run_in_the_account_or_lane_of_its_old_argument
     assert send.job(rerun()).result() == "kim"
 
 
+@pytest.mark.parametrize("is_async", [False, True])
+def test_the_worker_confirms_a_correction_that_has_yet_to_succeed(lanemq, app, is_async):
+    def send(order: int) -> None:
+        raise DeadLetter(f"no address for {order}")
+
+    async def asend(order: int) -> None:
+        send(order)
+
+    task = app.queue("mail").task(lane="orders")(asend if is_async else send)
+    old = task.enqueue(7)
+    lanemq.drain(app)
+    new = task.job(correct_job(old.id, {"order": 8}, lambda: lanemq.drain(app)))
+    with pytest.raises(JobFailed, match="no address for 8"):
+        new.result()
+    assert old.status().phase == "cancelled"
+
+
 def test_a_django_job_that_was_moved_to_another_backend_can_be_corrected(lanemq, app):
     program = [sys.executable, PROGRAMS / "moved_backend.py"]
     app.queue("bulk")

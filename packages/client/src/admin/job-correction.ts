@@ -4,6 +4,7 @@ import {
   type DeliveryStatus,
   decodeJobId,
   encodeJobId,
+  entryName,
   escapeAccount,
   type JobRetry,
   jobAddressOf,
@@ -50,6 +51,7 @@ export class JobCorrection extends AdminRequests {
    * Calls with the same `transactionId` enqueue one job.
    *
    * @throws LaneError `conflict` if the arguments are refused, or no worker checks them. The old job then stays as it is.
+   * It also stays after `deadline`: the new job has started without a verdict. The same `transactionId` then waits for it again.
    */
   async rerun(id: string, argsText: string, transactionId?: string): Promise<string> {
     const status = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
@@ -77,7 +79,13 @@ export class JobCorrection extends AdminRequests {
     const newId = encodeJobId(jobAddressOf({ queue, partition, transactionId: pushed.transaction_id }));
     const unfinished = (text: string) => (cause: LaneError) => {
       const message = `the new job is ${newId}, but ${text}: ${cause.message}`;
-      throw new LaneError({ code: cause.code, status: cause.status, message, cause });
+      throw new LaneError({
+        code: cause.code,
+        status: cause.status,
+        message,
+        cause,
+        outcomeUnknown: cause.outcomeUnknown,
+      });
     };
     const stays = unfinished('the old one has yet to be cancelled');
     const objection = isChecked ? await this.#objectionTo(newId, needsCheck).catch(stays) : null;
@@ -95,19 +103,24 @@ export class JobCorrection extends AdminRequests {
   }
 
   /**
-   * A worker checks the arguments as it starts the job.
-   * @param needsCheck the job is withdrawn if none starts it in time
+   * A worker checks the arguments as it starts the job, and notes in the job's log that they have passed.
+   * @param needsCheck the job is withdrawn if none starts it in time, and this throws if one does without a verdict
    */
   async #objectionTo(id: string, needsCheck: boolean): Promise<string | null> {
     const startMs = performance.now();
     for (let queuedMs = startMs; ;) {
-      const { phase, lastError, log, pause } = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
-      if (phase === 'failed') return argumentsError.exec(firstLine(lastError))?.[0] ?? null;
+      const { phase, final, lastError, log, pause } = await this.get<DeliveryStatus>(`${jobPath(id)}/status`);
       if (phase === 'cancelled') return 'its replacement was cancelled';
-      if (log || (phase !== 'queued' && phase !== 'running')) return null;
+      if (phase === 'succeeded' || (log && (await this.#hasPassed(id)))) return null;
+      const objection = phase === 'failed' && argumentsError.exec(firstLine(lastError));
+      if (objection) return objection[0];
       const nowMs = performance.now();
       if (phase === 'queued') queuedMs = nowMs;
-      else if (nowMs - queuedMs >= this.#checkMs) return null;
+      else if (final || nowMs - queuedMs >= this.#checkMs) {
+        if (!needsCheck) return null;
+        const message = `no worker has confirmed the new job's account, lane and key, and its phase is ${phase}`;
+        throw new LaneError({ code: 'deadline', message, outcomeUnknown: false });
+      }
       if (phase === 'queued' && (pause || nowMs - startMs >= this.#checkMs)) {
         if (!needsCheck) return null;
         // A worker may have taken it just now. If that one returns it, the wait must still end.
@@ -116,6 +129,11 @@ export class JobCorrection extends AdminRequests {
       }
       await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
+  }
+
+  async #hasPassed(id: string): Promise<boolean> {
+    const { entries } = await this.get<LogPage>(`${jobPath(id)}/log`, { kind: 'checkpoint' });
+    return entries.some(({ name }) => name === entryName('checked', 'arguments'));
   }
 
   /** Workers cancel only the unfinished children of a cancelled job, and only while they run. */

@@ -168,7 +168,10 @@ async function callHandler({ input, handler, declaration }: Runnable, job: Runni
       throw new DeadLetter(`invalid arguments: ${placesOf(error) || 'the object'}: rejected by the task's schema`);
     });
   }
-  if (job.message.headers?.[correctedHeader] !== undefined) checkCorrection(declaration, job, args);
+  if (job.message.headers?.[correctedHeader] !== undefined) {
+    checkCorrection(declaration, job, args);
+    await job.confirmCorrection();
+  }
   // After a slow hook or schema, another worker may have the job already.
   job.throwIfInterrupted();
   let value: unknown;

@@ -1,7 +1,8 @@
 /** The `Job` that a handler gets, in the worker or in a child process. */
 import { createHash } from 'node:crypto';
 import type { MessageHeaders } from '@lanemq/client';
-import { limits } from '@lanemq/protocol';
+import { entryName, limits } from '@lanemq/protocol';
+import { JobLog } from '../steps/job-log.ts';
 import type { Pause } from '../steps/job-run.ts';
 import type { OutputSink } from '../steps/output-writer.ts';
 import { heldLanes, laneHash } from '../steps/parents.ts';
@@ -144,6 +145,12 @@ export class RunningJob implements Job {
 
   throwIfInterrupted(): void {
     if (this.interruption !== null) throw this.interruption.reason;
+  }
+
+  /** The operator's client waits for this entry before it cancels the old job. */
+  async confirmCorrection(): Promise<void> {
+    const name = entryName('checked', 'arguments');
+    await new JobLog(this.#app.jobClient, this).append({ kind: 'checkpoint', name, value: null });
   }
 
   holdsLane(address: JobAddress): boolean {

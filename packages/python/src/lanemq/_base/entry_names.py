@@ -19,6 +19,8 @@ class Prefix(StrEnum):
     ACTED = "acted"
     RETRIED = "retried"
     POLLING = "polling"
+    # Corrections
+    CHECKED = "checked"
     # Children
     GATHER = "gather"
     ENQUEUED = "enqueued"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextvars import ContextVar
 
+from .._base.entry_names import Prefix
 from .._steps.job_log import JobLog
 from .._steps.logged_hints import store_result_hint
 from .._steps.step_calls import StepCalls
@@ -60,6 +61,11 @@ class Job(StepCalls):
     async def _store_hint(self, result: WithHint) -> None:
         if not self._is_acked_by_handler:
             await store_result_hint(self, JobLog(self, self._appender), result)
+
+    async def _confirm_correction(self) -> None:
+        """The operator's client waits for this entry before it cancels the old job."""
+        await JobLog(self, self._appender).put(Prefix.CHECKED.of("arguments"), b"null")
+        self._raise_if_stopped()
 
     def __repr__(self) -> str:
         return f"task {self.task!r} (job {self.id} in lane {self.partition!r} of queue {self.queue!r})"

@@ -663,7 +663,17 @@ class TaskHandler(Handler):
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named
         message._encode_own_result = signature.encode_own_result
-        return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))
+        call = functools.partial(self.function, *[message] * self._takes_job, **named)
+
+        async def confirm_and_await() -> Any:
+            await message._confirm_correction()
+            return await call()
+
+        if CORRECTED_HEADER in message.headers:
+            if inspect.iscoroutinefunction(self.function):
+                return message._run_to_end(confirm_and_await)
+            run_blocking(message._confirm_correction())
+        return message._run_to_end(call)
 
     def encode_result(self, message: Message, value: Any) -> bytes:
         return self.task._signature.encode_result(value)
