@@ -84,7 +84,12 @@ describe('on call', { skip: withoutBrowser }, () => {
         const { tasks } = await new JobAdmin(stage.client.admin).workers();
         const slow = tasks.filter(({ runs, totalMs }) => totalMs > 2500 * runs);
         const names = slow.sort((a, b) => b.totalMs / b.runs - a.totalMs / a.runs).map(({ task }) => task);
-        return names.includes('import-rows') && page.locator('tbody tr:first-child', { hasText: names[0] }).isVisible();
+        // The place of `summarize` depends on how long it has waited for its approval.
+        const first = page.locator('tbody tr', { hasNotText: 'summarize' }).first();
+        return (
+          names.includes('import-rows') &&
+          first.filter({ hasText: names.find((name) => name !== 'summarize') }).isVisible()
+        );
       }, 'the slowest task is first');
       await page.getByRole('link', { name: 'Schedules' }).click();
       const next = page

@@ -1,15 +1,7 @@
 /** How long jobs take. A status has only the start of the latest run, and a job with sleeps or waits has several. */
-import {
-  decodeJobId,
-  type JobPhase,
-  type LogEntry,
-  messageNameOf,
-  splitEntryName,
-  type TaskStats,
-} from '@lanemq/protocol';
+import { decodeJobId, type LogEntry, messageNameOf, splitEntryName, type TaskStats } from '@lanemq/protocol';
 import { unlessAbsent } from './admin-requests.ts';
 import { type JobAdmin, mapInTurns, type ShownJob } from './job-admin.ts';
-import { waitsOf } from './job-reasons.ts';
 
 const sampledJobs = 10;
 /** Requests for the jobs of one task. Each examines up to 5,000. */
@@ -44,16 +36,15 @@ export function withFirstStarts(admin: JobAdmin, jobs: readonly ShownJob[]): Pro
 }
 
 /**
- * The average duration of a task's newest succeeded jobs, with their waits, or else the time so far of those that still sleep.
+ * The average duration of a task's newest succeeded jobs, with their waits, or else of those that still wait or have failed.
  * Null if each of its runs is a whole attempt, or no job is found.
  */
 export async function readJobDuration(admin: JobAdmin, row: TaskStats): Promise<number | null> {
   const { queue, task, runs, succeeded, failed } = row;
   if (runs <= succeeded + failed) return null;
-  const newest = (phase: JobPhase) => admin.list({ queues: [queue], task, phase }).next(sampledJobs, roundsMax);
-  const ended = await newest('succeeded');
-  const isAsleep = (job: ShownJob): boolean => waitsOf(job).some(({ kind }) => kind === 'sleep');
-  const jobs = ended.length > 0 ? ended : (await newest('waiting')).filter(isAsleep);
+  let jobs: ShownJob[] = [];
+  for (const phase of ['succeeded', 'waiting', 'failed'] as const)
+    if (jobs.length === 0) jobs = await admin.list({ queues: [queue], task, phase }).next(sampledJobs, roundsMax);
   const endMsOf = ({ final, finishedAt }: ShownJob): number => (final ? Date.parse(finishedAt ?? '') : Date.now());
   const durations = (await withFirstStarts(admin, jobs))
     .map((job) => endMsOf(job) - Date.parse(job.firstStartedAt ?? job.startedAt ?? ''))

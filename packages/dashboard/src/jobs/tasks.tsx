@@ -15,7 +15,7 @@ const durationsMillis = 30_000;
 
 const keyOf = ({ queue, task }: TaskStats): string => JSON.stringify([queue, task]);
 
-/** Until a job has finished or slept, only its first runs are known, which say nothing about its duration. */
+/** Until a job has finished or waited, only its first runs are known, which say nothing about its duration. */
 function jobDurationText({ jobMs, averageMs, succeeded, failed }: ReturnType<typeof tasksOf>[number]): string {
   if (jobMs === null) return '–';
   return succeeded + failed === 0 && jobMs === averageMs ? 'none finished' : millis(jobMs);
@@ -57,7 +57,7 @@ export function TasksView({ application }: { readonly application: Application }
       />
       <p class="quiet narrowed">
         A job with sleeps or waits has several runs, and its average is that of the ten newest that succeeded, or else
-        that still sleep. These figures start again when the broker restarts.
+        that still wait or have failed. These figures start again when the broker restarts.
       </p>
       <TwoDays queues={application.queues} />
     </>
