@@ -101,6 +101,17 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
     );
   });
 
+  /** The lane of each commit, on all pages of the feed. */
+  async function pagedLanes(page: Page): Promise<string[]> {
+    const shown: string[] = [];
+    for (let number = 1; ; number++) {
+      await page.getByRole('table', { name: number === 1 ? 'Oldest first' : `Page ${number}` }).waitFor();
+      shown.push(...(await texts(page, 'Messages')).map((text) => /push(\w)/.exec(text)[1]));
+      if (await button(page, 'Later').isDisabled()) return shown;
+      await button(page, 'Later').click();
+    }
+  }
+
   it('pages the feed of a spread queue in the order of time', async () => {
     const queue = stage.client.queue('spread');
     await queue.configure({ spread: 2 });
@@ -111,29 +122,53 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
       await queue.partition(lane).pushMany(values(15));
       pushed.push(lane);
     }
-    await stage.show('#/feed?queue=spread&since=1970-01-01T00:00:00.000Z', async (page) => {
-      const shown: string[] = [];
-      for (let number = 1; ; number++) {
-        await page.getByRole('table', { name: number === 1 ? 'Oldest first' : `Page ${number}` }).waitFor();
-        shown.push(...(await texts(page, 'Messages')).map((text) => /push(\w)/.exec(text)[1]));
-        if (await button(page, 'Later').isDisabled()) break;
-        await button(page, 'Later').click();
-      }
-      assert.deepEqual(shown, pushed);
-    });
+    await stage.show('#/feed?queue=spread&since=1970-01-01T00:00:00.000Z', async (page) =>
+      assert.deepEqual(await pagedLanes(page), pushed),
+    );
   });
+
+  it('keeps that order if a filter leaves one shard without a match on a page', async () => {
+    const queue = stage.client.queue('sparse');
+    await queue.configure({ spread: 2 });
+    await queue.partition('f').pushMany(values(2));
+    await clock.advance(2);
+    // As many as one request examines.
+    for (let n = 0; n < 20; n++) await queue.partition('e').pushMany(Array(5000).fill({ value: 0 }));
+    for (const lane of 'ef') {
+      await clock.advance(2);
+      await queue.partition(lane).pushMany(values(50));
+    }
+    await stage.show('#/feed?queue=sparse&since=1970-01-01T00:00:00.000Z&where=data.n%20exists', async (page) =>
+      assert.deepEqual(await pagedLanes(page), ['f', 'e', 'f']),
+    );
+    await queue.delete();
+  });
+
+  /** Pushes between two polls of the live feed. */
+  async function burst(page: Page, queue: string, length: number): Promise<void> {
+    await page.getByText('Waiting for new messages.').waitFor();
+    const { promise: pushed, resolve } = Promise.withResolvers<void>();
+    await page.route('**/api/v1/feed', (route) => pushed.then(() => route.continue()));
+    await stage.client.queue(queue).partition('first').pushMany(values(length));
+    await clock.advance(2);
+    await stage.client.queue(queue).partition('last').push(1);
+    resolve();
+    await link(page, 'first 0').waitFor();
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  }
 
   it('shows the end of a burst in the live feed', () =>
     stage.show('#/feed?queue=burst', async (page) => {
-      await page.getByText('Waiting for new messages.').waitFor();
-      const { promise: pushed, resolve } = Promise.withResolvers<void>();
-      await page.route('**/api/v1/feed', (route) => pushed.then(() => route.continue()));
-      await stage.client.queue('burst').partition('first').pushMany(values(2000));
-      await stage.client.queue('burst').partition('last').push(1);
-      resolve();
-      await link(page, 'first 0').waitFor();
+      await burst(page, 'burst', 2000);
       assert.match((await texts(page, 'Messages'))[0], /^last 0/);
-      await page.unrouteAll({ behavior: 'ignoreErrors' });
+    }));
+
+  it('links to the messages that the live feed has skipped', () =>
+    stage.show('#/feed?queue=flood', async (page) => {
+      await burst(page, 'flood', 5000);
+      await link(page, 'Read on from the first skipped message').click();
+      await page.getByRole('table', { name: 'Oldest first' }).waitFor();
+      assert.deepEqual(await texts(page, 'Messages'), ['last 0 in flood1']);
     }));
 
   it('refuses a local time that occurs twice or never', () =>
@@ -348,17 +383,22 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
       });
     });
 
-    it('counts the sleeps of a job in its duration, and ranks its task by that', async () => {
+    it('counts the sleeps and waits of a job in its duration, and ranks its task by that', async () => {
       const queue = app.queue('naps');
       const nap = queue.task({ name: 'nap' }, (_, job) => job.sleep('rest', '2s'));
       const quick = queue.task({ name: 'quick' }, () => {});
       const night = queue.task({ name: 'night' }, (_, job) => job.sleep('rest', '8h'));
       const asking = queue.task({ name: 'asking' }, (_, job) => job.waitFor('approval', { timeout: '1d' }));
+      const ignored = queue.task({ name: 'ignored', retries: 0 }, (_, job) =>
+        job.waitFor('approval', { timeout: '2s' }),
+      );
       let id: string;
       await withWorker('naps', async () => {
         for (const task of [night, asking]) await reaches((await task.enqueue({})).id, 'waiting');
+        const unanswered = await ignored.enqueue({});
         const jobs = [await nap.enqueue({}), await quick.enqueue({})];
         await Promise.all(jobs.map((job) => job.result()));
+        await reaches(unanswered.id, 'failed');
         id = jobs[0].id;
       });
       const seconds = /^([2-9]\.\d|\d\d) s$|min/;
@@ -367,15 +407,10 @@ describe('time and honest states', { skip: withoutBrowser }, () => {
         await open(page, `#/jobs/${id}`);
         await page.locator('.details div', { hasText: 'Duration' }).getByText(seconds).waitFor();
         await open(page, '#/tasks');
-        await page
-          .getByRole('row', { name: /^nap / })
-          .locator('[data-name="Average job"]')
-          .getByText(seconds)
-          .waitFor();
-        const ofNight = page.getByRole('row', { name: /^night / }).locator('[data-name="Average job"]');
-        assert.match(await ofNight.textContent(), seconds);
-        const ofAsking = page.getByRole('row', { name: /^asking / }).locator('[data-name="Average job"]');
-        assert.equal(await ofAsking.textContent(), 'none finished');
+        for (const task of ['nap', 'night', 'asking', 'ignored']) {
+          const row = page.getByRole('row', { name: new RegExp(`^${task} `) });
+          await row.locator('[data-name="Average job"]').getByText(seconds).waitFor();
+        }
         const ranked = (await texts(page, 'Average job')).map((text) => seconds.test(text));
         assert.deepEqual(ranked, ranked.toSorted().reverse());
       });

@@ -232,7 +232,7 @@ export class JobCalls {
     return consumerName();
   }
 
-  /** @internal For the routes that only `lanemq/tasks` uses. */
+  /** @internal For the routes that only `lanemq/tasks` and the dashboard use. */
   async request<Result>(call: Call): Promise<Result> {
     return objectIn(await this.#context.transport.send(call));
   }

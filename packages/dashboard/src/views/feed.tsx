@@ -83,12 +83,13 @@ function LiveCommits({ filter }: { readonly filter: FeedFilter }) {
   const live: Live<FeedPart> = useLive(JSON.stringify(['live feed', filter]), () =>
     readLive(filter, live.value.peek()),
   );
+  const since = live.value.value?.unreadFrom;
   return (
     <>
-      {live.value.value?.isComplete === false && (
+      {since && (
         <p class="narrowed" role="alert">
-          Messages have arrived faster than this page reads them, so it has skipped the end of a burst. To see all, read
-          from a time.
+          Messages have arrived faster than this page reads them, so it has skipped to the present.{' '}
+          <a href={linkTo(['feed'], { ...place.value.query, since })}>Read on from the first skipped message</a>
         </p>
       )}
       <CommitTable live={live} title="Newest first" empty="Waiting for new messages." />
@@ -103,20 +104,21 @@ function PagedCommits({ filter }: { readonly filter: FeedFilter }) {
   // A search is much work, so it is not repeated.
   const live = useLive(JSON.stringify(['feed', filter, from]), () => readPage(filter, from), Number.POSITIVE_INFINITY);
   const part = live.value.value;
+  const isComplete = part?.unreadFrom === null;
   return (
     <CommitTable
       key={from}
       live={live}
       title={cursors.length === 0 ? 'Oldest first' : `Page ${cursors.length + 1}`}
-      empty={part?.isComplete ? 'No messages match.' : 'No match so far. Later searches further.'}
+      empty={isComplete ? 'No messages match.' : 'No match so far. Later searches further.'}
     >
-      {part?.isComplete && <span class="quiet">End of the feed</span>}
+      {isComplete && <span class="quiet">End of the feed</span>}
       <button type="button" disabled={cursors.length === 0} onClick={() => setCursors(cursors.slice(0, -1))}>
         Earlier
       </button>
       <button
         type="button"
-        disabled={part === undefined || part.isComplete}
+        disabled={part === undefined || isComplete}
         onClick={() => part && setCursors([...cursors, part.cursor])}
       >
         Later
