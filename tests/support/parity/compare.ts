@@ -2,7 +2,7 @@
 import { passed, until } from '../clock.ts';
 import { routes } from '../fuzz/broker-modules.ts';
 import { type Step, scenario, type Variables } from '../fuzz/scenario.ts';
-import { type Correction, corrections } from './corrections.ts';
+import { type Correction, corrections, hasMembers, type Row } from './corrections.ts';
 import { mask, measurements } from './masks.ts';
 import { invalidRequests, type Request, validRequest } from './requests.ts';
 import { type Response, send } from './send.ts';
@@ -57,6 +57,24 @@ async function redrivesEnded(port: number, start: Request): Promise<void> {
   await until(async () => !(await send(port, list)).text.includes('"state":"running"'), 'the end of the redrives');
 }
 
+/** This build's response without the rows that it must add. One that it lacks becomes a difference. */
+async function withoutAddedRows(
+  addedRows: Correction['addedRows'],
+  port: number,
+  request: Request,
+  [was, now]: readonly Response[],
+): Promise<Response> {
+  if (was.status !== 200 || now.status !== 200) return now;
+  const read = async (path: string) => JSON.parse((await send(port, { ...request, target: `/api/v1/${path}` })).text);
+  const rows: Row[] = JSON.parse(now.text);
+  for (const added of await addedRows(JSON.parse(was.text), read)) {
+    const at = rows.findIndex((row) => hasMembers(row, added));
+    if (at < 0) rows.push({ missing: added });
+    else rows.splice(at, 1);
+  }
+  return { ...now, text: JSON.stringify(rows) };
+}
+
 /** Resolves with one text per request that differs, per valid step that is refused, and per route without a step. */
 export async function compare({
   ports,
@@ -74,7 +92,7 @@ export async function compare({
     const [{ variant, method, target }] = requests;
     const label = [step.line, step.label && `(${step.label})`, variant && `[${variant}]`].filter(Boolean).join(' ');
     const expected = [...corrections, ...alsoExpected].filter(({ request }) => request.test(label));
-    if (expected.some(({ accepts }) => accepts === undefined)) return [];
+    if (expected.some(({ accepts, addedRows }) => !accepts && !addedRows)) return [];
     const accepted = expected.map(({ accepts }) => accepts);
     // The two brokers can count a request in different minutes, so only one of them may have a sample.
     if (measurements.test(target)) accepted.push(/\/0: was (absent, |.*, now absent$)/);
@@ -85,7 +103,10 @@ export async function compare({
       if (step.line === 'POST /api/v1/dlq/redrive' && responses.some(({ status }) => status < 300)) {
         await Promise.all(ports.map((port, side) => redrivesEnded(port, requests[side])));
       }
-      const [was, now] = responses.map((response) => mask(target, response, ignoresOrder));
+      const compared = [...responses];
+      for (const { addedRows } of expected)
+        if (addedRows) compared[1] = await withoutAddedRows(addedRows, ports[0], requests[0], compared);
+      const [was, now] = compared.map((response) => mask(target, response, ignoresOrder));
       const found = [...differences(was, now)].filter((text) => !accepted.some((pattern) => pattern?.test(text)));
       if (found.length === 0) return responses;
       if (retries === 0) {

@@ -5,11 +5,36 @@ export interface Correction {
   /** Matches a request as a failure prints it: `POST /api/v1/configure [mistyped /queue]`. */
   readonly request: RegExp;
   /**
-   * Matches the accepted differences as a failure prints them: `/body/count: was 1, now 2`. Without it the request is
-   * not sent, which suits a new route, or a request that would leave the two brokers with different data.
+   * Matches the accepted differences as a failure prints them: `/body/count: was 1, now 2`. Without it or `addedRows`,
+   * the request is not sent, which suits a new route, or a request that would leave the two brokers with different data.
    */
   readonly accepts?: Pick<RegExp, 'test'>;
+  /** The rows that this build must list beside those of the release, by some of their members. `read` asks the release. */
+  readonly addedRows?: (
+    released: readonly Row[],
+    read: (path: string) => Promise<ReturnType<typeof JSON.parse>>,
+  ) => Promise<Row[]>;
 }
+
+export type Row = Record<string, unknown>;
+
+export const hasMembers = (row: Row, members: Row): boolean =>
+  Object.entries(members).every(([name, value]) => row[name] === value);
+
+/** The release shows these partitions only in the details of their groups. */
+const replayedOnly: Correction['addedRows'] = async (released, read) => {
+  const rows: Row[] = [];
+  for (const { name, queueName, replayPending } of await read('consumer-groups')) {
+    if (!replayPending) continue;
+    const { partitions } = (await read(`consumer-groups/${encodeURIComponent(name)}`))[queueName];
+    for (const { partition, offsetLag, replayPending } of partitions) {
+      const place = { consumer_group: name, queue_name: queueName, partition_name: partition };
+      if (replayPending > 0 && !released.some((row) => hasMembers(row, place)))
+        rows.push({ ...place, offset_lag: offsetLag });
+    }
+  }
+  return rows;
+};
 
 /** For rounds with spread queues. */
 export const spreadCorrections: readonly Correction[] = [
@@ -50,9 +75,9 @@ export const corrections: readonly Correction[] = [
     accepts: /\/partitionsWithLag: /,
   },
   {
-    reason: 'Partitions with only replayed messages are lagging too, which moves the other rows',
-    request: /^GET \S*\/consumer-groups\/lagging\b/,
-    accepts: /^\/body\/\d+/,
+    reason: 'Partitions with only replayed messages are lagging too',
+    request: /^GET \S*\/consumer-groups\/lagging\?minLagSeconds=0(?!.*invalid \?minLagSeconds)/,
+    addedRows: replayedOnly,
   },
   {
     reason: '`DELETE dlq/{id}` also matches the path `dlq/redrive`',

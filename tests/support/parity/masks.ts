@@ -6,7 +6,7 @@ export const measurements =
   /^\/(metrics|health)|\/(analytics\/(?!dlq|partition)|series|activity|raft\/(status|members|liveness))|\/status(\?|$|\/analytics)/;
 
 /** Members whose numbers depend on when the request is sent. */
-const timed = /(lag|age|uptime|took)_?(ms|seconds)$|timeLag$|^(lanesBefore|leaseMs)$/i;
+const timed = /(lag|age|uptime|took)_?(ms|seconds|hours)$|timeLag$|^(lanesBefore|leaseMs)$/i;
 
 /** The key of a result holds a seeded hash, whose length varies. */
 const hashed = /^(keyBytes|kvBytes)$/;
@@ -33,7 +33,7 @@ function shapeOf(value: unknown, isInArray = false): unknown {
 }
 
 /** Members that count lag, or quote it. The release includes cancelled messages in them. */
-export const lagNames = /behind|(effectiveP|p)ending|processing|unread|(total|offset)Lag|offset_lag|lag_hours/;
+export const lagNames = /behind|(effectiveP|p)ending|processing|unread|(total|offset)Lag|offset_lag/;
 
 const unsorted = new RegExp(`^(${lagNames.source}|text)$`);
 const sortKey = (value: unknown): string =>
