@@ -30,8 +30,9 @@ export class TailMemory implements EntryDraft {
   view: DataView;
   position = 0;
   base: LogAddress;
+  /** The budget. It may change at any time. */
+  tailBytes: number;
   readonly #slabBytes: number;
-  readonly #tailBytes: number;
   readonly #entryBytesMax: number;
   readonly #slabs: Slab[] = [];
   #current: Slab;
@@ -48,7 +49,7 @@ export class TailMemory implements EntryDraft {
   /** `start`: address of the first byte to be written. */
   constructor(options: Pick<LogOptions, 'slabBytes' | 'tailBytes' | 'entryBytesMax'>, start: LogAddress) {
     this.#slabBytes = options.slabBytes;
-    this.#tailBytes = options.tailBytes;
+    this.tailBytes = options.tailBytes;
     this.#entryBytesMax = options.entryBytesMax;
     this.#durable = start;
     this.#current = this.#newSlab(this.#slabBytes, start);
@@ -97,7 +98,7 @@ export class TailMemory implements EntryDraft {
   /** Notes that everything below the address is on disk, and releases memory above the budget. */
   durableThrough(address: LogAddress): void {
     this.#durable = address;
-    while (this.#heldBytes > this.#tailBytes && this.#oldestIsFree()) {
+    while (this.#heldBytes > this.tailBytes && this.#oldestIsFree()) {
       this.#heldBytes -= this.#slabs[0].bytes.length;
       this.#slabs.shift();
     }
@@ -191,7 +192,7 @@ export class TailMemory implements EntryDraft {
 
   /** Sets the oldest slab aside for the next move, when a new one would exceed the budget. */
   #setAside(): void {
-    while (this.#spare === null && this.#heldBytes + this.#slabBytes > this.#tailBytes && this.#oldestIsFree()) {
+    while (this.#spare === null && this.#heldBytes + this.#slabBytes > this.tailBytes && this.#oldestIsFree()) {
       const slab = this.#slabs.shift() as Slab;
       if (slab.bytes.length === this.#slabBytes) this.#spare = slab;
       else this.#heldBytes -= slab.bytes.length;

@@ -142,6 +142,21 @@ test('entries of turns that follow each other without a pause go out together, a
   await scheduler.runUntil(log.close());
 });
 
+test('keeps the default amount of recent entries while it has no readers', async () => {
+  const mib = 1024 * 1024;
+  const log = await openLog(new SimulatedDisk(), { segmentBytes: 8 * mib, slabBytes: mib, tailBytes: 40 * mib });
+  const heldAfter = async (mebibytes: number): Promise<number> => {
+    for (let i = 0; i < 2 * mebibytes; i++) append(log, mib / 2 - 1024);
+    await durable(log, log.nextSequence - 1);
+    return log.stats().tailBytesHeld / mib;
+  };
+  log.expectReaders(false);
+  assert.equal(await heldAfter(34), 32);
+  log.expectReaders(true);
+  assert.equal(await heldAfter(10), 40);
+  await log.close();
+});
+
 test('an entry of any size lies in one segment, and its memory is given back', async () => {
   const disk = new SimulatedDisk();
   const log = await openLog(disk, { ...smallOptions, segmentBytes: 65_536, slabBytes: 4096, tailBytes: 16_384 });
