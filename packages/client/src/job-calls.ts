@@ -19,8 +19,9 @@ import { type Ackable, type AckContext, ackMessages } from './consumer/ack.ts';
 import { consumerName } from './consumer/consumer-name.ts';
 import { beginDelay, type Delay, type Delayed, type DelayNack } from './consumer/retry-later.ts';
 import type { ClientContext } from './context.ts';
+import { discard } from './discard.ts';
 import { LaneError } from './errors.ts';
-import { type MessageOptions, type OutgoingItem, outgoingItem, runPush, type SentItem } from './producer/push.ts';
+import { type MessageOptions, type OutgoingItem, outgoingItem, refusalOf, type SentItem } from './producer/push.ts';
 import { longPollOptions, PartitionCalls } from './queues/partition-calls.ts';
 import { objectIn, pathSegment, queryOf } from './transport/answers.ts';
 import { Merger } from './transport/merger.ts';
@@ -194,16 +195,22 @@ export class JobCalls {
 
   /** @internal Like a builder's `push`, for a job that is checked and encoded already. Only spans read `item.payload`. */
   async push(item: SentItem, payloadText: string, hasGeneratedId: boolean): Promise<PushResult> {
+    const { lanes, producer } = this.#context;
     const items = [{ item, payloadText, hasGeneratedId }];
-    const ticket = this.#context.lanes.take('merger', items);
-    const turn = this.#context.lanes.turn(ticket);
+    const ticket = lanes.take('merger', items);
     try {
+      const turn = lanes.turn(ticket);
       if (turn !== undefined) await turn;
-    } catch (error) {
-      this.#context.lanes.end(ticket);
-      throw error;
+      const sent = producer.send(items, ticket, undefined);
+      lanes.handOver(ticket);
+      const results = await sent;
+      const refusal = refusalOf([item], results);
+      if (refusal !== null) throw refusal;
+      return results[0];
+    } finally {
+      lanes.end(ticket);
+      discard(items);
     }
-    return ((await runPush(this.#context, ticket, items, {}, undefined)) as PushResult[])[0];
   }
 
   /** @internal Pushes any number of jobs. It can fail halfway, so `stored` gets the result of each job that is stored. */

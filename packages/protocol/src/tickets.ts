@@ -127,8 +127,8 @@ export class Tickets {
       }
       const tails = this.tails.get(queue) as Map<string, TicketPlace>;
       if (previous !== null) tails.set(partition, previous);
-      else if (tails.size > 1) tails.delete(partition);
-      else this.tails.delete(queue);
+      else tails.delete(partition);
+      if (tails.size === 0) this.tails.delete(queue);
     }
     if (ticket.onEnd !== null) for (const wake of ticket.onEnd) wake();
   }

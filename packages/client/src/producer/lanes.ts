@@ -10,12 +10,18 @@ export interface Addressed {
 type Buffers = Pick<BufferManager, 'holds' | 'flushPartitions' | 'leaveCallback'>;
 type Includes = (partition: string) => boolean;
 
+function ticketsUpTo(tails: readonly (TicketPlace | undefined)[]): Ticket[] {
+  const tickets = new Set<Ticket>();
+  for (const tail of tails)
+    for (let place = tail ?? null; place !== null; place = place.previous) tickets.add(place.ticket);
+  return [...tickets];
+}
+
 export class Lanes extends Tickets {
   /** Its own, and that of a client which shares its lanes. */
   #buffers: readonly Buffers[];
   /** Only that of the other client. */
   #otherBuffers: readonly Buffers[] = [];
-  readonly #open = new Set<Ticket>();
   /** Set if the other client waits longer for the broker than this one. */
   outageWatch: OutageWatch | null = null;
 
@@ -37,7 +43,6 @@ export class Lanes extends Tickets {
   take(route: TicketRoute, targets: readonly Addressed[]): Ticket {
     const ticket = this.open(route);
     for (const { item } of targets) this.place(ticket, item.queue, item.partition);
-    this.#open.add(ticket);
     return ticket;
   }
 
@@ -56,12 +61,6 @@ export class Lanes extends Tickets {
     return turn.then(() => this.#flushBefore(ticket));
   }
 
-  override end(ticket: Ticket): void {
-    if (ticket.isEnded || ticket.holder !== null) return;
-    this.#open.delete(ticket);
-    super.end(ticket);
-  }
-
   /** Runs `call` after the earlier calls on the partition, and before the later ones. */
   async run<Result>(queue: string, partition: string, call: () => Promise<Result>): Promise<Result> {
     const ticket = this.take('alone', [{ item: { queue, partition } }]);
@@ -77,17 +76,17 @@ export class Lanes extends Tickets {
   async earlier(queue: string, partitions: string | Includes): Promise<void> {
     const tails = this.tails.get(queue) ?? new Map<string, TicketPlace>();
     const includes = typeof partitions === 'string' ? (name: string) => name === partitions : partitions;
-    const tickets = new Set<Ticket>();
-    for (const name of typeof partitions === 'string' ? [partitions] : [...tails.keys()].filter(includes))
-      for (let place = tails.get(name) ?? null; place !== null; place = place.previous) tickets.add(place.ticket);
-    if (tickets.size > 0) this.#leaveCallback(queue);
-    const ended = Promise.all([...tickets].map(this.endOf)).then(() => this.#flush(this.#buffers, queue, includes));
+    const names = typeof partitions === 'string' ? [partitions] : [...tails.keys()].filter(includes);
+    const tickets = ticketsUpTo(names.map((name) => tails.get(name)));
+    if (tickets.length > 0) this.#leaveCallback(queue);
+    const ended = Promise.all(tickets.map(this.endOf)).then(() => this.#flush(this.#buffers, queue, includes));
     await (this.outageWatch?.during(ended) ?? ended);
   }
 
-  /** Resolves when the tickets taken so far have ended. */
+  /** Resolves when the tickets that this client has in the lanes now have ended. */
   ended(): Promise<unknown> {
-    return Promise.all([...this.#open].map(this.endOf));
+    const tickets = ticketsUpTo([...this.tails.values()].flatMap((tails) => [...tails.values()]));
+    return Promise.all(tickets.filter(({ issuer }) => issuer === this).map(this.endOf));
   }
 
   #leaveCallback(queue: string): void {

@@ -26,6 +26,8 @@ import { type PushRequestOptions, pushItemsMax, SharedPushes } from './shared-pu
 const binaryItemsMin = 8;
 /** Field names and fixed-length options of an item in JSON. */
 const itemOverhead = 100;
+/** The quotes, colon and comma of a header. */
+const headerOverhead = 6;
 
 /** A request of `sendAll` that has run out of retries, and how many such calls had been made when it was first sent. */
 interface Outage {
@@ -337,7 +339,7 @@ function mergedCall(
     // The broker deduplicates within a request even when the queue has no dedup window.
     if (!hasGeneratedId && transactionId) ids.push(`${partition} ${transactionId}`);
     size += itemOverhead + `${queue}`.length + `${partition}`.length + `${transactionId}`.length + payloadText.length;
-    if (headers !== undefined) size += JSON.stringify(headers).length;
+    for (const name in headers) size += headerOverhead + name.length + `${headers[name]}`.length;
   }
   return { items, size, ticket, ids, shard, signal };
 }

@@ -289,7 +289,7 @@ export async function report(
   return refusal;
 }
 
-function refusalOf(items: readonly SentItem[], results: readonly PushResult[]): LaneError | null {
+export function refusalOf(items: readonly SentItem[], results: readonly PushResult[]): LaneError | null {
   const refused = results.filter((result) => !isStored(result) && result.status !== 'duplicate').length;
   if (refused === 0) return null;
   const nextOffset = results.find(({ status }) => status === 'conflict')?.nextOffset;
