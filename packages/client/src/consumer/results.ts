@@ -20,7 +20,7 @@ export interface ResultSettings {
 
 /** An ack whose result is JSON text already. */
 export interface OutgoingAck extends AckItem {
-  readonly resultText?: string;
+  resultText?: string;
 }
 
 /** Levels of a request above a result, with some to spare. */
@@ -66,8 +66,7 @@ function textOf(result: unknown, asText: boolean): string {
 
 export function ackText<Item extends OutgoingAck>(ack: Item): string {
   if (ack.resultText === undefined) return jsonOf(ack) as string;
-  const { resultText, ...item } = ack;
-  return `${JSON.stringify(item).slice(0, -1)},"result":${resultText}}`;
+  return `${JSON.stringify({ ...ack, resultText: undefined }).slice(0, -1)},"result":${ack.resultText}}`;
 }
 
 /** Logs the results of successful acks that the broker has not stored. `rows` has one per item. */

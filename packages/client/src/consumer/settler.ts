@@ -141,7 +141,7 @@ export class Settler {
     } catch (error) {
       this.#fatal ??= error;
     }
-    for (const entries of partitions) for (const { run } of entries) if (run !== undefined) discard(run);
+    for (const entries of partitions) entries.forEach(discardEntry);
     this.#sending = null;
   }
 
@@ -219,6 +219,12 @@ export class Settler {
     }
     if (failed.length > 0) this.#events.onFailed(failed);
   }
+}
+
+/** Drops the large parts of an ack that has been sent, for the reason that `discard` gives. */
+function discardEntry({ item, run }: Entry): void {
+  if (run !== undefined) discard(run);
+  if (item.resultText !== undefined) item.resultText = '';
 }
 
 /**
