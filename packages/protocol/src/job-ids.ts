@@ -30,8 +30,10 @@ export function escapeAccount(account: string | undefined): string {
 }
 
 export function jobAccountOf(partition: string): string | null {
-  const [account] = partition.split(separator, 1);
-  return account === noAccount ? null : account.replace(/%(25|3A|5F)/gi, decodeURIComponent);
+  const end = partition.indexOf(separator);
+  const account = end < 0 ? partition : partition.slice(0, end);
+  if (account === noAccount) return null;
+  return account.includes('%') ? account.replace(/%(25|3A|5F)/gi, decodeURIComponent) : account;
 }
 
 export const jobLaneOf = (partition: string): string => partition.slice(partition.indexOf(separator) + 1);

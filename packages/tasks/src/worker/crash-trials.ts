@@ -32,7 +32,7 @@ const ignore = (): undefined => undefined;
 export class CrashTrials {
   readonly #client: LaneClient;
   readonly #stopping: AbortSignal;
-  readonly #admitted = new Set<Message>();
+  #admitted = 0;
   /** The IDs of the jobs that were on trial since the trials were last within their share. */
   readonly #tried = new Set<string>();
   #trial: Trial | null = null;
@@ -44,19 +44,19 @@ export class CrashTrials {
     this.#stopping = stopping;
   }
 
-  /** Resolves once the job may start, or with false if it must not run again. Call `leave` afterwards. */
+  /** Resolves once the job may start, or with false if it must not run again. After true, call `leave` once. */
   async admit(message: Message, crashes: number, maxCrashes: number): Promise<boolean> {
     // With a limit of 1, no earlier crash has told the worker to hold a trial.
     if (crashes >= maxCrashes && (maxCrashes === 1 || (await this.#hasCrashedAlone(message, crashes)))) return false;
     while (this.#trial !== null) await (this.#holds(this.#trial) ? sleep(pollMs) : this.#end(this.#trial));
-    this.#admitted.add(message);
+    this.#admitted += 1;
     const isLastRun = crashes > 0 && crashes >= maxCrashes - 1;
     if (isLastRun && this.#mayTry(message)) await this.#begin(message, crashes);
     return true;
   }
 
   leave(message: Message): void {
-    this.#admitted.delete(message);
+    this.#admitted -= 1;
     if (this.#trial?.message === message) void this.#end(this.#trial);
   }
 
@@ -77,7 +77,7 @@ export class CrashTrials {
     const trial: Trial = { message, beganMs, untilMs: beganMs + holdMs };
     this.#trial = trial;
     this.#tried.add(message.id);
-    while (this.#admitted.size > 1 && this.#holds(trial)) await sleep(pollMs);
+    while (this.#admitted > 1 && this.#holds(trial)) await sleep(pollMs);
     if (!this.#holds(trial)) return;
     trial.untilMs = performance.now() + holdMs;
     const name = runName(message.deliveryAttempt, crashes);

@@ -160,16 +160,13 @@ export class QueueRunner {
       .each()
       .keepResults({ ttl: `${this.resultSeconds}s`, asText: true })
       .abortOnCancel()
-      .consume(
-        (message, lease) => this.#handle(message, lease as Lease).finally(() => this.#context.trials.leave(message)),
-        {
-          signal: stopping,
-          onTrouble,
-          pool: this.slots.pool,
-          confirmsStarts: true,
-          keeper: this.#context.leaseThread ?? undefined,
-        },
-      );
+      .consume((message, lease) => this.#handle(message, lease as Lease), {
+        signal: stopping,
+        onTrouble,
+        pool: this.slots.pool,
+        confirmsStarts: true,
+        keeper: this.#context.leaseThread ?? undefined,
+      });
   }
 
   /** Returns the running jobs of a process that is about to exit. The delay keeps their next runs from overlapping. */
@@ -180,43 +177,47 @@ export class QueueRunner {
 
   /** Resolves with the job's result. The client's consumer completes a job that was not acked here. */
   async #handle(message: Message, lease: Lease): Promise<string | undefined> {
-    const { app, processes, stopping } = this.#context;
+    const { app, processes, stopping, trials } = this.#context;
     const name = (message.data as { readonly task?: unknown } | null)?.task;
     const known = this.tasks.get(name as string);
     if (known === undefined) return await this.#handleUnknown(name, message, lease);
     const admitted = await this.#admit(known.task, message, lease);
     if (admitted === undefined) return undefined;
     const { task, failures } = admitted;
-    const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
-
-    // Nothing may be awaited between the last check and the start.
-    let mayStart = message.expiresAt === undefined ? lease.mayStart() : undefined;
-    while (typeof mayStart !== 'boolean') {
-      await nextCheck(message, mayStart);
-      mayStart = lease.mayStart();
-    }
-    if (!mayStart || stopping.aborted || this.#isLate(message))
-      return await this.#returnUnstarted(message, lease, child);
-
-    const current = this.#begin(task, known.metrics, message, lease, failures, child);
-    const { job } = current;
-    const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
-    this.#end(current);
-
-    if (outcome.type === 'suspended') return await this.#suspend(current, outcome);
-    this.settling += 1;
     try {
-      return await (outcome.type === 'completed'
-        ? this.#complete(current, outcome)
-        : this.#settleFailure(current, outcome));
+      const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
+
+      // Nothing may be awaited between the last check and the start.
+      let mayStart = message.expiresAt === undefined ? lease.mayStart() : undefined;
+      while (typeof mayStart !== 'boolean') {
+        await nextCheck(message, mayStart);
+        mayStart = lease.mayStart();
+      }
+      if (!mayStart || stopping.aborted || this.#isLate(message))
+        return await this.#returnUnstarted(message, lease, child);
+
+      const current = this.#begin(task, known.metrics, message, lease, failures, child);
+      const { job } = current;
+      const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
+      this.#end(current);
+
+      if (outcome.type === 'suspended') return await this.#suspend(current, outcome);
+      this.settling += 1;
+      try {
+        return await (outcome.type === 'completed'
+          ? this.#complete(current, outcome)
+          : this.#settleFailure(current, outcome));
+      } finally {
+        this.settling -= 1;
+      }
     } finally {
-      this.settling -= 1;
+      trials.leave(message);
     }
   }
 
   /** Resolves with the task under the job's own options. Undefined: the job must not run now, and has been acked. */
   async #admit(declared: Runnable, message: Message, lease: Lease): Promise<Admitted | undefined> {
-    const { waitingJobs } = this.#context;
+    const { waitingJobs, trials } = this.#context;
     const name = Object(message.data).task;
     let task: Runnable;
     try {
@@ -229,9 +230,12 @@ export class QueueRunner {
     const isRedelivery = message.deliveryAttempt > 1;
     const failures = isRedelivery ? await this.retryPolicy.failuresOf(task, message) : 0;
     const crashes = isRedelivery ? await this.retryPolicy.crashesOf(task, message) : 0;
-    const isAdmitted = await this.#context.trials.admit(message, crashes, task.maxCrashes);
+    const isAdmitted = await trials.admit(message, crashes, task.maxCrashes);
     // The client's consumer handles a cancellation or a lost lease.
-    if (isRedelivery && lease.signal.aborted) throw new Settled(notStarted.error);
+    if (isRedelivery && lease.signal.aborted) {
+      if (isAdmitted) trials.leave(message);
+      throw new Settled(notStarted.error);
+    }
     if (!isAdmitted) {
       const error = `its worker crashed or froze in ${counted(crashes, 'run')}, the limit of the task's maxCrashes`;
       return await this.#deadLetter(name, message, lease, error);

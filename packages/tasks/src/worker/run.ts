@@ -252,7 +252,9 @@ export async function run(
 ): Promise<Outcome> {
   job.caughtErrors = task.caughtErrors;
   job.deadlineMs = job.startedAtMs + 0.9 * (task.timeoutMs ?? Infinity);
-  Reflect.set(job.message, resultEncoderKey, (value: unknown) => outcomeOfValue(task, value, job.resultBytesMax));
+  // V8 would allocate a function that is assigned straight to a property in the old generation.
+  const encodeResult = (value: unknown) => outcomeOfValue(task, value, job.resultBytesMax);
+  Object(job.message)[resultEncoderKey] = encodeResult;
   try {
     const value = await (hooks.length === 0 ? call(task, job) : callWithHooks(hooks, task, job, call));
     return value === undefined || value === null
