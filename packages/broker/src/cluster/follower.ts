@@ -136,7 +136,6 @@ export class Follower {
     const { store, host, membership } = parts;
     const { mark, owner } = membership;
     const { log, state, index } = store;
-    log.expectReaders(false);
     this.#parts = parts;
     this.#rule = new FrameRule(mark);
     this.#replay = new Replay(state);

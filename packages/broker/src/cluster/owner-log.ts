@@ -130,7 +130,6 @@ export class OwnerLog implements Log {
     this.#heartbeatUs = sentUs;
     this.#beatUs = sentUs;
     local.hold();
-    local.expectReaders(true);
     local.onDurable = () => this.onDurable(this.durableSequence);
     local.onFailure = (error) => this.#fail(error);
     this.#armAlive();

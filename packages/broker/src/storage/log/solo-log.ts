@@ -36,7 +36,7 @@ import { LogDamage } from '../segments/log-damage.ts';
 import { type EntryFacts, emptyEntryFacts, entryHeaderBytes, writeEntryHeader } from '../segments/log-entry.ts';
 import { writeLogManifest } from '../segments/log-manifest.ts';
 import type { LogMark } from '../segments/log-mark.ts';
-import { type LogOptions, logOptions, logOptionTable } from '../segments/log-options.ts';
+import { type LogOptions, logOptions } from '../segments/log-options.ts';
 import { readLog } from '../segments/log-reader.ts';
 import { type LogRecovery, type RecoveredLog, recoverLog } from '../segments/log-recovery.ts';
 import {
@@ -316,12 +316,6 @@ export class SoloLog implements Log {
     return this.#sealed - this.#durable;
   }
 
-  /** Without readers, as on a follower, a large cache of recent entries would only take memory. */
-  expectReaders(hasReaders: boolean): void {
-    const { tailBytes } = this.#options;
-    this.#memory.tailBytes = hasReaders ? tailBytes : Math.min(tailBytes, logOptionTable.tailBytes.default);
-  }
-
   seal(facts: { stampUs: number; digest: number; recordCount: number; mayBlock?: boolean }): number {
     if (this.#closed) throw new Error('the log is closed');
     const memory = this.#memory;
@@ -363,6 +357,7 @@ export class SoloLog implements Log {
       this.#countTurns();
       return;
     }
+    this.#memory.missed(address);
     await this.#read(address, length, (segment) => this.#cold.load(segment, address, length));
     this.#countTurns();
   }

@@ -12,7 +12,7 @@
  */
 import { entryHeader } from '../../codec/format.ts';
 import type { EntryDraft, LogAddress, ResidentBytes } from '../../platform/ports/mod.ts';
-import type { LogOptions } from './log-options.ts';
+import { type LogOptions, logOptionTable } from './log-options.ts';
 
 interface Slab {
   bytes: Uint8Array;
@@ -30,9 +30,10 @@ export class TailMemory implements EntryDraft {
   view: DataView;
   position = 0;
   base: LogAddress;
-  /** The budget. It may change at any time. */
-  tailBytes: number;
   readonly #slabBytes: number;
+  readonly #tailBytesMax: number;
+  /** The budget: see `missed`. */
+  #tailBytes: number;
   readonly #entryBytesMax: number;
   readonly #slabs: Slab[] = [];
   #current: Slab;
@@ -49,7 +50,8 @@ export class TailMemory implements EntryDraft {
   /** `start`: address of the first byte to be written. */
   constructor(options: Pick<LogOptions, 'slabBytes' | 'tailBytes' | 'entryBytesMax'>, start: LogAddress) {
     this.#slabBytes = options.slabBytes;
-    this.tailBytes = options.tailBytes;
+    this.#tailBytesMax = options.tailBytes;
+    this.#tailBytes = Math.min(options.tailBytes, logOptionTable.tailBytes.default);
     this.#entryBytesMax = options.entryBytesMax;
     this.#durable = start;
     this.#current = this.#newSlab(this.#slabBytes, start);
@@ -98,7 +100,7 @@ export class TailMemory implements EntryDraft {
   /** Notes that everything below the address is on disk, and releases memory above the budget. */
   durableThrough(address: LogAddress): void {
     this.#durable = address;
-    while (this.#heldBytes > this.tailBytes && this.#oldestIsFree()) {
+    while (this.#heldBytes > this.#tailBytes && this.#oldestIsFree()) {
       this.#heldBytes -= this.#slabs[0].bytes.length;
       this.#slabs.shift();
     }
@@ -138,6 +140,16 @@ export class TailMemory implements EntryDraft {
     if (slab === undefined) return false;
     slab.pinnedBefore = untilTurn;
     return true;
+  }
+
+  /**
+   * A reader had to go to the disk for this address. The budget grows only then, and only if it could have helped: new memory
+   * costs a page fault for every 4 KiB, and gives nothing to a follower or to consumers that keep up.
+   */
+  missed(address: LogAddress): void {
+    const distance = this.entryAddress - address;
+    if (distance > this.#tailBytesMax) return;
+    this.#tailBytes = Math.max(this.#tailBytes, Math.min(2 * distance, this.#tailBytesMax));
   }
 
   #slabOf(address: LogAddress, length: number): Slab | undefined {
@@ -192,7 +204,7 @@ export class TailMemory implements EntryDraft {
 
   /** Sets the oldest slab aside for the next move, when a new one would exceed the budget. */
   #setAside(): void {
-    while (this.#spare === null && this.#heldBytes + this.#slabBytes > this.tailBytes && this.#oldestIsFree()) {
+    while (this.#spare === null && this.#heldBytes + this.#slabBytes > this.#tailBytes && this.#oldestIsFree()) {
       const slab = this.#slabs.shift() as Slab;
       if (slab.bytes.length === this.#slabBytes) this.#spare = slab;
       else this.#heldBytes -= slab.bytes.length;

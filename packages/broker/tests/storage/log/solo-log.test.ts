@@ -142,7 +142,7 @@ test('entries of turns that follow each other without a pause go out together, a
   await scheduler.runUntil(log.close());
 });
 
-test('keeps the default amount of recent entries while it has no readers', async () => {
+test('keeps more than the default amount of recent entries once a reader has missed one', async () => {
   const mib = 1024 * 1024;
   const log = await openLog(new SimulatedDisk(), { segmentBytes: 8 * mib, slabBytes: mib, tailBytes: 40 * mib });
   const heldAfter = async (mebibytes: number): Promise<number> => {
@@ -150,9 +150,9 @@ test('keeps the default amount of recent entries while it has no readers', async
     await durable(log, log.nextSequence - 1);
     return log.stats().tailBytesHeld / mib;
   };
-  log.expectReaders(false);
+  const first = append(log, 10);
   assert.equal(await heldAfter(34), 32);
-  log.expectReaders(true);
+  await log.load(first.address, first.length);
   assert.equal(await heldAfter(10), 40);
   await log.close();
 });
