@@ -15,7 +15,8 @@ import type { BenchCase } from './case.ts';
 
 const eventsPerWrite = 500;
 const pageEvents = 1000;
-const rounds = 3;
+/** A longer history is read once. */
+const repeatedEventsMax = 2_000_000;
 const packingMsMax = 600_000;
 
 interface Event {
@@ -46,7 +47,8 @@ function push(url: string, events: readonly Event[]): Promise<unknown> {
 }
 
 async function laneMq(options: BenchOptions): Promise<History> {
-  const broker = await BenchBroker.start(options);
+  // What fits into the cache of new messages is read from memory, and packed only after five minutes.
+  const broker = await BenchBroker.start({ ...options, brokerArgs: ['--tail-bytes', '32MiB', ...options.brokerArgs] });
   const client = new LaneClient({ url: broker.url });
   // A backlog is packed at once.
   await client.queue('orders').group('late').subscriptionMode('all').wait(false).pop();
@@ -117,11 +119,17 @@ async function measure({ pid, pages }: History, events: number): Promise<Record<
   const usage = (): { cpuUs: number; rssBytes: number } =>
     pid === undefined ? { cpuUs: Number.NaN, rssBytes: Number.NaN } : processUsage(pid);
   const [startMs, { cpuUs }, client] = [performance.now(), usage(), process.cpuUsage()];
-  const memory = [0, 0];
+  const [server, reader] = [
+    [0, 0],
+    [0, 0],
+  ];
   let count = 0;
   for await (const size of pages()) {
     const half = count < events / 2 ? 0 : 1;
-    if (count % (20 * pageEvents) < size) memory[half] = Math.max(memory[half], usage().rssBytes / 1e6);
+    if (count % (20 * pageEvents) < size) {
+      server[half] = Math.max(server[half], usage().rssBytes / 1e6);
+      reader[half] = Math.max(reader[half], process.memoryUsage.rss() / 1e6);
+    }
     count += size;
   }
   if (count !== events) throw new Error(`${count} of ${events} events were read`);
@@ -130,8 +138,10 @@ async function measure({ pid, pages }: History, events: number): Promise<Record<
     'events/s': (1000 * events) / (performance.now() - startMs),
     'server µs/event': (usage().cpuUs - cpuUs) / events,
     'client µs/event': (user + system) / events,
-    'server MB, first half': memory[0],
-    'second half': memory[1],
+    'server MB, first half': server[0],
+    'server MB, second half': server[1],
+    'client MB, first half': reader[0],
+    'client MB, second half': reader[1],
   };
 }
 
@@ -140,6 +150,7 @@ export const feed: BenchCase = {
   async run(options) {
     const { payloadBytes, queen, only } = options;
     const [events, entities] = [options.messages ?? 2_000_000, options.partitions ?? 20_000];
+    const rounds = events > repeatedEventsMax ? 1 : 3;
     const systems: Record<string, (options: BenchOptions) => Promise<History>> = {
       LaneMQ: laneMq,
       PostgreSQL: postgres,
