@@ -1,7 +1,8 @@
 /** Frames: the checksummed and compressed parts of a sorted pack. docs/internals/formats.md shows the layout. */
 import { deflate, inflate } from '../../codec/deflate.ts';
 import { readU64, writeU64 } from '../../codec/format.ts';
-import { packZstd, unpackWholeZstd } from '../../codec/zstd.ts';
+import { discard, packZstd, unpackWholeZstd } from '../../codec/zstd.ts';
+import { joinBytes } from '../../core/mod.ts';
 import type { ReadableFile } from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 
@@ -88,7 +89,7 @@ export function areFrames(bytes: Uint8Array, checksum: Checksum): boolean {
 /** The content of an intact frame; null when it cannot be decoded. */
 export function contentOf(frame: Uint8Array): Uint8Array | null {
   const stored = frame.subarray(frameHead.bytes);
-  const length = viewOf(frame).getUint32(frameHead.plainLengthAt, true);
+  const length = plainLengthOf(frame);
   switch (frame[frameHead.codecAt]) {
     case codec.plain:
       return stored;
@@ -99,6 +100,34 @@ export function contentOf(frame: Uint8Array): Uint8Array | null {
     default:
       return null;
   }
+}
+
+/**
+ * Passes on the `contentOf` each frame, which is valid during that call. To set zstd up takes nearly as long as to decode a chunk,
+ * so its frames are decoded together.
+ */
+export function visitContents(
+  frames: readonly (Uint8Array | null)[],
+  visit: (content: Uint8Array | null, index: number) => void,
+): void {
+  const isZstd = (frame: Uint8Array | null): frame is Uint8Array => frame?.[frameHead.codecAt] === codec.zstd;
+  const packed = frames.filter(isZstd);
+  const joined = joinBytes(packed.map((frame) => frame.subarray(frameHead.bytes)));
+  const plainBytes = packed.reduce((sum, frame) => sum + plainLengthOf(frame), 0);
+  const plain = unpackWholeZstd(joined, plainBytes);
+  let end = 0;
+  for (const [index, frame] of frames.entries()) {
+    if (plain !== undefined && isZstd(frame)) {
+      const start = end;
+      end += plainLengthOf(frame);
+      visit(plain.subarray(start, end), index);
+    } else visit(frame && contentOf(frame), index);
+  }
+  if (plain !== undefined) discard(plain);
+}
+
+function plainLengthOf(frame: Uint8Array): number {
+  return viewOf(frame).getUint32(frameHead.plainLengthAt, true);
 }
 
 export function blockBytesBefore(frame: Uint8Array): number {

@@ -3,7 +3,6 @@
  * memory. A block's address is `address` plus its position in the sorted data.
  */
 import { block, readU64 } from '../../codec/format.ts';
-import { discard } from '../../codec/zstd.ts';
 import { type BlockLocation, type BlockScan, type LogAddress, packRow } from '../../platform/ports/mod.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { type PackFacts, packPath, type SortedFacts } from '../segments/pack-format.ts';
@@ -17,6 +16,7 @@ import {
   frameHead,
   frameKind,
   viewOf,
+  visitContents,
 } from './frames.ts';
 import type { TableCache, Tables } from './table-cache.ts';
 import { decodeTables, extentRow, fenceRow, pidSet, positionFor, pushRow, rowsBefore, rowsPerPage } from './tables.ts';
@@ -173,15 +173,16 @@ export class SortedPack {
     const from = chunks[first * extentRow.columns];
     const stored = new Uint8Array(chunks[last * extentRow.columns] + chunks[last * extentRow.columns + 1] - from);
     const count = await this.#host.read(stored, from);
-    for (let chunk = first; chunk <= last; chunk++) {
-      const content = this.#content(stored.subarray(chunks[chunk * extentRow.columns] - from, count), frameKind.chunk);
-      const at = chunk * chunkBytes - position;
+    const frames = Array.from({ length: last - first + 1 }, (_, index) =>
+      this.#frame(stored.subarray(chunks[(first + index) * extentRow.columns] - from, count), frameKind.chunk),
+    );
+    visitContents(frames, (content, index) => {
+      const at = (first + index) * chunkBytes - position;
       const part = target.subarray(Math.max(0, at), at + chunkBytes);
       const skipped = Math.max(0, -at);
       if (content === null) part.fill(damagedByte);
       else part.fill(0, Math.max(0, content.length - skipped)).set(content.subarray(skipped, skipped + part.length));
-      if (content !== null && content.buffer !== stored.buffer) discard(content);
-    }
+    });
   }
 
   #pageByTime([, fences]: Tables, pid: number, stampUs: number): number {
@@ -287,12 +288,13 @@ export class SortedPack {
 
   async #readFrame(position: number, length: number, kind: FrameKind): Promise<Uint8Array | null> {
     const stored = new Uint8Array(length);
-    return this.#content(stored.subarray(0, await this.#host.read(stored, position)), kind);
+    const frame = this.#frame(stored.subarray(0, await this.#host.read(stored, position)), kind);
+    return frame && contentOf(frame);
   }
 
-  #content(stored: Uint8Array, kind: FrameKind): Uint8Array | null {
+  #frame(stored: Uint8Array, kind: FrameKind): Uint8Array | null {
     const frame = frameAt(stored, this.#host.checksum);
-    return frame === null || frame[frameHead.kindAt] !== kind ? null : contentOf(frame);
+    return frame?.[frameHead.kindAt] === kind ? frame : null;
   }
 
   #damage(part: string): LogDamage {
