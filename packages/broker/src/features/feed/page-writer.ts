@@ -65,7 +65,7 @@ export class PageWriter {
     this.#count = 0;
   }
 
-  /** Adds the positions from `fromUs` to before `endUs` until the page is full. Resolves with the first one that it lacks. */
+  /** Adds the positions from `fromUs` to before `endUs` until the page is full, or the window has lost its bytes. Resolves with the first one that it lacks. */
   async add({ bytes, view, stamps, starts }: Window, fromUs: number, endUs: number): Promise<number> {
     const { maxRecords, maxBytes } = this.#request;
     const block = this.#block;
@@ -73,15 +73,16 @@ export class PageWriter {
     const pidAt = (start: number): number => (start < 0 ? 0 : readU64(view, start + header.pidAt));
     for (let next = countBefore(stamps, fromUs); next < stamps.length && stamps[next] < endUs;) {
       const stampUs = stamps[next];
-      if (this.isFull) return stampUs;
+      if (this.isFull || bytes.length === 0) return stampUs;
       const first = next;
       let isSorted = true;
       while (stamps[++next] === stampUs) isSorted &&= pidAt(starts[next - 1]) <= pidAt(starts[next]);
       // Segments and packs order the blocks of a position differently.
       if (!isSorted) starts.subarray(first, next).sort((a, b) => pidAt(a) - pidAt(b));
       const count = this.#count;
+      const payloadBytes = this.#payloadBytes;
       const { length } = this.#writer;
-      for (let row = first; row < next; row++) {
+      for (let row = first; row < next && bytes.length > 0; row++) {
         if (starts[row] < 0) continue;
         block.open(bytes, view, starts[row]);
         if (block.hasLinks) await this.#writeLinks(block);
@@ -91,10 +92,11 @@ export class PageWriter {
         this.#pausesAt = this.#examined + messagesPerStep;
         await offsetReads(this.#session).pause();
       }
-      if (count > 0 && this.#payloadBytes > maxBytes) {
+      this.isFull = count > 0 && this.#payloadBytes > maxBytes;
+      if (this.isFull || bytes.length === 0) {
         this.#count = count;
+        this.#payloadBytes = payloadBytes;
         this.#writer.length = length;
-        this.isFull = true;
         return stampUs;
       }
       this.isFull = this.#count >= maxRecords || this.#examined >= examinedMax;

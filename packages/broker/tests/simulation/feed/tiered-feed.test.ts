@@ -1,22 +1,13 @@
 /** The feed over objects in a bucket. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { readFeed } from '../../../src/features/feed/operations.ts';
-import type { FeedPage } from '../../../src/features/feed/views.ts';
 import { customers, TierMachine } from '../../runtime/tier/tier-machine.ts';
+import { idsIn } from './feed-ids.ts';
 
-async function idsIn(machine: TierMachine, queue: string): Promise<string[]> {
-  const all = { sinceTimeUs: 0, namespace: null, partitions: [], where: [], shard: null, maxBytes: 1e6, waitMs: 0 };
-  const ids: string[] = [];
-  for (let page: FeedPage | undefined; !page?.isCaughtUp;) {
-    const request = { ...all, queues: [queue], maxRecords: 95, from: page?.cursor ?? ('earliest' as const) };
-    page = await machine.call<FeedPage, FeedPage>(
-      (reply) => void machine.shard.run(readFeed, request, reply),
-      (read) => structuredClone(read),
-    );
-    ids.push(...JSON.parse(`[${Buffer.concat(page.entries)}]`).map(({ transactionId }) => transactionId));
-  }
-  return ids;
+const rounds = Array.from({ length: 120 }, (_, offset) => customers.map((name) => `${name}:${offset}`));
+
+function read(machine: TierMachine, queue: string, afterPage?: () => Promise<void>): Promise<string[]> {
+  return machine.scheduler.runUntil(idsIn(machine, queue, 95, afterPage));
 }
 
 it('reads objects in order, and asks the bucket for nothing on behalf of a queue that has nothing there', async () => {
@@ -24,10 +15,21 @@ it('reads objects in order, and asks the bucket for nothing on behalf of a queue
   await machine.pushRounds(['new'], 0, 1, 'small');
   machine.bucket.condition = 'down';
   await machine.restart();
-  assert.deepEqual(await idsIn(machine, 'small'), ['new:0']);
-  await assert.rejects(idsIn(machine, 'q'), /bucket/);
+  assert.deepEqual(await read(machine, 'small'), ['new:0']);
+  await assert.rejects(read(machine, 'q'), /bucket/);
   machine.bucket.condition = 'up';
   await machine.pass(30);
-  const rounds = Array.from({ length: 120 }, (_, offset) => customers.map((name) => `${name}:${offset}`));
-  assert.deepEqual(await idsIn(machine, 'q'), rounds.flat());
+  assert.deepEqual(await read(machine, 'q'), rounds.flat());
+});
+
+it('loses nothing when the bucket fails while the next window is read ahead', async () => {
+  const machine = await new TierMachine({}, 0).filled();
+  const pass = (ms: number): Promise<void> => new Promise((resolve) => machine.scheduler.after(ms, resolve));
+  const outage = async (): Promise<void> => {
+    machine.bucket.condition = 'down';
+    await pass(1000);
+    machine.bucket.condition = 'up';
+    await pass(30_000);
+  };
+  assert.deepEqual(await read(machine, 'q', outage), rounds.flat());
 });
