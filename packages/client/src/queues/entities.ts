@@ -9,7 +9,13 @@ import { checkMethods } from '../arguments/check-methods.ts';
 import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
-import { checkMessageOptions, type OutgoingItem, outgoingItem, validateOutgoing } from '../producer/push.ts';
+import {
+  checkMessageOptions,
+  type OutgoingItem,
+  outgoingItem,
+  type SentItem,
+  validateOutgoing,
+} from '../producer/push.ts';
 import { isPromise } from '../streams/steps.ts';
 import { badArgument, checkName, shown } from '../transport/answers.ts';
 import { endOrAbort } from '../transport/end-or-abort.ts';
@@ -66,6 +72,8 @@ interface EntityQueue {
   push(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]>;
   has(id: string, transactionId: string, signal: AbortSignal | undefined): Promise<boolean>;
 }
+
+type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 /** The entry has the partition's bounds all the same. */
 const boundsErrors: readonly unknown[] = [undefined, 'OFFSET_OUT_OF_RANGE', 'UNKNOWN_TOPIC_OR_PARTITION'];
@@ -134,25 +142,27 @@ export class Entities<State, Event> {
   async execute(
     id: string | number,
     decide: Decide<State, Event>,
-    { ...options }: ExecuteOptions = {},
+    options: ExecuteOptions = {},
   ): Promise<ExecutedCommand<State>> {
     const name = nameOf(id);
     checkMessageOptions(options);
     const earlier = this.#commands.get(name);
-    const result = this.#context.transport.calls.run(async () => {
-      if (earlier !== undefined) await endOrAbort(earlier, options.signal);
-      return await this.#execute(name, decide, options);
-    });
-    const end = Promise.allSettled([earlier, result]).then(() => {
-      if (this.#commands.get(name) === end) this.#commands.delete(name);
-    });
+    const result = this.#context.transport.calls.add(this.#execute(name, decide, options, earlier));
+    const forget = (): boolean => this.#commands.get(name) === end && this.#commands.delete(name);
+    // A command that is aborted may end before the earlier one.
+    const end: Promise<unknown> = (earlier?.then(() => result) ?? result).then(forget, forget);
     this.#commands.set(name, end);
     return await result;
   }
 
-  async #execute(id: string, decide: Decide<State, Event>, options: ExecuteOptions): Promise<ExecutedCommand<State>> {
-    const { transactionId, signal } = options;
-    let written: Partial<FeedPosition> = {};
+  async #execute(
+    id: string,
+    decide: Decide<State, Event>,
+    { transactionId, signal }: ExecuteOptions,
+    earlier: Promise<unknown> | undefined,
+  ): Promise<ExecutedCommand<State>> {
+    if (earlier !== undefined) await endOrAbort(earlier, signal);
+    let written: PushResult | undefined;
     for (let cached = this.#cached(id); ; cached = undefined) {
       const version = cached ?? (await this.#read(id, signal));
       const { items, state, failure } = await this.#decide(id, version, decide, transactionId);
@@ -161,21 +171,21 @@ export class Entities<State, Event> {
           if (!isLaneError(error, 'offset_conflict')) throw error;
         });
         if (results === undefined) continue;
-        const [{ status, ts, position, shard }] = results;
-        written = { ...(position && { position }), ...(shard && { shard }) };
+        written = results[0];
+        const { status, ts } = written;
         if (status === 'duplicate') break;
         const nextOffset = version.nextOffset + results.length;
         if (ts !== undefined) this.#remember(id, { state, nextOffset, logStartOffset: version.logStartOffset, ts });
-        return { state, nextOffset, duplicate: false, ...written };
+        return executed(state, nextOffset, false, written);
       }
       if (cached !== undefined) continue;
       // A repeated command decides on a state that has its own events, and may be refused for that.
       if (transactionId && (await this.#queue.has(id, transactionId, signal))) break;
       if (failure !== undefined) throw failure.error;
-      return { state, nextOffset: version.nextOffset, duplicate: false };
+      return executed(state, version.nextOffset, false, undefined);
     }
     const { state, nextOffset } = await this.#read(id, signal);
-    return { state, nextOffset, duplicate: true, ...written };
+    return executed(state, nextOffset, true, written);
   }
 
   /** The append of a command, and the state after it. An event that `evolve` refuses is not stored, since nobody could load it. */
@@ -190,15 +200,20 @@ export class Entities<State, Event> {
     try {
       const events = (await decide((plainCopy(before) ?? { value: before }).value)) ?? [];
       if (!Array.isArray(events)) throw badArgument(`decide must return an array of events, got ${shown(events)}`);
-      const items = Array.from(events, (event, index) =>
-        outgoingItem(name, id, event, index === 0 && transactionId ? { transactionId } : {}),
-      );
+      const items: OutgoingItem[] = [];
+      for (const event of events)
+        items.push(outgoingItem(name, id, event, items.length === 0 && transactionId ? { transactionId } : {}));
       if (schema !== null) await Promise.all(items.map((item) => validateOutgoing(transport, schema, item)));
-      const condition = { expectedOffset: nextOffset, expectedLogStartOffset: logStartOffset, expectedTs: ts };
-      if (items.length > 0) Object.assign(items[0].item, condition);
+      const first: Writable<SentItem> | undefined = items[0]?.item;
+      if (first !== undefined) {
+        first.expectedOffset = nextOffset;
+        first.expectedLogStartOffset = logStartOffset;
+        first.expectedTs = ts;
+      }
+      let state = before;
       // As a later load will read them: a Date is a string by then.
-      const stored = items.map(({ payloadText }) => transport.parse(payloadText) as Event);
-      return { items, state: stored.reduce((state, event) => this.#evolve(state, event), before) };
+      for (const { payloadText } of items) state = this.#evolve(state, transport.parse(payloadText) as Event);
+      return { items, state };
     } catch (error) {
       return { items: [], state: before, failure: { error } };
     }
@@ -251,19 +266,36 @@ export class Entities<State, Event> {
 
   #cached(id: string): Version<State> | undefined {
     const version = this.#cache.get(id);
-    const copy = version && plainCopy(version.state);
-    return copy ? { ...version, state: copy.value } : undefined;
+    return version && copied(version);
   }
 
   #remember(id: string, version: Version<State>): void {
     const cache = this.#cache;
     cache.delete(id);
-    const copy = this.#cacheSize > 0 && plainCopy(version.state);
-    if (copy) cache.set(id, { ...version, state: copy.value });
+    const copy = this.#cacheSize > 0 && copied(version);
+    if (copy) cache.set(id, copy);
     if (cache.size > this.#cacheSize) cache.delete(cache.keys().next().value as string);
   }
 }
 checkMethods(Entities, signatures.Entities);
+
+/** Undefined if the state is not plain data. */
+function copied<State>({ state, nextOffset, logStartOffset, ts }: Version<State>): Version<State> | undefined {
+  const copy = plainCopy(state);
+  return copy === null ? undefined : { state: copy.value, nextOffset, logStartOffset, ts };
+}
+
+function executed<State>(
+  state: State,
+  nextOffset: number,
+  duplicate: boolean,
+  written: PushResult | undefined,
+): ExecutedCommand<State> {
+  const command: Writable<ExecutedCommand<State>> = { state, nextOffset, duplicate };
+  if (written?.position) command.position = written.position;
+  if (written?.shard) command.shard = written.shard;
+  return command;
+}
 
 /** `decide` would take a promise for a state whose fields are all undefined. */
 function unlessPromise<State>(source: string, state: State): State {
