@@ -296,7 +296,6 @@ export {
 } from './decisions/trace.ts';
 export { type Cut, decideTruncate, eraseRunsBefore, isBehindCut, purgeLettersBefore } from './decisions/truncation.ts';
 export { type EdgeContext, edgeContextOf } from './edges/edge-context.ts';
-export { joinBytes } from './edges/edge-keys.ts';
 export {
   type CreateTableCommand,
   type DatabaseChange,

@@ -2,7 +2,7 @@
 import { deflate, inflate } from '../../codec/deflate.ts';
 import { readU64, writeU64 } from '../../codec/format.ts';
 import { discard, packZstd, unpackWholeZstd } from '../../codec/zstd.ts';
-import { joinBytes } from '../../core/mod.ts';
+import { joinBytes } from '../../platform/base/join-bytes.ts';
 import type { ReadableFile } from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 

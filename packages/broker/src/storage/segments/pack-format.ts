@@ -11,6 +11,7 @@
  * leftover.
  */
 import { readU64, writeU64 } from '../../codec/format.ts';
+import { joinBytes } from '../../platform/base/join-bytes.ts';
 import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import { scanFrames } from '../packs/frames.ts';
 import type { Checksum } from './log-checksum.ts';
@@ -308,7 +309,7 @@ export class PackReader {
     let pieces: Uint8Array[] = [];
     let length = 0;
     const flush = (): void => {
-      if (pieces.length > 0) take(address, joined(pieces, length), kind);
+      if (pieces.length > 0) take(address, joinBytes(pieces), kind);
       pieces = [];
       length = 0;
     };
@@ -358,17 +359,6 @@ export async function checkPackFile(
   );
   if (reached < end)
     throw new LogDamage(packPath(name), name.base, `the frame at byte ${reached} of the file is damaged`);
-}
-
-function joined(pieces: readonly Uint8Array[], length: number): Uint8Array {
-  // Always a copy: a single piece is a view into a chunk, and would expose the rest of the chunk.
-  const bytes = new Uint8Array(length);
-  let at = 0;
-  for (const piece of pieces) {
-    bytes.set(piece, at);
-    at += piece.length;
-  }
-  return bytes;
 }
 
 /**
@@ -433,9 +423,9 @@ export class PackWriter {
   }
 
   async append(pieces: readonly Uint8Array[]): Promise<void> {
-    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-    if (length > 0) await this.#file.write(joined(pieces, length), this.#position);
-    this.#position += length;
+    const bytes = joinBytes(pieces);
+    if (bytes.length > 0) await this.#file.write(bytes, this.#position);
+    this.#position += bytes.length;
     if (this.#position - this.#syncedPosition < bytesPerSync) return;
     await this.#file.sync();
     this.#syncedPosition = this.#position;
