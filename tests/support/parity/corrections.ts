@@ -48,6 +48,11 @@ export const spreadCorrections: readonly Correction[] = [
     request: /^GET \S*\/resources\/tenants?\b/,
     accepts: /\/use\/groups: /,
   },
+  {
+    reason: "A transaction's position creates its group in all shards, so that of another partition counts it",
+    request: /^GET \S*\/messages\?.*\[invalid \?partition\]/,
+    accepts: /\/busGroupsCount: /,
+  },
 ];
 
 export const corrections: readonly Correction[] = [

@@ -70,10 +70,11 @@ export function* invalidRequests(step: Step, variables: Variables): Generator<Re
   }
   yield { ...valid, variant: 'method PATCH', method: 'PATCH' };
 
+  // The excluded routes would create the queue, and later variants would find it.
   const missing = validRequest(step, { ...variables, queue: 'missing', plain: 'missing', group: 'missing' });
   if (
     /\$(queue|plain|group)/.test(step.line + JSON.stringify(step.body)) &&
-    !/push|configure|pop|transaction|timers$/.test(path)
+    !/push|configure|pop|transaction|replay|timers$/.test(path)
   ) {
     yield { ...missing, variant: 'unknown names' };
   }
