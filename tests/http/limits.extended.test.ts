@@ -221,6 +221,21 @@ describe('bytes in flight', { skip }, () => {
     const result = await broker.client.request('POST', '/api/v1/push', { bytes: pushOfBytes(queue, 100_000) });
     assert.equal(result.status, 201);
   });
+
+  it('gives back the room of a client that went away while its whole body waited', async () => {
+    // Otherwise the broker evicts the stalled bodies a second after another one starts to wait.
+    broker = await start(60_000, { nodeArgs: withoutIntervals(1000) });
+    const body = pushOfBytes('q', 300);
+    const chunk = (start: number) => `64\r\n${body.slice(start, start + 100)}\r\n`;
+    const gone = await RawConnection.open(broker.client.port);
+    gone.write(`POST /api/v1/push HTTP/1.1\r\n${hostLines}Transfer-Encoding: chunked\r\n\r\n${chunk(0)}`);
+    await until(async () => (await admittedBytes()) > 0, 'the push has begun');
+    const held = await halfPush('q');
+    gone.socket.end(`${chunk(100)}${chunk(200)}0\r\n\r\n`);
+    await gone.untilClosed();
+    assert.equal(await held.finish(), 201);
+    assert.equal(await admittedBytes(), 0);
+  });
 });
 
 describe('a disk over its watermark', () => {

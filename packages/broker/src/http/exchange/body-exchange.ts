@@ -442,9 +442,9 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     else this.failBody(`${this.bodyName}: ${fault}`);
   }
 
-  /** The request has ended, complete or cut off by the client. */
+  /** The request has ended, or its client has gone. Node then drops the unread rest, also of a complete body. */
   closed(): void {
-    if (this.request.complete) return;
+    if (this.request.incoming?.readableEnded) return;
     this.#decoder?.destroy();
     if (this.#closed) return;
     this.#drop();
