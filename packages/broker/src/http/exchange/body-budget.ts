@@ -71,7 +71,7 @@ export class BodyBudget {
   /** The first place that may be waiting; null = none is. Thousands before it may have their room, and wait for their shard. */
   #firstWaiting: BudgetPlace | null = null;
   #placesBegun = 0;
-  /** The body that may exceed the budget. */
+  /** The body that exceeds the budget; null while all fit. */
   #exceeding: BudgetedBody | null = null;
   #looking: NodeJS.Timeout | null = null;
   /** Calls of `#admitWaiting` since the one that is running began; 0 = none runs. */
@@ -117,7 +117,7 @@ export class BodyBudget {
     if (place === null) return;
     place.chargedBytes -= bytes;
     this.bytesInUse -= bytes;
-    if (this.#exceeding === request && this.bytesInUse <= this.#bytesMax) this.#exceeding = null;
+    if (this.bytesInUse <= this.#bytesMax) this.#exceeding = null;
     if (this.waiting > 0) this.#admitWaiting();
   }
 
@@ -130,7 +130,7 @@ export class BodyBudget {
     this.#places.remove(place);
     this.#endWait(place);
     this.bytesInUse -= place.chargedBytes;
-    if (this.#exceeding === request) this.#exceeding = null;
+    if (this.bytesInUse <= this.#bytesMax) this.#exceeding = null;
     if (this.waiting > 0) this.#admitWaiting();
   }
 

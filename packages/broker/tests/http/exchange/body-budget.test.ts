@@ -90,6 +90,18 @@ describe('admission', () => {
     assert.deepEqual([b.state, late.state, admission.bytesInUse], ['going on', 'going on', 50]);
   });
 
+  it('lets another body exceed the budget once all fit again, although the last one to exceed it stays', () => {
+    for (const free of ['leave', 'giveBack'] as const) {
+      const admission = new BodyBudget({ bytesMax: 100, waitMs: longMs });
+      const earlier = new Body(admission).ask(100);
+      const longPoll = new Body(admission).ask(1);
+      admission.arrived(longPoll);
+      admission[free](earlier, 100);
+      const [a, b] = [50, 49].map((bytes) => new Body(admission).ask(bytes));
+      assert.deepEqual([a.ask(10).state, b.ask(10).state], ['going on', 'asking'], free);
+    }
+  });
+
   it('refuses after the wait time, give or take a quarter, and lets in what waits behind', (context) => {
     context.mock.timers.enable({ apis: ['setTimeout'] });
     const waitMs = 400;
