@@ -353,7 +353,10 @@ export class ByteWriter {
   }
 
   private grow(count: number): void {
-    const larger = new Uint8Array(Math.max(this.length + count, this.bytes.length * 2));
+    const needed = this.length + count;
+    const doubled = Math.max(needed, this.bytes.length * 2);
+    // Doubling alone would keep overshooting the size that `reset` keeps.
+    const larger = new Uint8Array(needed <= keptBytesMax ? Math.min(doubled, keptBytesMax) : doubled);
     larger.set(this.bytes.subarray(0, this.length));
     this.use(larger);
   }
