@@ -6,7 +6,13 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { decodeLines, envFileErrors, secretVariables, variableName } from '../platform/config/mod.ts';
+import {
+  decodeLines,
+  detectMemoryLimit,
+  envFileErrors,
+  secretVariables,
+  variableName,
+} from '../platform/config/mod.ts';
 import { version } from '../platform/config/version.ts';
 import type { Tools } from './command.ts';
 import { serve } from './serve.ts';
@@ -117,7 +123,7 @@ const tools: Tools = {
     const isSmall = config.memoryLimitBytes > 0 && config.memoryLimitBytes < 384 * 2 ** 20;
     if (isSmall) setFlagsFromString('--semi-space-growth-factor=1');
     const { collectBuffersEarly, letBuffersGrow, startBroker } = await server();
-    letBuffersGrow(config.memoryLimitBytes);
+    letBuffersGrow(config.memoryLimitBytes || detectMemoryLimit());
     collectBuffersEarly();
     return startBroker(config, log);
   },

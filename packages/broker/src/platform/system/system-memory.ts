@@ -2,7 +2,6 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
-import { detectMemoryLimit } from '../config/mod.ts';
 import type { Memory } from '../ports/mod.ts';
 import { afterTicks, onTicks } from './ticker.ts';
 
@@ -64,10 +63,10 @@ const roomyLimitBytes = 2 * 1024 ** 3;
  * Lets the buffers of every thread grow by a tenth before its heap is marked. V8 14.6 counts their growth against the limit of the
  * heap, which is small, so a busy broker would mark it twice a second. Later versions have no such flag, and always count them apart.
  *
- * @param limitBytes of the process; 0 = that of the machine
+ * @param limitBytes the memory that the process may use
  */
 export function letBuffersGrow(limitBytes: number): void {
-  if ((limitBytes || detectMemoryLimit()) < roomyLimitBytes || !process.versions.v8.startsWith('14.6.')) return;
+  if (limitBytes < roomyLimitBytes || !process.versions.v8.startsWith('14.6.')) return;
   setFlagsFromString('--external-memory-max-growing-factor=1.1');
   setFlagsFromString('--external-memory-accounted-in-global-limit');
 }
