@@ -198,6 +198,10 @@ export class OwnerLog implements Log {
     return this.#local.load(address, length);
   }
 
+  expectRereads(): void {
+    this.#local.expectRereads();
+  }
+
   segmentEnd(address: LogAddress): LogAddress | undefined {
     return this.#local.segmentEnd(address);
   }

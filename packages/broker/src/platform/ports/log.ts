@@ -95,6 +95,8 @@ export interface Log {
   resident(address: LogAddress, length: number): ResidentBytes | undefined;
   /** Loads bytes into memory, unchecked. They stay at least until the next `soon` turn after the promise resolves. */
   load(address: LogAddress, length: number): Promise<void>;
+  /** What is being written will be read again and again, so the tail memory grows to its limit without waiting for a miss. */
+  expectRereads(): void;
   /** Address behind the last durable byte of the segment that holds `address`; undefined = no segment holds it. */
   segmentEnd(address: LogAddress): LogAddress | undefined;
   /**

@@ -53,6 +53,7 @@ function endedLog({ nextSequence, durableSequence, storedSequence, tail }: Log):
     recent: closed,
     resident: closed,
     load: closed,
+    expectRereads: closed,
     segmentEnd: closed,
     readInto: closed,
     watch: closed,

@@ -532,7 +532,8 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     return this.#index.find(slot, pid, offset)?.stampUs ?? 0;
   }
 
-  blockAppended(_queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number): number {
+  blockAppended(queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number): number {
+    if (queue.isHistory) this.#log.expectRereads();
     this.#index.addBlock(slot, bytes, view, at, this.#log.draft.base + at);
     const count = blockCount(view, at);
     return block.headerBytes + count * block.rowBytes + recordBytes({ view, at, fromIndex: 0, toIndex: count });

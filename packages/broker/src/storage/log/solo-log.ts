@@ -362,6 +362,10 @@ export class SoloLog implements Log {
     this.#countTurns();
   }
 
+  expectRereads(): void {
+    this.#memory.useWholeBudget();
+  }
+
   segmentEnd(address: LogAddress): LogAddress | undefined {
     const segment = this.#segmentAt(address);
     return segment === undefined || address >= segment.end ? undefined : segment.end;

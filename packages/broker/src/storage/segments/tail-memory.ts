@@ -143,13 +143,17 @@ export class TailMemory implements EntryDraft {
   }
 
   /**
-   * A reader had to go to the disk for this address. The budget grows only then, and only if it could have helped: new memory
-   * costs a page fault for every 4 KiB, and gives nothing to a follower or to consumers that keep up.
+   * A reader had to go to the disk for this address. The budget grows if that could have helped. It does not start at its
+   * limit, because new memory costs a page fault for every 4 KiB, and gives nothing to a follower or to consumers that keep up.
    */
   missed(address: LogAddress): void {
     const distance = this.entryAddress - address;
     if (distance > this.#tailBytesMax) return;
     this.#tailBytes = Math.max(this.#tailBytes, Math.min(2 * distance, this.#tailBytesMax));
+  }
+
+  useWholeBudget(): void {
+    this.#tailBytes = this.#tailBytesMax;
   }
 
   #slabOf(address: LogAddress, length: number): Slab | undefined {
