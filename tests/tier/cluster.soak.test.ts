@@ -32,7 +32,8 @@ async function watchRequests(target: URL) {
     for (const socket of [client, store]) socket.on('error', cut);
     client.pipe(store).pipe(client);
     client.on('data', (chunk) => {
-      if (!traps[0] || !new RegExp(`^${traps[0].method} \\S+\\.pack `).test(chunk.toString('latin1', 0, 300))) return;
+      const method = /^(\w+) \S+\.pack[ ?]/.exec(chunk.toString('latin1', 0, 300))?.[1];
+      if (method === undefined || method !== traps[0]?.method) return;
       store.unpipe(client);
       void traps.shift()?.spring().then(cut);
     });
