@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import { freshName, type PushResult } from '../support/broker-client.ts';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { clock } from '../support/manual-clock.ts';
+import { testedShards } from '../support/tested-shards.ts';
 import '../support/documented-responses.ts';
 
 const uuid7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
@@ -45,6 +46,7 @@ describe('push', () => {
         'offset',
         'position',
         'queueName',
+        ...(testedShards > 1 ? ['shard'] : []),
         'status',
         'transaction_id',
       ]);
