@@ -216,7 +216,7 @@ export class GroupAudit {
         const { committed, again } = sought(held, seek.request, base);
         const cursor = {
           ...freshCursor(committed, Math.min(nowUs, Number.MAX_SAFE_INTEGER)),
-          memo: base?.memo ?? null,
+          memo: base?.memo ? { ...base.memo, isSought: true as const } : null,
           again,
         };
         found.set(JSON.stringify(cursor), cursor);

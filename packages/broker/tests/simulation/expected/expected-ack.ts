@@ -45,7 +45,7 @@ export function isSameVerdict(expected: ExpectedVerdict, actual: AckVerdict): bo
 interface ExpectedVerdict extends AckVerdict {
   /** A repeated nack is stale unless the group has a dead letter at this offset. */
   readonly needsLetterAt?: number;
-  /** Without dead letters, a nack is stale unless its message was dropped, which this model does not record. */
+  /** An ack is stale if a seek skipped its message, and without dead letters a nack is unless that was dropped. This model records neither. */
   readonly mayBeLate?: boolean;
   readonly mayBeForgotten?: boolean;
 }
@@ -176,7 +176,8 @@ function repeated(
     const { deadLetterQueue, dlqAfterMaxRetries } = partition.queue.options;
     const files = status === ackStatus.dlq || deadLetterQueue || dlqAfterMaxRetries;
     const verdict = { error: isKnown ? ackError.none : ackError.lease, released: isKnown, dlq: false, noop: false };
-    if (!isKnown || status === ackStatus.completed) return verdict;
+    if (!isKnown) return verdict;
+    if (status === ackStatus.completed) return cursor.memo?.isSought ? { ...verdict, mayBeLate: true } : verdict;
     return files ? { ...verdict, needsLetterAt: at } : { ...verdict, mayBeLate: true };
   });
   return { verdicts, next: cursor, filed: [] };

@@ -279,8 +279,13 @@ export interface ExpectedCursor {
   /** Last offset that is delivered alone. */
   readonly aloneThrough: number;
   readonly heldUntilUs: number;
-  /** The last lease that an ack released or shortened, and its offsets. */
-  readonly memo: { readonly stampUs: number; readonly from: number; readonly end: number } | null;
+  /** The last lease that an ack released or shortened, its offsets, and whether a seek has followed. */
+  readonly memo: {
+    readonly stampUs: number;
+    readonly from: number;
+    readonly end: number;
+    readonly isSought?: true;
+  } | null;
   /** Records that the group gets again before it goes on, in the order of `inOrder`. */
   readonly again: readonly ExpectedAgain[];
   /** Lease, retries, attempts and hold belong to the first entry of `again`, not to the position. */
