@@ -369,7 +369,7 @@ export class GroupAudit {
         least += Math.min(...lag) + (again.includes(0) ? 0 : 1);
         most += Math.max(...lag) + Math.max(...again);
         fewest += Math.min(...left) > 0 ? 1 : 0;
-        greatest += Math.max(...left) > 0 ? 1 : 0;
+        greatest += Math.max(...left, ...again) > 0 ? 1 : 0;
       }
       ensure(row.pending >= least && row.pending <= most, `${place} lags by ${least} to ${most}, not ${row.pending}`);
       ensure(
