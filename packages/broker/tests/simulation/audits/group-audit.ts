@@ -216,7 +216,7 @@ export class GroupAudit {
         const { committed, again } = sought(held, seek.request, base);
         const cursor = {
           ...freshCursor(committed, Math.min(nowUs, Number.MAX_SAFE_INTEGER)),
-          memo: base?.memo ? { ...base.memo, isSought: true as const } : null,
+          memo: base?.memo ? { ...base.memo, settled: -1 } : null,
           again,
         };
         found.set(JSON.stringify(cursor), cursor);

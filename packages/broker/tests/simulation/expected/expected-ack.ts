@@ -45,7 +45,7 @@ export function isSameVerdict(expected: ExpectedVerdict, actual: AckVerdict): bo
 interface ExpectedVerdict extends AckVerdict {
   /** A repeated nack is stale unless the group has a dead letter at this offset. */
   readonly needsLetterAt?: number;
-  /** An ack is stale if a seek skipped its message, and without dead letters a nack is unless that was dropped. This model records neither. */
+  /** An ack is stale if its message was skipped or has expired, and without dead letters a nack is unless that was dropped. This model records neither. */
   readonly mayBeLate?: boolean;
   readonly mayBeForgotten?: boolean;
 }
@@ -136,6 +136,8 @@ function expectOrdinary(
   const settled = settle(partition, cursor, named, nowUs);
   // Removed records are not filed.
   settled.filed = settled.filed.filter(({ offset }) => offset >= partition.logStart);
+  const { memo, committed } = settled.next;
+  if (memo !== null && memo !== cursor.memo) settled.next = { ...settled.next, memo: { ...memo, settled: committed } };
   const released = settled.next.lease === null;
   const windowUs = Math.max(idsKnownUs, partition.queue.options.dedupWindowSeconds * 1_000_000);
   const knownSinceUs = Math.max(nowUs - windowUs, forgottenBeforeUs);
@@ -177,7 +179,7 @@ function repeated(
     const files = status === ackStatus.dlq || deadLetterQueue || dlqAfterMaxRetries;
     const verdict = { error: isKnown ? ackError.none : ackError.lease, released: isKnown, dlq: false, noop: false };
     if (!isKnown) return verdict;
-    if (status === ackStatus.completed) return cursor.memo?.isSought ? { ...verdict, mayBeLate: true } : verdict;
+    if (status === ackStatus.completed) return { ...verdict, mayBeLate: at > (cursor.memo?.settled ?? at) };
     return files ? { ...verdict, needsLetterAt: at } : { ...verdict, mayBeLate: true };
   });
   return { verdicts, next: cursor, filed: [] };

@@ -279,12 +279,13 @@ export interface ExpectedCursor {
   /** Last offset that is delivered alone. */
   readonly aloneThrough: number;
   readonly heldUntilUs: number;
-  /** The last lease that an ack released or shortened, its offsets, and whether a seek has followed. */
+  /** The last lease that an ack released or shortened, and its offsets. */
   readonly memo: {
     readonly stampUs: number;
     readonly from: number;
     readonly end: number;
-    readonly isSought?: true;
+    /** The last offset that its acks have settled, unless a seek has followed. */
+    readonly settled?: number;
   } | null;
   /** Records that the group gets again before it goes on, in the order of `inOrder`. */
   readonly again: readonly ExpectedAgain[];
