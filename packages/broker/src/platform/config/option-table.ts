@@ -1000,7 +1000,7 @@ export const optionTable = {
     max: 64 * giB,
     meaning:
       'Cache for the newest messages, which serves consumers and entities without disk reads. It grows past 32 MiB only ' +
-      'for histories, or when they read older ones. Unless set, 1/32 of the memory limit, divided among shards, and at most 1 GiB.',
+      'for histories, or after a cache miss. Unless set, 1/32 of the memory limit, divided among shards, and at most 1 GiB.',
   },
   coldBytes: {
     kind: 'bytes',

@@ -56,8 +56,8 @@ export function collectBuffersEarly(): void {
   look(bufferLookMs.idle);
 }
 
-/** A lower limit leaves no room for more garbage. */
-const roomyLimitBytes = 2 * 1024 ** 3;
+/** Under a lower memory limit, the extra garbage could exhaust it. */
+const limitBytesMin = 2 * 1024 ** 3;
 
 /**
  * Lets the buffers of every thread grow by a tenth before its heap is marked. V8 14.6 counts their growth against the limit of the
@@ -66,7 +66,7 @@ const roomyLimitBytes = 2 * 1024 ** 3;
  * @param limitBytes the memory that the process may use
  */
 export function letBuffersGrow(limitBytes: number): void {
-  if (limitBytes < roomyLimitBytes || !process.versions.v8.startsWith('14.6.')) return;
+  if (limitBytes < limitBytesMin || !process.versions.v8.startsWith('14.6.')) return;
   setFlagsFromString('--external-memory-max-growing-factor=1.1');
   setFlagsFromString('--external-memory-accounted-in-global-limit');
 }

@@ -45,7 +45,10 @@ export function isSameVerdict(expected: ExpectedVerdict, actual: AckVerdict): bo
 interface ExpectedVerdict extends AckVerdict {
   /** A repeated nack is stale unless the group has a dead letter at this offset. */
   readonly needsLetterAt?: number;
-  /** An ack is stale if its message was skipped or has expired, and without dead letters a nack is unless that was dropped. This model records neither. */
+  /**
+   * The repeat may be refused as stale: an ack if its message was skipped or has expired, and a nack in a queue without dead
+   * letters unless its message was dropped. This model does not record those outcomes.
+   */
   readonly mayBeLate?: boolean;
   readonly mayBeForgotten?: boolean;
 }

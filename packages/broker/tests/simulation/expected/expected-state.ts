@@ -284,7 +284,7 @@ export interface ExpectedCursor {
     readonly stampUs: number;
     readonly from: number;
     readonly end: number;
-    /** The last offset that its acks have settled, unless a seek has followed. */
+    /** The committed offset after its last ack; −1 after a seek. */
     readonly settled?: number;
   } | null;
   /** Records that the group gets again before it goes on, in the order of `inOrder`. */
