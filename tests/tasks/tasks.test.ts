@@ -536,6 +536,28 @@ test('drain leaves the jobs of a paused lane', async () => {
   assert.equal((await broker.drain()).completed, 1);
 });
 
+test('drain ends the backoff that an earlier worker has left, and keeps the attempts', async (t) => {
+  const { app, queue } = await fresh();
+  const runs: [string, number][] = [];
+  const task = queue.task({ name: 'flaky', retries: 1, backoff: '1h', maxBackoff: '1h' }, ({ how }, job) => {
+    if (runs.push([how, job.attempt]) > 2) return;
+    throw how === 'later' ? new RetryLater('1h') : new Error('once');
+  });
+  const worker = await start(t, app);
+  for (const how of ['error', 'later']) await task.enqueue({ how });
+  const depth = () => app.client.admin.getQueueDepth('docs', '__QUEUE_MODE__');
+  await until(async () => runs.length === 2 && (await depth()).processing === 0, 'both jobs wait');
+  await worker.stop();
+  assert.equal((await broker.drain()).completed, 2);
+  assert.deepEqual(
+    runs.filter(([how]) => how === 'error'),
+    [
+      ['error', 1],
+      ['error', 2],
+    ],
+  );
+});
+
 test('drain skips a rate limit behind more than a page of paused jobs', async () => {
   const { app, queue } = await fresh();
   const task = queue.task({ name: 'held' }, () => {});
@@ -570,13 +592,15 @@ test('a drain that times out while it lifts the rate limits restores them all', 
   const { admin } = app.client;
   const getQueue = admin.getQueue.bind(admin);
   const reads: Promise<unknown>[] = [];
-  // The first read checks for runnable jobs, and the second is for the limits.
+  // With a job in progress, the check for runnable jobs reads no queue. So the first read is for the limits.
+  t.mock.method(admin, 'getQueueDepth', async () => ({ pending: 1, processing: 1, ready: 0 }));
   t.mock.method(admin, 'getQueue', (...args) => {
-    const read = sleep(reads.length === 1 ? 1000 : 0).then(() => getQueue(...args));
+    const read = sleep(reads.length === 0 ? 1000 : 0).then(() => getQueue(...args));
     reads.push(read);
     return read;
   });
   await assert.rejects(broker.drain({ timeout: 500 }), /jobs are left/);
+  assert.notEqual(reads.length, 0);
   await Promise.all(reads);
   await sleep(200);
   const { options } = await getQueue('mail');

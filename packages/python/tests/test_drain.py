@@ -4,9 +4,9 @@ import importlib
 from urllib.parse import quote
 
 import pytest
-from servers import PROGRAMS
+from servers import PROGRAMS, beside, until
 
-from lanemq import Limits
+from lanemq import Job, Limits, RetryLater, Worker
 
 DOCS = "/api/v1/resources/queues/docs"
 ACME = f"{DOCS}/accounts/acme"
@@ -23,6 +23,22 @@ def test_drain_leaves_the_jobs_of_a_paused_customer(lanemq, app, account):
     assert lanemq.drain(app).completed == 1
     app.client.request("POST", f"{route}/resume", {})
     assert lanemq.drain(app).completed == 2
+
+
+def test_drain_ends_the_backoff_that_an_earlier_worker_has_left_and_keeps_the_attempts(lanemq, app):
+    runs = []
+
+    @app.queue("docs").task(retries=1, backoff=3600, max_backoff=3600)
+    def flaky(job: Job, how: str):
+        runs.append((how, job.attempt))
+        if len(runs) <= 2:
+            raise RetryLater(3600) if how == "later" else ValueError("once")
+
+    for how in ("error", "later"):
+        flaky.enqueue(how)
+    beside([Worker(app, concurrency=1)], lambda: until(lambda: len(runs) == 2))
+    assert lanemq.drain(app).completed == 2
+    assert [attempt for how, attempt in runs if how == "error"] == [1, 2]
 
 
 def test_drain_leaves_the_jobs_of_a_paused_lane(lanemq, app):

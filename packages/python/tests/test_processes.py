@@ -166,8 +166,6 @@ def test_a_child_that_cannot_load_its_task_stops_the_worker_and_costs_jobs_nothi
         with pytest.raises(ChildProcessError, match=failure):
             asyncio.run(Worker(fragile.app, concurrency=1).arun())
     (tmp_path / "broken").unlink()
-    # The first worker has returned the second job with a delay.
-    lanemq.client.request("POST", "/api/v1/consumer-groups/__QUEUE_MODE__/queues/docs/try-now")
     assert (lanemq.drain(fragile.app).completed, fragile.app.queue("docs").counts()["failed"]) == (1, 1)
 
 

@@ -26,6 +26,24 @@ async def end_delays(client: Client, queue: str) -> bool:
     return bool(due["messages"])
 
 
+async def end_backoff(client: Client, queue: str) -> None:
+    """Ends the backoff that an earlier worker has left."""
+    route = path("resources/queues/{}", queue)
+    try:
+        depth = await client.arequest("GET", f"{route}/depth?{urlencode({'group': DEFAULT_GROUP})}")
+        if depth["pending"] <= depth["processing"] + depth["ready"]:
+            return
+        # This keeps the jobs' attempts. `try-now` would reset them, so it is left only with jobs that have none.
+        body = {"phase": "retrying"}
+        while after := (await client.arequest("POST", f"{route}/jobs/retry", body))["next"]:
+            body["after"] = after
+        await client.arequest("POST", path("consumer-groups/{}/queues/{}/try-now", DEFAULT_GROUP, queue))
+    except LaneError as error:
+        # The queue or its group does not exist yet, or a job has deleted it.
+        if error.status != 404:
+            raise
+
+
 async def has_runnable_jobs(client: Client, queue: str) -> bool:
     """Whether a job is running or could start."""
     try:

@@ -41,7 +41,7 @@ from ._tasks import outbox
 from ._tasks.app import App
 from ._tasks.job import Job
 from ._tasks.queue import Queue
-from ._test_backlog import end_delays, has_runnable_jobs
+from ._test_backlog import end_backoff, end_delays, has_runnable_jobs
 from ._test_rates import RateLimits
 from ._transport.transport import TEST_BROKER
 from ._values.encoding import path
@@ -303,6 +303,8 @@ class LaneMQ:
         shares_connections = bool(shared and shared.connections)
         worker = _DrainingWorker(app, concurrency, self._suspensions, shares_connections=shares_connections)
         async with RateLimits(self.client) as rates, worker:
+            for name in list(worker._queues):
+                await end_backoff(self.client, name)
             for queue in app.queues.values() if schedules else ():
                 await _fire_schedules(queue)
             while not worker._is_stopping:

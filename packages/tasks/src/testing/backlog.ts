@@ -1,5 +1,6 @@
 /** What `drain` asks the broker about the jobs of one queue. */
 import type { LaneClient } from '@lanemq/client';
+import { BulkJobs, JobAdmin } from '@lanemq/client/operator';
 import { type Account, accountOf, limits } from '@lanemq/protocol';
 import { defaultGroup } from '../tasks/job-format.ts';
 import { isLaneError } from '../values/classes.ts';
@@ -16,6 +17,21 @@ export async function endDelays(client: LaneClient, queue: string): Promise<bool
     }
   }
   return messages.length > 0;
+}
+
+/** Ends the backoff that an earlier worker has left. */
+export async function endBackoff(client: LaneClient, queue: string): Promise<void> {
+  try {
+    const { pending, processing, ready } = await client.admin.getQueueDepth(queue, defaultGroup);
+    if (pending <= processing + ready) return;
+    // This keeps the jobs' attempts. `tryAllNow` would reset them, so it is left only with jobs that have none.
+    const pages = new BulkJobs(new JobAdmin(client.admin)).change('run', { queues: [queue], phase: 'retrying' }, false);
+    while (!(await pages.next()).done);
+    await client.admin.tryAllNow(defaultGroup, queue);
+  } catch (error) {
+    // The queue or its group does not exist yet, or a job has deleted it.
+    if (!(isLaneError(error) && error.status === 404)) throw error;
+  }
 }
 
 /** Whether a job is running or could start. */

@@ -12,7 +12,7 @@ import { checkBooleans, checkOptions } from '../values/options.ts';
 import { type Duration, millis, sleep, within } from '../values/time.ts';
 import { programPath } from '../worker/program-path.ts';
 import { Worker } from '../worker/worker.ts';
-import { endDelays, hasRunnableJobs } from './backlog.ts';
+import { endBackoff, endDelays, hasRunnableJobs } from './backlog.ts';
 import { RateLimits } from './rate-limits.ts';
 import type { RelayRequest, Reply } from './test-broker.ts';
 
@@ -142,6 +142,7 @@ export class TestBroker {
     };
     const run = async (): Promise<void> => {
       await worker.start();
+      for (const { name } of worker.runners) await endBackoff(this.#app.client, name);
       if (options.schedules) for (const queue of this.#app.queues.values()) await fireSchedules(queue);
       while (worker.problem !== 'it has stopped') {
         const before = runs;
