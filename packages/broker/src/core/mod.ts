@@ -433,6 +433,7 @@ export { declareTaskQueue } from './jobs/task-queues.ts';
 export type { JsonKind } from './json-kinds.ts';
 export { hasNewestFormat, mayRaiseFormat, raiseFormat } from './kinds/data-format.ts';
 export { historyBefore, isLostPosition } from './kinds/feed-losses.ts';
+export { decideReplicas } from './kinds/replicas.ts';
 export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
 export { dutiesOf, kindUseOf } from './kinds/state-kinds.ts';
 export { hasRepeatingTimer } from './kinds/timers.ts';
@@ -508,6 +509,7 @@ export {
   type QueueDeletedRecord,
   type QueueRecord,
   type RecordHandlers,
+  type ReplicasRecord,
   type RevisitRecord,
   recordType,
   type SubscriptionDeletedRecord,

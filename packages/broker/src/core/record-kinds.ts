@@ -298,6 +298,14 @@ export interface AwaitedNameRecord {
   readonly isAwaited: boolean;
 }
 
+/** Names the members of a cluster that should hold each shard. */
+export interface ReplicasRecord {
+  /** The stamp of the decision, so that no two records have the same; 0 = there was none. */
+  readonly version: number;
+  /** Node names by shard; none for shard 0, which all members hold. Empty = every member holds every shard. */
+  readonly members: readonly (readonly string[])[];
+}
+
 /** From here on, records may use what this version of the data adds. */
 export interface FormatRecord {
   readonly version: number;
@@ -554,6 +562,7 @@ export const recordType = {
   format: json<FormatRecord>(62),
   linkTracesErased: json<LinkTracesErasedRecord>(63),
   awaitedName: json<AwaitedNameRecord>(64),
+  replicasPlaced: json<ReplicasRecord>(65),
   cut: json<CutRecord>(71),
   tierUpload: json<TierUploadRecord>(72),
   tiered: json<TieredRecord>(73),

@@ -20,6 +20,7 @@ type Unrelated =
   | ('genesis' | 'forked' | 'cut' | 'clock' | 'switched' | 'audit' | 'placement' | 'account' | 'queue')
   | ('subscription' | 'positionNoted' | 'partition' | 'partitionPaused' | 'partitionRate' | 'dueRecord')
   | ('route' | 'bracketRoute' | 'hold' | 'backfill' | 'pin' | 'linkTracesErased' | 'format' | 'awaitedName')
+  | 'replicasPlaced'
   | ('logRun' | 'logAwaited' | 'logsDropped' | 'attempt' | 'lastError' | 'endMark')
   // These end in `partitionsDeleted` or `released`.
   | ('partitionDeleted' | 'partitionsErased' | 'redrivesForgotten');

@@ -13,6 +13,7 @@ import { jobOptions } from './job-options.ts';
 import { jobOutcomes } from './job-outcomes.ts';
 import { keys } from './keys.ts';
 import { messageLogs } from './message-logs.ts';
+import { replicas } from './replicas.ts';
 import type { KindUse, StateKind } from './state-kind.ts';
 import { streams } from './streams.ts';
 import { timers } from './timers.ts';
@@ -36,6 +37,7 @@ const kinds = [
   dataFormat,
   awaitedNames,
   feedLosses,
+  replicas,
 ] as const;
 
 export const stateKinds: readonly StateKind[] = kinds;

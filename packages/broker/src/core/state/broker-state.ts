@@ -41,6 +41,7 @@ import type {
   QueueDeletedRecord,
   QueueRecord,
   RecordHandlers,
+  ReplicasRecord,
   RevisitRecord,
   SubscriptionDeletedRecord,
   SubscriptionRecord,
@@ -139,6 +140,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   allMembersReadFormat = (): boolean => true;
   /** Of the last `format` record; 0 = there was none. */
   formatVersion = 0;
+  replicas: ReplicasRecord = { version: 0, members: [] };
   readonly tenants = new Tenants();
   readonly auditLog = new AuditLog();
   readonly partitions: PartitionTable;

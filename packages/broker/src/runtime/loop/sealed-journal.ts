@@ -124,6 +124,7 @@ export const seals: { readonly [Name in Kind]: Seal<Name> | typeof noValue } = {
   format: noValue,
   linkTracesErased: noValue,
   awaitedName: noValue,
+  replicasPlaced: noValue,
   cut: noValue,
   tierUpload: noValue,
   tiered: noValue,
