@@ -17,7 +17,7 @@ const entries = {
     'src/app/mod.js',
     'src/cli/main.js',
     'connectors/postgres.js',
-    'src/app/shards/shard-thread.js',
+    'src/app/shards/thread-main.js',
     'src/app/background-worker.js',
     'src/http/exchange/body-worker.js',
     // For tests that host the bundled broker, set its clock, hold its background work or plant a fault in it.

@@ -4,7 +4,7 @@
 export const shardHints = {
   /** In responses to pushes, pops and acks: the shards that this broker leads, such as `0,3`, or `none`. */
   leads: 'LaneMQ-Leads',
-  /** In the same responses: the shard whose thread holds this connection, if every thread accepts connections. */
+  /** In the same responses: the shards of the thread that holds this connection, such as `1,4`, if every thread accepts connections. */
   thread: 'LaneMQ-Thread',
   /** In responses to pushes and pops: the shards of the queue, such as `2`, `0-11` or `0-11; separator=:`. Missing: shard 0. */
   shards: 'LaneMQ-Shards',

@@ -1,10 +1,10 @@
 /**
- * The worker thread that builds sidecars and snapshots, one at a time, and packs beside them. It reads and writes only files of the data folder
- * that the serving thread never writes. WorkerBackground ends it.
+ * The worker thread that builds sidecars, snapshots and packs. It reads and writes only files of the data folder
+ * that the serving thread never writes. See background-workers.ts.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort } from 'node:worker_threads';
 import { createHasher } from '../codec/hasher.ts';
 import { NodeDisk } from '../platform/system/node-disk.ts';
 import { collectGarbage } from '../platform/system/system-memory.ts';
@@ -12,15 +12,13 @@ import { writePack } from '../storage/packs/write-pack.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
 import { readSegment } from '../storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf, type VisitSegment } from '../storage/sidecars/sidecar-build.ts';
-import type { Job, JobAnswer } from './worker-background.ts';
+import type { JobAnswer, JobOrder } from './background-workers.ts';
 
 /** Tables with room for a million rows would not stay virtual here: glibc serves repeated allocations from its heap. */
 const snapshotRowsAtFirst = 1024;
 
 const port = parentPort;
 if (port === null) throw new Error('background-worker runs as a worker thread only');
-const { location, root } = workerData as { location: string; root: string };
-const disk = new ReservedDisk(new NodeDisk(location, root), false);
 
 /** Packing rests after this much work. */
 const workMs = 20;
@@ -28,7 +26,7 @@ const workMs = 20;
 const workMsMax = 250;
 
 /** Rests so long that all pack jobs of the process together use at most half a core. Rejects when the job is to end. */
-function pacing({ stop, running }: Job & { kind: 'pack' }): () => Promise<void> {
+function pacing(stop: Int32Array, running: Int32Array): () => Promise<void> {
   let sinceMs = performance.now();
   return async () => {
     const workedMs = Math.min(performance.now() - sinceMs, workMsMax);
@@ -41,11 +39,12 @@ function pacing({ stop, running }: Job & { kind: 'pack' }): () => Promise<void> 
   };
 }
 
-async function work(job: Job): Promise<JobAnswer> {
+async function work({ job, location, root, runningPacks }: JobOrder): Promise<JobAnswer> {
   try {
+    const disk = new ReservedDisk(new NodeDisk(location, root), false);
     if (job.kind === 'pack') {
-      await writePack(disk, job.pack, pacing(job));
-      return { number: job.number, built: null };
+      await writePack(disk, job.pack, pacing(job.stop, runningPacks));
+      return {};
     }
     if (job.kind === 'index') {
       const hasher = await createHasher(0, 0);
@@ -53,7 +52,7 @@ async function work(job: Job): Promise<JobAnswer> {
         const visitSegment: VisitSegment = (base, visit) => readSegment(disk, hasher, base, visit);
         await buildSidecar(disk, hasher, visitSegment, job.base, job.end);
       } else await buildSidecarOf(disk, hasher, job.rows);
-      return { number: job.number, built: null };
+      return {};
     }
     // The thread starts for each segment of a quiet broker: loading the state's code would take longer than most indexes.
     const { buildSnapshot } = await import('../storage/folder/snapshots.ts');
@@ -64,20 +63,17 @@ async function work(job: Job): Promise<JobAnswer> {
       (_level, text) => warnings.push(text),
       snapshotRowsAtFirst,
     );
-    return { number: job.number, built, warnings };
+    return { built, warnings };
   } catch (error) {
     const { message, code } = error as Error & { code?: string };
-    return { number: job.number, error: { message, ...(code === undefined ? {} : { code }) } };
+    return { error: { message, ...(code === undefined ? {} : { code }) } };
   }
 }
 
-let last: Promise<void> = Promise.resolve();
-port.on('message', (job: Job) => {
-  const run = async (): Promise<void> => {
-    port.postMessage(await work(job));
-    // The memory budget allows one copy of the state, and the next snapshot may follow at once.
-    if (job.kind === 'snapshot') collectGarbage();
-  };
-  if (job.kind === 'pack') void run();
-  else last = last.then(run);
-});
+async function run(order: JobOrder): Promise<void> {
+  port?.postMessage([order.lane, await work(order)]);
+  // The memory budget allows one copy of the state, and the next snapshot may follow at once.
+  if (order.job.kind === 'snapshot') collectGarbage();
+}
+
+port.on('message', (order: JobOrder) => void run(order));

@@ -51,6 +51,7 @@ export function buildServices(engine: Engine, options: HttpOptions, front: Servi
     const senders = { asksForTokens: identifier.isStrict, trustsTenantHeader };
     services.listener = new Listener(engine, router, mirror, senders);
   }
-  if (cluster !== null && sharesPort) publishCluster(cluster, threads, time, () => introductions.refresh(services));
+  const listening = threads.slice(0, (options.shardsByThread?.length ?? options.shards) - 1);
+  if (cluster !== null && sharesPort) publishCluster(cluster, listening, time, () => introductions.refresh(services));
   return services;
 }

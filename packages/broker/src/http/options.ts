@@ -77,12 +77,14 @@ export interface HttpOptions {
   readonly cluster: ClusterOptions | null;
   /** Behind the router: this thread's shard as its cluster sees it. */
   readonly shardView?: ClusterOptions['view'] | undefined;
-  /** Number of the shard on this thread. */
+  /** The shard that these services belong to. Clients connect to those of a thread's first shard. */
   readonly ownShard: number;
   /** Ways to the threads of all other shards, in the order of their numbers; see forwarding/shard-server.ts. */
   readonly shardPorts: readonly MessagePort[];
   /** True: the threads of all shards listen at the same port, and the kernel distributes the connections. */
   readonly sharesPort: boolean;
+  /** Each thread's first shard has the thread's number. Missing = each shard has its own thread. */
+  readonly shardsByThread?: readonly (readonly number[])[];
   /** Missing = that of the host. */
   readonly shardTime?: ShardTime;
   /** Runs a task periodically on the thread's shared timer. Returns a function that cancels it. Missing = a timer of its own. */

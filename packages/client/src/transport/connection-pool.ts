@@ -11,8 +11,8 @@ import { headerOf } from './dispatcher.ts';
 export interface Pooled {
   /** As the last response named it. */
   thread: string | null;
-  /** The shard that this thread leads. */
-  shard: number | null;
+  /** The shards that this thread leads. */
+  shards: readonly number[];
   /** Until a response names its thread: the shard for which it was taken although others were idle. */
   wanted: number | null;
 }
@@ -48,7 +48,7 @@ export class ConnectionPool<Connection extends Pooled> {
   take(shard: number | undefined, check: (connection: Connection) => void): Connection {
     const idle = this.#idle;
     if (shard === undefined || this.#leads.length === 0 || idle.length === 0) return idle.pop() ?? this.#open();
-    const at = idle.findLastIndex((each) => each.shard === shard);
+    const at = idle.findLastIndex((each) => each.shards.includes(shard));
     if (at >= 0) return idle.splice(at, 1)[0];
     if (this.#leads.includes(String(shard))) {
       const candidate = this.#candidate;
@@ -65,7 +65,7 @@ export class ConnectionPool<Connection extends Pooled> {
       }
     }
     // The one that other requests are least likely to miss.
-    const unwanted = idle.findLastIndex((each) => each.shard === null);
+    const unwanted = idle.findLastIndex((each) => each.shards.length === 0);
     return idle.splice(Math.max(0, unwanted), 1)[0];
   }
 
@@ -80,13 +80,19 @@ export class ConnectionPool<Connection extends Pooled> {
       this.#isProxied = (connection.thread ?? thread) !== thread;
       this.#leads = this.#isProxied ? [] : (headerOf(fields, leadsName)?.split(',') ?? []);
       connection.thread = thread;
-      connection.shard = this.#leads.includes(thread) ? Number(thread) : null;
+      connection.shards = thread
+        .split(',')
+        .filter((shard) => this.#leads.includes(shard))
+        .map(Number);
     }
-    const { shard, wanted } = connection;
+    const { shards, wanted } = connection;
     connection.wanted = null;
-    if (wanted !== null) this.#failedAttempts = shard === wanted ? 0 : this.#failedAttempts + 1;
-    const isSpare = wanted !== null && shard !== wanted;
-    if (isSpare && (shard === null || this.#idle.filter((each) => each.shard === shard).length >= sparesMax))
+    const isSpare = wanted !== null && !shards.includes(wanted);
+    if (wanted !== null) this.#failedAttempts = isSpare ? this.#failedAttempts + 1 : 0;
+    if (
+      isSpare &&
+      (shards.length === 0 || this.#idle.filter((each) => each.thread === connection.thread).length >= sparesMax)
+    )
       return false;
     this.#idle.push(connection);
     return true;

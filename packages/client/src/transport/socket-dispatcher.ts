@@ -62,7 +62,7 @@ const ignoring: ResponseHandler = {
 
 class Connection implements Pooled {
   thread: Pooled['thread'] = null;
-  shard: Pooled['shard'] = null;
+  shards: Pooled['shards'] = [];
   wanted: Pooled['wanted'] = null;
   readonly #pool: Origin['pool'];
   readonly #socket: Socket;

@@ -8,8 +8,10 @@ import {
   clientLimits,
   isLoopback,
   type LogLine,
+  shardsByThread,
   stateLimitBytes,
   tableCapacity,
+  threadCount,
 } from '../../platform/config/mod.ts';
 import { AesCipher } from '../../platform/system/aes-cipher.ts';
 import { connectionsThatFit } from '../../platform/system/open-files.ts';
@@ -104,16 +106,19 @@ export type CommonHttpOptions = Omit<
   'tls' | 'admission' | 'identifier' | 'trustsTenantHeader' | 'cluster' | 'ownShard' | 'shardPorts' | 'sharesPort'
 >;
 
+let routeTable: HttpOptions['routes'] | undefined;
+
 export function httpOptions(
   config: BrokerConfig,
   cipher: AesCipher | null,
   facts: { readonly version: string; readonly instance: string; readonly log: (line: LogLine) => void },
 ): CommonHttpOptions {
   // Each has its part of the memory for the bodies of clients.
-  const threads = threadsListen(config) ? config.shards : 1;
+  const threads = threadsListen(config) ? threadCount(config.shards) : 1;
   const clients = clientLimits(config);
+  routeTable ??= new RouteTable(routes);
   return {
-    routes: new RouteTable(routes),
+    routes: routeTable,
     operations,
     port: config.port,
     host: config.host,
@@ -139,6 +144,7 @@ export function httpOptions(
     isQueenMode: config.compat === 'queen',
     traceUrl: config.traceUrl || null,
     shards: config.shards,
+    shardsByThread: shardsByThread(config.shards),
     ...facts,
     decrypt: (bytes, start, end) => {
       if (cipher === null) throw new Error('the message is encrypted, and the broker was started without a key');
@@ -163,7 +169,7 @@ export async function readCertificate(config: BrokerConfig, log: (line: LogLine)
   };
 }
 
-/** True when the threads of all shards take connections. Otherwise the main thread does that for all of them. */
+/** True when all threads take connections. Otherwise the main thread does that for all of them. */
 export function threadsListen({ shards }: BrokerConfig): boolean {
   return shards > 1 && process.platform === 'linux';
 }

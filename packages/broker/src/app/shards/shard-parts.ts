@@ -15,6 +15,7 @@ import { KeptFolder } from '../../storage/folder/kept-folder.ts';
 import { FolderSeries } from '../../storage/folder/series-file.ts';
 import type { Say } from '../../storage/folder/snapshots.ts';
 import { ReservedDisk } from '../../storage/reserve.ts';
+import type { BackgroundWorkers } from '../background-workers.ts';
 import type { ClusterSide } from '../cluster/cluster-side.ts';
 import { WorkerBackground } from '../worker-background.ts';
 import { cipherOf, folderOptions } from './shard-options.ts';
@@ -29,6 +30,8 @@ export interface ShardSetup {
   readonly timesUs: Float64Array | null;
   readonly tier: TierParts | undefined;
   readonly scheduler: SystemScheduler;
+  /** Missing = the shard has workers of its own. */
+  readonly workers?: BackgroundWorkers;
   readonly say: Say;
   fatal(error: Error): void;
   /** See `ClusterParts`. */
@@ -55,7 +58,7 @@ export class ShardParts {
     this.cipher = cipherOf(config);
     this.#clock = new SystemClock(hostSources, timesUs && { timesUs, shard: identity?.shard ?? 0 });
     this.#reserved = new ReservedDisk(this.disk);
-    this.#background = new WorkerBackground(this.disk, (text) => say('warn', text));
+    this.#background = new WorkerBackground(this.disk, (text) => say('warn', text), setup.workers);
     this.folder = new KeptFolder({
       ...folderOptions(config, config.cluster.length > 0),
       ...(identity && { identity }),

@@ -1,5 +1,8 @@
-/** Thread of one shard: opens its folder, serves the requests that other threads pass on, and listens beside the main thread. See shard-threads.ts. */
-import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
+/**
+ * One shard on a worker thread: opens its directory, and serves the requests that are passed on to it. The first shard of each
+ * thread also listens beside the main thread. See shard-threads.ts.
+ */
+import type { MessagePort } from 'node:worker_threads';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import {
   buildHttpServer,
@@ -11,40 +14,56 @@ import {
 } from '../../http/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
-import { collectBuffersEarly } from '../../platform/system/system-memory.ts';
-import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
+import type { SystemScheduler } from '../../platform/system/system-scheduler.ts';
 import { Shard } from '../../runtime/mod.ts';
+import type { BackgroundWorkers } from '../background-workers.ts';
 import type { ClusterSide } from '../cluster/cluster-side.ts';
 import { tellView } from '../cluster/shard-view.ts';
 import { readDashboard } from '../dashboard-files.ts';
 import { tierOf } from '../tier.ts';
-import { admissionOf, fatalExitCode, httpOptions, readCertificate, shardOptions } from './shard-options.ts';
+import { admissionOf, fatalExitCode, httpOptions, readCertificate, type Say, shardOptions } from './shard-options.ts';
 import { ShardParts } from './shard-parts.ts';
 import { siblingsThrough } from './sibling-port.ts';
 
-export interface ShardOrder {
+export interface ThreadOrder {
   readonly config: BrokerConfig;
-  /** Number of the shard, and what all shards of the broker share. */
+  /** What all shards of the broker share. */
   readonly identity: BrokerIdentity;
-  /** Data folder of the shard. */
-  readonly location: string;
   readonly instance: string;
-  /** These bring requests of the other threads. The first one is that of the main thread. */
-  readonly askedPorts: readonly MessagePort[];
-  /** Ways to all other shards, in their order. */
-  readonly askingPorts: readonly MessagePort[];
-  readonly siblingPort: MessagePort;
-  /** See HttpOptions. Null = only the main thread listens. */
-  readonly openConnections: Int32Array | null;
   /** See HttpOptions. */
   readonly answerMemory: Float64Array;
   /** See ShardTimes. */
   readonly timesUs: Float64Array | null;
+  readonly shards: readonly ShardOrder[];
+}
+
+export interface ShardOrder {
+  readonly shard: number;
+  /** Data folder of the shard. */
+  readonly location: string;
+  /** These bring the requests of the listening threads. The first one is that of the main thread. */
+  readonly askedPorts: readonly MessagePort[];
+  /** Ways to all other shards, in their order. None unless the shard listens. */
+  readonly askingPorts: readonly MessagePort[];
+  readonly siblingPort: MessagePort;
+  /** See HttpOptions. Null = this shard does not listen. */
+  readonly openConnections: Int32Array | null;
   /** Null = the broker runs alone. */
   readonly cluster: ShardMembership | null;
 }
 
-/** What the thread of a shard of a cluster needs beside. */
+type Order = Omit<ThreadOrder, 'shards'> & ShardOrder;
+
+/** What a shard has of its thread. */
+export interface ShardThread {
+  readonly scheduler: SystemScheduler;
+  readonly workers: BackgroundWorkers;
+  tell(news: ShardNews): void;
+  /** The shard has released its directory. */
+  ended(): void;
+}
+
+/** What a shard of a cluster needs beside. */
 export interface ShardMembership {
   /** See shard-view.ts. */
   readonly port: MessagePort;
@@ -52,7 +71,7 @@ export interface ShardMembership {
   readonly isNew: boolean;
 }
 
-/** What the thread tells beside its answers. */
+/** What a shard tells beside its answers. */
 export type ShardNews =
   | { readonly kind: 'log'; readonly line: LogLine }
   /** It serves. `recovered`: text about the recovery of its folder. */
@@ -69,33 +88,60 @@ export type ShardNews =
 /** What the main thread asks of it, one after the other. */
 export type ShardCommand = { readonly listenAt: number } | 'reload certificate' | 'stop listening' | 'stop' | 'end';
 
-const order = workerData as ShardOrder;
-const { config, identity, cluster } = order;
-const control = parentPort as MessagePort;
-/** Null until requests are served. */
-let server: ShardServer | null = null;
-const tell = (news: ShardNews): void => control.postMessage(news);
-const log = ({ level, text }: LogLine): void => {
-  // Programs read the lines of the audit log, which name the tenant.
-  const line = text.startsWith('audit ') ? text : `shard ${identity.shard}: ${text}`;
-  if (server === null) tell({ kind: 'log', line: { level, text: line } });
-  else server.log({ level, text: line });
-};
-const say = (level: 'info' | 'warn' | 'error', text: string): void => log({ level, text });
+/** Starts a shard, and returns the function that takes its commands. Those wait until it serves. */
+export function runShard(order: Order, thread: ShardThread): (command: ShardCommand) => void {
+  const { config, identity } = order;
+  const { scheduler, workers, tell, ended } = thread;
+  const logger = new ShardLogger(identity.shard, tell);
+  const { say } = logger;
+  const fatal = (error: Error): void => {
+    // What goes with the answers would be lost.
+    logger.server = null;
+    say('error', `the shard state is inconsistent: ${error.stack ?? error.message}`);
+    process.exit(fatalExitCode);
+  };
+  let parts: ShardParts | undefined;
+  const fail = async (error: Error & { readonly code?: string }): Promise<void> => {
+    tell({ kind: 'failed', message: error.message, code: error.code });
+    await parts?.close().catch(() => undefined);
+    ended();
+  };
+  const start = async (): Promise<Obey> => {
+    parts = new ShardParts({ ...order, tier: await tierOf(config, say), scheduler, workers, say, fatal });
+    return serve(order, parts, logger, thread);
+  };
+  const started = start().catch(fail);
+  return (command) => void started.then((obey) => obey?.(command)).catch(fail);
+}
 
-const fatal = (error: Error): void => {
-  // What goes with the answers would be lost.
-  server = null;
-  say('error', `the shard state is inconsistent: ${error.stack ?? error.message}`);
-  process.exit(fatalExitCode);
-};
+type Obey = (command: ShardCommand) => Promise<void>;
 
-const tier = await tierOf(config, say);
-const parts = new ShardParts({ ...order, tier, scheduler: new SystemScheduler(), say, fatal });
+class ShardLogger {
+  /** Lines go with its responses. Null while no requests are served. */
+  server: ShardServer | null = null;
+  readonly log: (line: LogLine) => void;
+  readonly say: Say = (level, text) => this.log({ level, text });
 
-async function serve(): Promise<void> {
+  constructor(shard: number, tell: ShardThread['tell']) {
+    this.log = ({ level, text }) => {
+      // Programs read the lines of the audit log, which name the tenant.
+      const line = { level, text: text.startsWith('audit ') ? text : `shard ${shard}: ${text}` };
+      if (this.server === null) tell({ kind: 'log', line });
+      else this.server.log(line);
+    };
+  }
+}
+
+async function serve(
+  order: Order,
+  parts: ShardParts,
+  logger: ShardLogger,
+  { tell, ended }: ShardThread,
+): Promise<Obey> {
+  const { config, identity, cluster } = order;
+  const { log, say } = logger;
   await parts.disk.makeFolder('');
-  const member = cluster === null ? null : await join(cluster);
+  const member = cluster === null ? null : await join(order, cluster, parts, say);
   // A member of a cluster opens the folder by itself, and follows.
   const store = member === null ? await parts.folder.open() : null;
   const siblings = siblingsThrough(order.siblingPort, config.shards);
@@ -132,7 +178,7 @@ async function serve(): Promise<void> {
   if (http !== null && config.dashboard === 'on') http.servePages(await readDashboard());
   const serving =
     http?.serveThreads(askedPorts) ?? serveShard(askedPorts, shard, { ...options, shardView: member?.side }, null);
-  server = serving;
+  logger.server = serving;
   let isClosing = false;
   const obey = async (command: ShardCommand): Promise<void> => {
     if (typeof command === 'object') {
@@ -153,15 +199,15 @@ async function serve(): Promise<void> {
       await shard.stop();
       tell({ kind: 'stopped' });
     } else {
-      server = null;
+      logger.server = null;
       serving.close();
       await member?.end();
       await parts.close();
-      process.exit(0);
+      ended();
     }
   };
-  control.on('message', (command: ShardCommand) => void obey(command).catch(fail));
   tell({ kind: 'ready', recovered: store?.recovered ?? '' });
+  return obey;
 }
 
 /** Resolves with the shard's identity, without which this thread can neither read nor write IDs. The shard keeps it from then on. */
@@ -179,7 +225,12 @@ interface Member {
 }
 
 /** Connects with the log that the brokers of the cluster share for this shard. */
-async function join({ port: viewPort, isNew }: ShardMembership): Promise<Member> {
+async function join(
+  { config, identity }: Order,
+  { port: viewPort, isNew }: ShardMembership,
+  parts: ShardParts,
+  say: Say,
+): Promise<Member> {
   const { openJetStream } = await import('../cluster/open-shared-log.ts');
   const shared = await openJetStream(config, identity.shard, say);
   const side = await parts.join(shared, isNew ? identity : null);
@@ -197,12 +248,3 @@ async function join({ port: viewPort, isNew }: ShardMembership): Promise<Member>
     },
   };
 }
-
-async function fail(error: Error & { readonly code?: string }): Promise<void> {
-  tell({ kind: 'failed', message: error.message, code: error.code });
-  await parts.close().catch(() => undefined);
-  process.exit(0);
-}
-
-collectBuffersEarly();
-serve().catch(fail);

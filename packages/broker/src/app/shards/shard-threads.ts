@@ -1,6 +1,6 @@
 /**
- * The threads of all shards but the first, which is on the main thread. A thread ends only when it is asked to: if one ends by itself, the broker
- * fails.
+ * All shards but the first, which is on the main thread, and the worker threads that run them. A thread ends only when all its
+ * shards are asked to: if one ends by itself, the broker fails.
  */
 
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
@@ -9,10 +9,10 @@ import { startThread } from '../../cluster/transport/thread/start-thread.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import type { Siblings } from '../../engine/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
-import { threadLimits } from '../../platform/config/mod.ts';
+import { shardsByThread, threadLimits } from '../../platform/config/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { holdsLog, shardLocation } from '../../storage/backup/shard-folders.ts';
-import type { ShardCommand, ShardNews, ShardOrder } from './shard-thread.ts';
+import type { ShardCommand, ShardNews, ShardOrder, ThreadOrder } from './shard-thread.ts';
 import { serveSiblings } from './sibling-port.ts';
 
 export interface ThreadsOrder {
@@ -38,17 +38,25 @@ export interface FirstShard {
 
 export class ShardThreads {
   readonly #order: ThreadsOrder;
-  readonly #threads: readonly ShardThread[];
+  readonly #shards: readonly ThreadShard[];
+  /** The shards of each worker thread. */
+  readonly #threads: readonly (readonly ThreadShard[])[];
+  /** The first shard of each, or none if only the main thread listens. */
+  readonly #listening: readonly ThreadShard[];
   readonly #routed = settled();
   #siblings: Siblings | undefined;
 
   /** What is sent to the threads before they are started waits for them. */
   constructor(order: ThreadsOrder) {
     this.#order = order;
-    this.#threads = Array.from({ length: order.config.shards - 1 }, (_, i) => new ShardThread(order, i + 1));
-    if (order.openConnections === null) return;
-    for (const thread of this.#threads) {
-      for (const other of this.#threads) if (other !== thread) thread.connect(other);
+    const { config, openConnections } = order;
+    this.#shards = Array.from({ length: config.shards - 1 }, (_, i) => new ThreadShard(order, i + 1));
+    const [, ...threads] = shardsByThread(config.shards);
+    this.#threads = threads.map((shards) => shards.map((shard) => this.#shards[shard - 1]));
+    this.#listening = openConnections === null ? [] : this.#threads.map(([first]) => first);
+    for (const listening of this.#listening) {
+      listening.listens = true;
+      for (const other of this.#shards) if (other !== listening) listening.connect(other);
     }
   }
 
@@ -56,8 +64,10 @@ export class ShardThreads {
   async start(first: FirstShard): Promise<void> {
     const isAlone = this.#order.config.cluster.length === 0;
     // A member of a cluster copies what it lacks.
-    if (isAlone) for (const { shard } of this.#threads) await refuseLostLog(this.#order, first, shard);
-    const started = await Promise.allSettled(this.#threads.map((thread) => thread.start(first)));
+    if (isAlone) for (const { shard } of this.#shards) await refuseLostLog(this.#order, first, shard);
+    if (this.#shards.some(({ isStopping }) => isStopping)) return;
+    for (const shards of this.#threads) startWorker(this.#order, first, shards);
+    const started = await Promise.allSettled(this.#shards.map(({ ready }) => ready));
     const failed = started.find((each) => each.status === 'rejected');
     if (failed === undefined) return;
     await this.stop().catch(() => undefined);
@@ -78,42 +88,42 @@ export class ShardThreads {
   route(siblings: Siblings): void {
     this.#siblings = siblings;
     this.#routed.resolve();
-    for (const { siblingCalls } of this.#threads) serveSiblings(siblingCalls.port1, siblings);
+    for (const { siblingCalls } of this.#shards) serveSiblings(siblingCalls.port1, siblings);
   }
 
-  /** Ways to the threads, in the order of their shards. */
+  /** Ways to the shards, in their order. */
   get ports(): readonly MessagePort[] {
-    return this.#threads.map(({ port }) => port);
+    return this.#shards.map(({ port }) => port);
   }
 
-  /** The ends of their ways to the main thread. */
+  /** The ends of the listening threads' ways to the main thread. */
   get mainPorts(): readonly MessagePort[] {
-    return this.#threads.map(({ mainPort }) => mainPort);
+    return this.#listening.map(({ mainPort }) => mainPort);
   }
 
   /** Has all threads listen at a port, at which the main thread listens already. Does nothing when only that one listens. */
   async listen(port: number): Promise<void> {
-    if (this.#order.openConnections !== null) await Promise.all(this.#threads.map((thread) => thread.listen(port)));
+    await Promise.all(this.#listening.map((thread) => thread.listen(port)));
   }
 
   /** Has the threads take no more connections. Resolves when those that they have are closed: until then they may need each other. */
   async stopListening(): Promise<void> {
-    if (this.#order.openConnections !== null) await Promise.all(this.#threads.map((thread) => thread.stopListening()));
+    await Promise.all(this.#listening.map((thread) => thread.stopListening()));
   }
 
   /** Has the threads read the files of the certificate. */
   reloadCertificate(): void {
-    if (this.#order.openConnections !== null) for (const thread of this.#threads) thread.reloadCertificate();
+    for (const thread of this.#listening) thread.reloadCertificate();
   }
 
   /** Ways to what they know of the cluster, see shard-view.ts. */
   get viewPorts(): readonly MessagePort[] {
-    return this.#threads.map(({ viewPort }) => viewPort);
+    return this.#shards.map(({ viewPort }) => viewPort);
   }
 
   /** Text about the recovery of each folder; none for the member of a cluster, which serves before its folders are open. */
   get recovered(): readonly string[] {
-    const open = this.#threads.filter(({ recovered }) => recovered !== '');
+    const open = this.#shards.filter(({ recovered }) => recovered !== '');
     return open.map(({ shard, recovered }) => `shard ${shard}: ${recovered}`);
   }
 
@@ -122,13 +132,13 @@ export class ShardThreads {
    * closed.
    */
   async stop(): Promise<void> {
-    const stopped = await Promise.allSettled(this.#threads.map((thread) => thread.stop()));
+    const stopped = await Promise.allSettled(this.#shards.map((shard) => shard.stop()));
     for (const each of stopped) if (each.status === 'rejected') throw each.reason;
   }
 
   /** Ends the threads, which are stopped. */
   async end(): Promise<void> {
-    await Promise.all(this.#threads.map((thread) => thread.end()));
+    await Promise.all(this.#shards.map((shard) => shard.end()));
   }
 }
 
@@ -142,26 +152,64 @@ async function refuseLostLog({ location }: ThreadsOrder, { tenantsOf }: FirstSha
   });
 }
 
-class ShardThread {
+function startWorker(threadsOrder: ThreadsOrder, first: FirstShard, shards: readonly ThreadShard[]): void {
+  const { answerMemory, config, instance, log, timesUs } = threadsOrder;
+  const orders = shards.map((shard) => shard.orderFrom(first));
+  const order: ThreadOrder = { config, identity: first.identity, instance, answerMemory, timesUs, shards: orders };
+  const name = `${shards.length === 1 ? 'shard' : 'shards'} ${shards.map(({ shard }) => shard).join(', ')}`;
+  const worker = startThread(new URL('./thread-main.js', import.meta.url), {
+    resourceLimits: threadLimits(),
+    name,
+    workerData: order,
+    transferList: orders.flatMap(({ siblingPort, askedPorts, askingPorts, cluster }) => [
+      siblingPort,
+      ...askedPorts,
+      ...askingPorts,
+      ...(cluster === null ? [] : [cluster.port]),
+    ]),
+  });
+  for (const shard of shards) shard.runOn(worker);
+  worker.on('message', ([number, news]: [number, ShardNews]) =>
+    shards.find(({ shard }) => shard === number)?.hear(news),
+  );
+  let cause: Error | undefined;
+  worker.on('error', (error: Error) => {
+    cause = error;
+    log({
+      level: 'error',
+      text: `${name} ${shards.length === 1 ? 'has' : 'have'} failed: ${error.stack ?? error.message}`,
+    });
+  });
+  worker.on('exit', (code) => {
+    const reason = cause === undefined ? '' : `: ${cause.message}`;
+    const error = new Error(`the thread of ${name} exited with code ${code}${reason}`, { cause });
+    for (const shard of shards) shard.exited(code, error);
+  });
+}
+
+/** A shard on a worker thread, as the main thread controls it. */
+class ThreadShard {
   readonly shard: number;
+  listens = false;
+  isStopping = false;
   readonly #requests = new MessageChannel();
   readonly siblingCalls = new MessageChannel();
   readonly #toMain = new MessageChannel();
-  /** Ways of this thread to those of other shards, in their order. */
+  /** Ways to the other shards, in their order. */
   readonly #asking: MessagePort[] = [];
-  /** Ways of other threads to this one. */
+  /** Ways of the listening threads to this shard. */
   readonly #asked: MessagePort[] = [];
   readonly #views = new MessageChannel();
   recovered = '';
   readonly #order: ThreadsOrder;
   /** Null = it was not started. */
   #worker: Worker | null = null;
-  #stopped: Promise<void> = Promise.resolve();
+  readonly #stopped: Settled = settled();
   readonly #listening: Settled = settled();
   readonly #ready: Settled = settled();
   readonly #closed: Settled = settled();
-  #ended: Promise<number> = Promise.resolve(0);
-  #isStopping = false;
+  readonly #ended: Settled = settled();
+  #isReady = false;
 
   constructor(order: ThreadsOrder, shard: number) {
     this.#order = order;
@@ -176,8 +224,8 @@ class ShardThread {
     return this.#toMain.port1;
   }
 
-  /** Gives this thread a way to another one. */
-  connect(other: ShardThread): void {
+  /** Gives this shard a way to another one. */
+  connect(other: ThreadShard): void {
     const { port1, port2 } = new MessageChannel();
     this.#asking.push(port1);
     other.#asked.push(port2);
@@ -187,98 +235,82 @@ class ShardThread {
     return this.#views.port1;
   }
 
-  /** Resolves when it serves. Does nothing when the broker stops already. */
-  async start({ identity, tenantsOf }: FirstShard): Promise<void> {
-    if (this.#isStopping) return;
-    const { answerMemory, config, fail, instance, location, log, openConnections, timesUs } = this.#order;
-    const { shard } = this;
-    const askedPorts = [this.#requests.port2, ...this.#asked];
-    const askingPorts = [this.#toMain.port2, ...this.#asking];
-    const viewPort = this.#views.port2;
-    const isAlone = config.cluster.length === 0;
-    const order: ShardOrder = {
-      config,
-      identity: { ...identity, shard },
-      location: shardLocation(location, shard),
-      instance,
-      askedPorts,
-      askingPorts,
-      siblingPort: this.siblingCalls.port2,
-      openConnections,
-      answerMemory,
-      timesUs,
-      cluster: isAlone ? null : { port: viewPort, isNew: tenantsOf(shard) === 0 },
-    };
-    const worker = startThread(new URL('./shard-thread.js', import.meta.url), {
-      resourceLimits: threadLimits(),
-      name: `shard ${shard}`,
-      workerData: order,
-      transferList: [order.siblingPort, ...askedPorts, ...askingPorts, ...(isAlone ? [] : [viewPort])],
-    });
-    this.#worker = worker;
-    this.#ended = new Promise((resolve) => {
-      worker.once('exit', resolve);
-    });
-    const ready = this.#ready;
-    const stopped = settled();
-    this.#stopped = stopped.promise;
-    let isReady = false;
-    let cause: Error | undefined;
-    worker.on('message', (news: ShardNews) => {
-      switch (news.kind) {
-        case 'log':
-          log(news.line);
-          break;
-        case 'ready':
-          this.recovered = news.recovered;
-          isReady = true;
-          ready.resolve();
-          break;
-        case 'closed':
-          this.#closed.resolve();
-          break;
-        case 'stopped':
-          stopped.resolve();
-          break;
-        case 'listening':
-          if (news.problem === null) this.#listening.resolve();
-          else this.#listening.reject(new Error(`shard ${shard}: ${news.problem}`));
-          break;
-        case 'failed': {
-          this.#isStopping = true;
-          const failure = Object.assign(new Error(`shard ${shard}: ${news.message}`), { code: news.code });
-          ready.reject(failure);
-          stopped.reject(failure);
-        }
-      }
-    });
-    worker.on('error', (error: Error) => {
-      cause = error;
-      log({ level: 'error', text: `shard ${shard} has failed: ${error.stack ?? error.message}` });
-    });
-    worker.on('exit', (code) => {
-      const reason = cause === undefined ? '' : `: ${cause.message}`;
-      const error = new Error(`the thread of shard ${shard} exited with code ${code}${reason}`, { cause });
-      if (isReady && !(this.#isStopping && code === 0)) fail(error);
-      for (const awaited of [ready, stopped]) awaited.reject(error);
-      if (this.#isStopping) this.#listening.resolve();
-      else this.#listening.reject(error);
-      this.#closed.resolve();
-    });
-    await ready.promise;
+  /** Resolves when it serves. */
+  get ready(): Promise<void> {
+    return this.#ready.promise;
   }
 
-  stop(): Promise<void> {
-    if (!this.#isStopping) {
-      this.#isStopping = true;
+  orderFrom({ tenantsOf }: FirstShard): ShardOrder {
+    const { config, location, openConnections } = this.#order;
+    const { shard, listens } = this;
+    return {
+      shard,
+      location: shardLocation(location, shard),
+      askedPorts: [this.#requests.port2, ...this.#asked],
+      askingPorts: listens ? [this.#toMain.port2, ...this.#asking] : [],
+      siblingPort: this.siblingCalls.port2,
+      openConnections: listens ? openConnections : null,
+      cluster: config.cluster.length === 0 ? null : { port: this.#views.port2, isNew: tenantsOf(shard) === 0 },
+    };
+  }
+
+  runOn(worker: Worker): void {
+    this.#worker = worker;
+  }
+
+  hear(news: ShardNews): void {
+    const { shard } = this;
+    switch (news.kind) {
+      case 'log':
+        this.#order.log(news.line);
+        break;
+      case 'ready':
+        this.recovered = news.recovered;
+        this.#isReady = true;
+        this.#ready.resolve();
+        break;
+      case 'closed':
+        this.#closed.resolve();
+        break;
+      case 'stopped':
+        this.#stopped.resolve();
+        break;
+      case 'listening':
+        if (news.problem === null) this.#listening.resolve();
+        else this.#listening.reject(new Error(`shard ${shard}: ${news.problem}`));
+        break;
+      case 'failed':
+        this.isStopping = true;
+        this.#settle(Object.assign(new Error(`shard ${shard}: ${news.message}`), { code: news.code }));
+    }
+  }
+
+  /** Its thread has ended. */
+  exited(code: number, error: Error): void {
+    if (this.#isReady && !(this.isStopping && code === 0)) this.#order.fail(error);
+    this.#settle(error);
+    this.#ended.resolve();
+  }
+
+  /** Ends every wait for a shard that will tell nothing more. */
+  #settle(error: Error): void {
+    for (const awaited of [this.#ready, this.#stopped]) awaited.reject(error);
+    if (this.isStopping) this.#listening.resolve();
+    else this.#listening.reject(error);
+    this.#closed.resolve();
+  }
+
+  async stop(): Promise<void> {
+    if (!this.isStopping) {
+      this.isStopping = true;
       this.#command('stop');
     }
-    return this.#stopped;
+    if (this.#worker !== null) await this.#stopped.promise;
   }
 
   async end(): Promise<void> {
     this.#command('end');
-    await this.#ended;
+    if (this.#worker !== null) await this.#ended.promise;
   }
 
   /** Never settles for a thread that does not start. */
@@ -301,7 +333,7 @@ class ShardThread {
   }
 
   #command(command: ShardCommand): void {
-    this.#worker?.postMessage(command);
+    this.#worker?.postMessage([this.shard, command]);
   }
 }
 

@@ -10,7 +10,8 @@ import type { Services } from '../services.ts';
 /** Names the shards that this broker leads, and the thread that holds the client's connection. */
 export function describeBroker({ options, router }: Services, request: ClientRequest, response: ClientResponse): void {
   if (request.clientConnection === null || request.forwardedFor !== null || router.transports.length === 0) return;
-  if (options.sharesPort) response.setHeader(shardHints.thread, String(options.ownShard));
+  const { ownShard, shardsByThread, sharesPort } = options;
+  if (sharesPort) response.setHeader(shardHints.thread, String(shardsByThread?.[ownShard] ?? ownShard));
   const led = [...router.transports.keys()].filter((shard) => router.isOwner(shard));
   response.setHeader(shardHints.leads, led.join() || 'none');
 }

@@ -24,5 +24,6 @@ export { redactCredentials, redactUrls } from './redact.ts';
 export { reloading } from './reloading.ts';
 export { optionsHelp, optionsMarkdown } from './tables.ts';
 export { decodeLines, decodeText, EncodingError } from './text-input.ts';
+export { shardsByThread, threadCount } from './threads.ts';
 export { type ParsedTierUrl, parseTierUrl, type TierUrl } from './tier-url.ts';
 export { parseInUnit, refusalText, sizeText } from './values.ts';

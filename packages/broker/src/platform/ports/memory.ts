@@ -1,9 +1,21 @@
+/** What the shards of a thread know together about its heap. */
+export interface SharedHeap {
+  /** The result of the last collection plus what was admitted since, and never more than is in use. */
+  liveBytes: number;
+  /** The result of the last collection. */
+  verifiedBytes: number;
+  /** Shards that `poll`. Each reports an equal part of the heap. */
+  shards: number;
+}
+
 /** The memory of the process, as one shard sees it. */
 export interface Memory {
   /** Live data in this thread's JavaScript heap at which the process aborts. */
   readonly heapLimitBytes: number;
   /** Memory for the state of all shards that `report` adds up. */
   readonly stateLimitBytes: number;
+  /** Missing = the shard has its thread to itself. */
+  readonly heap?: SharedHeap;
   /** Heap in use, garbage included. */
   heapBytes(): number;
   collectGarbage(): void;

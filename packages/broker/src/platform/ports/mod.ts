@@ -23,7 +23,7 @@ export {
   StillConnecting,
   sortedAddressMin,
 } from './log.ts';
-export type { Memory } from './memory.ts';
+export type { Memory, SharedHeap } from './memory.ts';
 export {
   type ListableStore,
   type ListedObject,

@@ -2,7 +2,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
-import type { Memory } from '../ports/mod.ts';
+import type { Memory, SharedHeap } from '../ports/mod.ts';
 import { afterTicks, onTicks } from './ticker.ts';
 
 /** The sum of all reports. Threads inherit it from the one that starts them. */
@@ -71,7 +71,10 @@ export function letBuffersGrow(limitBytes: number): void {
   setFlagsFromString('--external-memory-accounted-in-global-limit');
 }
 
+const heap: SharedHeap = { liveBytes: Number.POSITIVE_INFINITY, verifiedBytes: 0, shards: 0 };
+
 export class SystemMemory implements Memory {
+  readonly heap = heap;
   readonly heapLimitBytes = oldSpaceBytes();
   readonly stateLimitBytes: number;
   readonly #isShared: boolean;
@@ -99,8 +102,13 @@ export class SystemMemory implements Memory {
   }
 
   poll(check: () => boolean): void {
+    // The state that was just loaded is not in the estimate.
+    heap.liveBytes = this.heapBytes();
+    heap.shards++;
     const cancel = onTicks(1000, () => {
-      if (!check()) cancel();
+      if (check()) return;
+      heap.shards--;
+      cancel();
     });
   }
 }

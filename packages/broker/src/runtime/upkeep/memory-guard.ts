@@ -6,7 +6,7 @@
  * no reason to refuse: the heap is collected first.
  */
 import type { MemoryGate, Refusal } from '../../core/mod.ts';
-import type { Memory } from '../../platform/ports/mod.ts';
+import type { Memory, SharedHeap } from '../../platform/ports/mod.ts';
 import type { LargeQueue, MemoryCause } from './memory-causes.ts';
 import { rowBytes, type StateSize } from './state-size.ts';
 
@@ -59,8 +59,7 @@ export class MemoryGuard implements MemoryGate {
   readonly #memory: Memory;
   readonly #shard: GuardedShard;
   readonly #heapBudget: number;
-  /** Estimate of the live heap: the result of the last collection plus what was admitted since, and never more than is in use. */
-  #liveHeap = Number.POSITIVE_INFINITY;
+  readonly #heap: SharedHeap;
   /** What all shards need of `stateLimitBytes`. */
   #stateBytes = 0;
   /** This shard's part of that. */
@@ -70,17 +69,18 @@ export class MemoryGuard implements MemoryGate {
   #queues: readonly LargeQueue[] | null = null;
   #allowance = 0;
   #refused = { heapBytes: 0, tableBytes: 0, atUs: 0 };
-  #collected = { atUs: 0, tookUs: 0, heapBytes: 0, heapItems: 0 };
+  #collected = { atUs: 0, tookUs: 0, heapItems: 0 };
 
   constructor(memory: Memory, shard: GuardedShard) {
     this.#memory = memory;
     this.#shard = shard;
+    this.#heap = memory.heap ?? { liveBytes: Number.POSITIVE_INFINITY, verifiedBytes: 0, shards: 1 };
     this.#heapBudget = memory.heapLimitBytes * heapShare;
   }
 
   /** Used share of the tighter budget, at the last measurement. */
   get usedRatio(): number {
-    return Number.isFinite(this.#liveHeap) ? this.#ratio(0, 0) : 0;
+    return Number.isFinite(this.#heap.liveBytes) ? this.#ratio(0, 0) : 0;
   }
 
   get exhausted(): Refusal | null {
@@ -101,7 +101,7 @@ export class MemoryGuard implements MemoryGate {
       }
       this.#allowance -= heapBytes + tableBytes;
     }
-    this.#liveHeap += heapBytes;
+    this.#heap.liveBytes += heapBytes;
     return null;
   }
 
@@ -124,21 +124,22 @@ export class MemoryGuard implements MemoryGate {
 
   #ratio(heapBytes: number, tableBytes: number): number {
     const stateBytes = this.#stateBytes + copies.heap * heapBytes + copies.table * tableBytes;
-    return Math.max((this.#liveHeap + heapBytes) / this.#heapBudget, stateBytes / this.#memory.stateLimitBytes);
+    return Math.max((this.#heap.liveBytes + heapBytes) / this.#heapBudget, stateBytes / this.#memory.stateLimitBytes);
   }
 
   #measure(heapBytes: number, tableBytes: number): void {
     const memory = this.#memory;
+    const heap = this.#heap;
     const size = this.#shard.size();
     const usedHeap = memory.heapBytes();
-    this.#report(Math.min(this.#liveHeap, usedHeap), size);
+    this.#report(Math.min(heap.liveBytes, usedHeap), size);
     const budget = Math.min(this.#heapBudget, memory.stateLimitBytes / copies.heap);
     const last = this.#collected;
     const nowUs = this.#shard.elapsedUs();
     const isOver = this.#ratio(heapBytes, tableBytes) > levels.full;
-    const hasGrown = this.#liveHeap - last.heapBytes > budget * collectionStep;
+    const hasGrown = heap.liveBytes - heap.verifiedBytes > budget * collectionStep;
     // Other shards cannot collect this heap, and would refuse because of its garbage.
-    const unverifiedBytes = copies.heap * (this.#liveHeap - Math.max(last.heapBytes, idleHeapBytes));
+    const unverifiedBytes = copies.heap * (heap.liveBytes - Math.max(heap.verifiedBytes, idleHeapBytes));
     const crowdsOthers = unverifiedBytes > (memory.stateLimitBytes - this.#stateBytes) / 2;
     const isSuspect = isOver || this.detail !== '' || usedHeap > this.#heapBudget;
     const hasShrunk = this.detail !== '' && size.heapItems < last.heapItems;
@@ -146,23 +147,26 @@ export class MemoryGuard implements MemoryGate {
     // Garbage is no reason for a warning either.
     const isNearWarning = this.usedRatio > levels[this.warning === '' ? 'warning' : 'warningEnds'];
     const mayHaveChanged = this.warning === '' ? hasGrown : size.heapItems < last.heapItems * (1 - collectionStep);
-    const hasGrownMuch = this.warning === '' && this.#liveHeap - last.heapBytes > budget * warningStep;
+    const hasGrownMuch = this.warning === '' && heap.liveBytes - heap.verifiedBytes > budget * warningStep;
     const verifiesWarning = isNearWarning && mayHaveChanged && (isDue || hasGrownMuch);
     if (((isOver || crowdsOthers) && hasGrown) || (isSuspect && isDue) || verifiesWarning) {
       memory.collectGarbage();
       this.#report(memory.heapBytes(), size);
       const atUs = this.#shard.elapsedUs();
-      this.#collected = { atUs, tookUs: atUs - nowUs, heapBytes: this.#liveHeap, heapItems: size.heapItems };
+      heap.verifiedBytes = heap.liveBytes;
+      // Each shard of the thread waits that much longer, so that together they collect no more often than one.
+      this.#collected = { atUs, tookUs: (atUs - nowUs) * heap.shards, heapItems: size.heapItems };
     }
-    const isVerified = this.#liveHeap - this.#collected.heapBytes <= budget * collectionStep;
+    const isVerified = heap.liveBytes - heap.verifiedBytes <= budget * collectionStep;
     if (isVerified || this.warning !== '') this.#warn();
     // Only a part of what is free, because other shards draw on the same memory.
     this.#allowance = ((levels.full - this.usedRatio) * budget) / 16;
   }
 
   #report(liveHeap: number, { tableBytes, indexBytes }: StateSize): void {
-    this.#liveHeap = liveHeap;
-    this.#ownBytes = copies.heap * Math.max(0, liveHeap - idleHeapBytes) + copies.table * tableBytes + indexBytes;
+    this.#heap.liveBytes = liveHeap;
+    const ownHeap = Math.max(0, liveHeap - idleHeapBytes) / Math.max(1, this.#heap.shards);
+    this.#ownBytes = copies.heap * ownHeap + copies.table * tableBytes + indexBytes;
     this.#stateBytes = this.#memory.report(this.#ownBytes);
   }
 
@@ -176,14 +180,14 @@ export class MemoryGuard implements MemoryGate {
     const isNew = this.warning === '';
     // In steps of ten, so that shards with the same cause have the same text.
     const percent = Math.floor(ratio * 10) * 10;
-    const { remedy } = this.#budget(ratio === this.#liveHeap / this.#heapBudget);
+    const { remedy } = this.#budget(ratio === this.#heap.liveBytes / this.#heapBudget);
     this.warning = `memory is filling up: over ${percent}% of the budget is used, and growth is refused at 100%; ${this.#kindAdvice()}, or ${remedy}`;
     if (isNew) this.#shard.log('warn', naming(this.warning, this.#largeQueues()[0]));
   }
 
   #budget(isHeap: boolean): { what: string; used: number; budget: number; remedy: string } {
     const [what, used, budget, remedy] = isHeap
-      ? ['the JavaScript heap', this.#liveHeap, this.#heapBudget, "raise Node's --max-old-space-size"]
+      ? ['the JavaScript heap', this.#heap.liveBytes, this.#heapBudget, "raise Node's --max-old-space-size"]
       : [
           "the broker's state",
           this.#stateBytes,
@@ -207,7 +211,7 @@ export class MemoryGuard implements MemoryGate {
   }
 
   #refuse(heapBytes: number): Refusal {
-    const isHeap = this.#liveHeap + heapBytes > this.#heapBudget;
+    const isHeap = this.#heap.liveBytes + heapBytes > this.#heapBudget;
     const { what, used, budget, remedy } = this.#budget(isHeap);
     const message = `memory pressure: ${what} needs ${Math.round(used / miB)} MiB of a budget of ${Math.round(budget / miB)} MiB, and requests that would exceed it are refused; ${this.#kindAdvice()}, or ${remedy}`;
     // Partitions are not in the heap.
