@@ -7,6 +7,7 @@ import { type BrokerProcess, sized, slow } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
+import { withCores } from '../support/cores.ts';
 import { postText, type RawConnection } from '../support/raw-connection.ts';
 import { SdkStream } from './sdk-stream.ts';
 import { ask, threadConnections } from './thread-connections.ts';
@@ -39,7 +40,7 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
   before(async () => {
     // A broker that stops returns leases only within its grace period, which a busy machine could use up.
     const args = ['--trust-tenant-header', 'true', '--stop-grace-ms', '20s'];
-    cluster = await BrokerCluster.start({ shards, hasProxies: true, args });
+    cluster = await BrokerCluster.start({ shards, hasProxies: true, args, env: withCores(shards) });
     urls = cluster.brokers.map(({ url }) => url);
   });
   after(() => cluster.dispose());

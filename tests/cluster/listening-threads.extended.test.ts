@@ -7,6 +7,7 @@ import type { BrokerProcess } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
+import { withCores } from '../support/cores.ts';
 import { postText, type RawAnswer, type RawConnection } from '../support/raw-connection.ts';
 import { ask, threadConnections } from './thread-connections.ts';
 
@@ -36,7 +37,7 @@ describe('listening threads in a cluster', { skip: withoutNats }, () => {
     until(async () => (await ask(connection, text)).status < 300, `${text.split('\r')[0]} succeeds`);
 
   before(async () => {
-    cluster = await BrokerCluster.start({ shards, args });
+    cluster = await BrokerCluster.start({ shards, args, env: withCores(shards) });
     await cluster.arrange([0, 1, 2], { authorization: `Bearer ${await tokenOf(null)}` });
   });
   after(() => cluster.dispose());

@@ -10,18 +10,21 @@ import { LaneClient } from '@lanemq/client';
 import { shardOfPartition } from '@lanemq/protocol';
 import { BrokerProcess } from '../support/broker-process.ts';
 import { TestAuthority } from '../support/certificates.ts';
+import { withCores } from '../support/cores.ts';
 
-const shards = 3;
+const shards = 4;
+/** By shard: the hint of its thread, on three cores. */
+const threads = ['0', '1', '2,3', '2,3'];
 const shardOf = (name: string): number => shardOfPartition(Buffer.from(name), 0, name.length, shards);
-const partitions = [0, 1, 2].map((shard) => [...'abcdefghijklmnop'].find((name) => shardOf(name) === shard) as string);
+const partitions = threads.map((_, shard) => [...'abcdefghijklmnop'].find((name) => shardOf(name) === shard) as string);
 
 describe('the SDK and the threads of a broker', () => {
   let broker: BrokerProcess;
   /** For each response: its request's path, and the thread that got it. */
-  const arrivals: { path: string; thread: number }[] = [];
+  const arrivals: { path: string; thread: string }[] = [];
 
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--shards', String(shards)] });
+    broker = await BrokerProcess.start({ args: ['--shards', String(shards)], env: withCores(3) });
   });
   after(() => broker.dispose());
 
@@ -32,8 +35,8 @@ describe('the SDK and the threads of a broker', () => {
       path = /^[A-Z]+ (\/api\/v1\/\w+)/.exec(String(bytes))?.[1] ?? path;
     });
     server.on('data', (bytes) => {
-      const thread = /^LaneMQ-Thread: (\d)/m.exec(String(bytes));
-      if (thread !== null) arrivals.push({ path, thread: Number(thread[1]) });
+      const thread = /^LaneMQ-Thread: ([\d,]+)/m.exec(String(bytes));
+      if (thread !== null) arrivals.push({ path, thread: thread[1] });
     });
     client.pipe(server).pipe(client);
     for (const socket of [client, server]) socket.on('error', () => {});
@@ -54,12 +57,14 @@ describe('the SDK and the threads of a broker', () => {
     const isDirect = async (): Promise<boolean> => {
       arrivals.length = 0;
       for (const partition of partitions) await queue.partition(partition).push(1);
-      const expected = [0, 1, 2].map((thread) => ({ path: '/api/v1/push', thread }));
+      const expected = threads.map((thread) => ({ path: '/api/v1/push', thread }));
       await queue
         .limit(shards)
         .batch(1)
         .consume(([{ partition }]) => {
-          expected.push(...['pop', 'ack'].map((name) => ({ path: `/api/v1/${name}`, thread: shardOf(partition) })));
+          expected.push(
+            ...['pop', 'ack'].map((name) => ({ path: `/api/v1/${name}`, thread: threads[shardOf(partition)] })),
+          );
         });
       return JSON.stringify(arrivals) === JSON.stringify(expected);
     };
@@ -86,7 +91,7 @@ describe('the SDK and the threads of a broker', () => {
 
   it('a few requests share one connection', async (t) => {
     const { queue, sockets } = await clientOf(t, net.createServer(relay));
-    for (const partition of [...partitions, ...partitions]) await queue.partition(partition).push(1);
+    for (const partition of [...partitions, ...partitions.slice(1)]) await queue.partition(partition).push(1);
     assert.equal(sockets.length, 1);
   });
 
@@ -108,7 +113,7 @@ describe('the SDK and the threads of a broker', () => {
 
   it('a consumer takes from the shards in turn, however many empty ones lie between', async (t) => {
     const { queue } = await clientOf(t, net.createServer(relay));
-    const busy = partitions.slice(1);
+    const busy = partitions.slice(2);
     for (const partition of busy) await queue.partition(partition).pushMany(Array(10).fill({ value: 1 }));
     const served: string[] = [];
     await queue

@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { BrokerProcess, brokerMain } from '../support/broker-process.ts';
 import { passed, until } from '../support/clock.ts';
+import { withCores } from '../support/cores.ts';
 import { postText, type RawAnswer, RawConnection } from '../support/raw-connection.ts';
 
 /** So many connections that each of three threads has some of them: all but one time in a billion. */
@@ -17,7 +18,8 @@ describe('threads that listen', () => {
 
   before(async () => {
     const limits = ['--max-connections', String(connectionsMax)];
-    broker = await BrokerProcess.pooled({
+    broker = await BrokerProcess.start({
+      env: withCores(3),
       args: ['--shards', '3', '--trust-tenant-header', 'true', '--allowed-origins', 'https://shop.example', ...limits],
     });
     connections = await Promise.all(
