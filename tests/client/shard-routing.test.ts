@@ -75,13 +75,14 @@ test('a push for one shard shares no request with a push for several', async (t)
 
 test('concurrent pops give the shards that have messages equal turns, also one that was empty before', async (t) => {
   const width = 8;
+  // Counted from shard 1, as in a large cluster.
   const partitionIn = (shard: number) =>
     names.find((name) => shardOfPartition(Buffer.from(name), 0, name.length, width) === shard);
   let busy: readonly number[] = [0];
   const server = http.createServer(({ headers }, response) => {
-    const first = Number(headers['lanemq-first-shard'] ?? 0);
+    const first = Number(headers['lanemq-first-shard'] ?? 1) - 1;
     const partition = partitionIn(busy.find((shard) => shard >= first) ?? busy[0]);
-    response.setHeader('LaneMQ-Shards', `0-${width - 1}`);
+    response.setHeader('LaneMQ-Shards', `1-${width}`);
     answer(response, 200, { messages: [{ partition, partitionId: partition, leaseId: '', data: 1 }] });
   });
   await using client = new LaneClient({ url: `http://127.0.0.1:${await listen(t, server)}`, logger: null });

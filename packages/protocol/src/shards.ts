@@ -6,7 +6,7 @@ export const shardHints = {
   leads: 'LaneMQ-Leads',
   /** In the same responses: the shards of the thread that holds this connection, such as `1,4`, if every thread accepts connections. */
   thread: 'LaneMQ-Thread',
-  /** In responses to pushes and pops: the shards of the queue, such as `2`, `0-11` or `0-11; separator=:`. Missing: shard 0. */
+  /** In responses to pushes and pops: the shards of the queue, such as `2`, `1-11` or `0-11; separator=:`. Missing: shard 0. */
   shards: 'LaneMQ-Shards',
   /** Between broker and SDK only, and subject to change: another member owns the ephemeral partition. */
   relayed: 'LaneMQ-Relayed',
@@ -27,8 +27,8 @@ export function accountEnd(bytes: Uint8Array, start: number, end: number, separa
 }
 
 /**
- * The shard of the partition with the name `bytes[start, end)` in a queue that is spread over `shards`. Partitions are found by this function again,
- * so that it never changes. With a `separator`, only the account counts.
+ * The shard of the partition with the name `bytes[start, end)` in a queue that is spread over `shards`, counted from the queue's first shard.
+ * Partitions are found by this function again, so that it never changes. With a `separator`, only the account counts.
  */
 export function shardOfPartition(
   bytes: Uint8Array,

@@ -31,7 +31,7 @@ export interface StreamRegistration {
   readonly fresh: boolean;
   /** True: the state was deleted. */
   readonly reset: boolean;
-  /** The number of shards that the source queue is spread over. Missing if it is not spread. */
+  /** The partitions of the source queue are in the shards below this number. Missing if it is not spread. */
   readonly shards?: number;
 }
 

@@ -76,7 +76,11 @@ export class RunningBroker {
     this.#shard = new Shard(
       store,
       host,
-      shardOptions(config, () => further?.forTenants() ?? config.shards),
+      shardOptions(
+        config,
+        () => further?.forTenants() ?? config.shards,
+        () => further?.firstShardForData() ?? 0,
+      ),
     );
     this.#failed = once(failure.signal, 'abort');
     failure.signal.addEventListener('abort', () => this.#shard.halt());
@@ -184,6 +188,7 @@ function serverOptions(config: BrokerConfig, storage: Storage, tls: Tls): HttpOp
       leaseMs: config.clusterLeaseMs,
       ...further?.options,
     },
+    firstShardForData: () => further?.firstShardForData() ?? 0,
     ownShard: 0,
     shardPorts: threads?.ports ?? [],
     sharesPort: threadsListen(config),

@@ -234,6 +234,7 @@ export {
   atomicRule,
   otherShard,
   partitionElsewhere,
+  shardInQueue,
   unequalSeparators,
   unequalWidths,
   widthOf,
@@ -557,7 +558,7 @@ export { remainsOf } from './state/state-remains.ts';
 export { formatOf, isKnownFormat, StateLoader, saveState } from './state/state-snapshot.ts';
 export { stateNamespace, stateScope, streamNamespace } from './state/stream-keys.ts';
 export { defaultTenant, TenantNames, unknownTenant } from './state/tenant-names.ts';
-export { defaultTenantName, noQueue, noQuota, type Tenant, Tenants } from './state/tenants.ts';
+export { defaultTenantName, firstShardField, noQueue, noQuota, type Tenant, Tenants } from './state/tenants.ts';
 export { Timeline } from './state/timeline.ts';
 export type { TimerQueue, TimerTable } from './state/timer-table.ts';
 export { Traces, traceIdText } from './state/traces.ts';

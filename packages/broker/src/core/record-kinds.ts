@@ -76,6 +76,8 @@ export interface QueueRecord {
   readonly isAnnounced?: boolean;
   /** The latest filtered groups that were deleted. A pop without a filter does not create them again. Missing = unchanged. */
   readonly deletedFilters?: readonly string[];
+  /** The lowest shard with partitions of a spread queue. Only its first record counts. Missing = 0. */
+  readonly firstShard?: number;
   /** For the hidden queue that holds the matches of a filtered group. It has the name and options of that queue. */
   readonly filterOf?: { readonly queue: number; readonly group: string };
 }
@@ -450,6 +452,8 @@ export interface PlacementRecord {
   readonly state: 'changing' | 'active' | 'removed';
   /** The `accountSeparator` of an active queue that has one. */
   readonly separator?: string;
+  /** The tenant's `firstShard` from now on. Missing = 0. */
+  readonly firstShard?: number;
 }
 
 /** An entry of the audit log, see AuditEntry in the protocol. */

@@ -93,6 +93,8 @@ export interface HttpOptions {
   readonly loop?: IntakeScheduler & { yieldToConnections(): void };
   /** Shards over which a queue can be spread. */
   readonly shards: number;
+  /** The lowest of them for a tenant's first spread queue. Missing = 0. */
+  readonly firstShardForData?: () => number;
   /** Version of this broker, shown by /health. */
   readonly version: string;
   /** Random id of this process, shown by /health. Addresses that show different ids at one time are different brokers. */

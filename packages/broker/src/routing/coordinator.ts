@@ -9,6 +9,7 @@
  * that is still under way, which makes the home shard's response final.
  */
 import {
+  firstShardField,
   missingPlacements,
   noQueue,
   type QueuePlacement,
@@ -21,7 +22,7 @@ import { copyQuota } from './copy-quota.ts';
 import { cancelled } from './delivery.ts';
 import { partlyApplied } from './idempotence.ts';
 import type { Routing } from './router.ts';
-import { type TenantPlace, tenantChanging } from './shard-map.ts';
+import { guestsOf, type TenantPlace, tenantChanging } from './shard-map.ts';
 import { pause } from './shard-time.ts';
 import type { Context } from './transport.ts';
 
@@ -46,11 +47,6 @@ const retryMs = 500;
 /** As many as a shard records in one turn. */
 const requestsPerCall = 2000;
 
-/** The shards with a part of a queue, without the home shard. */
-function guestsOf({ home }: TenantPlace, width: number): number[] {
-  return Array.from({ length: width }, (_, shard) => shard).filter((shard) => shard !== home);
-}
-
 function widthOf({ queues }: TenantPlacements, name: string): number {
   return queues.find(({ queue }) => queue === name)?.width ?? 0;
 }
@@ -74,13 +70,23 @@ export class Coordinator {
     this.#host = host;
   }
 
-  /** @param width for a queue that is not spread yet; 0 = leave it so */
-  configure<Response>(change: QueueChange<Response>, width: number): Called<Response> {
-    return this.#request(change, (current, existing) =>
-      existing > 0 || width === 0
-        ? this.#reconfigure(current, change, existing)
-        : this.#change(current, change.queue, width, (fenced) => this.#create(fenced, change, width)),
-    );
+  /**
+   * @param wanted the width of a queue that is not spread yet; 0 = leave it so
+   * @param usable the shards for it. `first` applies only to a tenant without spread queues, whose later ones begin at the same shard
+   */
+  configure<Response>(
+    change: QueueChange<Response>,
+    wanted: number,
+    usable = { first: 0, end: this.#host.map.count },
+  ): Called<Response> {
+    return this.#request(change, (current, existing) => {
+      if (existing > 0 || wanted === 0) return this.#reconfigure(current, change, existing);
+      const firstShard = current.queues.length > 0 ? (current.firstShard ?? 0) : usable.first;
+      const width = Math.min(wanted, Math.max(2, usable.end - firstShard));
+      return this.#change({ ...current, firstShard }, change.queue, width, (fenced) =>
+        this.#create(fenced, change, width),
+      );
+    });
   }
 
   delete<Response>(change: QueueChange<Response>): Called<Response> {
@@ -239,7 +245,11 @@ export class Coordinator {
       orThrow(await this.#fence(current, placement));
       const context = { tenant: current.name, epoch: current.epoch };
       const { shards, separator } = orThrow(await router.call(current.home, 'spreadOf', queue, context));
-      const orphans = guestsOf(current, width).filter((shard) => shard >= shards);
+      const kept = guestsOf(current, shards);
+      // After a restore, shard 0 may have a part of an earlier queue with this name.
+      const orphans = guestsOf({ home: current.home }, (current.firstShard ?? 0) + width).filter(
+        (shard) => !kept.includes(shard),
+      );
       (await Promise.all(orphans.map((shard) => router.call(shard, 'deleteQueue', queue, context)))).forEach(orThrow);
       // Late copies of earlier requests now go to other shards than those that have applied them.
       for (const guest of guestsOf(current, width)) {
@@ -268,8 +278,8 @@ export class Coordinator {
   }
 
   /** Uses this broker's engine directly, so a deposed coordinator cannot write to the new owner. */
-  async #place({ number, epoch }: TenantPlacements, placement: QueuePlacement): Promise<TenantPlacements> {
-    const change = { tenant: number, epoch, ...placement };
+  async #place({ number, epoch, firstShard }: TenantPlacements, placement: QueuePlacement): Promise<TenantPlacements> {
+    const change = { tenant: number, epoch, ...placement, ...firstShardField(firstShard) };
     return this.#adopt(
       orThrow(await asked<TenantPlacements>((reply) => this.#host.engine.placements.place(change, reply))),
     );

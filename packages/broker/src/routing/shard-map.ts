@@ -13,6 +13,8 @@ export interface SpreadTenant {
   readonly home: number;
   /** Shards over which a queue is spread, by its name; `changing` = it is being made or deleted. */
   readonly queues: Map<string, number>;
+  /** The lowest shard with partitions of those queues. */
+  firstShard: number;
   /** The `accountSeparator` of those that have one. */
   readonly separators: Map<string, string>;
   /** Of the groups that are registered in all shards, by queue and group. */
@@ -38,6 +40,7 @@ export function unspreadTenant({ name, number, home }: TenantPlace): SpreadTenan
     number,
     home,
     queues: new Map(),
+    firstShard: 0,
     separators: new Map(),
     turns: new Map(),
     introduced: new Set(),
@@ -46,19 +49,28 @@ export function unspreadTenant({ name, number, home }: TenantPlace): SpreadTenan
   };
 }
 
-/** The shards that have partitions of a queue which is spread over so many. */
-export function shardsWithLanes(spread: number): number[] {
-  return Array.from({ length: spread }, (_, shard) => shard);
+/** The shards that have partitions of a queue which the tenant has spread over so many. */
+export function shardsWithLanes({ firstShard = 0 }: { readonly firstShard?: number }, width: number): number[] {
+  return Array.from({ length: width }, (_, index) => firstShard + index);
+}
+
+/** Those shards without the home shard, which has a part of the queue in any case. */
+export function guestsOf(tenant: Pick<TenantPlacements, 'home' | 'firstShard'>, width: number): number[] {
+  return shardsWithLanes(tenant, width).filter((shard) => shard !== tenant.home);
 }
 
 const encoder = new TextEncoder();
 
 /** The shard of a partition, whether its queue is spread or not. While the queue is being made or deleted, that of the tenant. */
-export function shardOfLane({ queues, separators, home }: SpreadTenant, queue: string, partition: string): number {
+export function shardOfLane(
+  { queues, firstShard, separators, home }: SpreadTenant,
+  queue: string,
+  partition: string,
+): number {
   const spread = queues.get(queue) ?? changing;
   if (spread === changing) return home;
   const name = encoder.encode(partition);
-  return shardOfPartition(name, 0, name.length, spread, separators.get(queue));
+  return firstShard + shardOfPartition(name, 0, name.length, spread, separators.get(queue));
 }
 
 export class ShardMap {
@@ -72,7 +84,7 @@ export class ShardMap {
 
   constructor(count: number) {
     this.count = count;
-    this.further = shardsWithLanes(count).slice(1);
+    this.further = shardsWithLanes({ firstShard: 1 }, count - 1);
   }
 
   /** The shard of a partition id, or `home` if there is no such shard. `home` then reports the id as unknown. */
@@ -110,11 +122,12 @@ export class ShardMap {
 
   /** Ignores placements that are not newer. `number`: the tenant's on this thread. */
   update(placements: TenantPlacements, number = placements.number): void {
-    const { name, home, epoch, queues } = placements;
+    const { name, home, epoch, firstShard = 0, queues } = placements;
     if (epoch <= this.epochOf(number)) return;
     const known = this.#tenants.get(number) ?? unspreadTenant({ name, number, home });
     this.#tenants.set(number, known);
     known.epoch = epoch;
+    known.firstShard = firstShard;
     known.placements = placements;
     known.isChanging = queues.some(({ state }) => state === 'changing');
     known.queues.clear();

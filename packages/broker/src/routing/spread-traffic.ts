@@ -216,7 +216,7 @@ function soleOf(shards: Uint8Array | Refusal): number | null {
 
 function shardsOfItems(
   { bytes, slices, count }: PushNames,
-  { home, queues, separators }: SpreadTenant,
+  { home, queues, firstShard, separators }: SpreadTenant,
 ): Uint8Array | Refusal {
   const shards = new Uint8Array(count);
   let spread = -1;
@@ -234,7 +234,8 @@ function shardsOfItems(
     shards[i] =
       spread < 0
         ? home
-        : shardOfPartition(
+        : firstShard +
+          shardOfPartition(
             bytes,
             slices[row + pushSlice.partitionStart],
             slices[row + pushSlice.partitionEnd],

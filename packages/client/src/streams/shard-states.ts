@@ -16,7 +16,7 @@ export interface ShardState {
 }
 
 export class ShardStates {
-  /** Of the source queue; 0 = it is not spread, and the state has one part. */
+  /** Shards up to the last one of the source queue; 0 = it is not spread, and the state has one part. */
   readonly width: number;
   readonly all: readonly ShardState[];
 

@@ -14,7 +14,7 @@ interface Placement {
 }
 
 interface Turns {
-  /** The shard at which the latest pop started. */
+  /** The shard at which the latest pop started. Both fields count from the queue's first shard. */
   last: number;
   /** By shard: how many pops in a row have found it empty. At least one is 0. */
   readonly misses: number[];
@@ -54,14 +54,14 @@ export class ShardMap {
   }
 
   isSpread(queue: string): boolean {
-    return this.#queues.get(queue)?.text.startsWith('0-') === true;
+    return (this.#queues.get(queue)?.width ?? 1) > 1;
   }
 
   ofPartition(queue: string, partition: string): number {
     const placement = this.#queues.get(queue);
     if (placement === undefined || placement.width === 1) return placement?.first ?? 0;
     const name = encoder.encode(partition || 'Default');
-    return shardOfPartition(name, 0, name.length, placement.width, placement.separator);
+    return placement.first + shardOfPartition(name, 0, name.length, placement.width, placement.separator);
   }
 
   ofLease(leaseId: string | undefined): number {
@@ -75,7 +75,7 @@ export class ShardMap {
   takeTurn(queue: string, group: string | null): readonly [first?: number, expected?: number] {
     const placement = this.#queues.get(queue);
     if (placement === undefined || placement.width === 1) return [];
-    const { width } = placement;
+    const { first, width } = placement;
     const turns = placement.turns.get(group) ?? {
       last: Math.floor(Math.random() * width),
       misses: Array(width).fill(0),
@@ -84,7 +84,7 @@ export class ShardMap {
     const endFrom = (shard: number, misses: number): number =>
       turns.misses[shard] >= misses ? endFrom((shard + 1) % width, misses) : shard;
     turns.last = (endFrom(turns.last, 1) + 1) % width;
-    return [turns.last, endFrom(turns.last, missesMin)];
+    return [first + turns.last, first + endFrom(turns.last, missesMin)];
   }
 
   /** Notes where a pop got its messages, and which shards it passed on the way there. */
@@ -94,8 +94,10 @@ export class ShardMap {
     const placement = this.#queues.get(queue);
     const turns = placement?.turns.get(group);
     if (placement === undefined || turns === undefined || asked === undefined) return;
-    const { width } = placement;
-    for (let passed = asked % width; passed !== shard; passed = (passed + 1) % width) turns.misses[passed]++;
-    turns.misses[shard] = 0;
+    const { first, width } = placement;
+    const end = shard - first;
+    for (let passed = Math.max(0, asked - first) % width; passed !== end; passed = (passed + 1) % width)
+      turns.misses[passed]++;
+    turns.misses[end] = 0;
   }
 }

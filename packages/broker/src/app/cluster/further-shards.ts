@@ -70,6 +70,11 @@ export class FurtherShards {
     this.#stopBalancing();
   }
 
+  /** The lowest shard that gets new tenants, and partitions of a tenant's first spread queue. */
+  firstShardForData(): 0 | 1 {
+    return 0;
+  }
+
   /** Number of shards among which new tenants are distributed. A shard that no broker has begun yet gets none. */
   forTenants(): number {
     const unbegun = this.views.findIndex(({ hasBegun }) => !hasBegun);

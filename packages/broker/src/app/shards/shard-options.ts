@@ -44,8 +44,11 @@ export function folderOptions(
   };
 }
 
-/** @param shards number of shards among which the shard distributes new tenants; 1 = it has all of them itself */
-export function shardOptions(config: BrokerConfig, shards: () => number): ShardOptions {
+/**
+ * @param shards number of shards among which the shard distributes new tenants; 1 = it has all of them itself
+ * @param firstShard the lowest of them that gets any
+ */
+export function shardOptions(config: BrokerConfig, shards: () => number, firstShard = (): number => 0): ShardOptions {
   // A cluster member also holds the shards that others lead, so there each shard has a fixed share.
   const isAlone = config.cluster.length === 0;
   return {
@@ -58,6 +61,7 @@ export function shardOptions(config: BrokerConfig, shards: () => number): ShardO
     tenancy: {
       tenantsMax: config.maxTenants,
       shards,
+      firstShard,
       quota: {
         maxMessagesPerSecond: config.tenantMessagesPerSecond,
         maxBytes: config.tenantBytes,

@@ -14,6 +14,7 @@ import { raiseFormat } from '../kinds/data-format.ts';
 import { planRoute, type ReadingChange } from '../links/routes.ts';
 import { labelKey } from '../readiness/labels.ts';
 import { defaultOptions, type Queue } from '../state/queue.ts';
+import { firstShardField } from '../state/tenants.ts';
 import { accountOptionsRefusal, accountRecord } from './accounts.ts';
 import { type DecisionContext, findQueue, nameRefusal, passTime } from './decision.ts';
 import { formerFilters, keepFilters } from './deleted-filters.ts';
@@ -163,6 +164,7 @@ export function decideConfigure(
     ...(existing === undefined && {
       isAnnounced: named?.isTaskQueue === true,
       ...formerFilters(context, command.queue),
+      ...(isSpread && firstShardField(state.tenants.of(tenant).firstShard)),
     }),
   });
   const queue = findQueue(context, command.queue) as Queue;

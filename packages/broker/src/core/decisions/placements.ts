@@ -4,16 +4,28 @@
  */
 import type { PlacementRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
-import { noQueue, type Tenant } from '../state/tenants.ts';
+import { firstShardField, noQueue, type Tenant } from '../state/tenants.ts';
 import type { Refusal } from './outcomes.ts';
 
 export type QueuePlacement = Pick<PlacementRecord, 'queue' | 'width' | 'state' | 'separator'>;
+
+/** The shards that have partitions of a spread queue. */
+interface ShardRange {
+  readonly firstShard: number;
+  readonly width: number;
+}
+
+function isInRange({ firstShard, width }: ShardRange, shard: number): boolean {
+  return shard >= firstShard && shard < firstShard + width;
+}
 
 export interface TenantPlacements {
   readonly name: string;
   readonly number: number;
   readonly home: number;
   readonly epoch: number;
+  /** See `Tenant.firstShard`. Missing = 0. */
+  readonly firstShard?: number;
   /** Empty outside shard 0. */
   readonly queues: readonly QueuePlacement[];
 }
@@ -21,7 +33,12 @@ export interface TenantPlacements {
 /** What one shard stores about spread queues. */
 export interface PlacementInventory {
   readonly tenants: readonly TenantPlacements[];
-  readonly parts: readonly { readonly tenant: string; readonly queue: string; readonly width: number }[];
+  readonly parts: readonly {
+    readonly tenant: string;
+    readonly queue: string;
+    readonly width: number;
+    readonly firstShard?: number;
+  }[];
 }
 
 export const stalePlacement: Refusal = {
@@ -31,15 +48,15 @@ export const stalePlacement: Refusal = {
   isStale: true,
 };
 
-export function placementsOf({ name, number, shard, epoch, placements }: Tenant): TenantPlacements {
-  return { name, number, home: shard ?? 0, epoch, queues: [...placements.values()] };
+export function placementsOf({ name, number, shard, epoch, firstShard, placements }: Tenant): TenantPlacements {
+  return { name, number, home: shard ?? 0, epoch, ...firstShardField(firstShard), queues: [...placements.values()] };
 }
 
 export function inventoryOf({ tenants, spreadQueues }: BrokerState): PlacementInventory {
   return {
     tenants: tenants.all().flatMap((tenant) => (tenant.isClosing ? [] : placementsOf(tenant))),
-    parts: [...spreadQueues].flatMap(({ owner, name, spread }) =>
-      owner.isClosing ? [] : { tenant: owner.name, queue: name, width: spread },
+    parts: [...spreadQueues].flatMap(({ owner, name, spread, firstShard }) =>
+      owner.isClosing ? [] : { tenant: owner.name, queue: name, width: spread, ...firstShardField(firstShard) },
     ),
   };
 }
@@ -47,7 +64,7 @@ export function inventoryOf({ tenants, spreadQueues }: BrokerState): PlacementIn
 /** The record for shard 0. Epochs are never reused, not even by a later tenant of the same name. */
 export function nextPlacement(
   { tenants }: BrokerState,
-  { tenant, epoch, queue, width, state, separator }: PlacementRecord,
+  { tenant, epoch, queue, width, state, separator, firstShard }: PlacementRecord,
 ): PlacementRecord {
   return {
     tenant,
@@ -56,6 +73,7 @@ export function nextPlacement(
     width,
     state,
     ...(separator && { separator }),
+    ...firstShardField(firstShard),
   };
 }
 
@@ -68,28 +86,38 @@ export function nextPlacement(
  */
 export function missingPlacements(shards: readonly PlacementInventory[]): PlacementRecord[] {
   const epochs = new Map<string, number>();
-  /** By tenant and queue: the width of the part in each shard. */
-  const widths = new Map<string, Map<string, number[]>>();
-  const partsOf = (tenant: string, queue: string): number[] => {
-    const queues = widths.get(tenant) ?? new Map<string, number[]>();
-    const parts = queues.get(queue) ?? shards.map(() => 0);
-    widths.set(tenant, queues.set(queue, parts));
+  /** By tenant and queue: what the part in each shard says. */
+  const ranges = new Map<string, Map<string, ShardRange[]>>();
+  const partsOf = (tenant: string, queue: string): ShardRange[] => {
+    const queues = ranges.get(tenant) ?? new Map<string, ShardRange[]>();
+    const parts = queues.get(queue) ?? shards.map(() => ({ firstShard: 0, width: 0 }));
+    ranges.set(tenant, queues.set(queue, parts));
     return parts;
   };
   for (const [shard, { tenants, parts }] of shards.entries()) {
     for (const { name, epoch } of tenants) epochs.set(name, Math.max(epoch, epochs.get(name) ?? 0));
-    for (const { tenant, queue, width } of parts) partsOf(tenant, queue)[shard] = width;
+    for (const { tenant, queue, firstShard = 0, width } of parts) partsOf(tenant, queue)[shard] = { firstShard, width };
   }
   const records: PlacementRecord[] = [];
-  for (const { name, number: tenant, home, queues, epoch: recorded } of shards[0].tenants) {
+  for (const { name, number: tenant, home, queues, epoch: recorded, firstShard = 0 } of shards[0].tenants) {
     const epoch = epochs.get(name) ?? 0;
-    if (epoch > recorded) records.push({ tenant, epoch, ...noQueue });
+    const names = [...(ranges.get(name)?.keys() ?? [])];
+    // The home shard decides which queues exist, and so where they begin.
+    const first =
+      names.map((queue) => partsOf(name, queue)[home]).find((part) => part?.width)?.firstShard ?? firstShard;
+    const common = { tenant, epoch, ...firstShardField(first) };
+    if (epoch > recorded) records.push({ ...common, ...noQueue });
     const placed = new Map(queues.map(({ queue, width }) => [queue, width]));
-    for (const queue of new Set([...placed.keys(), ...(widths.get(name)?.keys() ?? [])])) {
+    for (const queue of new Set([...placed.keys(), ...names])) {
       const width = placed.get(queue) ?? 0;
       const parts = partsOf(name, queue);
-      if (parts.every((part, shard) => part === (shard < width || shard === home ? width : 0))) continue;
-      records.push({ tenant, epoch, queue, width: Math.max(width, ...parts), state: 'changing' });
+      const isAsPlaced = (part: ShardRange, shard: number): boolean =>
+        shard === home || isInRange({ firstShard, width }, shard)
+          ? part.width === width && part.firstShard === firstShard
+          : part.width === 0;
+      if (parts.every(isAsPlaced)) continue;
+      const end = Math.max(firstShard + width, ...parts.map((part) => part.firstShard + part.width));
+      records.push({ ...common, queue, width: end - first, state: 'changing' });
     }
   }
   return records;

@@ -13,19 +13,24 @@ import type { Refusal } from './outcomes.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
+/** The shard of the partition `bytes[start, end)` of a spread queue. */
+export function shardInQueue(queue: Queue, bytes: Uint8Array, start: number, end: number): number {
+  return queue.firstShard + shardOfPartition(bytes, start, end, queue.spread, queue.accountSeparator);
+}
+
 /** Refuses to make a partition of a spread queue in a shard to which its name does not fall. */
 export function partitionElsewhere(
   { identity }: BrokerState,
-  { name, spread, accountSeparator }: Queue,
+  queue: Queue,
   bytes: Uint8Array,
   start: number,
   end: number,
 ): Refusal | null {
-  if (spread < 2 || shardOfPartition(bytes, start, end, spread, accountSeparator) === identity.shard) return null;
+  if (queue.spread < 2 || shardInQueue(queue, bytes, start, end) === identity.shard) return null;
   return {
     ok: false,
     code: 'other_shard',
-    message: `the queue ${name} is spread, and has a partition of this request in another shard: nothing was done`,
+    message: `the queue ${queue.name} is spread, and has a partition of this request in another shard: nothing was done`,
   };
 }
 

@@ -19,6 +19,8 @@ export interface TenantRoom {
   readonly tenantsMax: number;
   /** Shards of the broker among which new tenants are distributed. */
   shards(): number;
+  /** The lowest of them that gets new tenants. */
+  firstShard(): number;
 }
 
 /**
@@ -48,7 +50,7 @@ export function ensureTenant(
   // This runs as the default tenant, whose queues the new one must not learn.
   if (pressure !== null) return { ...pressure, message: tenants.memory.detail };
   const begun = { number: tenants.nextNumber, name, createdAtUs: nowUs, exceptions: {}, isClosing: false };
-  const shard = home ?? ((formerHome ?? tenants.nextShard(room.shards())) || undefined);
+  const shard = home ?? ((formerHome ?? tenants.nextShard(room.shards(), room.firstShard())) || undefined);
   journal.tenant(shard === undefined ? begun : { ...begun, shard });
   return tenants.named(name) as Tenant;
 }

@@ -950,6 +950,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     this.tenants.place(record);
     this.mix(record.epoch);
     this.mix(record.width * 2 + (record.state === 'active' ? 1 : 0));
+    if (record.firstShard !== undefined) this.mix(record.firstShard);
   }
 
   tenantDeleted({ number }: TenantDeletedRecord): void {

@@ -22,7 +22,7 @@ import { grownInt32 } from './columns.ts';
 import { GroupCounters } from './group-counters.ts';
 import type { PartitionTable } from './partition-table.ts';
 import { QueueCounters } from './queue-counters.ts';
-import type { Tenant } from './tenants.ts';
+import { firstShardField, type Tenant } from './tenants.ts';
 
 /** The group of requests that name none. It always starts with everything. */
 export const defaultGroup = '__QUEUE_MODE__';
@@ -140,6 +140,8 @@ export class Queue {
   forgetUs = 0;
   /** Shards over which the partitions are spread; 0 = this shard has them all. */
   spread = 0;
+  /** The lowest of those shards. */
+  readonly firstShard: number;
   /** Unfinished records that the queue may hold; 0 = no bound. */
   sizeMax = 0;
   /** Rank in a pop by namespace or task. */
@@ -178,6 +180,7 @@ export class Queue {
     this.tenant = record.tenant;
     this.owner = owner;
     this.name = record.name;
+    this.firstShard = record.firstShard ?? 0;
     this.createdAtUs = record.createdAtUs;
     this.namespace = record.namespace;
     this.task = record.task;
@@ -373,6 +376,7 @@ export class Queue {
       ...(this.idsSinceUs > 0 ? { idsSinceUs: this.idsSinceUs } : {}),
       ...(this.#isAnnounced === undefined ? {} : { isAnnounced: this.#isAnnounced }),
       ...(this.deletedFilters.length > 0 ? { deletedFilters: this.deletedFilters } : {}),
+      ...firstShardField(this.firstShard),
       ...(this.group !== null ? { filterOf: { queue: this.base.number, group: this.group } } : {}),
     };
   }

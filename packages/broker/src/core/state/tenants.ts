@@ -31,6 +31,11 @@ export const noQuota: TenantQuota = {
 /** A placement that only raises the epoch. */
 export const noQueue = { queue: '', width: 0, state: 'removed' } as const;
 
+/** The field `firstShard` of a record, which omits 0. */
+export function firstShardField(firstShard = 0): { readonly firstShard?: number } {
+  return firstShard > 0 ? { firstShard } : {};
+}
+
 export class Tenant {
   readonly number: number;
   readonly name: string;
@@ -69,8 +74,10 @@ export class Tenant {
   bytes = 0;
   /** Of its latest placement in this shard. */
   epoch = 0;
+  /** The lowest shard with partitions of its spread queues. They all share it, so that equal widths mean equal shards. */
+  firstShard = 0;
   /** By queue; only in shard 0. */
-  readonly placements = new Map<string, Omit<PlacementRecord, 'tenant' | 'epoch'>>();
+  readonly placements = new Map<string, Omit<PlacementRecord, 'tenant' | 'epoch' | 'firstShard'>>();
   /** The queue that was last marked as `changing`. It concerns only running requests, so snapshots omit it. */
   lastChanged = { queue: '', epoch: 0 };
 
@@ -138,12 +145,13 @@ export class Tenants {
   }
 
   /**
-   * The shard of the next tenant, out of `shards`: the one with the fewest, so that new shards fill up first. Among equals it is the last one,
+   * The shard of the next tenant, from `first` to `shards - 1`: the one with the fewest, so that new shards fill up first. Among equals it is the last one,
    * because the first one also has what concerns all tenants.
    */
-  nextShard(shards: number): number {
+  nextShard(shards: number, first = 0): number {
     const counts = Array.from({ length: shards }, (_, shard) => this.countIn(shard));
-    return counts.lastIndexOf(Math.min(...counts));
+    // While no further shard has started, only shard 0 can take the tenant.
+    return counts.lastIndexOf(Math.min(...counts.slice(shards > first ? first : 0)));
   }
 
   /** Number of tenants that are in a shard, as far as this log knows. */
@@ -214,11 +222,12 @@ export class Tenants {
     return tenant;
   }
 
-  place({ tenant: number, epoch, queue, width, state, separator }: PlacementRecord): void {
+  place({ tenant: number, epoch, queue, width, state, separator, firstShard = 0 }: PlacementRecord): void {
     const tenant = this.of(number);
     tenant.epoch = epoch;
+    tenant.firstShard = firstShard;
     this.lastEpoch = Math.max(this.lastEpoch, epoch);
-    if (this.ownShard === 0) this.#widthMax = Math.max(this.#widthMax, width);
+    if (this.ownShard === 0) this.#widthMax = Math.max(this.#widthMax, firstShard + width);
     if (state === 'changing') tenant.lastChanged = { queue, epoch };
     if (state === 'removed') tenant.placements.delete(queue);
     else if (this.ownShard === 0)
@@ -227,8 +236,15 @@ export class Tenants {
 
   /** Records from which `place` rebuilds all epochs and placements. */
   placementRecords(): PlacementRecord[] {
-    return this.all().flatMap(({ number: tenant, epoch, placements }) =>
-      epoch === 0 ? [] : [noQueue, ...placements.values()].map((placement) => ({ tenant, epoch, ...placement })),
+    return this.all().flatMap(({ number: tenant, epoch, firstShard, placements }) =>
+      epoch === 0
+        ? []
+        : [noQueue, ...placements.values()].map((placement) => ({
+            tenant,
+            epoch,
+            ...placement,
+            ...firstShardField(firstShard),
+          })),
     );
   }
 

@@ -3,6 +3,7 @@
 import {
   clearStreamState,
   deleteStream,
+  findQueue,
   isListed,
   isStreamReachable,
   kvOffRefusal,
@@ -56,7 +57,8 @@ export class Registration extends SlicedOperation<StreamRegistered> {
     if (known !== null && !isListed(context, known.source)) return nameTaken;
     const refusal = streamQueueRefusal(context, description.source, description.sink);
     if (refusal !== null) return refusal;
-    const shards = widthOf(context, description.source);
+    const source = findQueue(context, description.source);
+    const shards = source === undefined ? 0 : source.firstShard + source.spread;
     const spread = [description.source, joined].find((queue) => queue !== undefined && widthOf(context, queue) > 0);
     if (spread !== undefined && (crossesPartitions || joined !== undefined)) {
       const message = `a stream on the spread queue ${spread} works per partition, and cannot have keyBy, a join or a sink partition`;

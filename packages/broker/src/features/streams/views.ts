@@ -22,7 +22,7 @@ export interface StreamRegistered {
   readonly query: StreamQuery;
   /** `changed`: the query has other steps, and stays as it is. */
   readonly outcome: 'new' | 'known' | 'reset' | 'changed';
-  /** Width of the source queue; 0 = it is not spread. */
+  /** One more than the highest shard of the source queue; 0 = it is not spread. */
   readonly shards: number;
 }
 

@@ -20,11 +20,14 @@ export function describeHome({ request, response }: Call, home: number): void {
   if (request.forwardedFor === null) response.setHeader(shardHints.shards, String(home));
 }
 
-export function describeQueue(call: Call, { queues, separators, home }: SpreadTenant, queue: string): void {
+export function describeQueue(call: Call, { queues, firstShard, separators, home }: SpreadTenant, queue: string): void {
   const { identity, request, response, routed } = call;
   if (request.forwardedFor !== null || routed?.isDescribed !== false || identity.grants?.knows(queue) === false) return;
   routed.isDescribed = true;
   const width = queues.get(queue) ?? changing;
   const separator = separators.has(queue) ? `; separator=${separators.get(queue)}` : '';
-  response.setHeader(shardHints.shards, width === changing ? String(home) : `0-${width - 1}${separator}`);
+  response.setHeader(
+    shardHints.shards,
+    width === changing ? String(home) : `${firstShard}-${firstShard + width - 1}${separator}`,
+  );
 }

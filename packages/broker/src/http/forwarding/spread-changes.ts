@@ -141,14 +141,18 @@ export class ConfigureEverywhere extends SpreadChange {
       },
       key,
     );
-    const answer = await this.coordinator.configure(change, wanted);
+    const first = widthMax > 2 ? (this.services.options.firstShardForData?.() ?? 0) : 0;
+    const answer = await this.coordinator.configure(change, wanted, { first, end: widthMax });
     if (!isRefused(answer)) {
+      const { firstShard } = this.spread.tenant;
+      const available = Math.min(wanted, widthMax - firstShard);
       // `asked` is 1 for `true`, which means all shards.
-      if (wanted === 0 || actual === (asked > 1 ? asked : wanted)) return answer;
-      const reason = actual === wanted ? 'no more are available (serve --shards)' : 'spread is fixed at queue creation';
+      if (wanted === 0 || actual === (asked > 1 ? asked : available)) return answer;
+      const limit = `no more are available${firstShard > 0 ? ' beside shard 0' : ''} (serve --shards)`;
+      const reason = actual === available ? limit : 'spread is fixed at queue creation';
       return this.#warn(
         answer,
-        `the queue ${queue} is spread over ${actual} shards, not ${Math.max(asked, wanted)}: ${reason}`,
+        `the queue ${queue} is spread over ${actual} shards, not ${Math.max(asked, available)}: ${reason}`,
       );
     }
     return answer;

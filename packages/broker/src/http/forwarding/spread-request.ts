@@ -5,7 +5,7 @@ import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { isUncertain } from '../../routing/idempotence.ts';
 import type { Pending, Routing } from '../../routing/router.ts';
-import { changing, type SpreadTenant, shardOfLane, shardsWithLanes } from '../../routing/shard-map.ts';
+import { changing, guestsOf, type SpreadTenant, shardOfLane, shardsWithLanes } from '../../routing/shard-map.ts';
 import type { Call, Route } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Destination } from '../gates.ts';
@@ -48,14 +48,14 @@ export class SpreadRequest {
 
   /** All shards with partitions of the tenant, the home shard first. */
   get shards(): number[] {
-    const { home, queues } = this.tenant;
-    return [home, ...shardsWithLanes(Math.max(0, ...queues.values())).filter((shard) => shard !== home)];
+    const { tenant } = this;
+    return [tenant.home, ...guestsOf(tenant, Math.max(0, ...tenant.queues.values()))];
   }
 
   /** The shards that have partitions of a queue. */
   laneShards(queue: string): number[] {
     const spread = this.tenant.queues.get(queue);
-    return spread === undefined ? [this.tenant.home] : shardsWithLanes(spread);
+    return spread === undefined ? [this.tenant.home] : shardsWithLanes(this.tenant, spread);
   }
 
   /** The shard of a partition, whether its queue is spread or not. */

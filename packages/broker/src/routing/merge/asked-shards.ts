@@ -8,7 +8,7 @@ import { isUncertain, partlyApplied } from '../idempotence.ts';
 import type { Peer } from '../operation.ts';
 import { refreshMap } from '../refresh-map.ts';
 import type { Pending, Routing } from '../router.ts';
-import { changing, changingRefusal, type SpreadTenant, shardOfLane, shardsWithLanes } from '../shard-map.ts';
+import { changing, changingRefusal, guestsOf, type SpreadTenant, shardOfLane } from '../shard-map.ts';
 import type { ShardTime } from '../shard-time.ts';
 import { stepOf, withStep } from '../steps.ts';
 import { scopedContext } from '../transport.ts';
@@ -71,7 +71,7 @@ export class AskedShards {
     const spread = queue === null ? Math.max(0, ...queues.values()) : queues.get(queue);
     if (spread === undefined) return [this.home];
     if (spread === changing && queue !== null) throw new Refused(changingRefusal(queue));
-    return [this.home, ...shardsWithLanes(spread).filter((shard) => shard !== this.home)];
+    return [this.home, ...guestsOf(this.#tenant, spread)];
   }
 
   /** The shard of a partition, whether its queue is spread or not. */

@@ -3,6 +3,11 @@
 import { kernelCalls } from '../operations.ts';
 import type { AskedShards } from './asked-shards.ts';
 
+/** SDKs read the state of every shard from 0 on, even if the source has no partitions in that one. */
+function shardsWithCopies(shards: AskedShards, source: string): number[] {
+  return shards.isSpread(source) ? [...new Set([0, ...shards.of(source)])] : [];
+}
+
 /**
  * Makes the copies of a query match the home shard. It needs no lock: shards ignore outdated copies, and the query is read
  * again afterwards, in case it was reset or deleted meanwhile.
@@ -14,7 +19,9 @@ export async function copyStream(shards: AskedShards, wanted: string | number, a
   let copy = await shards.ask(shards.home, kernelCalls.findStream, wanted);
   for (;;) {
     const { name, query } = copy;
-    const others = (query === null ? all : shards.of(query.source)).filter((shard) => shard !== shards.home);
+    const others = (query === null ? all : shardsWithCopies(shards, query.source)).filter(
+      (shard) => shard !== shards.home,
+    );
     await shards.askAll(others, kernelCalls.adoptStream, copy);
     copy = await shards.ask(shards.home, kernelCalls.findStream, name);
     if (JSON.stringify(copy.query) === JSON.stringify(query)) return;

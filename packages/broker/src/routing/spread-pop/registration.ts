@@ -3,7 +3,7 @@ import type { GroupStart, Refusal } from '../../core/mod.ts';
 import type { GroupOnQueue } from '../../engine/mod.ts';
 import { isRefused } from '../called.ts';
 import type { Routing } from '../router.ts';
-import { type SpreadTenant, shardsWithLanes } from '../shard-map.ts';
+import { guestsOf, type SpreadTenant } from '../shard-map.ts';
 import { type AskedPop, storesStart } from './plan.ts';
 import { type Popped, type RoutedPop, turnsMax } from './pop.ts';
 
@@ -66,11 +66,7 @@ export function registerGroup<Response>(
     if (groups !== null && !isRefused(groups) && !groups.some((each) => each.group === group)) return null;
     const atHome = await introduce(home);
     if (isRefused(atHome) && atHome.code === 'quota_exceeded') return atHome;
-    const others = await Promise.all(
-      shardsWithLanes(width)
-        .filter((shard) => shard !== home)
-        .map(introduce),
-    );
+    const others = await Promise.all(guestsOf(tenant, width).map(introduce));
     if (introduced.size >= turnsMax) introduced.clear();
     if ([atHome, ...others].every((done) => done !== null && !isRefused(done))) introduced.add(key);
     return null;

@@ -31,8 +31,8 @@ import {
   pushSlice,
   type Queue,
   type Refusal,
+  shardInQueue,
   shardOf,
-  shardOfPartition,
   timerGroup,
 } from '../../core/mod.ts';
 import type { ReplayOutcome, ReplayTarget, Siblings } from '../../engine/mod.ts';
@@ -162,10 +162,7 @@ function isElsewhere({ context, host, state }: Session, name: string, partition:
   const queue = findQueue(context, name);
   if (queue === undefined) return state.tenants.isGuest(context.tenant);
   const bytes = utf8(partition);
-  return (
-    queue.spread > 0 &&
-    shardOfPartition(bytes, 0, bytes.length, queue.spread, queue.accountSeparator) !== state.identity.shard
-  );
+  return queue.spread > 0 && shardInQueue(queue, bytes, 0, bytes.length) !== state.identity.shard;
 }
 
 /** Another shard's response to the push of the dead letter `id`. */

@@ -11,6 +11,8 @@ export interface TenancyOptions {
   readonly tenantsMax: number;
   /** Shards of the broker, this one included, among which this one distributes new tenants. */
   shards(): number;
+  /** The lowest of them that gets new tenants. */
+  firstShard(): number;
   /** Quota of named tenants without exceptions. */
   readonly quota: TenantQuota;
   /** True: entries of the audit log are written to the process log, too. */
@@ -20,6 +22,7 @@ export interface TenancyOptions {
 export const tenancyDefaults: TenancyOptions = {
   tenantsMax: limits.tenantsMaxDefault,
   shards: () => 1,
+  firstShard: () => 0,
   quota: noQuota,
   tellsAudit: false,
 };

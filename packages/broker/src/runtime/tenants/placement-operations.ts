@@ -4,12 +4,14 @@ import {
   appliedRequests,
   decideAdoptedRequests,
   ensureTenant,
+  firstShardField,
   inventoryOf,
   nextPlacement,
   type PlacementInventory,
   type PlacementRecord,
   placementsOf,
   type Refusal,
+  raiseFormat,
   stalePlacement,
   type TenantPlacements,
   tenantGone,
@@ -17,6 +19,12 @@ import {
 import type { Caller, Fence, PlacementEngine, Reply } from '../../engine/mod.ts';
 import { isRefusal, SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
+
+const awaitsUpgrade: Refusal = {
+  ok: false,
+  code: 'retry',
+  message: 'a queue can be spread without shard 0 once every member of the cluster runs this release',
+};
 
 export class PlacementOperations implements PlacementEngine {
   readonly #session: Session;
@@ -37,14 +45,17 @@ export class PlacementOperations implements PlacementEngine {
     return (queue === '' || lastChanged.queue === queue) && (caller.epoch ?? 0) < lastChanged.epoch;
   }
 
-  #write(record: PlacementRecord): void {
-    const { journal, parkedFetches, parkedPops, readyWatches } = this.#session;
+  #write(record: PlacementRecord): Refusal | null {
+    const { context, journal, parkedFetches, parkedPops, readyWatches } = this.#session;
+    // Release 0.10 would look for the partitions in other shards.
+    if (record.firstShard !== undefined && !raiseFormat(context)) return awaitsUpgrade;
     journal.write.placement(record);
     parkedFetches.endOf(record.tenant);
-    if (record.state !== 'changing') return;
+    if (record.state !== 'changing') return null;
     readyWatches.endOf(record.tenant, record.queue);
     for (const pop of parkedPops.all())
       if (pop.caller.tenant === record.tenant && (pop.labels !== null || pop.queueName === record.queue)) pop.end();
+    return null;
   }
 
   place(change: PlacementRecord, reply: Reply<TenantPlacements>): void {
@@ -53,20 +64,19 @@ export class PlacementOperations implements PlacementEngine {
       if (!state.tenants.isOpen(change.tenant)) return tenantGone;
       const tenant = state.tenants.of(change.tenant);
       if (change.epoch < tenant.epoch) return stalePlacement;
-      this.#write(nextPlacement(state, change));
-      return placementsOf(tenant);
+      return this.#write(nextPlacement(state, change)) ?? placementsOf(tenant);
     };
     this.#session.submit(new SimpleOperation(decide, reply));
   }
 
-  fence({ name, home, epoch, placement }: Fence, reply: Reply<null>): void {
+  fence({ name, home, epoch, firstShard, placement }: Fence, reply: Reply<null>): void {
     const { context, state, tenancy, tenants } = this.#session;
     const decide = (): Refusal | null => {
       const tenant = ensureTenant(context, name, tenancy, home === state.identity.shard ? undefined : home);
       if (isRefusal(tenant)) return tenant;
       if (epoch < tenant.epoch) return stalePlacement;
-      if (epoch > tenant.epoch) this.#write({ tenant: tenant.number, epoch, ...placement });
-      return null;
+      if (epoch === tenant.epoch) return null;
+      return this.#write({ tenant: tenant.number, epoch, ...placement, ...firstShardField(firstShard) });
     };
     this.#session.submit(new SimpleOperation(decide, tenants.publishing(name, reply)));
   }

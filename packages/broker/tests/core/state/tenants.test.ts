@@ -25,3 +25,12 @@ it('new tenants go where the fewest are: to new shards first, and to the first o
   );
   assert.equal(begin(3), 1);
 });
+
+it('a shard below the first one for data gets no tenant, unless it is the only one', () => {
+  const tenants = new Tenants();
+  for (const shard of [1, 1, 2, 2, 2]) {
+    const number = tenants.nextNumber;
+    tenants.set({ number, name: `t${number}`, createdAtUs: 1, exceptions: {}, isClosing: false, shard });
+  }
+  assert.deepEqual([tenants.nextShard(3), tenants.nextShard(3, 1), tenants.nextShard(1, 1)], [0, 1, 0]);
+});

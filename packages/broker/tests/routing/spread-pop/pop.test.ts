@@ -39,7 +39,7 @@ class Shards {
     return new RoutedPop({ router: { call }, map: { contextOf: () => ({}) }, time } as never, {
       key: 'key',
       isByLabels: false,
-      shards: shardsWithLanes(4),
+      shards: shardsWithLanes(this.#tenant, 4),
       waitMs,
       commitsOnDelivery,
       tenant: () => this.#tenant,

@@ -70,6 +70,8 @@ export class PlacementWorld {
   #abort = (): void => undefined;
   /** Partitions of the acknowledged pushes that began after the last deletion; null during a deletion. */
   #promised: string[] | null = [];
+  /** The lowest shard for the partitions of a new queue. */
+  #first = 0;
   #pushShare = 0;
   #isOver = false;
   #failure: Error | null = null;
@@ -227,7 +229,10 @@ export class PlacementWorld {
     };
     return new Promise((resolve) => {
       this.#abort = () => resolve(unknown);
-      this.#spawn((width === 0 ? coordinator.delete(change) : coordinator.configure(change, width)).then(resolve));
+      const usable = { first: this.#first, end: shards.length };
+      this.#spawn(
+        (width === 0 ? coordinator.delete(change) : coordinator.configure(change, width, usable)).then(resolve),
+      );
     });
   }
 
@@ -288,6 +293,7 @@ export class PlacementWorld {
         await this.#operate(0);
         this.#promised = [];
       }
+      this.#first = width < shards.length ? this.#random.integer(2) : 0;
       const isSpread = await this.#operate(width, 100 + round);
       this.#pushShare = 1;
       await this.#pause(this.#random.integer(200));
@@ -321,10 +327,10 @@ export class PlacementWorld {
       ensure(stored.has(lane), `the acknowledged message in ${lane} is stored`);
       this.counts.verified++;
     }
-    for (const shard of width === 0 ? [] : [this.#tenant.home, ...shards.slice(0, width)]) {
-      const { options } = this.#states[shard].queues.get(this.#tenant.number, queue) ?? {};
+    for (const shard of width === 0 ? [] : [this.#tenant.home, ...shards.slice(this.#first, this.#first + width)]) {
+      const { options, firstShard } = this.#states[shard].queues.get(this.#tenant.number, queue) ?? {};
       ensure(
-        options?.spread === width && options.leaseTime === leaseTime,
+        options?.spread === width && firstShard === this.#first && options.leaseTime === leaseTime,
         `shard ${shard} has the part that was configured`,
       );
     }

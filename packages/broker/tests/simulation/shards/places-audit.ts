@@ -16,7 +16,7 @@ export function auditPlaces(states: readonly BrokerState[]): Map<string, number>
   const lanes = new Map<string, number>();
   const homes = new Map<string, number>();
   for (const [shard, { queueByNumber, partitions, tenants }] of states.entries()) {
-    for (const { owner, name, spread, slots, slotCount } of queueByNumber.values()) {
+    for (const { owner, name, spread, firstShard, slots, slotCount } of queueByNumber.values()) {
       const tenant = owner.number === defaultTenant ? 'default' : owner.name;
       if (owner.isClosing) continue;
       if (spread === 0) {
@@ -29,7 +29,7 @@ export function auditPlaces(states: readonly BrokerState[]): Map<string, number>
         const partition = partitions.nameText(slot);
         const lane = `${tenant}/${name}/${partition}`;
         const bytes = encoder.encode(partition);
-        const place = spread === 0 ? shard : shardOfPartition(bytes, 0, bytes.length, spread);
+        const place = spread === 0 ? shard : firstShard + shardOfPartition(bytes, 0, bytes.length, spread);
         ensure(place === shard, `${lane} belongs to shard ${place}, and not ${shard}`);
         const messages = partitions.nextOffset[slot] - partitions.logStart[slot];
         if (messages === 0) continue;

@@ -167,6 +167,7 @@ export class ShardedBroker {
       ...common,
       identifier: withoutAuthentication,
       trustsTenantHeader: true,
+      firstShardForData: () => options.firstShard,
       ownShard: 0,
       shardPorts: ports,
       sharesPort: false,

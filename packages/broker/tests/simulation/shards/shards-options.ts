@@ -16,6 +16,8 @@ export interface ShardsFaults {
 export interface ShardsOptions {
   readonly seed: number;
   readonly shards: number;
+  /** The lowest shard for the partitions of spread queues, as in a large cluster. */
+  readonly firstShard: number;
   readonly durationMs: number;
   /** Mean time between two faults. */
   readonly faultEveryMs: number;
@@ -54,6 +56,7 @@ export function drawShards(seed: number): ShardsOptions {
   return {
     seed,
     shards: 3,
+    firstShard: seed % 4 === 2 ? 1 : 0,
     durationMs: one(3000, 6000, 10_000),
     faultEveryMs: one(300, 1000, 3000),
     tenants: one(0, 1, 2, 4),

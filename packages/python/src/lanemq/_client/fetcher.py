@@ -263,7 +263,7 @@ class Fetcher:
                 log.info("the broker responds again")
             self.outage, self._has_failed = None, False
             if not response or not response["messages"]:
-                is_spread = (request.response_headers or {}).get("lanemq-shards", "").startswith("0-")
+                is_spread = "-" in (request.response_headers or {}).get("lanemq-shards", "")
                 for each in sources:
                     self._update(each, has_backlog=False)
                     if wait:
